@@ -10,6 +10,7 @@ export class Watermark {
   readonly name: string;
   #lsn: number;
   #waiters: Waiter[] = [];
+  readonly #listeners = new Set<() => void>();
 
   constructor(name: string, lsn: number) {
     this.name = name;
@@ -29,11 +30,18 @@ export class Watermark {
     assert(lsn >= this.#lsn, `${this.name} would fall from ${this.#lsn} to ${lsn}`);
     if (lsn === this.#lsn) return;
     this.#lsn = lsn;
+    for (const listener of this.#listeners) listener();
     if (this.#waiters.length === 0) return;
     const reached = this.#waiters.filter((waiter) => waiter.lsn <= lsn);
     if (reached.length === 0) return;
     this.#waiters = this.#waiters.filter((waiter) => waiter.lsn > lsn);
     for (const waiter of reached) waiter.resolve();
+  }
+
+  /** Calls back each time the mark rises. @returns a function that removes the listener. */
+  onAdvance(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
   }
 
   /** Resolves once the mark is at `lsn` or above; rejects with the signal's reason when aborted first. */

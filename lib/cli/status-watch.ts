@@ -2,6 +2,7 @@
  * `shiplog status --watch`: the same picture again and again, until somebody stops it. On a terminal it
  * is painted over, with the lag of each replica over time; elsewhere lines are added, each with its time.
  */
+import { unlessAborted } from '../base/unless-aborted.ts';
 import { sleep } from '../env/clock.ts';
 import { printable } from '../observe/printable.ts';
 import type { CommandContext } from './command-context.ts';
@@ -40,10 +41,10 @@ export class StatusWatch {
   async run(): Promise<void> {
     const { terminal, environment } = this.#context;
     const end = new AbortController();
-    const ended = Promise.race([this.#context.takeSignals().stop, terminal.outputClosed]).then(() => end.abort());
+    void Promise.race([this.#context.takeSignals().stop, terminal.outputClosed]).then(() => end.abort());
     const screen = terminal.canRepaint && !this.#options.asJson ? terminal.screen() : undefined;
     for (;;) {
-      const answers = await Promise.race([this.#options.survey.ask(), ended]);
+      const answers = await unlessAborted(this.#options.survey.ask(), end.signal);
       if (answers === undefined || end.signal.aborted) break;
       this.#remember(answers);
       if (this.#options.asJson) this.#printJson(answers);

@@ -33,13 +33,15 @@ export function encodeConfirmation(confirmation: Confirmation): Buffer {
   return Buffer.from(`${hex32(crc32(text))} ${text}\n`);
 }
 
-/** @throws ShiplogError `bad-request` at the first line that is none. */
-export async function* confirmationsIn(body: AsyncIterable<Uint8Array>): AsyncGenerator<Confirmation> {
-  let rest = '';
-  for await (const chunk of body) {
-    const lines = (rest + Buffer.from(chunk).toString('latin1')).split('\n');
-    rest = lines.pop()!;
-    if (rest.length > LINE_BYTES_MAX) throw new ShiplogError('bad-request', 'a confirmation is too long');
+/** Reads confirmations from chunks that may end anywhere. */
+export class ConfirmationDecoder {
+  #rest = '';
+
+  /** @throws ShiplogError `bad-request` at the first line that is no confirmation. */
+  *push(chunk: Uint8Array): Generator<Confirmation> {
+    const lines = (this.#rest + Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length).toString('latin1')).split('\n');
+    this.#rest = lines.pop()!;
+    if (this.#rest.length > LINE_BYTES_MAX) throw new ShiplogError('bad-request', 'a confirmation is too long');
     for (const line of lines) yield parseConfirmation(line);
   }
 }

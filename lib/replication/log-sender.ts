@@ -7,6 +7,7 @@ import { ShiplogError, assert, isShiplogError, messageOf, unreachable } from '..
 import { ID } from '../base/id.ts';
 import { hex32 } from '../base/integers.ts';
 import { LIMITS } from '../base/limits.ts';
+import { unlessAborted } from '../base/unless-aborted.ts';
 import { FIRST_WRITE_LEVEL, OWN_WRITE_LEVEL } from '../base/write-level.ts';
 import type { ConfirmedMember } from '../commit/acknowledgements.ts';
 import { Bell } from '../env/bell.ts';
@@ -18,7 +19,7 @@ import type { Logger } from '../observe/logger.ts';
 import type { Metrics } from '../observe/metrics.ts';
 import { WalCursor } from '../wal/wal-cursor.ts';
 import type { Wal } from '../wal/wal.ts';
-import { type Confirmation, confirmationsIn } from './confirmation.ts';
+import { type Confirmation, ConfirmationDecoder } from './confirmation.ts';
 import { type Follower, confirmed, connected, disconnected, lagMs } from './follower.ts';
 import { type FollowerClaim, planHandshake } from './handshake.ts';
 import { KnownWrites, type WriteReader, writeLevelIn } from './known-writes.ts';
@@ -392,10 +393,9 @@ export class LogSender {
     // Rings when there is more to send, also another list of members, and when the stream is to end.
     const bell = new Bell(clock);
     const ring = (): void => bell.ring();
-    const unlisten = members.onChange(ring);
+    const listenings = [members.onChange(ring), wal.durable.onAdvance(ring)];
     stream.ring = ring;
     gone.addEventListener('abort', ring, { once: true });
-    let awaitedLsn = 0;
     let salt: Buffer | undefined;
     let heartbeatDueMs = 0;
     let isBetweenFrames = true;
@@ -438,10 +438,6 @@ export class LogSender {
           yield encodeControl({ kind: 'everywhere', lsn: stream.toldLsn });
         }
         if (wal.durable.lsn > cursor.point.lsn || gone.aborted || members.all !== stream.members || stream.grant !== undefined || this.#hasToTell(stream)) continue;
-        if (awaitedLsn <= cursor.point.lsn) {
-          awaitedLsn = cursor.point.lsn + 1;
-          wal.durable.reached(awaitedLsn, gone).then(ring, () => {});
-        }
         await bell.next(heartbeatDueMs - clock.monotonicMs());
       }
       // Within a frame the end of the connection has to say it.
@@ -450,7 +446,7 @@ export class LogSender {
       logger.warn('a stream ended', { nodeId: stream.nodeId, reason: messageOf(error) });
       throw error;
     } finally {
-      unlisten();
+      for (const unlisten of listenings) unlisten();
       bell.close();
       this.#forget(stream);
       await cursor.close();
@@ -492,10 +488,7 @@ export class LogSender {
     try {
       await this.#addMember(stream);
       // A peer that was dropped may be a half-open link, from which no end ever comes.
-      for await (const confirmation of confirmationsIn(untilAborted(request.body, stream.dropping.signal))) {
-        if (!this.#streams.has(streamId)) break;
-        this.#confirm(stream.nodeId, stream, confirmation);
-      }
+      await unlessAborted(this.#readConfirmations(stream.nodeId, stream, request.body), stream.dropping.signal);
     } catch (error) {
       if (error instanceof DiskFullError) throw new ShiplogError('disk-full', `the primary has no disk space to save this replica as a member: ${error.message}`, { cause: error });
       // A connection that breaks is how most streams end.
@@ -505,6 +498,16 @@ export class LogSender {
       stream.dropping.abort(new Error('the confirmations ended'));
     }
     return { status: 204, headers: {}, body: bodyOf() };
+  }
+
+  async #readConfirmations(nodeId: string, stream: LiveStream, body: AsyncIterable<Uint8Array>): Promise<void> {
+    const decoder = new ConfirmationDecoder();
+    for await (const chunk of body) {
+      for (const confirmation of decoder.push(chunk)) {
+        if (stream.dropping.signal.aborted || !this.#streams.has(stream.streamId)) return;
+        this.#confirm(nodeId, stream, confirmation);
+      }
+    }
   }
 
   #confirm(nodeId: string, stream: LiveStream, confirmation: Confirmation): void {
@@ -639,28 +642,4 @@ function parseQuery({ target, headers }: TransportRequest): WalQuery {
     clusterId: text('cluster', ID),
     node: nodeId === undefined ? undefined : { nodeId, name: text('name', MEMBER_NAME) ?? nodeId.slice(0, 8), url: text('advertise', MEMBER_URL) ?? '', writeLevel: writeLevelIn(headers) ?? FIRST_WRITE_LEVEL },
   };
-}
-
-/** Ends where the body ends, or with the signal, whichever comes first. */
-async function* untilAborted(body: AsyncIterable<Uint8Array>, signal: AbortSignal): AsyncGenerator<Uint8Array> {
-  const chunks = body[Symbol.asyncIterator]();
-  const aborted = Promise.withResolvers<undefined>();
-  const onAbort = (): void => aborted.resolve(undefined);
-  signal.addEventListener('abort', onAbort, { once: true });
-  if (signal.aborted) onAbort();
-  try {
-    for (;;) {
-      const next = chunks.next();
-      const result = await Promise.race([next, aborted.promise]);
-      if (result === undefined) {
-        // Its reader is gone: how it ends, if it ever does, is nobody's concern.
-        next.catch(() => {});
-        return;
-      }
-      if (result.done === true) return;
-      yield result.value;
-    }
-  } finally {
-    signal.removeEventListener('abort', onAbort);
-  }
 }

@@ -1,13 +1,9 @@
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { expect } from 'chai';
 
 import { BodyBudget } from '../../lib/base/body-budget.ts';
+import { collectGarbage } from '../support/collect-garbage.ts';
 import { settled, until } from '../support/until.ts';
 import { TestServer } from './test-server.ts';
-
-setFlagsFromString('--expose-gc');
-const gc = runInNewContext('gc') as () => void;
 
 describe('an answer that its client does not read', () => {
   it('is in memory once, as bytes', async () => {
@@ -15,14 +11,14 @@ describe('an answer that its client does not read', () => {
     const server = await TestServer.start({ app: { largeAnswers } });
     // In JSON each takes six bytes, and with one character beyond Latin-1 twice as many in the heap.
     await server.post('/set/k', `${'\u0001'.repeat(4_000_000)}€`);
-    gc();
+    collectGarbage();
     const before = process.memoryUsage().heapUsed;
     const client = await server.open();
     client.socket.pause();
     client.socket.write('GET /get/k HTTP/1.1\r\nHost: localhost\r\nAccept: application/json\r\n\r\n');
     await until(() => largeAnswers.usedBytes > 0);
     await settled();
-    gc();
+    collectGarbage();
     expect((process.memoryUsage().heapUsed - before) / 2 ** 20, 'MiB').to.be.below(20);
     client.close();
     await server.stop();

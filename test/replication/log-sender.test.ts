@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect } from 'chai';
 import { LIMITS } from '../../lib/base/limits.ts';
 import type { TransportRequest, TransportResponse } from '../../lib/env/transport.ts';
@@ -9,6 +10,7 @@ import { StreamDecoder, type StreamRecord } from '../../lib/replication/stream-p
 import { type Logger, SILENT_LOGGER } from '../../lib/observe/logger.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { CommitUnderTest, EPOCH } from '../commit/commit-under-test.ts';
+import { collectGarbage } from '../support/collect-garbage.ts';
 import { noMetrics } from '../support/no-metrics.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
@@ -263,6 +265,25 @@ describe('LogSender', () => {
     expect(sender.followers[0]).to.include({ durableLsn: 2, appliedLsn: 2 });
     expect(response.abort?.aborted).to.be.true;
     await stream.leave();
+  });
+
+  it('keeps no confirmation in memory while the stream lives', async () => {
+    const { serve, sender } = await senderUnderTest();
+    const response = await serve(`after=0&node=${nodeId(1)}`);
+    const sent: WeakRef<Buffer>[] = [];
+    let keptCount = Number.NaN;
+    async function* body(): AsyncGenerator<Buffer> {
+      while (sent.length < 1_000) {
+        const line = encodeConfirmation({ epochId: EPOCH.id, durableLsn: 0, appliedLsn: 0, isReady: true, membersDigest: '' });
+        sent.push(new WeakRef(line));
+        yield line;
+      }
+      await nextTurn();
+      collectGarbage();
+      keptCount = sent.filter((line) => line.deref() !== undefined).length;
+    }
+    await sender.takeConfirmations({ method: 'POST', target: `/peer/confirm?stream=${response.headers['shiplog-stream']}`, headers: {}, body: body() });
+    expect(keptCount).to.be.below(10);
   });
 
   it('goes on counting a node that came back while somebody was having it forgotten', async () => {

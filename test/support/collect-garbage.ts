@@ -1,0 +1,7 @@
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+
+setFlagsFromString('--expose-gc');
+
+/** Runs a full collection now. */
+export const collectGarbage = runInNewContext('gc') as () => void;
