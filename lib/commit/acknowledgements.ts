@@ -58,7 +58,7 @@ export class Acknowledgements {
 
   /** Has anybody waited in the last seconds? */
   get isInUse(): boolean {
-    return this.#options.clock.monotonicMs() - this.#lastWaitMs < IN_USE_MS;
+    return this.waiterCount > 0 || this.#nowMs() - this.#lastWaitMs < IN_USE_MS;
   }
 
   get waiterCount(): number {
@@ -73,7 +73,7 @@ export class Acknowledgements {
   admit(asked: AckLevel | undefined, server: { readonly ackDefault: AckLevel; readonly ackMinimum: AckLevel }): AckLevel {
     const level = strongerAck(asked ?? server.ackDefault, server.ackMinimum);
     if (level === 'step' && !keepsStep(server)) throw new ShiplogError('bad-request', 'ack=step needs ackDefault or ackMinimum "step" on the primary: no replica is in step otherwise');
-    if (level === 'memory' || level === 'local') return level;
+    if (level === 'memory' || level === 'local' || level === 'step') return level;
     const others = this.#options.others();
     if (typeof asked === 'number' && asked > others.length) throw new ShiplogError('too-few-members', `ack=${asked} asks for ${counted(asked, 'replica')}, the cluster has ${others.length}`);
     const counting = others.filter(({ durableLsn }) => durableLsn !== null).length;
@@ -99,7 +99,6 @@ export class Acknowledgements {
       const standing = this.#standing();
       if (waiter.lsn <= this.#reachedLsn(level, standing)) return waiter.onReached(holdersOf(waiter.lsn, standing));
     }
-    this.#lastWaitMs = this.#nowMs();
     this.#insert(level, waiter);
     this.#timer.watch(waiter.deadlineMs);
   }
@@ -120,6 +119,7 @@ export class Acknowledgements {
 
   #endLate(late: readonly AcknowledgementWaiter[]): void {
     const ended = new Set(late);
+    if (late.length > 0) this.#lastWaitMs = this.#nowMs();
     for (const [level, waiters] of this.#waiting) this.#waiting.set(level, waiters.filter((waiter) => !ended.has(waiter)));
     for (const waiter of late) waiter.onLate();
   }
@@ -133,6 +133,7 @@ export class Acknowledgements {
       let count = 0;
       while (count < waiters.length && waiters[count]!.lsn <= reachedLsn) count += 1;
       if (count === 0) continue;
+      this.#lastWaitMs = this.#nowMs();
       for (const waiter of waiters.splice(0, count)) waiter.onReached(holdersOf(waiter.lsn, standing));
     }
   }
@@ -179,6 +180,9 @@ function replicasOf(level: AckLevel, others: number): number {
   return typeof level === 'number' ? level : 0;
 }
 
+/** @param standing sorted, the highest first. */
 function holdersOf(lsn: number, standing: readonly number[]): number {
-  return standing.filter((durableLsn) => durableLsn >= lsn).length;
+  let count = 0;
+  while (count < standing.length && standing[count]! >= lsn) count += 1;
+  return count;
 }

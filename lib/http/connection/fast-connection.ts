@@ -23,8 +23,6 @@ import { WriteShortcut } from './node-insides.ts';
 
 export const PENDING_MAX = 256;
 const UNSENT_BYTES_MAX = 64 * KIB;
-/** Over TLS, requests up to this length wait for those of other connections. */
-const WAITING_BYTES_MAX = 4 * KIB;
 /** A head in more pieces than this is not worth being put together here. */
 const PIECES_MAX = 16;
 /** Beyond what clients are told, as in node:http: the last request may be on its way. */
@@ -151,10 +149,6 @@ export class FastConnection implements RequestSource, AnswerListener<SocketReque
     this.#wantedBytes = undefined;
     this.#restPieces += 1;
     this.#planTurn();
-    if (this.#output.isEncrypted && this.#rest.length === 0 && chunk.length <= WAITING_BYTES_MAX) {
-      this.#rest = chunk;
-      return;
-    }
     this.#collectAnswers();
     const bytes = this.#rest.length === 0 ? chunk : this.#joined(chunk);
     const rest = this.#mayTake() ? this.#takeRequests(bytes) : bytes;
@@ -384,17 +378,6 @@ export class FastConnection implements RequestSource, AnswerListener<SocketReque
     if (this.#isTurnPlanned) return;
     this.#isTurnPlanned = true;
     this.#path.planTurn(this);
-  }
-
-  /**
-   * Carries out what has come over TLS, before any connection has its turn: to decrypt and to encrypt pushes all else out of the processor's
-   * caches, so each is done for all of them together.
-   */
-  takeWaiting(): void {
-    if (!this.#output.isEncrypted || this.#rest.length === 0 || this.#wantedBytes !== undefined || this.#isGone || this.#isEnding || this.#socket.destroyed) return;
-    this.#collectAnswers();
-    if (this.#mayTake()) this.#keep(this.#takeRequests(this.#rest), true);
-    this.#holdAnswers();
   }
 
   /** What was planned: does all that can be done now. */

@@ -161,7 +161,6 @@ export class FastPath {
   takeTurns(): void {
     const turns = this.#turns;
     this.#turns = [];
-    for (const each of turns) if (!this.output.isFull) each.takeWaiting();
     for (const each of turns) each.takeTurn();
   }
 

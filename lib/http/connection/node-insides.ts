@@ -50,13 +50,12 @@ export class InputBuffer {
 
   /**
    * From here on `socket` gives what it receives to `onBytes` instead of its stream; the bytes are valid until that
-   * returns. Where that can't be, and for what is put back, it tells of `data` as ever. So it does over TLS, where decrypting
-   * costs far more than memory.
+   * returns. Where that can't be, and for what is put back, it tells of `data` as ever.
    * @returns what gives further bytes to the stream.
    */
   open(socket: Socket, onBytes: (bytes: Buffer) => void): () => void {
     const insides = insidesOf(socket);
-    if (NAMES === undefined || socket instanceof TLSSocket || insides._handle?.useUserBuffer === undefined) return () => {};
+    if (NAMES === undefined || insides._handle?.useUserBuffer === undefined) return () => {};
     const { buffer, onRead } = NAMES;
     const setOnRead = (listener: OnRead): void => void (insides[onRead] = listener);
     setOnRead((length) => {
@@ -100,7 +99,7 @@ function namesOfOnRead(): { readonly buffer: symbol; readonly onRead: symbol } |
  */
 export class WriteShortcut {
   readonly #socket: Socket;
-  readonly isEncrypted: boolean;
+  readonly #isEncrypted: boolean;
   readonly #onDrain: () => void;
   /** Writes that the system has not taken yet. */
   #pendingCount = 0;
@@ -109,19 +108,20 @@ export class WriteShortcut {
   /** @param onDrain called when the system has taken everything, after a time in which it had not. Of TLS the stream's `drain` says so. */
   constructor(socket: Socket, onDrain: () => void) {
     this.#socket = socket;
-    this.isEncrypted = socket instanceof TLSSocket;
+    this.#isEncrypted = socket instanceof TLSSocket;
     this.#onDrain = onDrain;
   }
 
   /** The system has not taken everything yet, and what was written must not change. */
   get isBusy(): boolean {
-    return this.#pendingCount > 0 || (this.isEncrypted && this.#socket.writableNeedDrain);
+    return this.#pendingCount > 0 || (this.#isEncrypted && this.#socket.writableNeedDrain);
   }
 
   /** @param isOwn nobody changes the bytes later */
   write(bytes: Uint8Array, isOwn = false): void {
-    if (this.isEncrypted) {
-      this.#socket.write(isOwn ? bytes : Buffer.from(bytes));
+    if (this.#isEncrypted) {
+      // An idle stream encrypts the bytes before `write` returns.
+      this.#socket.write(isOwn || this.#socket.writableLength === 0 ? bytes : Buffer.from(bytes));
       return;
     }
     this.#pendingCount += 1;
