@@ -3,14 +3,19 @@
  * only for a generator that sends each request in one piece and waits for its answer, as ours do.
  */
 import type { Socket } from 'node:net';
+import type { BareLog } from './bare-log.ts';
 
 const GET = 'G'.charCodeAt(0);
 
-export function answerBarely(valueBytes: number): (socket: Socket) => void {
+export function answerBarely(valueBytes: number, log?: BareLog): (socket: Socket) => void {
   const getAnswer = answerWith('v'.repeat(valueBytes));
   const okAnswer = answerWith('OK');
   return (socket) => {
-    socket.on('data', (chunk: Buffer) => socket.write(chunk[0] === GET ? getAnswer : okAnswer));
+    socket.on('data', (chunk: Buffer) => {
+      if (chunk[0] === GET) socket.write(getAnswer);
+      else if (log === undefined) socket.write(okAnswer);
+      else log(chunk, () => socket.write(okAnswer));
+    });
     socket.on('error', () => socket.destroy());
   };
 }

@@ -1,13 +1,9 @@
 /** A body that nobody reads yet: whoever sends one may have no token, and wait behind an answer that he does not take. */
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { expect } from 'chai';
 
 import { settled } from '../support/until.ts';
 import { TestServer } from './test-server.ts';
-
-setFlagsFromString('--expose-gc');
-const gc = runInNewContext('gc') as () => void;
+import { collectGarbage } from '../support/collect-garbage.ts';
 
 describe('a body in chunks of one byte', () => {
   let server: TestServer;
@@ -28,12 +24,12 @@ describe('a body in chunks of one byte', () => {
     ['of one behind it', `${waiting}\r\nPOST /set/k HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n`],
   ] as const) {
     it(`takes no more memory than it has bytes, mostly: ${where}`, async () => {
-      gc();
+      collectGarbage();
       const before = process.memoryUsage().heapUsed;
       const clients = await Promise.all(Array.from({ length: 8 }, () => server.open()));
       for (const client of clients) client.socket.write(head + chunks);
       for (let count = 0; count < 20; count += 1) await settled();
-      gc();
+      collectGarbage();
       expect((process.memoryUsage().heapUsed - before) / 2 ** 20, 'MiB').to.be.below(16);
       for (const client of clients) client.close();
       shown.resolve();

@@ -1,14 +1,10 @@
 /** Who may not write must not be able to keep those out who may. */
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { expect } from 'chai';
 
 import { BodyBudget } from '../../lib/base/body-budget.ts';
 import { settled } from '../support/until.ts';
 import { TestServer } from './test-server.ts';
-
-setFlagsFromString('--expose-gc');
-const gc = runInNewContext('gc') as () => void;
+import { collectGarbage } from '../support/collect-garbage.ts';
 const READER = 'r'.repeat(43);
 const WRITER = 'w'.repeat(43);
 
@@ -57,7 +53,7 @@ describe('the memory for request bodies', () => {
     server.node.whenMissing = () => shown.promise;
     const clients = await Promise.all(Array.from({ length: 4 }, () => server.open()));
     const heap = (): number => {
-      gc();
+      collectGarbage();
       return process.memoryUsage().heapUsed;
     };
     const before = heap();

@@ -43,6 +43,9 @@ export const CALLS: readonly Call[] = [
   { name: 'SET as JSON', plain: 'SET', method: 'POST', path: '/set/{}', headers: { ...JSON_TYPE, Accept: 'application/json' }, body: `"${VALUE}"` },
   { name: 'SET with `If-Match`', plain: 'SET', method: 'POST', path: '/set/{}', headers: { ...TEXT, 'If-Match': '*' }, body: VALUE },
   { name: 'SET refused by `If-None-Match`', plain: 'SET', method: 'POST', path: '/set/{}', headers: { ...TEXT, 'If-None-Match': '*' }, body: VALUE, status: 412 },
+  { name: 'SET with `ttl`', plain: 'SET', atLeast: 0.9, method: 'POST', path: '/set/{}?ttl=1h', headers: TEXT, body: VALUE },
+  { name: '`/touch`', plain: 'SET', method: 'POST', path: '/touch/{}?ttl=never' },
+  { name: '`/incr`', plain: 'SET', method: 'POST', path: '/incr/count-{}' },
   { name: 'DELETE of missing keys', plain: 'SET', method: 'DELETE', path: '/del/none{}', status: 404 },
   { name: '`/batch` of 10, by keys', plain: 'SET', keys: 10, atLeast: 4, aim: 6, method: 'POST', path: '/batch', headers: JSON_TYPE, body: JSON.stringify({ operations: TEN.map((set) => ({ set, value: VALUE })) }) },
 ];

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { TestCa } from '../../support/test-ca.ts';
 import { SERVER_CORE } from '../bench-process.ts';
 import { fill } from '../generated-load.ts';
-import { table, whole } from '../markdown.ts';
+import { table, whole, withRange } from '../markdown.ts';
 import { median } from '../statistics.ts';
 import { type Call, loadByWrk } from './calls.ts';
 import { type Rig, until, untilReady } from './rig.ts';
@@ -16,7 +16,7 @@ const CALLS: Readonly<Record<'GET' | 'SET', Call>> = {
   GET: { name: 'GET', method: 'GET', path: '/get/{}', headers: { Authorization: `Bearer ${TOKEN}` } },
   SET: { name: 'SET', method: 'POST', path: '/set/{}', headers: { Authorization: `Bearer ${TOKEN}`, 'Content-Type': 'text/plain' }, body: 'v'.repeat(32) },
 };
-const SERVERS = ['plain', 'with tokens', 'over TLS', 'bare node:tls'] as const;
+const SERVERS = ['plain', 'with tokens', 'over TLS', 'bare node:tls', 'bare node:tls that syncs'] as const;
 const POLL_MS = 50;
 /** All are in memory after the first loads. Of more, most reads over TLS would come from the disk, and hardly any of the faster ones. */
 const KEYS_MAX = 10_000;
@@ -39,17 +39,18 @@ export async function measureGuarded(rig: Rig): Promise<readonly GuardedRound[]>
   const { certFile, keyFile } = new TestCa(files).issue('server');
   const tokenFile = join(files, 'tokens');
   writeFileSync(tokenFile, `client-write ${TOKEN}\n`, { mode: 0o600 });
-  const bare = rig.start([process.execPath, join(import.meta.dirname, '../bare-tls.ts'), certFile, keyFile, String(rig.options.valueBytes)], SERVER_CORE);
+  const startBare = (...log: readonly string[]): Promise<string> => rig.start([process.execPath, join(import.meta.dirname, '../bare-tls.ts'), certFile, keyFile, String(rig.options.valueBytes), ...log], SERVER_CORE).readyUrl();
   const urls = {
     plain: await startFilled(rig, []),
     'with tokens': await startFilled(rig, ['--token-file', tokenFile]),
     'over TLS': await startFilled(rig, ['--cert-file', certFile, '--key-file', keyFile]),
-    'bare node:tls': await bare.readyUrl(),
+    'bare node:tls': await startBare(),
+    'bare node:tls that syncs': await startBare(join(files, 'log')),
   };
-  return await rig.rounds(async (_count, onStep) => {
+  return await rig.rounds(async (count, onStep) => {
     const measure = async (what: keyof typeof CALLS): Promise<GuardedRound['GET']> => {
       const figures: Partial<Record<(typeof SERVERS)[number], number>> = {};
-      for (const server of SERVERS) {
+      for (const server of count % 2 === 0 ? SERVERS.toReversed() : SERVERS) {
         onStep(`${what}, ${server}`);
         const { requests, seconds } = await loadByWrk(urls[server], CALLS[what], optionsOf(rig));
         figures[server] = requests / seconds;
@@ -85,7 +86,8 @@ export function renderGuarded(rounds: readonly GuardedRound[], { connections, ke
     ratioFinding(`${what} with a token`, rounds.map((round) => round[what]['with tokens'] / round[what].plain), '× without', { atLeast: 0.8, aim: 0.95 }),
     ratioFinding(`${what} over TLS`, rounds.map((round) => round[what]['over TLS'] / round[what]['bare node:tls']), '× bare node:tls', { atLeast: 0.8, aim: 0.95 }),
   ]);
+  findings.push(ratioFinding('SET over TLS', rounds.map(({ SET }) => SET['over TLS'] / SET['bare node:tls that syncs']), '× bare node:tls that syncs', { atLeast: 0.8, aim: 0.95 }));
   const rows = SERVERS.map((server) => [server, ...(['GET', 'SET'] as const).map((what) => whole(median(rounds.map((round) => round[what][server]))))]);
-  const method = `wrk, ${connections} connections, ${whole(keys)} keys. The bare server answers each request with the same bytes, and parses nothing.`;
+  const method = `wrk, ${connections} connections, ${whole(keys)} keys. The bare server answers each request with the same bytes, and parses nothing. The one that syncs first writes each SET to a file, in groups as Shiplog does. It reaches ${withRange(rounds.map(({ SET }) => SET['bare node:tls that syncs'] / SET['bare node:tls']))} × the other's SETs.`;
   return { findings, text: [method, '', ...table(['requests/s', 'GET', 'SET'], rows)].join('\n') };
 }

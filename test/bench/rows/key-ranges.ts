@@ -1,6 +1,6 @@
 /** Keys by their order: what a page of them takes in a small table and in a huge one, and what it takes to delete many. */
 import { keyAt } from '../../../lib/bench/protocol.ts';
-import { ms, table, whole } from '../markdown.ts';
+import { ms, table, whole, withRange } from '../markdown.ts';
 import { median } from '../statistics.ts';
 import { readP99Ms } from './deleted-keys.ts';
 import { importKeys } from './import-lines.ts';
@@ -15,13 +15,16 @@ const PAGE_KEYS = 1_000;
 const PAGES = 50;
 /** They stay, and are read meanwhile. */
 const READ_KEYS = 100;
-const READ_S = 15;
 const POLL_MS = 100;
 
 export interface KeyRangesResult {
   /** Of each page. */
   readonly smallMs: readonly number[];
   readonly hugeMs: readonly number[];
+  readonly deletions: readonly Deletion[];
+}
+
+interface Deletion {
   readonly deletingS: number;
   readonly idleP99Ms: number;
   readonly deletingP99Ms: number;
@@ -33,21 +36,24 @@ export const keyRanges: Row = {
 };
 
 export async function measureKeyRanges(rig: Rig): Promise<KeyRangesResult> {
-  const { keys, valueBytes, seconds, onStep } = rig.options;
-  const small = await pagesOf(rig, SMALL * keys);
-  const huge = await pagesOf(rig, HUGE * keys);
+  const { keys, valueBytes, seconds } = rig.options;
+  const smallMs = await pagesOf(rig, SMALL * keys);
+  const hugeMs = await pagesOf(rig, HUGE * keys);
 
   const node = await rig.serve({ dataDirectory: rig.newPath('key-ranges'), core: null });
-  await importKeys(node.url, DELETED * keys, valueBytes);
-  await untilApplied(node);
-  onStep('reads, and nothing else');
-  const idleP99Ms = await readP99Ms(node.url, rig.options, seconds);
-  onStep(`deleting ${DELETED * keys} keys`);
-  const deleting = deleteFrom(node, keyAt(READ_KEYS));
-  // Where the reads fail, that is what matters.
-  deleting.catch(() => {});
-  const deletingP99Ms = await readP99Ms(node.url, rig.options, Math.min(seconds, READ_S));
-  return { smallMs: small, hugeMs: huge, idleP99Ms, deletingP99Ms, deletingS: await deleting };
+  // Reads last as long as the deletion of the round before.
+  let readS = seconds;
+  const deletions = await rig.rounds(async (_count, onStep) => {
+    await importKeys(node.url, DELETED * keys, valueBytes);
+    await untilApplied(node);
+    onStep('reads, and nothing else');
+    const idleP99Ms = await readP99Ms(node.url, rig.options, readS);
+    onStep(`deleting ${DELETED * keys} keys`);
+    const [deletingS, deletingP99Ms] = await Promise.all([deleteFrom(node, keyAt(READ_KEYS)), readP99Ms(node.url, rig.options, readS)]);
+    readS = deletingS;
+    return { deletingS, idleP99Ms, deletingP99Ms };
+  });
+  return { smallMs, hugeMs, deletions };
 }
 
 async function pagesOf(rig: Rig, keys: number): Promise<readonly number[]> {
@@ -79,23 +85,23 @@ async function deleteFrom({ url }: RunningNode, first: string): Promise<number> 
   return (performance.now() - startMs) / 1_000;
 }
 
-export function renderKeyRanges({ smallMs, hugeMs, deletingS, idleP99Ms, deletingP99Ms }: KeyRangesResult, { keys, connections, valueBytes }: RowsOptions): RowReport {
+export function renderKeyRanges({ smallMs, hugeMs, deletions }: KeyRangesResult, { keys, connections, valueBytes }: RowsOptions): RowReport {
   const larger = median(hugeMs) / median(smallMs);
-  const slower = deletingP99Ms / idleP99Ms;
+  const slower = deletions.map(({ deletingP99Ms, idleP99Ms }) => deletingP99Ms / idleP99Ms);
+  const all = (figure: keyof Deletion): readonly number[] => deletions.map((deletion) => deletion[figure]);
   const method = `${PAGES} pages of ${whole(PAGE_KEYS)} keys each, from all over the table, one after the other. Then ${whole(DELETED * keys)} keys with values of ${valueBytes} bytes are deleted by one request, all but ${READ_KEYS}, which ${connections} connections read meanwhile.`;
   const rows = [
     [`a page, ${whole(SMALL * keys)} keys`, ms(median(smallMs))],
     [`a page, ${whole(HUGE * keys)} keys`, ms(median(hugeMs))],
-    ['p99 of GET, idle', ms(idleP99Ms)],
-    ['p99 of GET, while keys are deleted', ms(deletingP99Ms)],
+    ['p99 of GET, idle', ms(median(all('idleP99Ms')))],
+    ['p99 of GET, while keys are deleted', ms(median(all('deletingP99Ms')))],
   ];
   return {
     findings: [
       { what: `a page of keys, ${whole(HUGE * keys)} in the table`, measured: `${larger.toFixed(2)} × ${whole(SMALL * keys)}`, atLeast: atMost([larger], 3, '×'), aim: null },
-      { what: `${whole(DELETED * keys)} keys deleted by one request`, measured: `${deletingS.toFixed(1)} s`, atLeast: atMost([deletingS], 15, 's'), aim: null },
-      { what: 'p99 of GET while they are deleted', measured: `${slower.toFixed(2)} × idle`, atLeast: atMost([slower], 2, '×'), aim: null },
+      { what: `${whole(DELETED * keys)} keys deleted by one request`, measured: `${withRange(all('deletingS'))} s`, atLeast: atMost(all('deletingS'), 15, 's'), aim: null },
+      { what: 'p99 of GET while they are deleted', measured: `${withRange(slower)} × idle`, atLeast: atMost(slower, 2, '×'), aim: null },
     ],
-    isSingleRun: true,
     text: [method, '', ...table(['', 'took'], rows)].join('\n'),
   };
 }

@@ -46,7 +46,7 @@ export interface Row {
 
 /** Higher is better. @param values one of each round; their median counts. @param unit what follows the figure */
 export function atLeast(values: readonly number[], bound: number, unit: string): Goal {
-  return { text: `${bound.toFixed(1)} ${unit}`, isReached: median(values) >= bound };
+  return { text: `${Number.isInteger(bound) ? bound.toFixed(1) : bound} ${unit}`, isReached: median(values) >= bound };
 }
 
 /** Lower is better. */

@@ -175,7 +175,7 @@ describe('npm run bench -- --rows', () => {
     it('key-ranges: pages of both tables, and keys that are deleted while others are read', async () => {
       const result = await withRig({}, measureKeyRanges);
       for (const times of [result.smallMs, result.hugeMs]) expect(times).to.have.length(50);
-      expect(result.deletingS).to.be.above(0);
+      expect(result.deletions[0]!.deletingS).to.be.above(0);
       expectReport(renderKeyRanges(result, options), '5,000 keys', '≤ 15 s', '≤ 2 ×');
     });
 

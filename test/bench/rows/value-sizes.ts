@@ -63,6 +63,6 @@ export function renderValueSizes(results: readonly SizeResult[], { connections }
     return ratioFinding(`${what.toUpperCase()} of ${bytes / 1_000} KB`, ratios, '× redis', SIZES.find((size) => size.bytes === bytes)![what]);
   });
   const rows = each.map(({ bytes, what, loads }) => [`${what.toUpperCase()} of ${bytes / 1_000} KB`, ...PEERS.map((peer) => whole(median(loads.map((load) => load[peer].load.requestsPerS))))]);
-  const method = `The generator of \`shiplog bench\`, ${connections} connections; as many keys as make 100 MB, at most ${whole(TABLE_BYTES_MAX / SIZES[0].bytes)}. Redis has \`appendfsync always\`. Nothing is pinned.`;
+  const method = `The generator of \`shiplog bench\`, ${connections} connections; as many keys as make ${TABLE_BYTES_MAX / 1e6} MB. Redis has \`appendfsync always\`. Nothing is pinned.`;
   return { findings, text: [method, '', ...table(['requests/s', ...PEERS], rows)].join('\n') };
 }
