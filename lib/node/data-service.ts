@@ -101,12 +101,7 @@ export class DataService {
 
   async *deleteKeys(range: KeyRange, durability: WriteDurability = {}): AsyncGenerator<KeyRemoval, void> {
     const engine = await this.#withAllApplied();
-    const watch = engine.table.watchKeys();
-    try {
-      yield* deleteKeys({ listed: this.#listed(engine), watch, clock: this.#core.options.environment.clock, deleteFound: (keys, isMeant) => this.#deleteFound(engine, keys, isMeant, durability) }, range);
-    } finally {
-      watch.close();
-    }
+    yield* deleteKeys({ listed: this.#listed(engine), table: engine.table, clock: this.#core.options.environment.clock, deleteFound: (keys, isMeant) => this.#deleteFound(engine, keys, isMeant, durability) }, range);
   }
 
   async #deleteFound(foundIn: Engine, keys: readonly string[], isMeant: (key: string) => boolean, durability: WriteDurability): Promise<KeyRemoval> {

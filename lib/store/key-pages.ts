@@ -4,7 +4,10 @@ import { type KeyBounds, type KeyDetail, behindAll, foldedKey } from '../base/ke
 import { readAppliedState } from './schema.ts';
 import type { KeyPage, KeyPageRequest, ListedKey, ListedRange } from '../table/store.ts';
 
-export function readKeyPage(database: Database, request: KeyPageRequest): KeyPage {
+/** A page on its way between threads. Entries that are nothing but keys travel as strings, which take a third of the time of objects. */
+export type SentKeyPage = Omit<KeyPage, 'entries'> & { readonly entries: readonly (ListedKey | string)[] };
+
+export function readKeyPage(database: Database, request: KeyPageRequest): SentKeyPage {
   return inOneState(database, () => {
     const page = new PageInMaking(database, request);
     page.fill();
@@ -34,7 +37,7 @@ function parametersOf({ bounds: { low, high }, nowMs, throughLsn }: ListedRange)
 const COLUMNS: Readonly<Record<KeyDetail, string>> = { key: 'key', position: 'key, lsn, expires_at_ms AS expiresAtMs', value: 'key, lsn, expires_at_ms AS expiresAtMs, value' };
 
 class PageInMaking {
-  entries: ListedKey[] = [];
+  entries: (ListedKey | string)[] = [];
   isLast = false;
   readonly #database: Database;
   readonly #request: KeyPageRequest;
@@ -52,14 +55,14 @@ class PageInMaking {
     const statement = statementOf(this.#database, `SELECT ${COLUMNS[detail]} FROM kv WHERE ${conditionOf(this.#request)} ORDER BY key${isReverse ? ' DESC' : ''} LIMIT ?`);
     if (delimiter === undefined && detail !== 'value') {
       // Faster than one row at a time.
-      const rows = statement.all(...parametersOf(this.#request), limit + 1);
+      const rows = statement.pluck(detail === 'key').all(...parametersOf(this.#request), limit + 1);
       this.isLast = rows.length <= limit;
       this.entries = rows.slice(0, limit);
       return;
     }
     for (;;) {
       let folded: string | undefined;
-      for (const row of statement.iterate(...parametersOf({ ...this.#request, bounds: this.#bounds }), NO_LIMIT)) {
+      for (const row of statement.pluck(false).iterate(...parametersOf({ ...this.#request, bounds: this.#bounds }), NO_LIMIT)) {
         folded = foldedKey(row.key, prefix, delimiter);
         if (this.#isFull(folded === undefined ? row.value : undefined)) return;
         if (folded !== undefined) break;

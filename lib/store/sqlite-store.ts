@@ -349,8 +349,9 @@ export class SqliteStore implements Store {
     return this.#inTask('count', (thread) => thread.call('countRows', undefined));
   }
 
-  keyPage(request: KeyPageRequest): Promise<KeyPage> {
-    return this.#list((thread) => thread.call('keyPage', request));
+  async keyPage(request: KeyPageRequest): Promise<KeyPage> {
+    const page = await this.#list((thread) => thread.call('keyPage', request));
+    return { ...page, entries: page.entries.map((entry) => (typeof entry === 'string' ? { key: entry } : entry)) };
   }
 
   countKeys(range: ListedRange): Promise<{ readonly lsn: number; readonly count: number }> {

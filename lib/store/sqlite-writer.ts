@@ -8,6 +8,7 @@ import { RollingDigest } from '../table/rolling-digest.ts';
 import type { RowHints } from '../table/row-hints.ts';
 import type { RowsCheck } from '../table/store.ts';
 import { type AnswerBounds, AnswerTable, type LoggedAnswer } from './answer-table.ts';
+import { ShortSleeps } from './short-sleeps.ts';
 import { allowDeadlines, givesSpaceBack, readAppliedState, replaceEpochs } from './schema.ts';
 import { sqliteCodeOf } from './sqlite-code.ts';
 import type { ApplyRequest, EmptyWalRequest } from './store-calls.ts';
@@ -46,6 +47,7 @@ export class SqliteWriter {
   readonly #digest: RollingDigest;
   readonly #hints: RowHints;
   readonly #answers: AnswerTable;
+  readonly #sleeps = new ShortSleeps();
   #passedRows = 0;
   /** A full disk was in the way when deletes should have given space back. */
   #owesSpace: boolean;
@@ -208,6 +210,7 @@ export class SqliteWriter {
     for (let index = 0; operation.next(); index += 1) {
       if (operation.isAnswer) answers.push({ lsn: after.lsn + 1 + index, answer: decodeAnswer(bytes, operation) });
       if (!operation.isData) continue;
+      this.#sleeps.count(1);
       offsets[index] = operation.start;
       lastIndexes.set(bytes.toString('utf8', operation.keyStart, operation.valueStart), index);
     }
@@ -222,6 +225,7 @@ export class SqliteWriter {
     let rows: RowValues[number][] = [];
     let hasDeadline = false;
     for (const place of inOrderOf(rowIds, noRow)) {
+      this.#sleeps.count(1);
       const key = keys[place]!;
       const index = lastIndexes.get(key)!;
       const isNew = rowIds[place] === noRow;
@@ -249,6 +253,7 @@ export class SqliteWriter {
     for (let start = 0; start < keys.length; start += ROWS_PER_STATEMENT) {
       const some: (string | null)[] = keys.slice(start, start + ROWS_PER_STATEMENT);
       while (some.length < ROWS_PER_STATEMENT) some.push(null);
+      this.#sleeps.count(some.length);
       const found = this.#find.get(some)!;
       for (let at = start; at < keys.length && at < start + ROWS_PER_STATEMENT; at += 1) rowIds[at] = found[at - start] ?? noRow;
     }

@@ -4,7 +4,8 @@
  */
 import { type Epoch, EpochHistory, type LogPoint } from '../base/epoch-history.ts';
 import type { KeyedRow } from '../base/row.ts';
-import type { AppliedState, KeyPage, KeyPageRequest, ListedRange, RowsCheck } from '../table/store.ts';
+import type { AppliedState, KeyPageRequest, ListedRange, RowsCheck } from '../table/store.ts';
+import type { SentKeyPage } from './key-pages.ts';
 import type { AnswerBounds } from './answer-table.ts';
 
 export interface StoreCalls {
@@ -36,7 +37,7 @@ export interface StoreCalls {
   readonly copyTable: { readonly request: { readonly path: string }; readonly result: CopiedTable };
   /** One page of a copy, in the order of keys. */
   readonly rowsByKey: { readonly request: KeyedRowsRequest; readonly result: KeyedRowsPage };
-  readonly keyPage: { readonly request: KeyPageRequest; readonly result: KeyPage };
+  readonly keyPage: { readonly request: KeyPageRequest; readonly result: SentKeyPage };
   readonly countKeys: { readonly request: ListedRange; readonly result: { readonly lsn: number; readonly count: number } };
   readonly countRows: { readonly request: undefined; readonly result: number };
   /** Without `open`: the file is not a store yet. */

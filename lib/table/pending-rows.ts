@@ -110,11 +110,6 @@ export class PendingRows {
     return { lsn: this.#firstLsn + this.#slots[slot + LSN]!, fingerprint, outcome };
   }
 
-  /** Of the newest operation. */
-  get lastLsn(): number {
-    return this.#batches.at(-1)!.batch.lastLsn;
-  }
-
   /** As new, but with the memory that it has taken. */
   clear(): void {
     this.#length = 0;

@@ -17,7 +17,6 @@ import type { Logger } from '../observe/logger.ts';
 import type { Metrics } from '../observe/metrics.ts';
 import type { ClusterTime } from './cluster-time.ts';
 import { hashOfKey } from './key-hash.ts';
-import { type KeyWatch, WatchedRows } from './key-watch.ts';
 import { PendingRows } from './pending-rows.ts';
 import { RowCache } from './row-cache.ts';
 import type { DueKey, Store, TableDigest } from './store.ts';
@@ -63,7 +62,6 @@ export class VisibleTable {
   readonly #pending: PendingRows[] = [new PendingRows()];
   /** One that can be used again. */
   #sparePending: PendingRows | undefined;
-  readonly #watched = new WatchedRows();
   readonly #cache: RowCache;
   /** The key that is looked for. */
   readonly #keyBytes = Buffer.allocUnsafeSlow(CHARACTER_BYTES_MAX * LIMITS.keyBytesMax);
@@ -121,15 +119,13 @@ export class VisibleTable {
     return row !== undefined && this.#isOver(row) ? undefined : row;
   }
 
-  /** From here on, what happens to keys that the caller reads from the store: to be closed. */
-  watchKeys(): KeyWatch {
-    return this.#watched.open(this.applied.lsn, (key) => {
-      const end = this.#keyBytes.write(key, 'utf8');
-      const hash = hashOfKey(this.#keyBytes, 0, end);
-      let row = this.#pendingRow(this.#keyBytes, end, hash);
-      for (const rows of this.#watched.newestFirst) row = row === undefined ? rows.get(this.#keyBytes, 0, end, hash) : row;
-      return row;
-    });
+  /** Whether a key that the store had at `foundAtLsn` was written or deleted since. Memory tells, until the store moves on. */
+  hasChanged(key: string, foundAtLsn: number): boolean {
+    const end = this.#keyBytes.write(key, 'utf8');
+    const pending = this.#pendingRow(this.#keyBytes, end, hashOfKey(this.#keyBytes, 0, end));
+    if (pending === undefined && this.applied.lsn <= foundAtLsn) return false;
+    const row = pending === undefined ? this.#options.store.get(key) : pending;
+    return row == null || row.lsn > foundAtLsn;
   }
 
   /** Of the last operation on this key, or of a later one where the store has it. */
@@ -411,7 +407,7 @@ export class VisibleTable {
 
   #forgetOldest(): void {
     const rows = this.#pending.shift()!;
-    if (this.#watched.keep(rows) || rows.sizeBytes > SPARE_BYTES_MAX) return;
+    if (rows.sizeBytes > SPARE_BYTES_MAX) return;
     rows.clear();
     this.#sparePending = rows;
   }

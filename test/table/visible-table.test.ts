@@ -56,35 +56,20 @@ describe('VisibleTable', () => {
     expect(valueInMemory()).to.equal('once more');
   });
 
-  it('tells a watch what has happened to keys since, whether the store has it by now or not', async () => {
+  it('tells what has happened to keys since, whether the store has it by now or not', async () => {
     const test = await CommitUnderTest.create();
     for (const key of ['same', 'changed', 'gone', 'pending']) await test.clock.until(test.put(key, 'a'));
     await test.clock.until(test.table.appliedThrough(test.table.visible.lsn));
-    const watch = test.table.watchKeys();
     const lsn = test.table.visible.lsn;
     await test.clock.until(test.put('changed', 'b'));
     await test.clock.until(test.delete('gone'));
     await test.clock.until(test.table.appliedThrough(test.table.visible.lsn));
     const appliedLsn = test.table.applied.lsn;
     await test.clock.until(test.put('pending', 'b'));
-    const changed = (): readonly string[] => ['same', 'changed', 'gone', 'pending'].filter((key) => watch.hasChanged(key, lsn));
-    expect(changed()).to.deep.equal(['changed', 'gone', 'pending']);
-    expect(watch.hasChanged('changed', lsn + 1), 'written up to there').to.equal(false);
-    watch.moveTo(appliedLsn);
-    expect(changed(), 'read from the store after that').to.deep.equal(['pending']);
-    watch.close();
-    expect(changed(), 'nobody knows any more').to.have.length(4);
-  });
-
-  it('gives a watch up where more is written than there is memory for', async () => {
-    const test = await CommitUnderTest.create();
-    const watch = test.table.watchKeys();
-    for (let count = 0; count < 12; count += 1) {
-      await test.clock.until(test.put('key', 'x'.repeat(12 * 2 ** 20)));
-      await test.clock.until(test.table.appliedThrough(test.table.visible.lsn));
-    }
-    expect(watch.isLost).to.equal(true);
-    expect(watch.hasChanged('other', 0)).to.equal(true);
+    const changedSince = (foundAtLsn: number, keys: readonly string[]): readonly string[] => keys.filter((key) => test.table.hasChanged(key, foundAtLsn));
+    expect(changedSince(lsn, ['same', 'changed', 'gone', 'pending'])).to.deep.equal(['changed', 'gone', 'pending']);
+    expect(changedSince(lsn + 1, ['changed']), 'written up to there').to.deep.equal([]);
+    expect(changedSince(appliedLsn, ['same', 'changed', 'pending']), 'read from the store after that').to.deep.equal(['pending']);
   });
 
   it('keeps the later write of a key in memory when an earlier one is applied', async () => {
