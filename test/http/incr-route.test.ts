@@ -46,6 +46,7 @@ describe('the increment route', () => {
     expect(server.node.rows.has('new')).to.equal(false);
   });
 
+  // redis#4548
   it('limits how often something happens in a time, in one request', async () => {
     const attempt = (): Promise<Response> => server.post('/incr/login/ann?ttl=1m&max=2', '');
     expect([await (await attempt()).text(), await (await attempt()).text()]).to.deep.equal(['1', '2']);

@@ -29,6 +29,7 @@ describe('the list of keys', () => {
     expect(await lines('/keys?prefix=none')).to.deep.equal([]);
   });
 
+  // deno#19798
   it('never leaves its prefix and its range, whatever the direction', async () => {
     expect(await lines('/keys?prefix=user/&from=a')).to.deep.equal(['user/ann', 'user/bob/1', 'user/bob/2', 'user/%C3%A7a%20va']);
     expect(await lines('/keys?prefix=user/&from=user/b&before=user/bob/2')).to.deep.equal(['user/bob/1']);

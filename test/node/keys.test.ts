@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import sinon from 'sinon';
 import type { KeyListRequest, KeyRemoval } from '../../lib/node/node-api.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 
@@ -18,6 +19,36 @@ describe('keys of a node', () => {
       expect(page).to.deep.include({ position, isLast: index === 0 });
       expect((await cluster.clock.until(replica.node.countKeys({ prefix: 'k' }))).count).to.equal(index + 1);
     }
+    await cluster.stopAll();
+  });
+
+  // redis#4906
+  it('are all on some page, though the table shrinks between pages', async () => {
+    const { cluster, primary } = await MemoryCluster.pair();
+    await primary.fill(100);
+    const all = await cluster.clock.until(keysOf(primary));
+    const listed: string[] = [];
+    for (let page = all.slice(0, 7) as readonly string[]; page.length > 0; page = await cluster.clock.until(keysOf(primary, { after: page.at(-1)!, limit: 7 }))) {
+      listed.push(...page);
+      await cluster.clock.until(Promise.all(page.map((key) => primary.node.write({ kind: 'delete', key }, {}))));
+    }
+    expect(listed).to.have.length(100).and.deep.equal(all);
+    await cluster.stopAll();
+  });
+
+  // consul#1278
+  it('are deleted with one sync for a hundred or more, also over several turns of the store', async () => {
+    const { cluster, primary, replica } = await MemoryCluster.pair({ segmentBytes: 1 << 22, checkpointOperations: 100_000 });
+    await replica.stop();
+    await primary.fill(34_000);
+    const syncs = sinon.spy();
+    Object.assign(primary.metrics, { syncSeconds: { observe: syncs } });
+    let deleted = 0;
+    await cluster.clock.until((async () => {
+      for await ({ deleted } of primary.node.deleteKeys({ prefix: 'key' }));
+    })());
+    expect(deleted).to.equal(34_000);
+    expect(syncs.callCount).to.be.within(1, 340);
     await cluster.stopAll();
   });
 
