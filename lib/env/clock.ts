@@ -1,6 +1,6 @@
 /**
  * Time, as the rest of the program may see it. Time-outs use the monotonic side only; wall-clock
- * time is data (it is written down and shown, nothing is decided by it within a node).
+ * time is data (it is written down and shown), and the only sign that a machine was suspended.
  */
 export interface Clock {
   /** Milliseconds, fractional, since some fixed moment; never goes back. */

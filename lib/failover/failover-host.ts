@@ -34,6 +34,8 @@ export interface FailoverHost {
   readonly isDamaged: boolean;
   /** What is wrong with the rows of its table, where something is. */
   readonly tableDamage: string | null;
+  /** Whether writes wait for replicas in step, by this node's configuration. */
+  readonly keepsStep: boolean;
   /** Operations beyond the fork may be set aside, whoever wrote them: an operator has said so, or nobody can have counted on them. */
   readonly isRejoinAllowed: boolean;
   peerState(): PeerState;

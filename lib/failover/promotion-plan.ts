@@ -26,6 +26,8 @@ export interface PromotionFacts {
   readonly fenceReason: string | null;
   /** What is wrong with the rows of this node's table, where something is. */
   readonly tableDamage?: string | null;
+  /** Whether writes wait for replicas in step. */
+  readonly keepsStep: boolean;
   readonly options: PromoteOptions;
   /** True once the answers were given after a promise: a stream that was alive before is no reason any more. */
   readonly havePromised: boolean;
@@ -166,6 +168,7 @@ function judgeFailover(facts: PromotionFacts, announcedLsn: number, warnings: st
     warnings.push(`${own.name} lost its data once, and has taken the primary's since. What it was before is still a member: afterwards, run shiplog forget ${own.name}`);
   }
   if (primaryNodeId !== null && !answers.has(primaryNodeId) && primaryNodeId !== own.nodeId) {
+    if (facts.keepsStep) warnings.push(`this loses nothing that was answered at ack=step without "Shiplog-Step: alone": a replica in step has each such write, and no replica has more than ${own.name}`);
     warnings.push('writes that only the old primary has will be in its salvage file when it comes back');
   }
   return null;

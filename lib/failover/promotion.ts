@@ -128,7 +128,7 @@ export class Promotion {
 
   #judge(asked: Asked, havePromised: boolean): JudgedPromotion {
     const own = this.#host.peerState();
-    return judgePromotion({ own, ...asked, primaryNodeId: this.#primaryNodeId(own, asked.answers), fenceReason: this.#host.fenceReason, tableDamage: this.#host.tableDamage, options: this.#options, havePromised });
+    return judgePromotion({ own, ...asked, primaryNodeId: this.#primaryNodeId(own, asked.answers), fenceReason: this.#host.fenceReason, tableDamage: this.#host.tableDamage, keepsStep: this.#host.keepsStep, options: this.#options, havePromised });
   }
 
   /** The primary of the last epoch that anybody heard of: the one that need not promise when it is gone. */

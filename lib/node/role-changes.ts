@@ -6,6 +6,7 @@ import { EpochHistory, type EpochRef, type LogPoint } from '../base/epoch-histor
 import { ShiplogError, isShiplogError, messageOf } from '../base/errors.ts';
 import type { EpochBeginKind, EpochEndOperation, Operation } from '../base/operation.ts';
 import { OWN_WRITE_LEVEL, WRITE_KINDS } from '../base/write-level.ts';
+import { keepsStep } from '../commit/acknowledgements.ts';
 import { DiskFullError } from '../env/disk.ts';
 import type { Environment } from '../env/environment.ts';
 import type { FailoverHost, FenceKind } from '../failover/failover-host.ts';
@@ -15,6 +16,7 @@ import type { PeerState } from '../failover/peer-state.ts';
 import type { Logger } from '../observe/logger.ts';
 import type { Follower } from '../replication/follower.ts';
 import type { MemberList } from '../replication/member-list.ts';
+import { LEASE_MS } from '../replication/step-lease.ts';
 import { type RoleState, commitsWrites, isEnding, servesReads } from '../role/role-machine.ts';
 import { frameOf } from '../wal/wal.ts';
 import type { DataReplacement } from './data-replacement.ts';
@@ -97,6 +99,10 @@ export class RoleChanges implements FailoverHost {
   get tableDamage(): string | null {
     const finding = this.#core.engine?.tableWatch.finding;
     return finding?.isSound === false ? finding.reason : null;
+  }
+
+  get keepsStep(): boolean {
+    return keepsStep(this.#core.live);
   }
 
   get isRejoinAllowed(): boolean {
@@ -270,6 +276,7 @@ export class RoleChanges implements FailoverHost {
     try {
       // Taken writes are finished: from here on new ones wait outside.
       await groupCommit.idle();
+      await this.#untilShownInStep(wal.end.lsn);
       if (this.state !== 'handing-over') throw new ShiplogError('promotion-refused', `this node is ${this.state}`);
       const epoch = history.current!;
       await committer.commit([frameOf([{ kind: 'epoch-end', targetNodeId, nextEpoch }], { epoch, wallMs: this.#core.time.nowMs() })]);
@@ -279,6 +286,13 @@ export class RoleChanges implements FailoverHost {
     }
     if (this.state === 'handing-over') this.#core.apply('epoch-ended');
     return wal.end;
+  }
+
+  /** Replicas confirm to the new primary after a handover, so writes that wait for those in step are answered before it. */
+  async #untilShownInStep(lsn: number): Promise<void> {
+    if (!this.keepsStep) return;
+    // A write that still waits then is told so when the primary has changed.
+    await this.#core.acknowledgements.reached(lsn, 'step', 2 * LEASE_MS, () => new ShiplogError('ack-timeout', 'a replica in step is late')).catch(() => {});
   }
 
   async untilEnded(epochId: string, signal: AbortSignal): Promise<void> {

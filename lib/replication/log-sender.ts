@@ -24,7 +24,8 @@ import { type Follower, confirmed, connected, disconnected, lagMs } from './foll
 import { type FollowerClaim, planHandshake } from './handshake.ts';
 import { KnownWrites, type WriteReader, writeLevelIn } from './known-writes.ts';
 import { MEMBER_NAME, MEMBER_URL, type Member, type MemberList } from './member-list.ts';
-import { GIVES_BACK, GrantedLeases, STEP_LAG_MS_MAX, type StepGrant } from './step-lease.ts';
+import { GIVES_BACK, GrantedLeases, type StepGrant } from './step-lease.ts';
+import { STEP_LAG_MS_MAX, StepPace } from './step-pace.ts';
 import { type HeartbeatFrame, encodeControl } from './stream-protocol.ts';
 
 export interface LogSenderOptions {
@@ -72,6 +73,7 @@ interface LiveStream {
   /** The last list of members that was sent, and how many were. */
   members: readonly Member[];
   listCount: number;
+  readonly pace: StepPace;
   /** To be sent. */
   grant: StepGrant | undefined;
   /** The last `everywhereLsn` that was. */
@@ -312,7 +314,7 @@ export class LogSender {
     this.#refuseWhenClosed();
     if (node !== undefined) this.knownWrites.refuseOutdated(node.writeLevel);
     if (node !== undefined) this.#admit(node.nodeId);
-    const stream: LiveStream = { streamId: randomId(random), nodeId: node?.nodeId, writeLevel: node?.writeLevel ?? OWN_WRITE_LEVEL, cursor, ending: new AbortController(), dropping: new AbortController(), pulledMs: clock.monotonicMs(), isConfirmed: false, members: [], listCount: 0, grant: undefined, toldLsn: Number.NaN, ring: () => {} };
+    const stream: LiveStream = { streamId: randomId(random), nodeId: node?.nodeId, writeLevel: node?.writeLevel ?? OWN_WRITE_LEVEL, cursor, ending: new AbortController(), dropping: new AbortController(), pulledMs: clock.monotonicMs(), isConfirmed: false, members: [], listCount: 0, pace: new StepPace(), grant: undefined, toldLsn: Number.NaN, ring: () => {} };
     if (node !== undefined) {
       const claim = { ...node, streamId: stream.streamId, afterLsn, ownDurableLsn: wal.end.lsn, nowMs: clock.monotonicMs() };
       this.#followers.set(node.nodeId, connected(this.#followers.get(node.nodeId), claim));
@@ -518,8 +520,8 @@ export class LogSender {
     // What it has of another epoch than ours says nothing about our log.
     const isOurs = wal.history.find(confirmation.epochId) !== undefined || confirmation.durableLsn === 0;
     const state = { members: this.#savedMembers(stream, confirmation), ownDurableLsn: wal.end.lsn, nowMs: clock.monotonicMs() };
-    const nothingNew = { ...confirmation, durableLsn: 0, appliedLsn: 0, isReady: false };
-    this.#followers.set(nodeId, confirmed(follower, isOurs ? confirmation : nothingNew, state));
+    stream.pace.noteConfirmation(follower, state.nowMs);
+    this.#followers.set(nodeId, confirmed(follower, isOurs ? confirmation : { ...confirmation, durableLsn: 0, appliedLsn: 0, isReady: false }, state));
     if (confirmation.table?.isSound === false && follower.table?.isSound !== false) {
       this.#options.logger.error('the table of a follower is damaged: the messages of that node say why, and what to do', { follower: follower.name, lsn: confirmation.table.lsn });
     }
@@ -537,9 +539,10 @@ export class LogSender {
       return stream.ring();
     }
     const counts = this.confirmedMembers.some((member) => member.nodeId === nodeId && member.durableLsn !== null);
-    if (!this.#options.keepsStep() || !counts || this.lagMs(this.#followers.get(nodeId)!) > STEP_LAG_MS_MAX) return;
+    if (!this.#options.keepsStep() || !counts || !stream.pace.isSteady || this.lagMs(this.#followers.get(nodeId)!) > STEP_LAG_MS_MAX) return;
     stream.grant = { ask, lsn: this.#options.wal.end.lsn };
     this.#leases.grant(nodeId, stream.grant);
+    stream.pace.noteGrant(this.#options.clock.monotonicMs());
     stream.ring();
   }
 

@@ -23,8 +23,6 @@ export const LEASE_RENEWAL_MS = 150;
 const DRIFT_MAX = 0.01;
 /** In place of a question: this replica holds no lease from here on. */
 export const GIVES_BACK = 0;
-/** Behind by more, it keeps up with nobody: its lease is not renewed. */
-export const STEP_LAG_MS_MAX = 200;
 
 /** What the primary says: all that was answered before has an LSN up to `lsn`. */
 export interface StepGrant {
@@ -33,12 +31,31 @@ export interface StepGrant {
   readonly lsn: number;
 }
 
+/**
+ * When a lease began, by both clocks. The monotonic one stands still while a machine is suspended, so the time of day can end a lease, too.
+ * It never makes one longer: a clock that is set forward costs one renewal.
+ */
+interface LeaseStart {
+  readonly monotonicMs: number;
+  readonly wallMs: number;
+}
+
+function startNow(clock: Clock): LeaseStart {
+  return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
+}
+
+function isRunning(start: LeaseStart | undefined, clock: Clock): boolean {
+  return start !== undefined && clock.monotonicMs() - start.monotonicMs < LEASE_MS && clock.wallMs() - start.wallMs < LEASE_MS;
+}
+
 interface GrantedLease extends TimedWaiter {
   readonly nodeId: string;
   /** The replica is not in step before it shows this; -1 where another primary may have granted it. */
   readonly joinLsn: number;
   /** When each of its last questions was answered. */
-  readonly grantedMs: Map<number, number>;
+  readonly grants: Map<number, LeaseStart>;
+  /** The last grant that the replica has named. */
+  taken: LeaseStart | undefined;
 }
 
 /** Of a primary: those for which its writes wait. */
@@ -46,7 +63,6 @@ export class GrantedLeases {
   readonly #clock: Clock;
   readonly #leases = new Map<string, GrantedLease>();
   readonly #timer: SharedTimer<GrantedLease>;
-  #followedUntilMs = Number.NEGATIVE_INFINITY;
 
   /** @param onEnded called when one has run out. */
   constructor(clock: Clock, onEnded: () => void) {
@@ -71,23 +87,24 @@ export class GrantedLeases {
     return lsn;
   }
 
-  /** Can nobody else have become the primary, and have answered a write, by now? */
+  /** True while writes wait for some replica, and no other node can have answered a write as the primary. */
   get isFollowed(): boolean {
-    return this.#clock.monotonicMs() < this.#followedUntilMs;
+    for (const { taken } of this.#leases.values()) if (isRunning(taken, this.#clock)) return true;
+    return false;
   }
 
   /** Before the replica hears of it. */
   grant(nodeId: string, { ask, lsn }: StepGrant): void {
     const nowMs = this.#clock.monotonicMs();
     const held = this.#leases.get(nodeId);
-    const grantedMs = held?.grantedMs ?? new Map<number, number>();
-    for (const [earlier, sinceMs] of grantedMs) if (nowMs - sinceMs > LEASE_MS) grantedMs.delete(earlier);
-    this.#set({ nodeId, joinLsn: held !== undefined && held.deadlineMs > nowMs ? held.joinLsn : lsn, grantedMs: grantedMs.set(ask, nowMs) });
+    const grants = held?.grants ?? new Map<number, LeaseStart>();
+    for (const [earlier, start] of grants) if (!isRunning(start, this.#clock)) grants.delete(earlier);
+    this.#set({ nodeId, joinLsn: held !== undefined && held.deadlineMs > nowMs ? held.joinLsn : lsn, grants: grants.set(ask, startNow(this.#clock)), taken: held?.taken });
   }
 
   /** For one that may hold a lease of a former primary, or of this one before it started again. */
   presume(nodeId: string): void {
-    this.#set({ nodeId, joinLsn: -1, grantedMs: new Map() });
+    this.#set({ nodeId, joinLsn: -1, grants: new Map(), taken: undefined });
   }
 
   #set(lease: Omit<GrantedLease, 'deadlineMs'>): void {
@@ -98,10 +115,8 @@ export class GrantedLeases {
 
   /** The replica has named a grant: it followed this primary after that was given. */
   noteTaken(nodeId: string, ask: number): void {
-    const grantedMs = this.#leases.get(nodeId)?.grantedMs;
-    const sinceMs = grantedMs?.get(ask);
-    if (sinceMs === undefined) return;
-    this.#followedUntilMs = Math.max(this.#followedUntilMs, sinceMs + LEASE_MS);
+    const lease = this.#leases.get(nodeId);
+    if (lease !== undefined) lease.taken = lease.grants.get(ask) ?? lease.taken;
   }
 
   /** The replica has said that it holds none. */
@@ -121,11 +136,11 @@ export class HeldLease {
   readonly #clock: Clock;
   #askCount = 0;
   /** Of the last question, and of those before it that may still be answered. */
-  readonly #askedMs = new Map<number, number>();
+  readonly #asks = new Map<number, LeaseStart>();
   #lastAskedMs = Number.NEGATIVE_INFINITY;
   /** Granted; it counts once this node shows `lsn`. */
-  #coming: { readonly untilMs: number; readonly lsn: number } | undefined;
-  #untilMs = Number.NEGATIVE_INFINITY;
+  #coming: { readonly start: LeaseStart; readonly lsn: number } | undefined;
+  #start: LeaseStart | undefined;
   #isGivenBack = false;
   /** The last grant that came, and the last that the primary was told of. */
   #takenAsk = 0;
@@ -146,16 +161,16 @@ export class HeldLease {
     if (nowMs - this.#lastAskedMs < LEASE_RENEWAL_MS) return undefined;
     this.#lastAskedMs = nowMs;
     this.#askCount += 1;
-    this.#askedMs.set(this.#askCount, nowMs);
-    for (const [ask, askedMs] of this.#askedMs) if (nowMs - askedMs > LEASE_MS) this.#askedMs.delete(ask);
+    this.#asks.set(this.#askCount, startNow(this.#clock));
+    for (const [ask, start] of this.#asks) if (!isRunning(start, this.#clock)) this.#asks.delete(ask);
     return this.#askCount;
   }
 
   take({ ask, lsn }: StepGrant, shownLsn: number): void {
-    const askedMs = this.#askedMs.get(ask);
-    if (askedMs === undefined) return;
+    const start = this.#asks.get(ask);
+    if (start === undefined) return;
     this.#note(shownLsn);
-    this.#coming = { untilMs: askedMs + LEASE_MS, lsn };
+    this.#coming = { start, lsn };
     this.#takenAsk = ask;
   }
 
@@ -168,12 +183,12 @@ export class HeldLease {
 
   isHeld(shownLsn: number): boolean {
     this.#note(shownLsn);
-    return !this.#isGivenBack && this.#clock.monotonicMs() < this.#untilMs;
+    return !this.#isGivenBack && isRunning(this.#start, this.#clock);
   }
 
   #note(shownLsn: number): void {
     if (this.#coming === undefined || shownLsn < this.#coming.lsn) return;
-    this.#untilMs = this.#coming.untilMs;
+    this.#start = this.#coming.start;
     this.#coming = undefined;
   }
 }

@@ -501,7 +501,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'lease-counted-from-its-arrival',
     bug: 'B34',
     story: 'a replica counts its lease from when it came, not from when it asked',
-    edits: [{ file: 'replication/step-lease.ts', from: 'this.#coming = { untilMs: askedMs + LEASE_MS, lsn };', to: 'this.#coming = { untilMs: this.#clock.monotonicMs() + LEASE_MS, lsn };' }],
+    edits: [{ file: 'replication/step-lease.ts', from: 'this.#coming = { start, lsn };', to: 'this.#coming = { start: startNow(this.#clock), lsn };' }],
     plan: { ...IN_STEP, operations: FEW, networkMs: 40, actions: [['rejoin', 1]] },
     caughtAt: 1,
   },
