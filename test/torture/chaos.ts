@@ -11,14 +11,16 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { Tally } from './aftermath.ts';
 import { WallClocks } from './clock-jump.ts';
+import type { WriteRecord } from './history.ts';
 import { POWER_REQUIREMENTS } from './power.ts';
 import { endOfPromotion } from './promotion.ts';
-import type { Row } from './row.ts';
+import type { Row, RowContext, RowResult } from './row.ts';
 import { type RunningFault, SeatFaults } from './seat-faults.ts';
+import { SureReads } from './sure-reads.ts';
 import { type TrioRound, runTrioCampaign } from './trio-campaign.ts';
 import { type Seat, TortureTrio } from './trio.ts';
 
-const ACKNOWLEDGED_MIN = 500;
+const ACKNOWLEDGED_MIN = 700;
 const ACKNOWLEDGED_TIMEOUT_MS = 60_000;
 /** Afterwards, through whichever node is the primary then. */
 const RETURNED_ACKNOWLEDGED = 100;
@@ -33,28 +35,40 @@ export const chaos: Row = {
   summary: 'promotions at random while links, disks, clocks and clients misbehave, and nodes freeze, die and lose their power, at ack=1',
   requirements: [...POWER_REQUIREMENTS, 'strace'],
   rounds: { full: 300, short: 2 },
-  run: async (context) => {
-    const { workbench, random, nodeEnvironment } = context;
-    const clocks = new WallClocks(workbench);
-    const trio = await TortureTrio.start({ workbench, nodeEnvironment: clocks.within(nodeEnvironment), hasLinks: true, hasDisks: true });
-    const faults = new SeatFaults({ random, workbench, clocks, trio });
-    const chaos = new Chaos(random, trio, faults);
-    try {
-      return await runTrioCampaign(context, trio, {
-        ack: '1',
-        mayBeSetAside: false,
-        disturb: (round) => chaos.disturb(round),
-        judge: () => {
-          chaos.requirePromotion();
-          return [];
-        },
-        notes: ({ setAside }) => [`faults: ${faults.shown}`, `promotions under them: ${chaos.promotions.text}`, `${setAside} writes were found in salvage files, none of them acknowledged`],
-      });
-    } finally {
-      await trio.closeLinks();
-    }
-  },
+  run: (context) => runChaos(context, { ack: '1' }),
 };
+
+export const chaosAckStep: Row = {
+  name: 'chaos-ack-step',
+  summary: 'the same at ack=step, and each write that was answered is read from another node at once',
+  requirements: chaos.requirements,
+  rounds: { full: 100, short: 1 },
+  run: (context) => runChaos({ ...context, nodeEnvironment: { ...context.nodeEnvironment, SHIPLOG_ACK_DEFAULT: 'step' } }, { ack: 'step', reads: new SureReads(context.random.fork()) }),
+};
+
+async function runChaos(context: RowContext, { ack, reads }: { readonly ack: '1' | 'step'; readonly reads?: SureReads }): Promise<RowResult> {
+  const { workbench, random, nodeEnvironment } = context;
+  const clocks = new WallClocks(workbench);
+  const trio = await TortureTrio.start({ workbench, nodeEnvironment: clocks.within(nodeEnvironment), hasLinks: true, hasDisks: true });
+  const faults = new SeatFaults({ random, workbench, clocks, trio });
+  const chaos = new Chaos(random, trio, faults);
+  try {
+    return await runTrioCampaign(context, trio, {
+      ack,
+      mayBeSetAside: false,
+      mayBeAlone: ack === 'step',
+      disturb: (round) => chaos.disturb(round),
+      ...(reads && { onAcknowledged: (write: WriteRecord) => reads.follow(write, trio.urls) }),
+      judge: (round) => {
+        chaos.requirePromotion();
+        return reads?.judge(round) ?? [];
+      },
+      notes: ({ setAside }) => [`faults: ${faults.shown}`, `promotions under them: ${chaos.promotions.text}`, `${setAside} writes were found in salvage files, none of them acknowledged`],
+    });
+  } finally {
+    await trio.closeLinks();
+  }
+}
 
 class Chaos {
   readonly #random: SeededRandom;

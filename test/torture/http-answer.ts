@@ -7,6 +7,8 @@ export interface HttpAnswer {
   readonly position: string | undefined;
   /** Undefined where the connection broke before its end. */
   readonly body: string | undefined;
+  /** It has `Shiplog-Step: alone`. */
+  readonly isAlone: boolean;
   /** The connection is good for no other. */
   readonly isLast: boolean;
   /** Where the next answer begins. */
@@ -30,6 +32,7 @@ export function readAnswer(bytes: Buffer, isCut = false): HttpAnswer | undefined
     status: Number(/^HTTP\/1\.1 (\d{3})/.exec(head)?.[1] ?? 0),
     position: /\r\netag: *"(\d+\.[0-9a-f]{4}-\d+)"/i.exec(head)?.[1],
     body: body?.text,
+    isAlone: /\r\nshiplog-step: *alone/i.test(head),
     isLast: isCut || /\r\nconnection: *close/i.test(head),
     end: headEnd + HEAD_END.length + (body?.bytes ?? 0),
   };

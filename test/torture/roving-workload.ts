@@ -23,6 +23,8 @@ export interface RovingWorkloadOptions {
   readonly urls: readonly string[];
   /** What each write asks for. */
   readonly ack: '1' | 'local' | 'step';
+  /** Faults may cut the primary off from all replicas. What it answers then promises nothing, and counts as unknown. */
+  readonly mayBeAlone?: boolean;
   readonly history: History;
   readonly random: SeededRandom;
   /** After each put that was acknowledged; the writer waits for it. */
@@ -76,13 +78,14 @@ export class RovingWorkload {
   }
 
   async #runWriter(load: Load, round: number, writer: number): Promise<void> {
-    const { urls, ack, history, random, onAcknowledged } = this.#options;
+    const { urls, ack, mayBeAlone = false, history, random, onAcknowledged } = this.#options;
     const clients = urls.map((url) => new WriteClient(url, 1, `?ack=${ack}`));
     const ownKeys: string[] = [];
     let home = writer % clients.length;
     for (let count = 0; !load.isStopping; count += 1) {
       const record = history.begin({ round, ...this.#nextWrite(`own-${round}-${writer}-${count}`, ownKeys) });
-      const answer = await clients[home]!.write(record.key, record.value);
+      const said = await clients[home]!.write(record.key, record.value);
+      const answer = mayBeAlone && (said.isAlone === true || said.outcome === 'left-behind') ? { ...said, outcome: 'unknown' as const, position: undefined } : said;
       history.end(record, answer);
       load.count(answer);
       if (answer.outcome !== 'acknowledged' && answer.outcome !== 'absent') {

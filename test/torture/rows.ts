@@ -1,4 +1,4 @@
-import { chaos } from './chaos.ts';
+import { chaos, chaosAckStep } from './chaos.ts';
 import { clock } from './clock-jump.ts';
 import { damage } from './damage.ts';
 import { diskFull } from './disk-full.ts';
@@ -57,5 +57,6 @@ export const ROWS: readonly Row[] = [
   slowReader,
   clock,
   chaos,
+  chaosAckStep,
   soak,
 ];

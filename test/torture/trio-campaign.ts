@@ -27,6 +27,8 @@ export interface TrioCampaign {
   readonly ack: '1' | 'local' | 'step';
   /** May writes that were acknowledged be left behind, as long as a salvage file has them? */
   readonly mayBeSetAside: boolean;
+  /** See `RovingWorkloadOptions`. */
+  readonly mayBeAlone?: boolean;
   /**
    * Breaks something while the load goes on, and mends it.
    * @returns when it struck, if the writes before that have to have succeeded.
@@ -60,11 +62,11 @@ class TrioRun {
 
   async run(): Promise<RowResult> {
     const { random, firstRound, rounds, onRound } = this.#context;
-    const { ack, mayBeSetAside, onAcknowledged, beforeJudging, judge } = this.#campaign;
+    const { ack, mayBeSetAside, mayBeAlone = false, onAcknowledged, beforeJudging, judge } = this.#campaign;
     const history = this.#history;
     let settled = await this.#trio.settled();
     const check = new TrioCheck({ history, random, mayBeSetAside }, settled.visibleLsn);
-    const workload = new RovingWorkload({ urls: this.#trio.urls, ack, history, random, ...(onAcknowledged && { onAcknowledged }) });
+    const workload = new RovingWorkload({ urls: this.#trio.urls, ack, mayBeAlone, history, random, ...(onAcknowledged && { onAcknowledged }) });
 
     for (let round = firstRound; round < firstRound + rounds; round += 1) {
       await this.#disturb({ round, settled, workload, load: workload.start(round) });

@@ -7,6 +7,8 @@ import { HttpConnection } from './http-connection.ts';
 export interface WriteAnswer extends Answer {
   /** Undefined where none came. */
   readonly status: number | undefined;
+  /** The primary heard of no replica. */
+  readonly isAlone?: true;
 }
 
 export interface ReadAnswer {
@@ -43,8 +45,8 @@ export class WriteClient {
         value === null
           ? await this.#exchange(`DELETE /del/${key}${this.#writeQuery}`)
           : await this.#exchange(`POST /set/${key}${this.#writeQuery}`, `Content-Type: text/plain; charset=utf-8\r\nContent-Length: ${Buffer.byteLength(value)}\r\n`, value);
-      const { status, position } = answer;
-      return { outcome: outcomeOfStatus(status, value === null), position: status === 200 ? position : undefined, status };
+      const { status, position, isAlone } = answer;
+      return { outcome: outcomeOfStatus(status, value === null), position: status === 200 ? position : undefined, status, ...(isAlone && { isAlone }) };
     } catch (error) {
       return { outcome: outcomeOfError(error as NodeJS.ErrnoException), position: undefined, status: undefined };
     }

@@ -10,7 +10,7 @@ import { type Row, type RowReport, type RowsOptions, ratioFinding } from './row.
 /** As multiples of those that were asked for. */
 const CONNECTIONS = [1, 4] as const;
 const POLL_MS = 50;
-/** At `ack=1`, writes then wait until the replica also shows them. */
+/** At `ack=1`, writes then also wait for all that `ack=step` waits for. */
 const IN_STEP = ['--ack-default', 'step'];
 
 /** By the multiple of connections. */
@@ -69,6 +69,6 @@ export function renderReplicatedSet(rounds: readonly ReplicatedSetRound[], { con
       return [`${peer}, ${whole(connections * multiple)} connections`, whole(of(({ load }) => load.requestsPerS)), ms(of(({ load }) => load.all.latencyMs!.p50)), ms(of(({ load }) => load.all.latencyMs!.p99))];
     }),
   );
-  const method = 'The generator of `shiplog bench`; for Redis it sends `SET` and `WAIT 1 0` together. Both have `appendfsync always` on both nodes, and Shiplog has `ackDefault: "step"`: it also waits until the replica shows the write. Nothing is pinned: primary, replica and generator share the cores.';
+  const method = 'The generator of `shiplog bench`; for Redis it sends `SET` and `WAIT 1 0` together. Both have `appendfsync always` on both nodes, and Shiplog has `ackDefault: "step"`: it also waits until the replica shows the write, as at `ack=step`. Nothing is pinned: primary, replica and generator share the cores.';
   return { findings, text: [method, '', ...table(['', 'requests/s', 'p50', 'p99'], rows)].join('\n') };
 }

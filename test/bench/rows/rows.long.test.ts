@@ -20,6 +20,7 @@ import { measureHugeTable, renderHugeTable } from './get-10m.ts';
 import { UNCACHED_SERVERS, measureUncached, renderUncached } from './get-uncached.ts';
 import { measureImport, renderImport } from './import.ts';
 import { measureGuarded, renderGuarded } from './guarded.ts';
+import { measureInStep, renderInStep } from './in-step.ts';
 import { measureKeyRanges, renderKeyRanges } from './key-ranges.ts';
 import { measureMemory, renderMemory } from './memory.ts';
 import { cpuSeconds, memoryOf } from './process-figures.ts';
@@ -201,6 +202,13 @@ describe('npm run bench -- --rows', () => {
       expectReport(renderReplicatedSet(rounds, options), '`ack=1`', 'WAIT 1', '1.0 × redis', '1.5 × redis');
     });
 
+    it('in-step: reads and writes, and the pauses of writes while a replica is disturbed', async function () {
+      requires(this, 'wrk');
+      const result = await withRig({}, measureInStep);
+      expect(result.pauses[0]!['a replica freezes']).to.be.above(0);
+      expectReport(renderInStep(result, options), '× `ack=local`', 'a replica is killed', 'a switchover');
+    });
+
     it('value-sizes: reads and writes of all sizes on both', async function () {
       requires(this, 'redis-server');
       const results = await withRig({}, measureValueSizes);
@@ -340,7 +348,7 @@ describe('npm run bench -- --rows', () => {
     expect(rowsNamed('memory,get-10m').map(({ name }) => name)).to.deep.equal(['get-10m', 'memory']);
     const run = (...args: readonly string[]): ReturnType<typeof spawnSync> => spawnSync(process.execPath, [join(import.meta.dirname, '../main.ts'), ...args], { encoding: 'utf8' });
     const { status, stderr } = run('--rows', 'memory,disk');
-    expect(stderr).to.equal("npm run bench: there is no row 'disk', expected some of calls,value-sizes,guarded,get-uncached,replica-get,replicated-set,get-10m,import,catch-up,bootstrap,follower-cost,memory,start,slow-clients,watched-table,deleted-keys,key-ranges\n");
+    expect(stderr).to.equal("npm run bench: there is no row 'disk', expected some of calls,value-sizes,guarded,get-uncached,replica-get,replicated-set,in-step,get-10m,import,catch-up,bootstrap,follower-cost,memory,start,slow-clients,watched-table,deleted-keys,key-ranges\n");
     expect(status).to.equal(2);
     expect(run('memory').status).to.equal(2);
     expect(run('--help').stdout).to.contain('--rows [A,B]');

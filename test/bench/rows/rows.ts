@@ -10,6 +10,7 @@ import { getHugeTable } from './get-10m.ts';
 import { getUncached } from './get-uncached.ts';
 import { guarded } from './guarded.ts';
 import { importRow } from './import.ts';
+import { inStep } from './in-step.ts';
 import { keyRanges } from './key-ranges.ts';
 import { memory } from './memory.ts';
 import { replicaGet } from './replica-get.ts';
@@ -21,7 +22,7 @@ import { start } from './start.ts';
 import { valueSizes } from './value-sizes.ts';
 import { watchedTable } from './watched-table.ts';
 
-export const ROWS: readonly Row[] = [calls, valueSizes, guarded, getUncached, replicaGet, replicatedSet, getHugeTable, importRow, catchUp, bootstrap, followerCost, memory, start, slowClients, watchedTable, deletedKeys, keyRanges];
+export const ROWS: readonly Row[] = [calls, valueSizes, guarded, getUncached, replicaGet, replicatedSet, inStep, getHugeTable, importRow, catchUp, bootstrap, followerCost, memory, start, slowClients, watchedTable, deletedKeys, keyRanges];
 
 /** Every step has its own bound; this one is for those that nobody thought of. */
 const ROW_MS_MAX = 20 * 60_000;
