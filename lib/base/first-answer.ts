@@ -28,10 +28,10 @@ export interface AnswerOutcome {
   readonly counts?: Readonly<Record<string, string>>;
 }
 
-export function answerOf(request: RepeatableRequest, outcome: AnswerOutcome): AnswerOperation {
+export function answerOf({ requestId, fingerprint }: RepeatableRequest, outcome: AnswerOutcome): AnswerOperation {
   const { count, absent, failed, written } = outcome;
   const saysNothing = count === undefined && absent === undefined && failed === undefined && written === undefined;
-  return { kind: 'answer', ...request, outcome: saysNothing ? '' : JSON.stringify(outcome) };
+  return { kind: 'answer', requestId, fingerprint, outcome: saysNothing ? '' : JSON.stringify(outcome) };
 }
 
 export function outcomeOf({ outcome }: Pick<FirstAnswer, 'outcome'>): AnswerOutcome {

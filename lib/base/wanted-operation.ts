@@ -52,19 +52,19 @@ export function derive(wanted: DerivedOperation, present: () => RowContent | und
 
 function putOf({ key, value }: RowContent, expiry: Expiry | undefined, present: RowContent | undefined, nowMs: number): PutOperation {
   const expiresAtMs = expiry === 'keep' ? present?.expiresAtMs : expiry && nowMs + expiry.ttlMs;
-  return { kind: 'put', key, value, ...(typeof expiresAtMs === 'number' && { expiresAtMs }) };
+  return typeof expiresAtMs === 'number' ? { kind: 'put', key, value, expiresAtMs } : { kind: 'put', key, value };
 }
 
 /** By which fields JSON says when a key expires. */
 export const EXPIRY_FIELDS = ['ttl', 'expires'] as const;
 
 /** A put of which `fields` say when its key expires. @param where for messages, with a dot behind it. @throws ShiplogError `bad-request`. */
-export function putIn({ ttl, expires }: JsonObject, content: Pick<PutOperation, 'key' | 'value'>, where = ''): PutOperation | TimedPut {
+export function putIn({ ttl, expires }: JsonObject, { key, value }: Pick<PutOperation, 'key' | 'value'>, where = ''): PutOperation | TimedPut {
   if (ttl !== undefined && expires !== undefined) throw new ShiplogError('bad-request', `${where}ttl and ${where}expires are both there, expected one of them`);
-  if (expires !== undefined) return { kind: 'put', ...content, expiresAtMs: parseDeadline(`${where}expires`, expires) };
+  if (expires !== undefined) return { kind: 'put', key, value, expiresAtMs: parseDeadline(`${where}expires`, expires) };
   if (ttl !== undefined && typeof ttl !== 'string') throw new ShiplogError('bad-request', `${where}ttl is ${typeof ttl === 'number' ? `${ttl}, expected a text with a unit, like "${ttl}s"` : `${kindOf(ttl)}, expected a text like "30m"`}`);
   const expiry = ttl === undefined ? undefined : parseTtl(`${where}ttl`, ttl);
-  return expiry === undefined ? { kind: 'put', ...content } : { kind: 'timed-put', ...content, expiry };
+  return expiry === undefined ? { kind: 'put', key, value } : { kind: 'timed-put', key, value, expiry };
 }
 
 /** An operation that takes about as much room as what is to come of this one; the value of a key that is touched is not known yet. */

@@ -101,7 +101,7 @@ export class QueuedWrite implements SharedWrites {
   }
 
   onWritten(lsn: number): void {
-    this.resolve({ outcome: 'written', lsn, ...countOf(this.#count) });
+    this.resolve(this.#count === undefined ? { outcome: 'written', lsn } : { outcome: 'written', lsn, count: this.#count });
   }
 }
 
@@ -285,8 +285,8 @@ export class BatchFrame implements Frame, Encoded {
   readonly #decided: DecidedOperations;
 
   constructor(batch: QueuedBatch, decided: DecidedOperations) {
-    const written = decided.operations.flatMap(({ operation }, index) => (decided.isWritten[index]! ? [operation] : []));
-    const logged = withAnswer(written, batch.request, writtenOutcome(decided));
+    const written = decided.operations.map(({ operation }) => operation).filter((_, index) => decided.isWritten[index]);
+    const logged = batch.request === undefined ? written : withAnswer(written, batch.request, writtenOutcome(decided));
     this.operationCount = logged.length;
     this.payload = logged.length === batch.operationCount && logged.every((operation, index) => operation === batch.operations[index]?.operation) ? batch.payload : encodeOperations(logged);
     this.#batch = batch;

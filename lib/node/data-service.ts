@@ -24,7 +24,7 @@ import type { Engine } from './engine.ts';
 import { Forwarding } from './forwarding.ts';
 import { type Listed, countKeys, listKeys } from './key-listing.ts';
 import { deleteKeys } from './key-removal.ts';
-import type { BatchResult, BatchWrite, CarryOutWrite, ForwardListener, HotReads, KeyCount, KeyList, KeyListRequest, KeyRemoval, PassedWrite, ReachedAck, ReadResult, TableExport, TellListener, WantedOperation, WriteCondition, WriteDurability, WriteListener, WriteResult, WriteRoute } from './node-api.ts';
+import type { BatchResult, BatchWrite, BatchWriteOutcome, CarryOutWrite, ForwardListener, HotReads, KeyCount, KeyList, KeyListRequest, KeyRemoval, PassedWrite, ReachedAck, ReadResult, TableExport, TellListener, WantedOperation, WriteCondition, WriteDurability, WriteListener, WriteResult, WriteRoute } from './node-api.ts';
 import type { NodeCore } from './node-core.ts';
 import { RepeatedForward } from './repeated-forward.ts';
 import { WriteIntake } from './write-intake.ts';
@@ -327,21 +327,13 @@ export class DataService {
     const result = await groupCommit.submitBatch(operations, { awaitsSync: level !== 'memory', request });
     switch (result.outcome) {
       case 'taken':
-        return { outcome: 'written', position: null, ack: 'memory', results: result.isWritten.map((isWritten, index) => (isWritten ? { outcome: 'written', position: null, ...countOf({ count: result.counts?.get(index) }) } : { outcome: 'absent' })) };
+        return { outcome: 'written', position: null, ack: 'memory', results: result.isWritten.map((isWritten, index) => (isWritten ? writtenAt(null, result.counts?.get(index)) : ABSENT)) };
       case 'written': {
         const isWritten = result.lsns.some((lsn) => lsn !== null);
         const ack = await this.#acknowledged(result.endLsn, level, durability.timeoutMs, isWritten);
         const { history } = engine;
-        return {
-          outcome: 'written',
-          position: history.positionOf(result.endLsn),
-          ack,
-          ...replayOf(result),
-          // Whoever sends thousands mostly does not ask.
-          get results() {
-            return result.lsns.map((lsn, index) => (lsn === null ? { outcome: 'absent' as const } : { outcome: 'written' as const, position: history.positionOf(lsn), ...countOf({ count: result.counts?.get(index) }) }));
-          },
-        };
+        const results = result.lsns.map((lsn, index) => (lsn === null ? ABSENT : writtenAt(history.positionOf(lsn), result.counts?.get(index))));
+        return { outcome: 'written', position: history.positionOf(result.endLsn), ack, results, ...replayOf(result) };
       }
       case 'precondition-failed':
         await this.#acknowledged(result.restsOnLsn, level, durability.timeoutMs, false);
@@ -378,6 +370,11 @@ export class DataService {
 }
 
 const LOCAL: WriteRoute = { kind: 'local' };
+const ABSENT: BatchWriteOutcome = { outcome: 'absent' };
+
+function writtenAt(position: Position | null, count: string | undefined): BatchWriteOutcome {
+  return count === undefined ? { outcome: 'written', position } : { outcome: 'written', position, count };
+}
 
 async function* unexpired(rows: AsyncIterable<KeyedRow>, nowMs: number): AsyncGenerator<KeyedRow> {
   for await (const row of rows) if (row.expiresAtMs === null || row.expiresAtMs > nowMs) yield row;
@@ -388,6 +385,8 @@ function resultOf(result: Exclude<CommitOutcome, { readonly outcome: 'not-counte
     case 'taken':
       return { outcome: 'written', position: null, ack, ...countOf(result) };
     case 'written':
+      // Nearly all: an object that is spread together takes several times as long.
+      if (result.count === undefined && result.isReplayed === undefined) return { outcome: 'written', position: history.positionOf(result.lsn), ack };
       return { outcome: 'written', position: history.positionOf(result.lsn), ack, ...countOf(result), ...replayOf(result) };
     case 'absent':
       return { outcome: 'absent', ...replayOf(result) };

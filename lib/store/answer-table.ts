@@ -6,6 +6,7 @@ import type { Database, Statement } from 'better-sqlite3';
 import { LIMITS } from '../base/limits.ts';
 import type { AnswerOperation } from '../base/operation.ts';
 import { allowAnswers, hasAnswers } from './schema.ts';
+import type { ShortSleeps } from './short-sleeps.ts';
 
 export interface AnswerBounds {
   readonly keptMs: number;
@@ -21,6 +22,7 @@ export interface LoggedAnswer {
 
 /** Beyond what a transaction brings. */
 const REMOVED_MORE = 100;
+const ROWS_PER_STATEMENT = 32;
 
 export class AnswerTable {
   readonly #database: Database;
@@ -36,11 +38,17 @@ export class AnswerTable {
   }
 
   /** In a transaction. @param wallMs of its last operation, by the clock of the primary. */
-  write(answers: readonly LoggedAnswer[], wallMs: number): void {
+  write(answers: readonly LoggedAnswer[], wallMs: number, sleeps: ShortSleeps): void {
     if (this.#statements === undefined && answers.length === 0) return;
     if (this.#statements === undefined) allowAnswers(this.#database);
-    const { insert, removeOld, removeFirst } = this.#statements ?? this.#open();
-    for (const { lsn, answer } of answers) insert.run(lsn, Buffer.from(answer.requestId, 'hex'), Buffer.from(answer.fingerprint, 'hex'), answer.outcome, wallMs);
+    const { insert, insertMany, removeOld, removeFirst } = this.#statements ?? this.#open();
+    for (let at = 0; at < answers.length; ) {
+      const isMany = answers.length - at >= ROWS_PER_STATEMENT;
+      const values: Values = [];
+      for (const { lsn, answer } of answers.slice(at, (at += isMany ? ROWS_PER_STATEMENT : 1))) values.push(lsn, answer.requestId, answer.fingerprint, answer.outcome, wallMs);
+      (isMany ? insertMany : insert).run(values);
+      sleeps.count(values.length);
+    }
     this.#count += answers.length;
     const removedMax = 2 * answers.length + REMOVED_MORE;
     this.#count -= removeOld.run(removedMax, wallMs - this.#bounds.keptMs).changes;
@@ -53,7 +61,8 @@ export class AnswerTable {
     const first = 'DELETE FROM answers WHERE lsn IN (SELECT lsn FROM answers ORDER BY lsn LIMIT ?)';
     this.#count = database.prepare<[], number>('SELECT count(*) FROM answers').pluck().get()!;
     this.#statements = {
-      insert: database.prepare('INSERT OR REPLACE INTO answers(lsn, request_id, fingerprint, outcome, wall_ms) VALUES (?, ?, ?, ?, ?)'),
+      insert: database.prepare<[Values]>(insertOf(1)),
+      insertMany: database.prepare<[Values]>(insertOf(ROWS_PER_STATEMENT)),
       removeOld: database.prepare(`${first} AND wall_ms < ?`),
       removeFirst: database.prepare(first),
     };
@@ -61,8 +70,15 @@ export class AnswerTable {
   }
 }
 
+function insertOf(rows: number): string {
+  return `INSERT OR REPLACE INTO answers(lsn, request_id, fingerprint, outcome, wall_ms) VALUES ${Array.from({ length: rows }, () => '(?, unhex(?), unhex(?), ?, ?)').join(', ')}`;
+}
+
+type Values = (string | number)[];
+
 interface Statements {
-  readonly insert: Statement<[number, Buffer, Buffer, string, number]>;
+  readonly insert: Statement<[Values]>;
+  readonly insertMany: Statement<[Values]>;
   readonly removeOld: Statement<[number, number]>;
   readonly removeFirst: Statement<[number]>;
 }

@@ -214,7 +214,7 @@ export class SqliteWriter {
       offsets[index] = operation.start;
       lastIndexes.set(bytes.toString('utf8', operation.keyStart, operation.valueStart), index);
     }
-    this.#answers.write(answers, wallMs);
+    this.#answers.write(answers, wallMs, this.#sleeps);
     const keys = [...lastIndexes.keys()];
     const lastRowId = this.#lastRowId.get() ?? 0;
     // Behind all that there are.

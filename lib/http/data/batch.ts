@@ -91,7 +91,7 @@ const OPERATIONS_EXPECTED = '{"set":"key","value":"text"}, {"del":"key"} or {"in
 function writeOf(each: unknown, where: string): BatchWrite {
   if (typeof each !== 'object' || each === null || Array.isArray(each)) throw new ShiplogError('bad-request', `${where} is ${kindOf(each)}, expected ${OPERATIONS_EXPECTED}`);
   const fields = each as JsonObject;
-  const [name, other] = KIND_NAMES.filter((known) => known in fields);
+  const [name, other] = KIND_NAMES.filter((known) => fields[known] !== undefined);
   if (name === undefined || other !== undefined) throw new ShiplogError('bad-request', `${where} has ${name === undefined ? 'none of set, del and incr' : `both ${name} and ${other}`}, expected ${OPERATIONS_EXPECTED}`);
   const kind = KINDS[name];
   checkFields(fields, kind.fields, where);

@@ -47,8 +47,8 @@ async function setInSteps(request: DataRequest, node: NodeApi): Promise<DataAnsw
   return carryOut(request, node, putIn(content, request.head.expiry), body);
 }
 
-function putIn(content: { readonly key: string; readonly value: string }, expiry: Expiry | undefined): WantedOperation {
-  return expiry === undefined ? { kind: 'put', ...content } : { kind: 'timed-put', ...content, expiry };
+function putIn({ key, value }: { readonly key: string; readonly value: string }, expiry: Expiry | undefined): WantedOperation {
+  return expiry === undefined ? { kind: 'put', key, value } : { kind: 'timed-put', key, value, expiry };
 }
 
 const BOUNDS: Readonly<Record<BodyKind, BodyBounds>> = { json: boundsOf('json'), form: boundsOf('form'), text: boundsOf('text') };

@@ -31,8 +31,7 @@ export function idempotencyKeyIn({ headers }: Pick<RequestHead, 'headers'>): str
 /** Undefined where it does not have such a key. @param content what it wants to be written, and where. */
 export function repeatableRequest({ method, head, idempotencyKey }: DataRequest, content: string | Buffer): RepeatableRequest | undefined {
   if (idempotencyKey === undefined) return undefined;
-  const { headers, ownQuery } = head;
-  const terms = JSON.stringify([method, ownQuery, headers['if-match'], headers['if-none-match']]);
+  const terms = `["${method}",${head.terms}]`;
   const request = typeof content === 'string' ? terms + content : Buffer.concat([Buffer.from(terms), content]);
   return { requestId: hash('sha256', idempotencyKey).slice(0, ID_LENGTH), fingerprint: hash('sha256', request).slice(0, FINGERPRINT_LENGTH) };
 }

@@ -32,6 +32,7 @@ export class RequestHead {
   #writeCondition: WriteCondition | undefined;
   #bodyKind: BodyKind | undefined;
   #passedHeaders: Readonly<Record<string, string>> | undefined;
+  #terms: string | undefined;
   #isPlainWrite: boolean | undefined;
 
   constructor(search: string, headers: IncomingHttpHeaders, ownParameters: readonly string[] = []) {
@@ -71,8 +72,12 @@ export class RequestHead {
     return (this.#counting ??= countingOf(this.search.slice(1)));
   }
 
-  /** What it says of them. */
-  get ownQuery(): string {
+  /** All in the head that decides what a write stores, as the elements of a JSON array. */
+  get terms(): string {
+    return (this.#terms ??= JSON.stringify([this.#ownQuery, this.headers['if-match'], this.headers['if-none-match']]).slice(1, -1));
+  }
+
+  get #ownQuery(): string {
     if (this.search === '' || this.#ownParameters.length === 0) return '';
     const parameters = parseQuery(this.search.slice(1));
     return this.#ownParameters.flatMap((name) => (parameters.has(name) ? [`${name}=${parameters.get(name)}`] : [])).join('&');
