@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import sinon from 'sinon';
+import { spy } from 'sinon';
 import type { KeyListRequest, KeyRemoval } from '../../lib/node/node-api.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 
@@ -41,7 +41,7 @@ describe('keys of a node', () => {
     const { cluster, primary, replica } = await MemoryCluster.pair({ segmentBytes: 1 << 22, checkpointOperations: 100_000 });
     await replica.stop();
     await primary.fill(34_000);
-    const syncs = sinon.spy();
+    const syncs = spy();
     Object.assign(primary.metrics, { syncSeconds: { observe: syncs } });
     let deleted = 0;
     await cluster.clock.until((async () => {
