@@ -1,12 +1,20 @@
 /** Something that happens again and again, and those who wait for the next time. */
 export class Broadcast {
   #waiters = new Set<() => void>();
+  readonly #listeners: (() => void)[] = [];
 
   get waiterCount(): number {
     return this.#waiters.size;
   }
 
+  /** Calls back every time from now on. */
+  listen(listener: () => void): void {
+    this.#listeners.push(listener);
+  }
+
   fire(): void {
+    for (const listener of this.#listeners) listener();
+    if (this.#waiters.size === 0) return;
     const waiters = this.#waiters;
     this.#waiters = new Set();
     for (const wake of waiters) wake();

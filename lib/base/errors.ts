@@ -4,6 +4,9 @@
  * This table is the only place that knows how a code looks over HTTP.
  */
 import { AssertionError } from 'node:assert';
+import { CodedError, type ErrorDetails } from './coded-error.ts';
+
+export { isShiplogError } from './coded-error.ts';
 
 interface ErrorKind {
   readonly status: number;
@@ -41,6 +44,7 @@ export const ERROR_KINDS = {
   'promotion-refused': { status: 409, title: 'The promotion was refused', retryable: false },
   'promotion-under-way': { status: 409, title: 'Another change of the primary is under way', retryable: true },
   'position-gone': { status: 410, title: 'The log no longer reaches back to this position', retryable: false },
+  'position-compacted': { status: 410, title: 'The log no longer has the changes after this position', retryable: false },
   'position-lost': { status: 410, title: 'This position is in no surviving history', retryable: false },
   'length-required': { status: 411, title: 'The request has no body', retryable: false },
   'precondition-failed': { status: 412, title: 'The condition does not hold', retryable: false },
@@ -90,29 +94,10 @@ export function isErrorCode(code: unknown): code is ErrorCode {
   return typeof code === 'string' && Object.hasOwn(ERROR_KINDS, code);
 }
 
-interface ErrorDetails {
-  readonly cause?: unknown;
-  /** Seconds after which a retry makes sense; goes out as Retry-After. */
-  readonly retryAfterS?: number;
-  /** More members for the problem document, e.g. the server's history with a 409. */
-  readonly extra?: Readonly<Record<string, unknown>>;
-}
-
-export class ShiplogError extends Error {
-  readonly code: ErrorCode;
-  readonly retryAfterS: number | undefined;
-  readonly extra: Readonly<Record<string, unknown>>;
-
+export class ShiplogError extends CodedError {
   constructor(code: ErrorCode, message: string, details: ErrorDetails = {}) {
-    super(message, details.cause === undefined ? undefined : { cause: details.cause });
-    this.name = 'ShiplogError';
-    this.code = code;
-    this.retryAfterS = details.retryAfterS ?? (ERROR_KINDS[code].retryable && ERROR_KINDS[code].status === 503 ? 1 : undefined);
-    this.extra = details.extra ?? {};
-  }
-
-  get status(): number {
-    return ERROR_KINDS[this.code].status;
+    const { status, retryable } = ERROR_KINDS[code];
+    super(code, message, { ...details, status, retryAfterS: details.retryAfterS ?? (retryable && status === 503 ? 1 : undefined) });
   }
 }
 
@@ -123,10 +108,6 @@ export function expectedError(code: ErrorCode, message: string, details?: ErrorD
   const error = new ShiplogError(code, message, details);
   Error.stackTraceLimit = stackTraceLimit;
   return error;
-}
-
-export function isShiplogError(error: unknown, code?: ErrorCode): error is ShiplogError {
-  return error instanceof ShiplogError && (code === undefined || error.code === code);
 }
 
 /** For what can only be wrong if this program is wrong. Stays on in production: better down than wrong. */

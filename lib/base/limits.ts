@@ -30,6 +30,12 @@ export const LIMITS = {
   importBatchBytes: 1 * MIB,
   /** The largest key and value with every byte escaped, as \\u0000 is. */
   importLineBytesMax: 6 * (16 * MIB + 1 * KIB) + 64,
+  /** Prefixes and keys of one watcher. */
+  watchedRangesMax: 100,
+  /** A watcher hears a position at least every 5 s, also from a busy node. */
+  watchHeartbeatMs: 4_500,
+  /** Large pieces of answers that watchers have not read yet, all together. It takes the largest value with every byte escaped. */
+  watchPiecesBytesMax: 128 * MIB,
   /** Imports of which a node remembers how far they came. */
   importAccountsMax: 256,
   /** Exports under way at once: each has a copy of the table on the disk. */

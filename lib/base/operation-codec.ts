@@ -243,6 +243,11 @@ export class OperationCursor {
     return (this.flags & FLAG_EXPIRY) === 0 ? null : expiryAt(this.#bytes, this.start);
   }
 
+  /** Whether it deletes a key because that has expired: see `NO_REQUEST`. */
+  get isExpiry(): boolean {
+    return this.kind === KIND_DELETE && (this.flags & FLAG_REQUEST_ID) !== 0 && isZero(this.#bytes, this.keyStart - REQUEST_ID_BYTES, this.keyStart);
+  }
+
   /** What a node has to know to take it: see `write-level`. */
   get writeLevel(): number {
     if (this.isAnswer) return WRITE_KINDS.answers.level;

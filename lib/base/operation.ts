@@ -14,8 +14,12 @@ export interface PutOperation {
 export interface DeleteOperation {
   readonly kind: 'delete';
   readonly key: string;
+  /** `NO_REQUEST` where the key has expired. */
   readonly requestId?: string;
 }
+
+/** The request id of a delete that no client asked for. Every release reads and ignores the field. */
+export const NO_REQUEST = '0'.repeat(32);
 
 /** The answer to a request that may come again, in the frame of what it has written. Alone where nothing was written. */
 export interface AnswerOperation {

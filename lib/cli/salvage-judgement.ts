@@ -9,7 +9,8 @@
  */
 import type { EpochHistory } from '../base/epoch-history.ts';
 import { parsePosition } from '../base/position.ts';
-import type { ReadValue, ShiplogClient } from '../client/shiplog-client.ts';
+import type { ShiplogClient } from '../client/shiplog-client.ts';
+import type { ReadValue } from '../connect/call-types.ts';
 import type { SalvagedOperation, SalvagedWrite } from '../failover/salvage-file.ts';
 import type { SalvageReader } from '../failover/salvage-reader.ts';
 

@@ -23,6 +23,8 @@ export interface CommitterOptions {
 }
 
 export class Committer {
+  /** Hears of each group in the turn in which it becomes visible. */
+  onCommitted: (batches: readonly Batch[]) => void = () => {};
   readonly #options: CommitterOptions;
   #isCommitting = false;
   #isWriting = false;
@@ -65,6 +67,7 @@ export class Committer {
         metrics.operationsCommitted.increment(operations);
         metrics.batchOperations.observe(operations);
       }
+      this.onCommitted(batches);
       return batches;
     } catch (error) {
       if (isShiplogError(error, 'log-poisoned')) this.#options.onPoisoned(error);

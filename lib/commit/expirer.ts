@@ -77,7 +77,7 @@ export class Expirer {
       if (due.length === 0) return;
       last = due.at(-1);
       // Where that fails, they are found again.
-      await groupCommit.deleteFound(due.map(({ key }) => key), (key) => table.isExpired(key)).catch(() => {});
+      await groupCommit.deleteFound(due.map(({ key }) => key), (key) => table.isExpired(key), 'expired').catch(() => {});
       // Half of the time is for others.
       await sleep(clock, clock.monotonicMs() - begunMs, signal);
     }

@@ -8,7 +8,7 @@ import type { EpochRef } from '../base/epoch-history.ts';
 import { ShiplogError, assert, isShiplogError, messageOf, unreachable } from '../base/errors.ts';
 import type { RepeatableRequest } from '../base/first-answer.ts';
 import { KIB, LIMITS } from '../base/limits.ts';
-import type { DataOperation, PutOperation } from '../base/operation.ts';
+import { type DataOperation, NO_REQUEST, type PutOperation } from '../base/operation.ts';
 import { type ByteRange, decodeOperations, encodedPutSize } from '../base/operation-codec.ts';
 import { type DerivedOperation, type WantedOperation, derive, isDerived } from '../base/wanted-operation.ts';
 import { type Clock, nextTurn } from '../env/clock.ts';
@@ -204,9 +204,9 @@ export class GroupCommit {
    * Deletes those of some keys that were found in the table, and are still meant when their turn comes.
    * @throws ShiplogError as `submit`.
    */
-  deleteFound(keys: readonly string[], isMeant: (key: string) => boolean): Promise<Deletion> {
+  deleteFound(keys: readonly string[], isMeant: (key: string) => boolean, cause: 'request' | 'expired' = 'request'): Promise<Deletion> {
     return new Promise((resolve, reject) => {
-      const found = new FoundKeys(keys, isMeant, { resolve, reject });
+      const found = new FoundKeys(keys.map((key) => (cause === 'expired' ? { kind: 'delete', key, requestId: NO_REQUEST } : { kind: 'delete', key })), isMeant, { resolve, reject });
       this.#admit(found.payload.length, found.operationCount);
       this.#enqueue(found);
     });

@@ -193,8 +193,8 @@ export class FoundKeys implements SharedWrites {
   deletes: readonly DeleteOperation[];
   payload: Buffer;
 
-  constructor(keys: readonly string[], isMeant: (key: string) => boolean, { resolve, reject }: Pick<PromiseWithResolvers<Deletion>, 'resolve' | 'reject'>) {
-    this.deletes = keys.map((key) => ({ kind: 'delete', key }));
+  constructor(deletes: readonly DeleteOperation[], isMeant: (key: string) => boolean, { resolve, reject }: Pick<PromiseWithResolvers<Deletion>, 'resolve' | 'reject'>) {
+    this.deletes = deletes;
     this.isMeant = isMeant;
     this.payload = encodeOperations(this.deletes);
     this.#resolve = resolve;

@@ -34,6 +34,7 @@ import { addNodeRoutes } from './routes/nodes.ts';
 import { addOperationRoutes } from './routes/operations.ts';
 import { PassedWrites } from './routes/passed-writes.ts';
 import { addStatusRoutes } from './routes/status.ts';
+import { addWatchRoute } from './routes/watch.ts';
 import { assertScopes } from './access/route-scopes.ts';
 import { type Adapt, transportRoute } from './routes/transport-adapter.ts';
 import { WriteGuard } from './access/write-guard.ts';
@@ -87,8 +88,7 @@ export function createApp(options: AppOptions): Koa<HttpState> {
   const answerIdleMs = options.answerIdleMs ?? LIMITS.answerIdleMs;
   const calls = options.calls ?? new DataCalls({ node, clock: options.clock, logger, requestBodies });
   addDataRoutes(router, { ...bodyOptions, answerIdleMs, calls });
-  addExportRoute(router, { node, clock, streams, logger, stallMs: answerIdleMs });
-  addKeysRoute(router, { node, clock, streams, logger, stallMs: answerIdleMs });
+  for (const addRoute of [addExportRoute, addKeysRoute, addWatchRoute]) addRoute(router, { node, clock, streams, logger, stallMs: answerIdleMs });
   addImportRoutes(router, { ...bodyOptions, streams, lingering, logger });
   addStatusRoutes(router, node);
   const adapt: Adapt = (handler, bodyKind) => transportRoute(handler, { ...bodyOptions, streams, lingering, logger }, bodyKind);

@@ -1,5 +1,9 @@
 import type Koa from 'koa';
 
+import type { Clock } from '../env/clock.ts';
+import type { NodeApi } from '../node/node-api.ts';
+import type { Logger } from '../observe/logger.ts';
+import type { OpenStreams } from './connection/open-streams.ts';
 import type { RequestTarget } from './request/request-target.ts';
 
 /** What middleware leaves for those behind it. */
@@ -12,3 +16,13 @@ export interface HttpState {
 
 export type HttpContext = Koa.ParameterizedContext<HttpState>;
 export type HttpMiddleware = Koa.Middleware<HttpState>;
+
+/** What routes need whose answers grow while the client reads them. */
+export interface StreamRouteOptions {
+  readonly node: NodeApi;
+  readonly clock: Clock;
+  readonly streams: OpenStreams;
+  readonly logger: Logger;
+  /** A client that takes nothing for so long is dropped. */
+  readonly stallMs: number;
+}

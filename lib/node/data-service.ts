@@ -22,7 +22,7 @@ import { TableExports } from '../snapshot/table-exports.ts';
 import { AwaitedPositions } from './awaited-positions.ts';
 import type { Engine } from './engine.ts';
 import { Forwarding } from './forwarding.ts';
-import { type Listed, countKeys, listKeys } from './key-listing.ts';
+import { countKeys, listKeys, listedOf } from './key-listing.ts';
 import { deleteKeys } from './key-removal.ts';
 import type { BatchResult, BatchWrite, BatchWriteOutcome, CarryOutWrite, ForwardListener, HotReads, KeyCount, KeyList, KeyListRequest, KeyRemoval, PassedWrite, ReachedAck, ReadResult, TableExport, TellListener, WantedOperation, WriteCondition, WriteDurability, WriteListener, WriteResult, WriteRoute } from './node-api.ts';
 import type { NodeCore } from './node-core.ts';
@@ -88,20 +88,16 @@ export class DataService {
   }
 
   async listKeys(request: KeyListRequest): Promise<KeyList> {
-    return listKeys(this.#listed(await this.#withAllApplied()), request);
+    return listKeys(listedOf(await this.#withAllApplied()), request);
   }
 
   async countKeys(range: KeyRange): Promise<KeyCount> {
-    return countKeys(this.#listed(await this.#withAllApplied()), range);
-  }
-
-  #listed({ store, history, table }: Engine): Listed {
-    return { store, history, nowMs: table.writeLevel < WRITE_KINDS.expiry.level ? undefined : table.nowMs() };
+    return countKeys(listedOf(await this.#withAllApplied()), range);
   }
 
   async *deleteKeys(range: KeyRange, durability: WriteDurability = {}): AsyncGenerator<KeyRemoval, void> {
     const engine = await this.#withAllApplied();
-    yield* deleteKeys({ listed: this.#listed(engine), table: engine.table, clock: this.#core.options.environment.clock, deleteFound: (keys, isMeant) => this.#deleteFound(engine, keys, isMeant, durability) }, range);
+    yield* deleteKeys({ listed: listedOf(engine), table: engine.table, clock: this.#core.options.environment.clock, deleteFound: (keys, isMeant) => this.#deleteFound(engine, keys, isMeant, durability) }, range);
   }
 
   async #deleteFound(foundIn: Engine, keys: readonly string[], isMeant: (key: string) => boolean, durability: WriteDurability): Promise<KeyRemoval> {

@@ -2,7 +2,9 @@
 import type { EpochHistory } from '../base/epoch-history.ts';
 import { type KeyRange, boundsOf } from '../base/key-range.ts';
 import { LIMITS } from '../base/limits.ts';
+import { WRITE_KINDS } from '../base/write-level.ts';
 import type { Store } from '../table/store.ts';
+import type { Engine } from './engine.ts';
 import type { KeyCount, KeyList, KeyListRequest } from './node-api.ts';
 
 /** A table that has everything that is to be listed. */
@@ -11,6 +13,10 @@ export interface Listed {
   readonly history: EpochHistory;
   /** See `ListedRange`. */
   readonly nowMs: number | undefined;
+}
+
+export function listedOf({ store, history, table }: Engine): Listed {
+  return { store, history, nowMs: table.writeLevel < WRITE_KINDS.expiry.level ? undefined : table.nowMs() };
 }
 
 export async function listKeys({ store, history, nowMs }: Listed, request: KeyListRequest): Promise<KeyList> {

@@ -14,6 +14,7 @@ import type { PromoteEvent, PromoteOptions } from '../base/promotion-document.ts
 import type { RowContent } from '../base/row.ts';
 import type { WantedOperation } from '../base/wanted-operation.ts';
 import type { TransportRequest, TransportResponse } from '../env/transport.ts';
+import type { WatchEvent, Watcher } from '../watch/watcher.ts';
 
 export interface ReadResult {
   readonly value: string;
@@ -258,6 +259,12 @@ export interface NodeApi {
    * @throws ShiplogError as `writeBatch` and `listKeys`: the keys up to there are deleted.
    */
   deleteKeys(range: KeyRange, durability?: WriteDurability): AsyncIterable<KeyRemoval>;
+
+  /**
+   * Changes of keys in the order of the log, each once, until the signal aborts.
+   * @throws ShiplogError `position-compacted` with `oldest`, `position-lost` with `fork`, or as `waitFor` and `listKeys`.
+   */
+  watch(request: WatchRequest, signal: AbortSignal): Promise<Watch>;
 
   /**
    * Resolves once reads here show `position`, in whatever history it is by then.
@@ -526,3 +533,15 @@ export interface TaskStatus {
   readonly bytesPerS: number;
   readonly etaS: number | null;
 }
+
+export interface WatchRequest {
+  /** Without any prefix or key: all keys. */
+  readonly prefixes: readonly string[];
+  readonly keys: readonly string[];
+  /** After a position, from now on, or with the rows of now. */
+  readonly start: Position | 'now' | 'initial';
+  readonly hasValues: boolean;
+}
+
+export type Watch = Pick<Watcher, 'next'>;
+export type { WatchEvent };

@@ -3,7 +3,7 @@
  *
  *   what it is          node-core: its role, whom it follows, and the generation that is open (open-generation)
  *   what changes that   recovery (a start), upstream-news (who is followed), role-changes (failover), data-replacement (a snapshot)
- *   what clients ask    data-service: reads, writes, positions
+ *   what clients ask    data-service: reads, writes, positions; watches
  *   what nodes ask      the log's sender, snapshots, failover
  *   what it says        node-report: status, health, metrics
  *
@@ -35,7 +35,7 @@ import { DataReplacement } from './data-replacement.ts';
 import { DataService } from './data-service.ts';
 import { serveDigest } from './digest-route.ts';
 import { DirectoryWatch } from './directory-watch.ts';
-import type { BatchResult, CarryOutWrite, ForwardListener, HotReads, KeyCount, KeyList, KeyListRequest, KeyRemoval, NodeApi, NodeRole, NodeStatus, PassedWrite, ReadResult, TableExport, Verdict, WriteDurability, WriteListener, WriteResult, WriteRoute } from './node-api.ts';
+import type { BatchResult, CarryOutWrite, ForwardListener, HotReads, KeyCount, KeyList, KeyListRequest, KeyRemoval, NodeApi, NodeRole, NodeStatus, PassedWrite, ReadResult, TableExport, Verdict, Watch, WatchRequest, WriteDurability, WriteListener, WriteResult, WriteRoute } from './node-api.ts';
 import { LossMark } from './loss-mark.ts';
 import { NodeCore } from './node-core.ts';
 import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
@@ -44,6 +44,7 @@ import { Recovery } from './recovery.ts';
 import { RoleChanges } from './role-changes.ts';
 import { StepReads } from './step-reads.ts';
 import { UpstreamNews } from './upstream-news.ts';
+import { Watches } from './watches.ts';
 import { WriteProbe } from './write-probe.ts';
 
 /** After a restart, what speaks for a twin may only not have noticed yet that this node was away. */
@@ -53,6 +54,7 @@ export class Node implements NodeApi {
   readonly step: StepReads;
   readonly #core: NodeCore;
   readonly #data: DataService;
+  readonly #watches: Watches;
   readonly #snapshots: SnapshotService;
   readonly #replacement: DataReplacement;
   readonly #roleChanges: RoleChanges;
@@ -98,6 +100,7 @@ export class Node implements NodeApi {
     });
     this.step = new StepReads(this.#core);
     this.#data = new DataService(this.#core, given.environment.transport);
+    this.#watches = new Watches(this.#core, this.#data);
     this.imports = new Imports(this.#data, environment.clock);
     this.#replacement = new DataReplacement(this.#core);
     this.#roleChanges = new RoleChanges(this.#core, this.#replacement);
@@ -227,6 +230,10 @@ export class Node implements NodeApi {
 
   deleteKeys(range: KeyRange, durability?: WriteDurability): AsyncIterable<KeyRemoval> {
     return this.#data.deleteKeys(range, durability);
+  }
+
+  watch(request: WatchRequest, signal: AbortSignal): Promise<Watch> {
+    return this.#watches.open(request, signal);
   }
 
   exportTable(): Promise<TableExport> {

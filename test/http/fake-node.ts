@@ -223,6 +223,11 @@ export class FakeNode implements NodeApi {
   beforeRow: () => Promise<void> = () => Promise.resolve();
   openExports = 0;
 
+  /** It has no log: watches are tested on real nodes. */
+  watch(): Promise<never> {
+    return Promise.reject(new ShiplogError('not-ready', 'this node has no log'));
+  }
+
   exportTable(): Promise<TableExport> {
     if (!this.ready) throw new ShiplogError('not-ready', 'still loading the first snapshot');
     const rows = [...this.rows].map(([key, { value }]) => ({ key, value }));

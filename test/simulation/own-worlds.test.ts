@@ -1,5 +1,6 @@
 import { expect } from 'chai';
-import { EXPIRING_KEYS, IN_STEP, LISTED_KEYS } from './mutants/plans.ts';
+import { addCounts, noCounts } from './counters.ts';
+import { EXPIRING_KEYS, IN_STEP, LISTED_KEYS, WATCHED_KEYS } from './mutants/plans.ts';
 import { runSimulation } from './simulation.ts';
 
 describe('keys that expire, in the simulation', () => {
@@ -31,4 +32,17 @@ describe('pages of keys, in the simulation', () => {
       expect(counters.calmOperations, 'lists that came to their end').to.be.greaterThan(50);
     });
   }
+});
+
+describe('watchers, in the simulation', () => {
+  it('get each change once and in order on whatever nodes, or hear why not', async () => {
+    const seen = noCounts();
+    const isAllSeen = (): boolean => seen.watchedBatches > 1_000 && seen.compactedWatches > 0 && seen.lostWatches > 0 && seen.promotions > 0;
+    for (let seed = 1; seed <= 20 && !isAllSeen(); seed += 1) {
+      const { violations, counters } = await runSimulation({ seed, plan: WATCHED_KEYS });
+      expect(violations.map(({ code, message }) => `${code}: ${message}`), `seed ${seed}`).to.deep.equal([]);
+      addCounts(seen, counters);
+    }
+    expect(isAllSeen(), JSON.stringify(seen)).to.equal(true);
+  });
 });

@@ -34,8 +34,8 @@ export type ActionName = (typeof ACTIONS)[number];
 export interface SimulationPlan {
   readonly nodeCount: number;
   readonly clientCount: number;
-  /** Clients whose keys expire, that list theirs, or that rely on replicas in step, with judges of their own: they have a world to themselves. */
-  readonly only?: 'expiring' | 'listing' | 'stepping';
+  /** Clients whose keys expire, that list or watch theirs, or that rely on replicas in step, with judges of their own: they have a world to themselves. */
+  readonly only?: 'expiring' | 'listing' | 'stepping' | 'watching';
   /** Client operations while faults happen. */
   readonly operations: number;
   /** Client operations before the first fault. */

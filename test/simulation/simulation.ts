@@ -19,6 +19,7 @@ import { CountingClient } from './counting-client.ts';
 import type { Counters } from './counters.ts';
 import { ListingClient } from './listing-client.ts';
 import { StepClient } from './step-client.ts';
+import { WatchingClient } from './watching-client.ts';
 import { ALL_EXPIRED_MS, ExpiringClient, isLease } from './expiring-client.ts';
 import type { HistoryTruth } from './history-record.ts';
 import { type SimulationMutation, NO_MUTATION } from './mutation.ts';
@@ -106,7 +107,7 @@ class Run {
     this.#nemesis = new Nemesis(world);
     this.#operators = new Operators(world);
     const { clientCount, only } = world.plan;
-    const Client = only === undefined ? SimulatedClient : { expiring: ExpiringClient, listing: ListingClient, stepping: StepClient }[only];
+    const Client = only === undefined ? SimulatedClient : { expiring: ExpiringClient, listing: ListingClient, stepping: StepClient, watching: WatchingClient }[only];
     this.#clients = Array.from({ length: clientCount }, (_, index) => new Client(world, `c${index + 1}`));
     this.#countingClients = Array.from({ length: world.plan.countingClients ?? 0 }, (_, index) => new CountingClient(world, `c${index + 1}`));
   }

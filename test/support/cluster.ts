@@ -44,6 +44,19 @@ export class TestCluster {
     return node;
   }
 
+  /** A primary and its replica, in step. */
+  async startPair(flags: Flags = {}): Promise<readonly [primary: NodeProcess, replica: NodeProcess]> {
+    const primary = await this.start('primary', { 'ack-default': 'step', ...flags });
+    const replica = await this.start('replica', { 'ack-default': 'step', follow: primary.url, ...flags });
+    await this.inStep();
+    return [primary, replica];
+  }
+
+  /** Resolves when all nodes are in step. */
+  async inStep(): Promise<void> {
+    for (const node of this.nodes) await eventually(async () => (await node.request('GET', '/readyz?step')).status === 200);
+  }
+
   /** A node whose process was started, and no more. */
   async spawn(name: string, flags: Flags = {}, program = LAUNCHER): Promise<NodeProcess> {
     const options = { keepAlive: true, maxSockets: 64 };
@@ -191,6 +204,11 @@ export class NodeProcess {
         }
       }),
     );
+  }
+
+  /** Makes it the primary. @returns false where that is refused. */
+  async promote(): Promise<boolean> {
+    return (await this.request('POST', '/promote', { body: '{}' })).body.includes('"type":"promoted"');
   }
 
   async status(): Promise<NodeStatus> {

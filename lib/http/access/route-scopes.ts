@@ -11,6 +11,7 @@ export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
   'GET /get/': 'client-read',
   'POST /mget': 'client-read',
   'GET /keys': 'client-read',
+  'GET /watch': 'client-read',
   'GET /export': 'client-read',
   // The same rows as an export: a backup needs no more than to read.
   'GET /snapshot': 'client-read',

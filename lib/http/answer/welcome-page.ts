@@ -16,7 +16,7 @@ Calls:
          ?ack=1       on a write: answered when a replica has it too (memory, local, a number, all)
          ?ttl=30m     on /set: the key expires then; POST /touch/<key>?ttl=30m renews that
          ?min=<pos>   answered when this node shows that Shiplog-Position
-  GET    /keys?prefix=a/   which keys there are  POST   /batch, /mget   many keys in one request
+  GET    /keys?prefix=a/   lists keys, /watch follows them   POST /batch, /mget   many keys at once
   GET    /status      positions, members and followers of this node, as JSON
   GET    /healthz     200 while this node works      /readyz?max_lag=5s   200 while it is fresh enough too
   GET    /primary     200 on the primary             /replica?max_lag=5s  200 on a fresh replica

@@ -8,7 +8,7 @@ import { type DataAnswer, POSITION_HEADER, documentAnswer } from '../answer/data
 import { reserveIfLarge } from '../answer/large-answer.ts';
 import { RANGE_PARAMETERS, keyRangeOf, textsOf } from '../request/key-range.ts';
 import type { ValueFormat } from '../request/media-type.ts';
-import { parametersOf } from '../request/parameters.ts';
+import { flagOf, parametersOf } from '../request/parameters.ts';
 import { parseQuery } from '../request/request-target.ts';
 import type { DataContext } from './data-calls.ts';
 import type { DataRequest } from './data-request.ts';
@@ -72,12 +72,6 @@ function limitOf(text: string | undefined): number {
   const limit = /^\d{1,9}$/.test(text) ? Number(text) : 0;
   if (limit < 1 || limit > LIMITS.listedKeysMax) throw new ShiplogError('bad-request', `limit is ${JSON.stringify(text.slice(0, 100))}, expected 1 to ${LIMITS.listedKeysMax}; the answer says where to go on`);
   return limit;
-}
-
-function flagOf(asked: ReadonlyMap<string, string>, name: string): boolean {
-  const text = asked.get(name) ?? 'false';
-  if (text !== 'true' && text !== 'false') throw new ShiplogError('bad-request', `${name} is ${JSON.stringify(text.slice(0, 100))}, expected true or false`);
-  return text === 'true';
 }
 
 function refuseBeside(asked: ReadonlyMap<string, string>, name: string, others: readonly string[]): void {

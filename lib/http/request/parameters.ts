@@ -47,7 +47,7 @@ export function parametersOf(query: string, headers: IncomingHttpHeaders, kind: 
   if (read !== undefined && read !== 'step') throw new ShiplogError('bad-request', `read is ${JSON.stringify(read.slice(0, 100))}, expected step`);
   const timeoutMs = waitOf('timeout', parameters.get('timeout'));
   return {
-    min: wanted === undefined ? undefined : positionOf(wanted),
+    min: wanted === undefined ? undefined : positionOf('min', wanted),
     waitMs: waitOf('wait', parameters.get('wait')) ?? LIMITS.positionWaitMs,
     isSure: read !== undefined,
     durability: { ...(ack !== undefined && { ack: levelOf(ack) }), ...(timeoutMs !== undefined && { timeoutMs }) },
@@ -60,9 +60,17 @@ function unknownParameter(name: string): ShiplogError {
   return new ShiplogError('unknown-parameter', `there is no parameter ${JSON.stringify(name.slice(0, 100))}; a question mark inside a key is written %3F`);
 }
 
-function positionOf(text: string): Position {
+/** A parameter that is `true` or `false`. @throws ShiplogError `bad-request`. */
+export function flagOf(asked: ReadonlyMap<string, string>, name: string, fallback = false): boolean {
+  const text = asked.get(name) ?? String(fallback);
+  if (text !== 'true' && text !== 'false') throw new ShiplogError('bad-request', `${name} is ${JSON.stringify(text.slice(0, 100))}, expected true or false`);
+  return text === 'true';
+}
+
+/** @throws ShiplogError `bad-request`. */
+export function positionOf(name: string, text: string): Position {
   const position = parsePosition(text);
-  if (position === undefined) throw new ShiplogError('bad-request', `min is ${JSON.stringify(text.slice(0, 100))}, expected a position as answers carry it, like 1.c04d-42`);
+  if (position === undefined) throw new ShiplogError('bad-request', `${name} is ${JSON.stringify(text.slice(0, 100))}, expected a position as answers carry it, like 1.c04d-42`);
   return position;
 }
 

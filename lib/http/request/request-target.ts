@@ -66,7 +66,7 @@ export function parseQuery(query: string): ReadonlyMap<string, string> {
 const SLASH = 0x2f;
 const DATA_ROUTES: ReadonlySet<string> = new Set(['/get/', '/set/', '/del/', '/touch/', '/incr/']);
 /** Many keys in one request. */
-const BULK_ROUTES: ReadonlySet<string> = new Set(['/batch', '/mget', '/keys', '/import', '/export']);
+const BULK_ROUTES: ReadonlySet<string> = new Set(['/batch', '/mget', '/keys', '/import', '/export', '/watch']);
 const PEER_ROUTE = '/peer/';
 
 function fromPath(raw: string, authority: string | undefined): RequestTarget {

@@ -4,12 +4,9 @@ import type { Router } from '@koa/router';
 import { isShiplogError, messageOf, ShiplogError } from '../../base/errors.ts';
 import { exportChunks, exportLine } from '../../base/export-document.ts';
 import { formatPosition } from '../../base/position.ts';
-import type { Clock } from '../../env/clock.ts';
-import type { NodeApi, TableExport } from '../../node/node-api.ts';
-import type { Logger } from '../../observe/logger.ts';
+import type { TableExport } from '../../node/node-api.ts';
 import { DATA_HEADERS, POSITION_HEADER, setPosition } from '../answer/data-answer.ts';
-import type { HttpContext, HttpState } from '../http-context.ts';
-import type { OpenStreams } from '../connection/open-streams.ts';
+import type { HttpContext, HttpState, StreamRouteOptions } from '../http-context.ts';
 import { NDJSON_TYPE } from '../answer/progress-lines.ts';
 import { ResponseWriter } from '../answer/response-writer.ts';
 import { parametersOf } from '../request/parameters.ts';
@@ -18,16 +15,7 @@ import { parseQuery } from '../request/request-target.ts';
 import { untilShown } from '../data/until-shown.ts';
 import { KoaRequest } from './koa-request.ts';
 
-export interface ExportRouteOptions {
-  readonly node: NodeApi;
-  readonly clock: Clock;
-  readonly streams: OpenStreams;
-  readonly logger: Logger;
-  /** A client that takes nothing for so long is dropped. */
-  readonly stallMs: number;
-}
-
-export function addExportRoute(router: Router<HttpState>, options: ExportRouteOptions): void {
+export function addExportRoute(router: Router<HttpState>, options: StreamRouteOptions): void {
   const { node, streams } = options;
 
   router.get('/export', async (ctx: HttpContext): Promise<void> => {
@@ -58,7 +46,7 @@ export function addExportRoute(router: Router<HttpState>, options: ExportRouteOp
   });
 }
 
-interface SendOptions extends ExportRouteOptions {
+interface SendOptions extends StreamRouteOptions {
   readonly prefix: string;
   readonly signal: AbortSignal;
 }

@@ -3,31 +3,19 @@ import type { Router } from '@koa/router';
 
 import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import { formatPosition } from '../../base/position.ts';
-import type { Clock } from '../../env/clock.ts';
-import type { KeyRemoval, NodeApi } from '../../node/node-api.ts';
-import type { Logger } from '../../observe/logger.ts';
+import type { KeyRemoval } from '../../node/node-api.ts';
 import { DATA_HEADERS } from '../answer/data-answer.ts';
 import { ProgressLines } from '../answer/progress-lines.ts';
-import type { OpenStreams } from '../connection/open-streams.ts';
 import { untilShown } from '../data/until-shown.ts';
 import { redirectTo, routeOfWrite } from '../data/write-route.ts';
-import type { HttpContext, HttpState } from '../http-context.ts';
+import type { HttpContext, HttpState, StreamRouteOptions } from '../http-context.ts';
 import { RANGE_PARAMETERS, keyRangeOf } from '../request/key-range.ts';
 import { parametersOf } from '../request/parameters.ts';
 import { parseQuery } from '../request/request-target.ts';
 import { show } from './data.ts';
 import { KoaRequest } from './koa-request.ts';
 
-export interface KeysRouteOptions {
-  readonly node: NodeApi;
-  readonly clock: Clock;
-  readonly streams: OpenStreams;
-  readonly logger: Logger;
-  /** A client that takes nothing for so long is dropped. */
-  readonly stallMs: number;
-}
-
-export function addKeysRoute(router: Router<HttpState>, { node, clock, streams, logger, stallMs }: KeysRouteOptions): void {
+export function addKeysRoute(router: Router<HttpState>, { node, clock, streams, logger, stallMs }: StreamRouteOptions): void {
   router.delete('/keys', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
     const { query } = ctx.state.target;

@@ -32,6 +32,7 @@ export const BUGS = {
   B32: 'a request that is sent again is carried out again',
   B33: 'a list of keys leaves one out, or shows one twice',
   B34: 'a node shows less than another one has answered',
+  B35: 'a watcher misses a change, or gets one twice',
 } as const;
 
 export type Bug = keyof typeof BUGS;

@@ -4,7 +4,7 @@
 import type { Store } from '../../../lib/table/store.ts';
 import type { MemoryStore } from '../../support/memory-store.ts';
 import type { Mutant } from './mutant.ts';
-import { COUNTING, EXPIRING_KEYS, FLIPPED_BITS, IN_STEP, LISTED_KEYS, POWER_CUTS, SPLITS, TIGHT_LOG } from './plans.ts';
+import { COUNTING, EXPIRING_KEYS, FLIPPED_BITS, IN_STEP, LISTED_KEYS, POWER_CUTS, SPLITS, TIGHT_LOG, WATCHED_KEYS } from './plans.ts';
 
 /** In place of the thousand and more of a plan, where a mutant shows itself sooner. */
 const FEW = 400;
@@ -536,6 +536,33 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [{ file: 'node/step-reads.ts', from: 'return restsOnLsn <= everywhereLsn || ', to: 'return restsOnLsn >= 0 || ' }],
     plan: { ...IN_STEP, operations: FEW },
     caughtAt: 1,
+  },
+  {
+    name: 'place-before-it-is-visible',
+    bug: 'B35',
+    story: 'a watcher takes its place behind batches that its first rows do not show',
+    edits: [
+      { file: 'node/watches.ts', from: 'await this.#data.untilApplied(engine.visibleLsn, LIMITS.requestWaitMsMax);', to: ';' },
+      { file: 'node/watches.ts', from: '? engine.table.applied.lsn :', to: '? engine.wal.end.lsn :' },
+    ],
+    plan: { ...WATCHED_KEYS, operations: 200 },
+    caughtAt: 1,
+  },
+  {
+    name: 'batch-cut-in-two',
+    bug: 'B35',
+    story: 'a watcher is told a position in the middle of a batch',
+    edits: [{ file: 'watch/watcher.ts', from: '      piece.events.push(last);', to: '      piece.events.push(last); if (this.#firstLsn === undefined) last.position = history().positionOf(lsn);' }],
+    plan: { ...WATCHED_KEYS, operations: 200 },
+    caughtAt: 1,
+  },
+  {
+    name: 'compaction-unnoticed',
+    bug: 'B35',
+    story: 'a watcher goes on where the log begins by now',
+    edits: [{ file: 'watch/batch-reader.ts', from: 'if (afterLsn >= start.lsn) return;', to: 'if (afterLsn >= 0) return;' }],
+    plan: { ...WATCHED_KEYS, operations: 200 },
+    caughtAt: 13,
   },
 ];
 

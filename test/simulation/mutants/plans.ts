@@ -71,3 +71,19 @@ export const IN_STEP = {
   actionMs: 1_000,
   actions: [['promote', 1], ['promote-when-dead', 5], ['rejoin', 2]],
 } as const satisfies Partial<SimulationPlan>;
+
+/** Watchers that move between nodes: see `WatchingClient`. Primaries are cut off and replaced, and the log is short. */
+export const WATCHED_KEYS = {
+  segmentBytes: 2048,
+  retention: { bytesMin: 4096, msMin: 0, bytesMax: 1 << 20, msMax: 3_600_000 },
+  nodeCount: 3,
+  clientCount: 5,
+  only: 'watching',
+  operations: 500,
+  calmOperations: 20,
+  thinkMs: 40,
+  faultMs: 1_500,
+  faults: [['isolate', 4], ['kill', 3], ['power-cut', 2], ['cut', 2], ['freeze', 1], ['clean-restart', 1]],
+  actionMs: 1_500,
+  actions: [['promote', 1], ['promote-when-dead', 3], ['force', 4], ['rejoin', 2]],
+} as const satisfies Partial<SimulationPlan>;

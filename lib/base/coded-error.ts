@@ -1,0 +1,34 @@
+/**
+ * An error with a stable code; programs import it as `ShiplogError`. It knows no table of codes, so a client stays small and understands
+ * the codes of later nodes. Nodes make theirs with errors.ts.
+ */
+import type { ErrorCode } from './errors.ts';
+
+export interface ErrorDetails {
+  readonly cause?: unknown;
+  /** Seconds after which a retry makes sense; goes out as Retry-After. */
+  readonly retryAfterS?: number | undefined;
+  /** More members for the problem document, e.g. the server's history with a 409. */
+  readonly extra?: Readonly<Record<string, unknown>>;
+}
+
+export class CodedError extends Error {
+  readonly code: ErrorCode;
+  /** As over HTTP. */
+  readonly status: number;
+  readonly retryAfterS: number | undefined;
+  readonly extra: Readonly<Record<string, unknown>>;
+
+  constructor(code: ErrorCode, message: string, { cause, retryAfterS, extra = {}, status = 400 }: ErrorDetails & { readonly status?: number } = {}) {
+    super(message, cause === undefined ? undefined : { cause });
+    this.name = 'ShiplogError';
+    this.code = code;
+    this.status = status;
+    this.retryAfterS = retryAfterS;
+    this.extra = extra;
+  }
+}
+
+export function isShiplogError(error: unknown, code?: ErrorCode): error is CodedError {
+  return error instanceof CodedError && (code === undefined || error.code === code);
+}

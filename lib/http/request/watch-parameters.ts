@@ -1,0 +1,46 @@
+/** What `GET /watch` asks for. */
+import type { IncomingHttpHeaders } from 'node:http';
+
+import { ShiplogError } from '../../base/errors.ts';
+import { checkKey } from '../../base/json-document.ts';
+import { LIMITS } from '../../base/limits.ts';
+import type { WatchRequest } from '../../node/node-api.ts';
+import { type Freshness, flagOf, parametersOf, positionOf } from './parameters.ts';
+import { parseQuery } from './request-target.ts';
+
+export interface WatchParameters extends WatchRequest {
+  readonly freshness: Freshness;
+  /** The answer ends with the batch in which it has so many changes … */
+  readonly limit: number;
+  /** … or when no change has come for so long. Both may be Infinity. */
+  readonly quietMs: number;
+}
+
+/** @throws ShiplogError `unknown-parameter`, `bad-request`, `bad-key`. */
+export function watchParametersOf(query: string, headers: IncomingHttpHeaders): WatchParameters {
+  const { prefix = [], key = [], other = [] } = Object.groupBy(query.split('&'), (field) => /^(prefix|key)=/.exec(field)?.[1] ?? 'other');
+  if (prefix.length + key.length > LIMITS.watchedRangesMax) throw new ShiplogError('bad-request', `the query has ${prefix.length + key.length} prefixes and keys, expected at most ${LIMITS.watchedRangesMax}`);
+  const freshness = parametersOf(other.join('&'), headers, 'read', ['after', 'initial', 'values', 'limit']);
+  const asked = parseQuery(other.join('&'));
+  const limit = asked.get('limit');
+  if (limit !== undefined && !/^[1-9]\d{0,14}$/.test(limit)) throw new ShiplogError('bad-request', `limit is ${JSON.stringify(limit.slice(0, 100))}, expected a number from 1 on`);
+  return {
+    prefixes: prefix.map((field) => parseQuery(field).get('prefix')!).map((text) => text && checkKey(text, 'prefix')),
+    keys: key.map((field) => checkKey(parseQuery(field).get('key'), 'key')),
+    start: startOf(asked, headers['last-event-id']),
+    hasValues: flagOf(asked, 'values', true),
+    freshness,
+    limit: Number(limit ?? Number.POSITIVE_INFINITY),
+    quietMs: asked.has('wait') ? freshness.waitMs : Number.POSITIVE_INFINITY,
+  };
+}
+
+/** An EventSource comes back with its first URL, so its last event counts more than the query. */
+function startOf(asked: ReadonlyMap<string, string>, lastEventId: string | string[] | undefined): WatchRequest['start'] {
+  const after = asked.get('after');
+  const isInitial = flagOf(asked, 'initial');
+  if (isInitial && after !== undefined) throw new ShiplogError('bad-request', "initial and after don't go together: the rows are those of now");
+  if (typeof lastEventId === 'string' && lastEventId !== '') return positionOf('Last-Event-ID', lastEventId);
+  if (after !== undefined) return positionOf('after', after);
+  return isInitial ? 'initial' : 'now';
+}

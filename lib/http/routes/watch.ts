@@ -1,0 +1,111 @@
+/** `GET /watch`: changes of keys as they happen, or as a long poll. */
+import type { ServerResponse } from 'node:http';
+import type { Router } from '@koa/router';
+
+import { BodyBudget } from '../../base/body-budget.ts';
+import { ShiplogError, isShiplogError } from '../../base/errors.ts';
+import { KIB, LIMITS } from '../../base/limits.ts';
+import type { Watch, WatchEvent } from '../../node/node-api.ts';
+import { DATA_HEADERS } from '../answer/data-answer.ts';
+import { logFailure } from '../answer/failure-log.ts';
+import { problemOf } from '../answer/problem.ts';
+import { ResponseWriter, UNBUFFERED } from '../answer/response-writer.ts';
+import { type WatchFormat, watchFormatOf, watchLine } from '../answer/watch-lines.ts';
+import { untilShown } from '../data/until-shown.ts';
+import type { HttpContext, HttpState, StreamRouteOptions } from '../http-context.ts';
+import { type WatchParameters, watchParametersOf } from '../request/watch-parameters.ts';
+import { KoaRequest } from './koa-request.ts';
+
+/** So much may wait for each client. Larger pieces share one budget. */
+const OWN_BYTES = 16 * KIB;
+
+export function addWatchRoute(router: Router<HttpState>, options: StreamRouteOptions): void {
+  const { node, streams } = options;
+  const largePieces = new BodyBudget(LIMITS.watchPiecesBytesMax);
+
+  router.get('/watch', async (ctx: HttpContext): Promise<void> => {
+    const { req, res } = ctx;
+    ctx.set(DATA_HEADERS);
+    const asked = watchParametersOf(ctx.state.target.query, req.headers);
+    await untilShown(new KoaRequest(ctx), node, asked.freshness);
+    const watch = await node.watch(asked, streams.open(res));
+    const format = watchFormatOf(req.headers.accept);
+    ctx.respond = false;
+    res.writeHead(200, { 'Content-Type': format.contentType, ...UNBUFFERED });
+    if (ctx.method !== 'HEAD') await new WatchAnswer(res, { ...options, asked, format, largePieces }).send(watch);
+    res.end();
+  });
+}
+
+interface WatchAnswerOptions extends StreamRouteOptions {
+  readonly asked: WatchParameters;
+  readonly format: WatchFormat;
+  readonly largePieces: BodyBudget;
+}
+
+class WatchAnswer {
+  readonly #res: ServerResponse;
+  readonly #options: WatchAnswerOptions;
+  readonly #writer: ResponseWriter;
+  #changeCount = 0;
+  /** When the last change, or the first line, was sent. */
+  #activeMs: number | undefined;
+  #isOver = false;
+
+  constructor(res: ServerResponse, options: WatchAnswerOptions) {
+    this.#res = res;
+    this.#options = options;
+    this.#writer = new ResponseWriter(res, options);
+  }
+
+  async send(watch: Watch): Promise<void> {
+    const { format, logger } = this.#options;
+    try {
+      // No variable holds the events while the client reads: they refer to whole batches.
+      while (!this.#isOver) await watch.next(Math.min(LIMITS.watchHeartbeatMs, this.#quietLeftMs)).then((events) => this.#write(events));
+    } catch (error) {
+      if (this.#res.destroyed) return;
+      if (!isShiplogError(error) || error.status === 500) logFailure(logger, { method: 'GET', route: '/watch' }, error);
+      await this.#writer.write(Buffer.from(format.problem(problemOf(error).body)));
+    }
+  }
+
+  get #quietLeftMs(): number {
+    const { asked, clock } = this.#options;
+    return this.#activeMs === undefined ? Number.POSITIVE_INFINITY : this.#activeMs + asked.quietMs - clock.monotonicMs();
+  }
+
+  /** @returns a promise where the client has to read first. */
+  #write(events: readonly WatchEvent[]): Promise<unknown> | undefined {
+    const { largePieces } = this.#options;
+    // Before any text is made: thousands may watch one large value.
+    const valueBytes = events.reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
+    if (valueBytes > OWN_BYTES && largePieces.usedBytes + valueBytes > LIMITS.watchPiecesBytesMax) throw overloaded();
+    const text = this.#textOf(events);
+    if (this.#res.writableLength + text.length <= OWN_BYTES) return void this.#res.write(text);
+    const bytes = Buffer.from(text);
+    const sharedBytes = bytes.length > OWN_BYTES ? bytes.length : 0;
+    if (!largePieces.take(sharedBytes)) throw overloaded();
+    return this.#writer.write(bytes).finally(() => largePieces.take(-sharedBytes));
+  }
+
+  /** A long poll ends at a position, so that the next one can begin there. */
+  #textOf(events: readonly WatchEvent[]): string {
+    const { asked, format, node, clock } = this.#options;
+    const hasChanges = events[0]!.key !== undefined;
+    const isQuiet = !hasChanges && this.#quietLeftMs <= 0;
+    if (hasChanges || this.#activeMs === undefined) this.#activeMs = clock.monotonicMs();
+    let text = '';
+    for (const event of events) {
+      text += watchLine(format, event, hasChanges ? undefined : node.step.doubt);
+      if (hasChanges) this.#changeCount += 1;
+      this.#isOver = event.position !== undefined && (isQuiet || this.#changeCount >= asked.limit);
+      if (this.#isOver) break;
+    }
+    return text;
+  }
+}
+
+function overloaded(): ShiplogError {
+  return new ShiplogError('overloaded', 'too many large values wait for watchers: continue after the last position in a moment');
+}
