@@ -41,6 +41,7 @@ const REASON_OF_ERROR: Partial<Record<ErrorCode, ExitReason>> = {
   'ack-timeout': 'outcomeUnknown',
   'not-shown-yet': 'outcomeUnknown',
   'position-lost': 'positionLost',
+  'position-compacted': 'positionLost',
   'promotion-refused': 'promotionRefused',
   'log-damaged': 'logDamaged',
   'log-poisoned': 'diskFailed',

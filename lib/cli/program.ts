@@ -49,6 +49,7 @@ export async function createProgram(context: CommandContext, options: ProgramOpt
       touch: async () => (await import('./touch.ts')).addTouchCommand(program, context),
       del: async () => (await import('./del.ts')).addDelCommand(program, context),
       keys: async () => (await import('./keys.ts')).addKeysCommand(program, context, options.results),
+      watch: async () => (await import('./watch.ts')).addWatchCommand(program, context, options.results),
       incr: async () => (await import('./incr.ts')).addIncrCommand(program, context),
       edit: async () => (await import('./edit.ts')).addEditCommand(program, context),
       export: async () => (await import('./export.ts')).addExportCommand(program, context, options.results),

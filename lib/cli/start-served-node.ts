@@ -19,7 +19,7 @@ import { sqliteStores } from '../node/store-provider.ts';
 import { createMetrics } from '../observe/prometheus-metrics.ts';
 import type { ServeInput, ServedNode } from './serve-node.ts';
 
-export async function startServedNode({ config, tokens, tls, name, version, environment, logger }: ServeInput): Promise<ServedNode> {
+export async function startServedNode({ config, tokens, tls, name, version, environment, logger }: ServeInput): Promise<ServedNode & { readonly node: Node }> {
   const { clock } = environment;
   // Before recovery: a taken port is noticed before anything is founded, and where any port will do, the node knows its own URL from the start.
   const port = await findPort({ host: config.host, port: config.port, clock, logger });
@@ -100,6 +100,7 @@ export async function startServedNode({ config, tokens, tls, name, version, envi
     throw error;
   }
   return {
+    node,
     url: localUrl,
     role: node.role,
     failed: node.failed,

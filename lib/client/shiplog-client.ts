@@ -1,10 +1,10 @@
-/** Talks to one node over HTTP, for the command line. One instance for each node. */
-import type { AckLevel, ReachedAck } from '../base/ack-level.ts';
+/** Talks to one node, once for each call: the data calls of `connect/calls`, and what operators ask for. */
+import type { AckLevel } from '../base/ack-level.ts';
 import { ShiplogError, isShiplogError, messageOf } from '../base/errors.ts';
-import { parseCount } from '../base/increment.ts';
-import { LIMITS } from '../base/limits.ts';
 import { errorFromProblem } from '../base/problem.ts';
 import type { PromoteEvent, PromoteOptions } from '../base/promotion-document.ts';
+import type { Counted, IncrementOptions, KeysDocument, KeysOptions, KeysRange, ReadOptions, ReadValue, SetOptions, WriteOptions, Written } from '../connect/call-types.ts';
+import * as calls from '../connect/calls.ts';
 import { type Clock, deadlineAfter } from '../env/clock.ts';
 import { type Transport, TransportError, type TransportRequest, type TransportResponse, readBody } from '../env/transport.ts';
 import { jsonLines } from './json-lines.ts';
@@ -18,81 +18,6 @@ export interface ShiplogClientOptions {
   readonly url: string;
   /** For a whole request and its answer. */
   readonly timeoutMs?: number;
-}
-
-export interface ReadValue {
-  readonly value: string;
-  /** Position of the key's last write. */
-  readonly position: string;
-  /** The key's deadline, ISO 8601; absent where it never expires. */
-  readonly expires?: string;
-}
-
-export interface ReadOptions {
-  /** A position: the node answers once it shows it. */
-  readonly min?: string;
-}
-
-export interface KeysRange {
-  readonly prefix?: string | undefined;
-  /** The first key that is meant, and the first one that is not any more. */
-  readonly from?: string | undefined;
-  readonly before?: string | undefined;
-}
-
-export interface KeysOptions extends KeysRange {
-  /** The last key of the page before. */
-  readonly after?: string | undefined;
-  readonly limit?: number | undefined;
-  readonly reverse?: boolean;
-  /** Keys that go on with it behind the prefix are one of `prefixes`. */
-  readonly delimiter?: string | undefined;
-  readonly values?: boolean;
-  readonly min?: string | undefined;
-}
-
-/** Body of `GET /keys`. */
-export interface KeysDocument {
-  readonly position: string;
-  readonly keys: readonly { readonly key: string; readonly position: string; readonly expires?: string; readonly value?: string }[];
-  readonly prefixes?: readonly string[];
-  /** Undefined on the last page. */
-  readonly next?: string;
-}
-
-export interface WriteOptions {
-  /** Only if this is the position of the key's last write, or, where it is null, only if there is no such key. */
-  readonly ifPosition?: string | null;
-  /** What the write has to reach before it is answered; default: as the server's configuration says. */
-  readonly ack?: AckLevel;
-}
-
-export interface SetOptions extends WriteOptions {
-  /** How long the key lives: a duration like `30m`, or `keep`. Default: for ever. */
-  readonly ttl?: string;
-  /** The same as a time, ISO 8601. */
-  readonly expires?: string;
-}
-
-export interface IncrementOptions extends WriteOptions {
-  /** Default: 1. */
-  readonly by?: bigint;
-  /** Nothing is added where the result would be above it. */
-  readonly max?: bigint;
-  /** How long the key lives, where this makes it: `1m`. */
-  readonly ttl?: string;
-}
-
-export interface Counted extends Written {
-  /** The number that the key holds by now. */
-  readonly value: bigint;
-}
-
-export interface Written {
-  /** Of the write; null where it was answered before it had one. */
-  readonly position: string | null;
-  /** What the write has reached. */
-  readonly ack: ReachedAck;
 }
 
 /** The content of a node's table at one position. */
@@ -139,13 +64,7 @@ export class ShiplogClient {
    * there is no answer.
    */
   async get(key: string, { min }: ReadOptions = {}): Promise<ReadValue | undefined> {
-    const target = `/get/${encodeURIComponent(key)}${min === undefined ? '' : `?min=${encodeURIComponent(min)}`}`;
-    return this.#exchange({ method: 'GET', target, headers: { accept: 'text/plain' } }, async (response) => {
-      if (response.status !== 200) return absentOrThrow(await refusalIn(response));
-      const value = (await readBody(response.body, LIMITS.valueBytesMax)).toString('utf8');
-      const expires = response.headers['shiplog-expires'];
-      return { value, position: positionIn(response), ...(expires !== undefined && { expires }) };
-    });
+    return this.#run(calls.get(key, { min }));
   }
 
   /**
@@ -154,37 +73,22 @@ export class ShiplogClient {
    * after the request was sent.
    */
   async set(key: string, value: string, options: SetOptions = {}): Promise<Written> {
-    const request = options.expires !== undefined ? batchOf(key, value, options) : {
-      method: 'POST',
-      target: `/set/${encodeURIComponent(key)}${queryOf(options, { ttl: options.ttl })}`,
-      // As it is: with escapes, a value that is large enough would be a body that is too large.
-      headers: { 'content-type': 'text/plain; charset=utf-8', ...conditionOf(options) },
-      body: Buffer.from(value),
-    };
-    return this.#write(request, async (response) => {
-      if (response.status !== 200) throw await refusalIn(response);
-      await readBody(response.body, DOCUMENT_BYTES_MAX);
-      return writtenIn(response);
-    });
+    return this.#run(calls.set(key, value, options));
   }
 
   /** Undefined where there was no such key. @throws as `set`. */
   async del(key: string, options: WriteOptions = {}): Promise<Written | undefined> {
-    return this.#write({ method: 'DELETE', target: `/del/${encodeURIComponent(key)}${queryOf(options)}`, headers: conditionOf(options) }, async (response) => {
-      if (response.status !== 200) return absentOrThrow(await refusalIn(response));
-      await readBody(response.body, DOCUMENT_BYTES_MAX);
-      return writtenIn(response);
-    });
+    return this.#run(calls.del(key, options));
   }
 
   /** One page; `next` of it is the `after` of the one behind it. @throws as `get`. */
-  async keys({ after, limit, ...range }: KeysOptions): Promise<KeysDocument> {
-    return this.#json<KeysDocument>(`/keys?${rangeQuery({ ...range, after, limit })}`, KEYS_TIMEOUT_MS);
+  async keys(options: KeysOptions): Promise<KeysDocument> {
+    return this.#run(calls.keys(options), KEYS_TIMEOUT_MS);
   }
 
   /** How many there are. @throws as `get`. */
   async countKeys(range: KeysRange): Promise<number> {
-    return (await this.#json<{ readonly count: number }>(`/keys?${rangeQuery({ ...range, count: true })}`, KEYS_TIMEOUT_MS)).count;
+    return this.#run(calls.count(range), KEYS_TIMEOUT_MS);
   }
 
   /** Says how many are deleted, again and again; the last time how many there were. @throws as `set`. */
@@ -193,7 +97,7 @@ export class ShiplogClient {
     let isTaken = false;
     try {
       silence.expect(KEYS_TIMEOUT_MS);
-      const response = await this.#following({ method: 'DELETE', target: `/keys?${rangeQuery({ ...range, ack })}`, headers: {}, signal: silence.signal });
+      const response = await this.#following({ method: 'DELETE', target: `/keys${calls.queryOf({ ...range, ack })}`, headers: {}, signal: silence.signal });
       if (response.status !== 200) throw await refusalIn(response);
       isTaken = true;
       for await (const document of jsonLines(response.body)) {
@@ -215,24 +119,12 @@ export class ShiplogClient {
 
   /** Gives a key another deadline, and leaves its value. Undefined where there is no such key. @param ttl a duration, or `never`. @throws as `set`. */
   async touch(key: string, ttl: string, options: WriteOptions = {}): Promise<Written | undefined> {
-    return this.#write({ method: 'POST', target: `/touch/${encodeURIComponent(key)}${queryOf(options, { ttl })}`, headers: conditionOf(options) }, async (response) => {
-      if (response.status !== 200) return absentOrThrow(await refusalIn(response));
-      await readBody(response.body, DOCUMENT_BYTES_MAX);
-      return writtenIn(response);
-    });
+    return this.#run(calls.touch(key, ttl, options));
   }
 
   /** Adds to a number. @throws ShiplogError as `set`; `not-a-number`, `out-of-range` or `limit-reached`: it stays as it is. */
   async incr(key: string, options: IncrementOptions = {}): Promise<Counted> {
-    const { by, max, ttl } = options;
-    const target = `/incr/${encodeURIComponent(key)}${queryOf(options, { by, max, ttl })}`;
-    return this.#write({ method: 'POST', target, headers: { accept: 'text/plain', ...conditionOf(options) } }, async (response) => {
-      if (response.status !== 200) throw await refusalIn(response);
-      const text = (await readBody(response.body, DOCUMENT_BYTES_MAX)).toString('utf8');
-      const value = parseCount(text);
-      if (value === undefined) throw new ShiplogError('peer-protocol', `the answer is ${JSON.stringify(text.slice(0, 80))}, expected a number`);
-      return { value, ...writtenIn(response) };
-    });
+    return this.#run(calls.incr(key, options));
   }
 
   async status(): Promise<StatusDocument> {
@@ -306,6 +198,16 @@ export class ShiplogClient {
     await this.#order('/rejoin', REJOIN_TIMEOUT_MS);
   }
 
+  #run<Result>(call: calls.Call<Result>, timeoutMs = this.#timeoutMs): Promise<Result> {
+    const { method, target, headers = {}, body } = call;
+    const request = { method, target, headers, ...(body !== undefined && { body: Buffer.from(body) }) };
+    const read = async (response: TransportResponse): Promise<Result> => {
+      if (response.status !== 200) return calls.refused(call, await refusalIn(response));
+      return call.read((await readBody(response.body, DOCUMENT_BYTES_MAX)).toString('utf8'), new Map(Object.entries(response.headers)));
+    };
+    return call.isWrite === true ? this.#write(request, read, { timeoutMs }) : this.#exchange(request, read, timeoutMs);
+  }
+
   async #order(target: string, timeoutMs: number): Promise<void> {
     const read = async (response: TransportResponse): Promise<void> => {
       if (response.status !== 200) throw await refusalIn(response);
@@ -315,20 +217,7 @@ export class ShiplogClient {
   }
 
   async #json<Document>(target: string, timeoutMs: number): Promise<Document> {
-    const request = { method: 'GET', target, headers: { accept: 'application/json' } };
-    return this.#exchange(
-      request,
-      async (response) => {
-        if (response.status !== 200) throw await refusalIn(response);
-        const body = (await readBody(response.body, DOCUMENT_BYTES_MAX)).toString('utf8');
-        try {
-          return JSON.parse(body) as Document;
-        } catch (error) {
-          throw new ShiplogError('peer-protocol', `got ${JSON.stringify(body.slice(0, 80))} from ${this.url}${target}, expected JSON`, { cause: error });
-        }
-      },
-      timeoutMs,
-    );
+    return this.#run(calls.document<Document>(target), timeoutMs);
   }
 
   /** A write whose answer is missing may have happened, and must not be called a failure. */
@@ -389,48 +278,6 @@ function mayBeCarriedOut(error: unknown): boolean {
   // A proxy says 503 where it reached no node, and 502 or 504 where the node's answer did not come. No status: it was 200, without what a node says.
   const status = error.extra['status'];
   return status === undefined || status === 502 || status === 504;
-}
-
-function rangeQuery(parameters: Readonly<Record<string, string | number | boolean | undefined>>): string {
-  return new URLSearchParams(Object.entries(parameters).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)] as [string, string]]))).toString();
-}
-
-function queryOf({ ack }: WriteOptions, others: Readonly<Record<string, bigint | string | undefined>> = {}): string {
-  const given = Object.entries({ ack, ...others }).flatMap(([name, value]) => (value === undefined ? [] : [`${name}=${encodeURIComponent(String(value))}`]));
-  return given.length === 0 ? '' : `?${given.join('&')}`;
-}
-
-/** Only a batch takes a deadline as a time. */
-function batchOf(key: string, value: string, options: SetOptions): TransportRequest {
-  const { expires, ifPosition } = options;
-  const condition = ifPosition === undefined ? {} : ifPosition === null ? { ifAbsent: true } : { ifMatch: ifPosition };
-  return { method: 'POST', target: `/batch${queryOf(options)}`, headers: { 'content-type': 'application/json' }, body: Buffer.from(JSON.stringify({ operations: [{ set: key, value, expires, ...condition }] })) };
-}
-
-function conditionOf({ ifPosition }: WriteOptions): Readonly<Record<string, string>> {
-  if (ifPosition === undefined) return {};
-  return ifPosition === null ? { 'if-none-match': '*' } : { 'if-match': `"${ifPosition}"` };
-}
-
-function absentOrThrow(problem: ShiplogError): undefined {
-  if (problem.code !== 'not-found') throw problem;
-}
-
-function writtenIn(response: TransportResponse): Written {
-  // A node of 0.1 does not say it: it synced every write.
-  const said = response.headers['shiplog-ack'] ?? 'local';
-  // What the node shows by then is not where the write will be.
-  if (said === 'memory') return { position: null, ack: said };
-  if (said !== 'local' && !/^\d{1,4}$/.test(said)) throw new ShiplogError('peer-protocol', `Shiplog-Ack is ${JSON.stringify(said.slice(0, 80))}, expected memory, local or a number`);
-  return { position: positionIn(response), ack: said === 'local' ? said : Number(said) };
-}
-
-/** The ETag is the position of the key's last write, in quotes. */
-function positionIn(response: TransportResponse): string {
-  const etag = response.headers['etag'] ?? '';
-  const position = /^(?:W\/)?"(.*)"$/.exec(etag)?.[1] ?? response.headers['shiplog-position'];
-  if (position === undefined) throw new ShiplogError('peer-protocol', 'the answer names no position, expected the headers of a Shiplog node');
-  return position;
 }
 
 const PROBLEM_BYTES_MAX = 64 * 1024;

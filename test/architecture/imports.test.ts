@@ -31,6 +31,9 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
   'cli-table3': ['cli'],
   'cli-progress': ['cli'],
   'picocolors': ['cli', 'observe'],
+  'abstract-level': ['adapters'],
+  'express-session': ['adapters'],
+  'unstorage': ['adapters'],
   'node:fs': ['env', 'store', 'cli'],
   'node:fs/promises': ['env', 'cli'],
   'node:http': ['env', 'http'],
@@ -45,15 +48,15 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
 /** An import of them makes every start load much that few need: cli/drawing, env/node-http and http/app have them in other ways. */
 const COSTLY = ['cli-progress', 'cli-table3', '@koa/router', 'node:http', 'node:https'];
 
-/** Calls that reach past the four interfaces of env. The folders are the libraries' own insides. */
+/** Calls that reach past the four interfaces of env. The folders are the libraries' own insides, and the client, which runs where env does not. */
 const BANNED_CALLS: readonly { readonly pattern: RegExp; readonly except: readonly string[] }[] = [
-  { pattern: /\bDate\.now\(|\bnew Date\(\)/, except: ['env', 'observe'] },
-  { pattern: /\bperformance\.now\(/, except: ['env', 'store'] },
+  { pattern: /\bDate\.now\(|\bnew Date\(\)/, except: ['env', 'observe', 'adapters'] },
+  { pattern: /\bperformance\.now\(/, except: ['env', 'store', 'connect'] },
   { pattern: /\bprocess\.hrtime\b/, except: ['env'] },
-  { pattern: /(?<![.\w])set(Timeout|Interval|Immediate)\(/, except: ['env', 'cli'] },
-  { pattern: /\bAbortSignal\.timeout\(/, except: [] },
+  { pattern: /(?<![.\w])set(Timeout|Interval|Immediate)\(/, except: ['env', 'cli', 'connect'] },
+  { pattern: /\bAbortSignal\.timeout\(/, except: ['connect'] },
   { pattern: /timers\/promises/, except: [] },
-  { pattern: /\bMath\.random\(|\brandomBytes\(|\brandomUUID\(|\brandomInt\(|\bgetRandomValues\(/, except: ['env'] },
+  { pattern: /\bMath\.random\(|\brandomBytes\(|\brandomUUID\(|\brandomInt\(|\bgetRandomValues\(/, except: ['env', 'connect'] },
   { pattern: /\bprocess\.(exit|on|once|kill)\(/, except: ['cli'] },
   { pattern: /\b(deflate|inflate|gzip|gunzip|brotliCompress|brotliDecompress)\(/, except: [] },
   { pattern: /(?<![.\w])fetch\(/, except: [] },
@@ -93,9 +96,9 @@ describe('the architecture', () => {
   });
 
   it('uses every dependency, and no package that is not one', () => {
-    const manifest = JSON.parse(readFileSync(join(PROJECT, 'package.json'), 'utf8')) as { dependencies: Record<string, string> };
+    const manifest = JSON.parse(readFileSync(join(PROJECT, 'package.json'), 'utf8')) as Record<'dependencies' | 'peerDependencies', Record<string, string>>;
     const used = new Set(IMPORTS.map((each) => packageOf(each.specifier)).filter((name) => !name.startsWith('.') && !name.startsWith('node:')));
-    expect([...used].toSorted()).to.deep.equal(Object.keys(manifest.dependencies).toSorted());
+    expect([...used].toSorted()).to.deep.equal(Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies }).toSorted());
   });
 
   for (const { pattern, except } of BANNED_CALLS) {

@@ -80,9 +80,9 @@ describe('the package', () => {
       console.log(read?.value, isShiplogError(refusal, 'precondition-failed'));
     `;
     await writeFile(join(home, 'program.mts'), program);
-    const types = ['--types', 'node', '--typeRoots', join(PROJECT, 'node_modules/@types'), '--target', 'es2024'];
-    await run(join(PROJECT, 'node_modules/.bin/tsc'), ['--strict', '--noEmit', '--module', 'nodenext', ...types, 'program.mts'], { cwd: home });
-    await withCluster(async (primary) => {
+    await checkTypes('program.mts', 'es2024');
+    await withCluster(async (primary, replica) => {
+      await runManual(primary, replica);
       const { stdout } = await run('node', ['program.mts', primary], { cwd: home, env: environment });
       expect(stdout).to.equal('ö true\n');
     });
@@ -93,8 +93,9 @@ describe('the package', () => {
     await npm(home, 'install', `git+file://${clone}`);
     const { packages } = JSON.parse(await readFile(join(home, 'package-lock.json'), 'utf8')) as { readonly packages: Readonly<Record<string, { readonly resolved?: string }>> };
     expect(packages['node_modules/shiplog']?.resolved).to.match(/^git\+file:/);
-    await withCluster(async (_primary, replica) => {
+    await withCluster(async (primary, replica) => {
       expect((await run('curl', ['-sf', `${replica}/get/key`])).stdout).to.equal('kept');
+      await runManual(primary, replica);
     });
   });
 
@@ -107,6 +108,22 @@ describe('the package', () => {
     const { version } = JSON.parse(await readFile(join(PROJECT, 'package.json'), 'utf8')) as { readonly version: string };
     expect((await run(installed('shiplog/bin/promote'), ['--version'], { env: environment })).stdout).to.equal(`${version}\n`);
   });
+
+  async function checkTypes(file: string, target: string): Promise<void> {
+    const types = ['--types', 'node', '--typeRoots', join(PROJECT, 'node_modules/@types'), '--target', target];
+    const { stdout } = await run(join(PROJECT, 'node_modules/.bin/tsc'), ['--strict', '--noEmit', '--module', 'nodenext', ...types, file], { cwd: home }).catch((error: { readonly stdout: string }) => expect.fail(error.stdout));
+    expect(stdout).to.equal('');
+  }
+
+  /** The examples of docs/client.md are one program. Its output is what stands behind `// →`. */
+  async function runManual(primary: string, replica: string): Promise<void> {
+    const page = await readFile(installed('shiplog/docs/client.md'), 'utf8');
+    const program = [...page.matchAll(/^```ts\n([\s\S]*?)^```$/gm)].map(([, code]) => code).join('\n');
+    await writeFile(join(home, 'manual.mts'), program.replaceAll(/http:\/\/127\.0\.0\.1:(4455|4466)/g, (_url, port) => (port === '4455' ? primary : replica)));
+    await checkTypes('manual.mts', 'esnext');
+    const { stdout } = await run('node', ['manual.mts'], { cwd: home, env: environment });
+    expect(stdout.trimEnd().split('\n')).to.deep.equal([...program.matchAll(/\/\/ → (.*)/g)].map(([, line]) => line));
+  }
 
   /** `shiplog cluster`, started where there is nothing of it. */
   async function withCluster(use: (primary: string, replica: string, said: string) => Promise<void>): Promise<void> {
