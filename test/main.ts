@@ -20,7 +20,7 @@ const SLOW_TITLE = '(slow)';
 /** Real nodes, and whole clusters in one process. One at a time, and first: at the end nobody shall wait for a last one. */
 const SLOW = /^test\/(integration|docs)\/|\/(simulation|sqlite-store|snapshot-service|notify|client-commands|transfer-commands)\.test\./;
 /** They wait for npm, for HAProxy's checks and for silence that is noticed: they take turns beside the others. */
-const PATIENT = /\/(package|haproxy|slow-followers)\.long\.test\./;
+const PATIENT = /\/(package|suites|haproxy|slow-followers)\.long\.test\./;
 /** Campaigns of a minute and more. They begin first, the longest of them before all others: at the end nobody shall wait for a last one. */
 const LONGEST = ['torture/rows', 'simulation/mutants', 'failover/any-step', 'bench/rows', 'simulation/campaign', 'torture/instrument', 'fast/differential'];
 const FILES_AT_ONCE = 12;
@@ -44,7 +44,7 @@ const given = process.argv.slice(2);
 const isLong = given.includes('--long');
 const named = given.filter((argument) => argument.endsWith('.ts'));
 const options = given.filter((argument) => argument !== '--long' && !argument.endsWith('.ts'));
-const files = named.length > 0 ? named : globSync('test/**/*.test.ts', { cwd: ROOT }).filter((file) => (isLong ? LONG.test(file) || hasSlowTests(file) : !LONG.test(file)));
+const files = named.length > 0 ? named : globSync('test/**/*.test.ts', { cwd: ROOT, exclude: ['**/node_modules'] }).filter((file) => (isLong ? LONG.test(file) || hasSlowTests(file) : !LONG.test(file)));
 
 const sources: readonly Check[] = isLong || named.length > 0 ? [] : [{ name: 'types', command: ['tsc'] }, { name: 'lint', command: ['oxlint'] }];
 const checks = [...sources, ...batchesOf(files).map(mochaOn)];
