@@ -12,6 +12,7 @@ import { chooseGenerator } from '../load.ts';
 import { measureBootstrap, renderBootstrap } from './bootstrap.ts';
 import { CALLS, loadByWrk, measureCalls, renderCalls } from './calls.ts';
 import { measureCatchUp, renderCatchUp } from './catch-up.ts';
+import { measureClient, renderClient } from './client.ts';
 import { assertRateKept, loadConstantly } from './constant-load.ts';
 import { measureDeletedKeys, renderDeletedKeys } from './deleted-keys.ts';
 import { endReaders, startReaders } from './followers.ts';
@@ -34,6 +35,7 @@ import { measureSlowClients, renderSlowClients } from './slow-clients.ts';
 import { measureStart, renderStart } from './start.ts';
 import { measureValueSizes, renderValueSizes } from './value-sizes.ts';
 import { measureWatchedTable, renderWatchedTable } from './watched-table.ts';
+import { measureWatchers, renderWatchers } from './watchers.ts';
 
 const MIB = 1024 * 1024;
 
@@ -209,6 +211,20 @@ describe('npm run bench -- --rows', () => {
       expectReport(renderInStep(result, options), '× `ack=local`', 'a replica is killed', 'a switchover');
     });
 
+    it('watchers: writes beside watchers, which get all that is theirs', async function () {
+      requires(this, 'wrk');
+      const result = await withRig({}, measureWatchers);
+      expect(result.eventCount).to.be.above(0);
+      expectReport(renderWatchers(result, options), '50 watchers', '0.7 × without');
+    });
+
+    it('client: beside fetch and ioredis', async function () {
+      requires(this, 'redis-server');
+      const rounds = await withRig({}, measureClient);
+      for (const speed of Object.values(rounds[0]!.set)) expect(speed).to.be.above(0);
+      expectReport(renderClient(rounds, options), '0.9 × plain `fetch`', '3.0 × ioredis');
+    });
+
     it('value-sizes: reads and writes of all sizes on both', async function () {
       requires(this, 'redis-server');
       const results = await withRig({}, measureValueSizes);
@@ -348,7 +364,7 @@ describe('npm run bench -- --rows', () => {
     expect(rowsNamed('memory,get-10m').map(({ name }) => name)).to.deep.equal(['get-10m', 'memory']);
     const run = (...args: readonly string[]): ReturnType<typeof spawnSync> => spawnSync(process.execPath, [join(import.meta.dirname, '../main.ts'), ...args], { encoding: 'utf8' });
     const { status, stderr } = run('--rows', 'memory,disk');
-    expect(stderr).to.equal("npm run bench: there is no row 'disk', expected some of calls,value-sizes,guarded,get-uncached,replica-get,replicated-set,in-step,get-10m,import,catch-up,bootstrap,follower-cost,memory,start,slow-clients,watched-table,deleted-keys,key-ranges\n");
+    expect(stderr).to.equal("npm run bench: there is no row 'disk', expected some of calls,value-sizes,guarded,get-uncached,replica-get,replicated-set,in-step,get-10m,import,catch-up,bootstrap,follower-cost,memory,start,slow-clients,watched-table,deleted-keys,key-ranges,watchers,client\n");
     expect(status).to.equal(2);
     expect(run('memory').status).to.equal(2);
     expect(run('--help').stdout).to.contain('--rows [A,B]');

@@ -4,6 +4,7 @@ import { type Machine, assertRealDisk, describeMachine } from '../machine.ts';
 import { bootstrap } from './bootstrap.ts';
 import { calls } from './calls.ts';
 import { catchUp } from './catch-up.ts';
+import { client } from './client.ts';
 import { deletedKeys } from './deleted-keys.ts';
 import { followerCost } from './follower-cost.ts';
 import { getHugeTable } from './get-10m.ts';
@@ -21,8 +22,9 @@ import { slowClients } from './slow-clients.ts';
 import { start } from './start.ts';
 import { valueSizes } from './value-sizes.ts';
 import { watchedTable } from './watched-table.ts';
+import { watchers } from './watchers.ts';
 
-export const ROWS: readonly Row[] = [calls, valueSizes, guarded, getUncached, replicaGet, replicatedSet, inStep, getHugeTable, importRow, catchUp, bootstrap, followerCost, memory, start, slowClients, watchedTable, deletedKeys, keyRanges];
+export const ROWS: readonly Row[] = [calls, valueSizes, guarded, getUncached, replicaGet, replicatedSet, inStep, getHugeTable, importRow, catchUp, bootstrap, followerCost, memory, start, slowClients, watchedTable, deletedKeys, keyRanges, watchers, client];
 
 /** Every step has its own bound; this one is for those that nobody thought of. */
 const ROW_MS_MAX = 20 * 60_000;
