@@ -19,8 +19,8 @@ export default function shiplogDriver(options: ShiplogDriverOptions): Driver<Shi
     getInstance: () => db,
     hasItem: async (key) => (await db.get(prefix + key)) !== undefined,
     getItem: async (key) => (await db.get(prefix + key)) ?? null,
-    setItem: async (key, value, { ttl = options.ttl ?? 0 }) => {
-      await db.set(prefix + key, value, { ttl: ttlOf(ttl * 1_000) });
+    setItem: async (key, value, own?: { readonly ttl?: number }) => {
+      await db.set(prefix + key, value, { ttl: ttlOf((own?.ttl ?? options.ttl ?? 0) * 1_000) });
     },
     removeItem: async (key) => {
       await db.del(prefix + key);

@@ -57,9 +57,9 @@ export interface SetOptions extends WriteOptions {
 
 export interface IncrementOptions extends WriteOptions {
   /** Default: 1. */
-  readonly by?: bigint;
+  readonly by?: bigint | number;
   /** Nothing is added where the result would be above it. */
-  readonly max?: bigint;
+  readonly max?: bigint | number;
   /** How long the key lives, where this makes it: `1m`. */
   readonly ttl?: string | undefined;
 }

@@ -4,7 +4,7 @@ import { expect } from 'chai';
 import type { Bug } from './mutant.ts';
 import { MUTANTS } from './mutants.ts';
 
-const ALL_BUGS: readonly Bug[] = ['B1', 'B3', 'B4', 'B5', 'B6', 'B7', 'B8', 'B9', 'B10', 'B12', 'B13', 'B14', 'B15', 'B16', 'B17', 'B20', 'B21', 'B26', 'B29', 'B30', 'B31', 'B32', 'B33', 'B34'];
+const ALL_BUGS: readonly Bug[] = ['B1', 'B3', 'B4', 'B5', 'B6', 'B7', 'B8', 'B9', 'B10', 'B12', 'B13', 'B14', 'B15', 'B16', 'B17', 'B20', 'B21', 'B26', 'B29', 'B30', 'B31', 'B32', 'B33', 'B34', 'B35'];
 
 describe('the mutants', () => {
   it('show each of the bugs that a simulation can show, and no other', () => {
