@@ -20,7 +20,7 @@ const KIND_EPOCH_BEGIN = 16;
 const KIND_EPOCH_END = 17;
 
 const REQUEST_ID_BYTES = 16;
-const FINGERPRINT_BYTES = 8;
+export const FINGERPRINT_BYTES = 8;
 
 const FLAG_EXPIRY = 1;
 const FLAG_REQUEST_ID = 2;
@@ -73,9 +73,9 @@ export function encodeOperation(operation: Operation, target: Buffer, offset: nu
         at += 8;
       }
       if (operation.requestId !== undefined) at += target.write(operation.requestId, at, 'hex');
-      const keyBytes = target.write(operation.key, at, 'utf8');
+      const keyBytes = writeText(operation.key, target, at);
       at += keyBytes;
-      const valueBytes = isPut ? target.write(operation.value, at, 'utf8') : 0;
+      const valueBytes = isPut ? writeText(operation.value, target, at) : 0;
       at += valueBytes;
       encodeDataHeader(target, offset, {
         kind: isPut ? KIND_PUT : KIND_DELETE,
@@ -90,7 +90,7 @@ export function encodeOperation(operation: Operation, target: Buffer, offset: nu
       target.write(operation.requestId, idStart, 'hex');
       target.write(operation.fingerprint, idStart + REQUEST_ID_BYTES, 'hex');
       const outcomeStart = idStart + REQUEST_ID_BYTES + FINGERPRINT_BYTES;
-      const outcomeBytes = target.write(operation.outcome, outcomeStart, 'utf8');
+      const outcomeBytes = writeText(operation.outcome, target, outcomeStart);
       encodeDataHeader(target, offset, { kind: KIND_ANSWER, flags: 0, keyBytes: REQUEST_ID_BYTES, valueBytes: FINGERPRINT_BYTES + outcomeBytes });
       return outcomeStart + outcomeBytes;
     }
@@ -166,6 +166,17 @@ function copyBytes({ bytes, start, end }: ByteRange, target: Buffer, offset: num
     return;
   }
   for (let from = start, to = offset; from < end; from += 1, to += 1) target[to] = bytes[from]!;
+}
+
+/** @returns the number of bytes. */
+function writeText(text: string, target: Buffer, offset: number): number {
+  if (text.length > SHORT_BYTES_MAX) return target.write(text, offset);
+  for (let index = 0; index < text.length; index += 1) {
+    const code = text.charCodeAt(index);
+    if (code > 0x7f) return target.write(text, offset);
+    target[offset + index] = code;
+  }
+  return text.length;
 }
 
 function encodeControlHeader(kind: number, bodyBytes: number, target: Buffer, offset: number): number {

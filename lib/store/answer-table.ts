@@ -4,7 +4,7 @@
  */
 import type { Database, Statement } from 'better-sqlite3';
 import { LIMITS } from '../base/limits.ts';
-import type { AnswerOperation } from '../base/operation.ts';
+import { FINGERPRINT_BYTES, type OperationCursor } from '../base/operation-codec.ts';
 import { allowAnswers, hasAnswers } from './schema.ts';
 import type { ShortSleeps } from './short-sleeps.ts';
 
@@ -17,7 +17,14 @@ export const USUAL_ANSWER_BOUNDS: AnswerBounds = { keptMs: LIMITS.idempotencyMs,
 
 export interface LoggedAnswer {
   readonly lsn: number;
-  readonly answer: AnswerOperation;
+  readonly requestId: Buffer;
+  readonly fingerprint: Buffer;
+  readonly outcome: string;
+}
+
+export function loggedAnswer(lsn: number, payload: Buffer, { keyStart, valueStart, end }: OperationCursor): LoggedAnswer {
+  const outcomeStart = valueStart + FINGERPRINT_BYTES;
+  return { lsn, requestId: payload.subarray(keyStart, valueStart), fingerprint: payload.subarray(valueStart, outcomeStart), outcome: payload.toString('utf8', outcomeStart, end) };
 }
 
 /** Beyond what a transaction brings. */
@@ -34,26 +41,32 @@ export class AnswerTable {
   constructor(database: Database, bounds: AnswerBounds) {
     this.#database = database;
     this.#bounds = bounds;
-    if (hasAnswers(database)) this.#open();
   }
 
   /** In a transaction. @param wallMs of its last operation, by the clock of the primary. */
-  write(answers: readonly LoggedAnswer[], wallMs: number, sleeps: ShortSleeps): void {
-    if (this.#statements === undefined && answers.length === 0) return;
-    if (this.#statements === undefined) allowAnswers(this.#database);
-    const { insert, insertMany, removeOld, removeFirst } = this.#statements ?? this.#open();
-    for (let at = 0; at < answers.length; ) {
-      const isMany = answers.length - at >= ROWS_PER_STATEMENT;
-      const values: Values = [];
-      for (const { lsn, answer } of answers.slice(at, (at += isMany ? ROWS_PER_STATEMENT : 1))) values.push(lsn, answer.requestId, answer.fingerprint, answer.outcome, wallMs);
-      (isMany ? insertMany : insert).run(values);
-      sleeps.count(values.length);
+  write(answers: readonly LoggedAnswer[], wallMs: number, sleeps: Pick<ShortSleeps, 'count'>): void {
+    if (this.#statements === undefined && !hasAnswers(this.#database)) {
+      if (answers.length === 0) return;
+      allowAnswers(this.#database);
+    }
+    const { replace, insertMany, oldest, removeOld, removeFirst } = this.#statements ?? this.#open();
+    for (let at = 0; at < answers.length; at += ROWS_PER_STATEMENT) {
+      const some = answers.slice(at, at + ROWS_PER_STATEMENT);
+      const isDone = some.length === ROWS_PER_STATEMENT && insertMany.run(...valuesOf(some, wallMs)).changes === some.length;
+      if (!isDone) for (const answer of some) replace.run(...valuesOf([answer], wallMs));
+      sleeps.count(some.length);
     }
     this.#count += answers.length;
     const removedMax = 2 * answers.length + REMOVED_MORE;
-    this.#count -= removeOld.run(removedMax, wallMs - this.#bounds.keptMs).changes;
+    const keptFromMs = wallMs - this.#bounds.keptMs;
+    if ((oldest.get() ?? keptFromMs) < keptFromMs) this.#count -= removeOld.run(removedMax, keptFromMs).changes;
     const surplus = Math.min(this.#count - this.#bounds.countMax, removedMax);
     if (surplus > 0) this.#count -= removeFirst.run(surplus).changes;
+  }
+
+  /** The transaction may have made the table, and its rows were counted. */
+  noteRollback(): void {
+    this.#statements = undefined;
   }
 
   #open(): Statements {
@@ -61,8 +74,10 @@ export class AnswerTable {
     const first = 'DELETE FROM answers WHERE lsn IN (SELECT lsn FROM answers ORDER BY lsn LIMIT ?)';
     this.#count = database.prepare<[], number>('SELECT count(*) FROM answers').pluck().get()!;
     this.#statements = {
-      insert: database.prepare<[Values]>(insertOf(1)),
-      insertMany: database.prepare<[Values]>(insertOf(ROWS_PER_STATEMENT)),
+      replace: database.prepare(insertOf('REPLACE', 1)),
+      // A statement that can't fail halfway needs no copy of each page that it changes.
+      insertMany: database.prepare(insertOf('IGNORE', ROWS_PER_STATEMENT)),
+      oldest: database.prepare<[], number>('SELECT wall_ms FROM answers ORDER BY lsn LIMIT 1').pluck(),
       removeOld: database.prepare(`${first} AND wall_ms < ?`),
       removeFirst: database.prepare(first),
     };
@@ -70,15 +85,20 @@ export class AnswerTable {
   }
 }
 
-function insertOf(rows: number): string {
-  return `INSERT OR REPLACE INTO answers(lsn, request_id, fingerprint, outcome, wall_ms) VALUES ${Array.from({ length: rows }, () => '(?, unhex(?), unhex(?), ?, ?)').join(', ')}`;
+function insertOf(onConflict: 'REPLACE' | 'IGNORE', rows: number): string {
+  return `INSERT OR ${onConflict} INTO answers(lsn, request_id, fingerprint, outcome, wall_ms) VALUES ${Array.from({ length: rows }, () => '(?, ?, ?, ?, ?)').join(', ')}`;
 }
 
-type Values = (string | number)[];
+function valuesOf(answers: readonly LoggedAnswer[], wallMs: number): readonly unknown[] {
+  const values: unknown[] = [];
+  for (const { lsn, requestId, fingerprint, outcome } of answers) values.push(lsn, requestId, fingerprint, outcome, wallMs);
+  return values;
+}
 
 interface Statements {
-  readonly insert: Statement<[Values]>;
-  readonly insertMany: Statement<[Values]>;
+  readonly replace: Statement;
+  readonly insertMany: Statement;
+  readonly oldest: Statement<[], number>;
   readonly removeOld: Statement<[number, number]>;
   readonly removeFirst: Statement<[number]>;
 }

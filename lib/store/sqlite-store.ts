@@ -187,7 +187,7 @@ export class SqliteStore implements Store {
     this.#isApplying = true;
     try {
       const { digest, freeBytes } = await this.#writer.call('apply', request, [request.payload.buffer]);
-      this.#reader.endReads();
+      this.#reader.noteApplied();
       this.#applied = next;
       this.#freeBytes = freeBytes;
       this.#rollingDigest = digest === null ? undefined : { lsn: next.lsn, digest };

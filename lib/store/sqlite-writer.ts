@@ -2,12 +2,12 @@
 import type { Database, Statement } from 'better-sqlite3';
 import type { LogPoint } from '../base/epoch-history.ts';
 import { assert } from '../base/errors.ts';
-import { OperationCursor, decodeAnswer } from '../base/operation-codec.ts';
+import { OperationCursor } from '../base/operation-codec.ts';
 import { KEYED_ROW_FIELDS, type KeyedRow, ROW_COLUMNS, columnsOf, digestOfRow } from '../base/row.ts';
 import { RollingDigest } from '../table/rolling-digest.ts';
 import type { RowHints } from '../table/row-hints.ts';
 import type { RowsCheck } from '../table/store.ts';
-import { type AnswerBounds, AnswerTable, type LoggedAnswer } from './answer-table.ts';
+import { type AnswerBounds, AnswerTable, type LoggedAnswer, loggedAnswer } from './answer-table.ts';
 import { ShortSleeps } from './short-sleeps.ts';
 import { allowDeadlines, givesSpaceBack, readAppliedState, replaceEpochs } from './schema.ts';
 import { sqliteCodeOf } from './sqlite-code.ts';
@@ -130,6 +130,7 @@ export class SqliteWriter {
       this.#digest.settle();
     } catch (error) {
       this.#digest.forget();
+      this.#answers.noteRollback();
       // After some errors (a full disk is one) SQLite has rolled back by itself.
       if (this.#database.inTransaction) this.#database.exec('ROLLBACK');
       throw error;
@@ -208,7 +209,7 @@ export class SqliteWriter {
     const answers: LoggedAnswer[] = [];
     const operation = new OperationCursor(bytes);
     for (let index = 0; operation.next(); index += 1) {
-      if (operation.isAnswer) answers.push({ lsn: after.lsn + 1 + index, answer: decodeAnswer(bytes, operation) });
+      if (operation.isAnswer) answers.push(loggedAnswer(after.lsn + 1 + index, bytes, operation));
       if (!operation.isData) continue;
       this.#sleeps.count(1);
       offsets[index] = operation.start;

@@ -3,6 +3,7 @@ import type { Database, Statement } from 'better-sqlite3';
 import type { FirstAnswer } from '../base/first-answer.ts';
 import { ROW_FIELDS, type StoredRow } from '../base/row.ts';
 import type { Clock } from '../env/clock.ts';
+import { AnswerFilter } from './answer-filter.ts';
 import type { RowHints } from './row-hints.ts';
 import type { DueKey } from './store.ts';
 
@@ -23,6 +24,9 @@ export class PointReader {
   #selectDue: Statement<[number, number, string, number], DueKey> | undefined;
   /** There from the first answer on. */
   #selectAnswer: Statement<[Buffer], FirstAnswer> | undefined;
+  #answerFilter: AnswerFilter | undefined;
+  /** The filter catches up by one step in each transaction. */
+  #hasFilterRead = false;
   readonly #hasAnswers: Statement<[], number>;
   readonly #begin: Statement<[]>;
   readonly #commit: Statement<[]>;
@@ -65,12 +69,21 @@ export class PointReader {
   }
 
   answerTo(requestId: Buffer): FirstAnswer | undefined {
+    if (this.#answerFilter?.mayHave(requestId) === false) return undefined;
     this.#beginReads();
     if (this.#selectAnswer === undefined) {
       if (this.#hasAnswers.get() === undefined) return undefined;
       this.#selectAnswer = this.#database.prepare('SELECT lsn, lower(hex(fingerprint)) AS fingerprint, outcome FROM answers WHERE request_id = ?');
     }
+    if (!this.#hasFilterRead) (this.#answerFilter ??= new AnswerFilter(this.#database)).catchUp();
+    this.#hasFilterRead = true;
     return this.#selectAnswer.get(requestId);
+  }
+
+  /** The next read sees all that is applied by then. */
+  noteApplied(): void {
+    this.#answerFilter?.noteApplied();
+    this.#endReads();
   }
 
   /**
@@ -81,11 +94,11 @@ export class PointReader {
   #beginReads(): void {
     if (this.#database.inTransaction) return;
     this.#begin.run();
-    this.#clock.defer(() => this.endReads());
+    this.#hasFilterRead = false;
+    this.#clock.defer(() => this.#endReads());
   }
 
-  /** The next read sees all that is applied by then. */
-  endReads(): void {
+  #endReads(): void {
     if (!this.#database.open || !this.#database.inTransaction) return;
     try {
       this.#commit.run();
@@ -101,7 +114,7 @@ export class PointReader {
   }
 
   close(): void {
-    this.endReads();
+    this.#endReads();
     this.#database.close();
   }
 }

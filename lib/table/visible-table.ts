@@ -64,6 +64,7 @@ export class VisibleTable {
   #sparePending: PendingRows | undefined;
   readonly #cache: RowCache;
   /** The key that is looked for. */
+  readonly #idBytes = Buffer.alloc(16);
   readonly #keyBytes = Buffer.allocUnsafeSlow(CHARACTER_BYTES_MAX * LIMITS.keyBytesMax);
   /** Of the newest batch, by the primary's clock. */
   #newestWallMs = 0;
@@ -154,7 +155,8 @@ export class VisibleTable {
 
   /** The first answer to a request that may come again. @param requestId 32 hex digits. */
   answerTo(requestId: string): FirstAnswer | undefined {
-    const id = Buffer.from(requestId, 'hex');
+    const id = this.#idBytes;
+    id.write(requestId, 'hex');
     for (let index = this.#pending.length - 1; index >= 0; index -= 1) {
       const answer = this.#pending[index]!.answerTo(id);
       if (answer !== undefined) return answer;

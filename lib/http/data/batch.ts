@@ -13,18 +13,18 @@ import type { DataContext } from './data-calls.ts';
 import type { DataRequest } from './data-request.ts';
 import { ENTRIES_PER_ITEM, bodyOf, listOf } from './many-keys.ts';
 import { untilShown } from './until-shown.ts';
-import { passOn, redirected } from './write-route.ts';
+import { isLocal, passOn, redirected } from './write-route.ts';
 
 export async function batch(request: DataRequest, { node }: DataContext): Promise<DataAnswer> {
   const { writing } = request.head;
   checkIdempotencyKey(request.head);
   request.keep();
-  const redirect = await redirected(request, node);
+  const redirect = isLocal(request, node) ? undefined : await redirected(request, node);
   if (redirect !== undefined) return redirect;
   const body = await bodyOf(request, LIMITS.batchBodyBytesMax);
   const writes = batchIn(body);
   if (writing.min !== undefined) await untilShown(request, node, writing);
-  const answer = await passOn(request, node, body);
+  const answer = isLocal(request, node) ? undefined : await passOn(request, node, body);
   if (answer !== undefined) return answer;
   const result = await node.writeBatch(writes, writing.durability, { request: repeatableRequest(request, body.bytes.subarray(body.start, body.end)) });
   return result.isReplayed === true ? replayedAnswer(answerTo(result, writes, node)) : answerTo(result, writes, node);

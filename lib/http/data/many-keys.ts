@@ -1,6 +1,5 @@
 /** What the bodies of requests for many keys have in common. */
 import { ShiplogError } from '../../base/errors.ts';
-import type { ByteRange } from '../../base/operation-codec.ts';
 import { type JsonObject, kindOf } from '../../base/json-document.ts';
 import type { DataRequest } from './data-request.ts';
 
@@ -8,10 +7,10 @@ import type { DataRequest } from './data-request.ts';
 export const ENTRIES_PER_ITEM = 16;
 
 /** @throws ShiplogError `batch-too-large`, or as `DataRequest.body`. */
-export async function bodyOf(request: DataRequest, bytesMax: number): Promise<ByteRange> {
+export function bodyOf(request: DataRequest, bytesMax: number): ReturnType<DataRequest['body']> {
   // Whatever is no encoding of text, and no other charset: JSON is what it has to be.
   void request.head.bodyKind;
-  return await request.body({
+  return request.body({
     bytesMax,
     tooLarge: (got) => new ShiplogError('batch-too-large', `the body has ${got}, expected at most ${bytesMax} bytes: send several requests, or use POST /import`),
   });
