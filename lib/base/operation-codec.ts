@@ -159,6 +159,7 @@ function encodeDataHeader(target: Buffer, offset: number, { kind, flags, keyByte
 
 /** Above it, calling into the runtime costs less than going byte by byte. */
 const SHORT_BYTES_MAX = 64;
+const SHORT_TEXT_MAX = 12;
 
 function copyBytes({ bytes, start, end }: ByteRange, target: Buffer, offset: number): void {
   if (end - start > SHORT_BYTES_MAX) {
@@ -170,7 +171,7 @@ function copyBytes({ bytes, start, end }: ByteRange, target: Buffer, offset: num
 
 /** @returns the number of bytes. */
 function writeText(text: string, target: Buffer, offset: number): number {
-  if (text.length > SHORT_BYTES_MAX) return target.write(text, offset);
+  if (text.length > SHORT_TEXT_MAX) return target.write(text, offset);
   for (let index = 0; index < text.length; index += 1) {
     const code = text.charCodeAt(index);
     if (code > 0x7f) return target.write(text, offset);

@@ -391,7 +391,8 @@ export class GroupCommit {
     const { operations, request } = batch;
     if (operations.some(({ operation, condition }) => condition !== undefined && group.earlier.has(operation.key))) return 'depends';
     const restsOnLsn = table.visible.lsn;
-    for (const [index, { operation, condition }] of operations.entries()) {
+    for (let index = 0; index < operations.length; index += 1) {
+      const { operation, condition } = operations[index]!;
       if (condition === undefined) continue;
       const currentLsn = table.get(operation.key)?.lsn ?? null;
       if (condition(currentLsn)) continue;

@@ -6,7 +6,7 @@ import type { CountRefusal } from '../base/increment.ts';
 import { KIB, LIMITS } from '../base/limits.ts';
 import { type AnswerOutcome, type RepeatableRequest, answerOf } from '../base/first-answer.ts';
 import type { DataOperation, DeleteOperation, Operation, PutOperation } from '../base/operation.ts';
-import { type ByteRange, encodeOperations, encodePut } from '../base/operation-codec.ts';
+import { type ByteRange, encodeOperations, encodedSize, encodePut } from '../base/operation-codec.ts';
 import { type WantedOperation, standInFor } from '../base/wanted-operation.ts';
 import { type DecidedOperations, writtenOutcome } from './batch-decision.ts';
 import type { Committer } from './committer.ts';
@@ -285,10 +285,14 @@ export class BatchFrame implements Frame, Encoded {
   readonly #decided: DecidedOperations;
 
   constructor(batch: QueuedBatch, decided: DecidedOperations) {
-    const written = decided.operations.map(({ operation }) => operation).filter((_, index) => decided.isWritten[index]);
-    const logged = batch.request === undefined ? written : withAnswer(written, batch.request, writtenOutcome(decided));
-    this.operationCount = logged.length;
-    this.payload = logged.length === batch.operationCount && logged.every((operation, index) => operation === batch.operations[index]?.operation) ? batch.payload : encodeOperations(logged);
+    const { request, payload } = batch;
+    // Puts alone are written as they were queued, but for the answer behind them.
+    const isAsQueued = decided.operations === batch.operations;
+    const changed = isAsQueued ? [] : decided.operations.map(({ operation }) => operation).filter((_, index) => decided.isWritten[index]);
+    const rest = request === undefined ? changed : withAnswer(changed, request, writtenOutcome(decided));
+    this.operationCount = (isAsQueued ? batch.operationCount : 0) + rest.length;
+    if (!isAsQueued) this.payload = encodeOperations(rest);
+    else this.payload = request === undefined ? payload : Buffer.concat([payload.subarray(0, -encodedSize(answerOf(request, {}))), encodeOperations(rest)]);
     this.#batch = batch;
     this.#decided = decided;
   }

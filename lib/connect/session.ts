@@ -35,7 +35,7 @@ export class Session {
   run<Result>(call: Call<Result>, options: CallOptions): Promise<Result> {
     const min = this.position;
     const running = this.nodes.send(call, options, min, async (response, deadline) => {
-      const text = UTF8.decode(await response.arrayBuffer());
+      const text = await textOf(response);
       deadline.cancel();
       this.note(response.headers.get('shiplog-position'));
       return response.ok ? call.read(text, response.headers) : refused(call, refusalOf(response.status, text));
@@ -74,4 +74,12 @@ export class Session {
     if (error instanceof PositionLost && error.extra['position'] === min && this.position === min) this.position = undefined;
     throw error;
   }
+}
+
+/** Most answers come in one piece, and `arrayBuffer` would copy it twice. */
+async function textOf({ body }: Response): Promise<string> {
+  const pieces: Uint8Array<ArrayBuffer>[] = [];
+  const reader = body?.getReader();
+  for (let next = await reader?.read(); next?.done === false; next = await reader!.read()) pieces.push(next.value);
+  return UTF8.decode(pieces.length > 1 ? await new Blob(pieces).arrayBuffer() : pieces[0]);
 }

@@ -71,7 +71,14 @@ function batchIn({ bytes, start, end }: ByteRange): readonly BatchWrite[] {
   const document = parseJsonObject(bytes.subarray(start, end), 'the body', SHAPE);
   checkFields(document, ['operations'], 'the body');
   const operations = listOf(document, 'operations', LIMITS.batchOperationsMax, EXAMPLE);
-  return operations.map((each, index) => writeOf(each, `operations[${index}]`));
+  return operations.map((each, index) => {
+    try {
+      return writeOf(each, '');
+    } catch {
+      // Only a message needs the place, and its text would cost more than the checks.
+      return writeOf(each, `operations[${index}]`);
+    }
+  });
 }
 
 const CONDITION_FIELDS = ['ifMatch', 'ifAbsent'];
@@ -95,7 +102,7 @@ function writeOf(each: unknown, where: string): BatchWrite {
   if (name === undefined || other !== undefined) throw new ShiplogError('bad-request', `${where} has ${name === undefined ? 'none of set, del and incr' : `both ${name} and ${other}`}, expected ${OPERATIONS_EXPECTED}`);
   const kind = KINDS[name];
   checkFields(fields, kind.fields, where);
-  return { operation: kind.read(checkKey(fields[name], `${where}.${name}`), fields, where), condition: conditionOf(fields, where) };
+  return { operation: kind.read(checkKey(fields[name], where && `${where}.${name}`), fields, where), condition: conditionOf(fields, where) };
 }
 
 function textIn(value: unknown, where: string): string {
