@@ -54,7 +54,7 @@ export async function startServedNode({ config, tokens, tls, name, version, envi
     peerTokens: () => peerTokens,
     live: liveOptions(config),
   });
-  const calls = new DataCalls({ node, clock, logger, requestBodies });
+  const calls = new DataCalls({ node, clock, logger, requestBodies, metrics });
   const streams = new OpenStreams();
   const ownHosts = ({ allowedHosts }: Config): readonly string[] => [...allowedHosts, config.host, new URL(advertiseUrl).host];
   const handlerFor = (changed: Config): ListenerOptions['handler'] =>

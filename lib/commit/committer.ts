@@ -5,7 +5,7 @@
 import type { EpochHistory } from '../base/epoch-history.ts';
 import { type ShiplogError, assert, isShiplogError } from '../base/errors.ts';
 import type { Batch } from '../base/operation.ts';
-import { operationCount } from '../base/operation-codec.ts';
+import { OperationCursor, operationCount } from '../base/operation-codec.ts';
 import type { Metrics } from '../observe/metrics.ts';
 import type { VisibleTable } from '../table/visible-table.ts';
 import type { FrameSource, Wal } from '../wal/wal.ts';
@@ -63,9 +63,8 @@ export class Committer {
       const batches = await this.#append(sources);
       table.show(batches);
       for (const batch of batches) {
-        const operations = operationCount(batch);
-        metrics.operationsCommitted.increment(operations);
-        metrics.batchOperations.observe(operations);
+        metrics.operationsCommitted.increment(dataOperationCount(batch));
+        metrics.batchOperations.observe(operationCount(batch));
       }
       this.onCommitted(batches);
       return batches;
@@ -92,4 +91,11 @@ export class Committer {
       this.#writtenCount += 1;
     }
   }
+}
+
+/** Without first answers, and records of epochs. */
+function dataOperationCount({ payload }: Batch): number {
+  let count = 0;
+  for (const operation = new OperationCursor(payload); operation.next(); ) if (operation.isData) count += 1;
+  return count;
 }

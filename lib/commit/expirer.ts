@@ -7,6 +7,7 @@ import { KIB } from '../base/limits.ts';
 import { WRITE_KINDS } from '../base/write-level.ts';
 import { type Clock, type Timer, sleep } from '../env/clock.ts';
 import type { Logger } from '../observe/logger.ts';
+import type { Counter } from '../observe/metrics.ts';
 import type { DueKey } from '../table/store.ts';
 import type { VisibleTable } from '../table/visible-table.ts';
 import type { GroupCommit } from './group-commit.ts';
@@ -16,6 +17,7 @@ export interface ExpirerOptions {
   readonly groupCommit: Pick<GroupCommit, 'deleteFound'>;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly expired: Counter;
   /** Does this node take writes? */
   readonly isWritable: () => boolean;
   /** Called every second while there are keys that expire, on replicas, too. */
@@ -64,7 +66,7 @@ export class Expirer {
   }
 
   async #deleteExpired(): Promise<void> {
-    const { table, groupCommit, clock, isWritable } = this.#options;
+    const { table, groupCommit, clock, isWritable, expired } = this.#options;
     const { signal } = this.#stopping;
     let last: DueKey | undefined;
     while (isWritable() && !signal.aborted) {
@@ -77,7 +79,7 @@ export class Expirer {
       if (due.length === 0) return;
       last = due.at(-1);
       // Where that fails, they are found again.
-      await groupCommit.deleteFound(due.map(({ key }) => key), (key) => table.isExpired(key), 'expired').catch(() => {});
+      await groupCommit.deleteFound(due.map(({ key }) => key), (key) => table.isExpired(key), 'expired').then(({ deletedCount }) => expired.increment(deletedCount), () => {});
       // Half of the time is for others.
       await sleep(clock, clock.monotonicMs() - begunMs, signal);
     }

@@ -461,6 +461,8 @@ export interface NodeStatus {
   readonly salvage: readonly string[];
   readonly log: { readonly segments: number; readonly bytes: number; readonly firstLsn: number };
   readonly disk: DiskStatus;
+  /** Keys that were read and written here since the start. */
+  readonly counts: { readonly reads: number; readonly writes: number };
 }
 
 export interface DiskStatus {

@@ -11,6 +11,7 @@ import type { Member } from '../replication/member-list.ts';
 import { commitsWrites, isEnding, servesReads } from '../role/role-machine.ts';
 import type { SnapshotService } from '../snapshot/snapshot-service.ts';
 import type { DataReplacement } from './data-replacement.ts';
+import { KeyCensus } from './key-census.ts';
 import type { DiskStatus, FollowerStatus, NodeRole, NodeStatus, TableStatus, UpstreamStatus, Verdict } from './node-api.ts';
 import type { NodeCore } from './node-core.ts';
 import type { StepReads } from './step-reads.ts';
@@ -24,6 +25,7 @@ export class NodeReport {
   readonly #failover: Failover;
   readonly #snapshots: SnapshotService;
   readonly #startedMs: number;
+  readonly #census: KeyCensus;
   /** As the disk said when it was asked last. */
   #freeBytes: number | null = null;
 
@@ -34,6 +36,7 @@ export class NodeReport {
     this.#failover = failover;
     this.#snapshots = snapshots;
     this.#startedMs = core.options.environment.clock.monotonicMs();
+    this.#census = new KeyCensus(core.options.environment.clock);
     core.options.metrics.readGaugesFrom(() => this.#gauges());
   }
 
@@ -66,7 +69,7 @@ export class NodeReport {
   /** Whoever decides about a salvage file moves it away while this node runs. */
   async freshStatus(): Promise<NodeStatus> {
     const { state, options } = this.#core;
-    await this.lookAtDisk();
+    await this.#lookAtDisk();
     if (this.#replacement.salvage.length > 0 && !isEnding(state)) {
       await this.#replacement.listSalvage().catch((error: unknown) => options.logger.warn('the salvage files could not be listed', { reason: messageOf(error) }));
     }
@@ -108,11 +111,12 @@ export class NodeReport {
       tasks: [...this.#snapshots.tasks, ...this.#replacement.tasks],
       log: { segments: engine?.wal.segments.length ?? 0, bytes: engine?.wal.sizeBytes ?? 0, firstLsn: (engine?.wal.start.lsn ?? 0) + 1 },
       disk: this.#diskStatus(),
+      counts: { reads: options.metrics.readsServed.total, writes: options.metrics.operationsCommitted.total },
     };
   }
 
   /** To be called before `status` or the gauges, which are told at once. A disk that hangs keeps nobody waiting: then it counts as before. */
-  async lookAtDisk(): Promise<void> {
+  async #lookAtDisk(): Promise<void> {
     const { options, directory } = this.#core;
     const { disk, clock } = options.environment;
     const asking = disk.freeBytes(directory.path).then((bytes) => {
@@ -175,6 +179,12 @@ export class NodeReport {
 
   // ——— for Prometheus ———
 
+  async metricsText(): Promise<{ contentType: string; text: string }> {
+    const { metrics, environment } = this.#core.options;
+    await Promise.race([Promise.all([this.freshStatus(), this.#census.refresh(this.#core.engine)]), sleep(environment.clock, DISK_WAIT_MS)]);
+    return { contentType: metrics.contentType, text: await metrics.text() };
+  }
+
   #gauges(): NodeGauges {
     const { options, engine, generation } = this.#core;
     const upstream = this.#upstreamStatus();
@@ -192,6 +202,9 @@ export class NodeReport {
       queueBytes: generation?.groupCommit.queueBytes ?? 0,
       unappliedBytes: engine?.table.unappliedBytes ?? 0,
       logBytes: engine?.wal.sizeBytes ?? 0,
+      keyCount: this.#census.count,
+      tableBytes: engine?.store.sizeBytes() ?? 0,
+      salvageFileCount: this.#replacement.salvage.length,
       diskUsedBytes: disk.usedBytes,
       diskFreeBytes: disk.freeBytes,
       segmentCount: engine?.wal.segments.length ?? 0,

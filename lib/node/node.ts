@@ -371,10 +371,8 @@ export class Node implements NodeApi {
     return this.#report.readiness(lagMsMax);
   }
 
-  async metricsText(): Promise<{ contentType: string; text: string }> {
-    const { metrics } = this.#core.options;
-    await this.#report.lookAtDisk();
-    return { contentType: metrics.contentType, text: await metrics.text() };
+  metricsText(): Promise<{ contentType: string; text: string }> {
+    return this.#report.metricsText();
   }
 
   /**

@@ -70,7 +70,7 @@ export class OpenGeneration {
       queueBytesMax: options.queueBytesMax,
       refusalOfPuts: () => engine.diskRoom.refusal(),
     });
-    this.#expirer = new Expirer({ table: engine.table, groupCommit: this.groupCommit, clock: environment.clock, logger, isWritable: options.mayCommit, onSecond: options.onSecond });
+    this.#expirer = new Expirer({ table: engine.table, groupCommit: this.groupCommit, clock: environment.clock, logger, expired: metrics.keysExpired, isWritable: options.mayCommit, onSecond: options.onSecond });
   }
 
   /** Opens what CURRENT names. @throws ShiplogError as `Engine.open`. */

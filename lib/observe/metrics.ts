@@ -3,14 +3,22 @@ export interface Counter {
   increment(count?: number): void;
 }
 
+export interface ReadableCounter extends Counter {
+  readonly total: number;
+}
+
 export interface Histogram {
   observe(value: number): void;
 }
 
 export interface Metrics {
   /** Put and delete operations that became durable here, on either role. */
-  readonly operationsCommitted: Counter;
-  readonly readsServed: Counter;
+  readonly operationsCommitted: ReadableCounter;
+  readonly readsServed: ReadableCounter;
+  readonly keysExpired: Counter;
+  readonly rowsEvicted: Counter;
+  /** Makes the histogram of one kind of data call: from its start until its answer is ready. */
+  callSeconds(call: string): Histogram;
   /** Writes answered 503 because a bound was reached. */
   readonly writesRefused: Counter;
   readonly batchOperations: Histogram;
@@ -59,6 +67,10 @@ export interface NodeGauges {
   readonly unappliedBytes: number;
   readonly logBytes: number;
   readonly segmentCount: number;
+  /** Null until they are counted. */
+  readonly keyCount: number | null;
+  readonly tableBytes: number;
+  readonly salvageFileCount: number;
   /** By table and log. */
   readonly diskUsedBytes: number;
   /** Null where the disk has not said. */

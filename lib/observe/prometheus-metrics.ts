@@ -4,8 +4,9 @@
  * metrics are read; what has to be caught in the act (counters, histograms) is recorded as it happens.
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import { Counter, Gauge, Histogram, Registry } from 'prom-client';
+import { Counter, Gauge, Registry } from 'prom-client';
 import type { Metrics, NodeGauges, RequestCounts } from './metrics.ts';
+import { registerHistograms } from './plain-histograms.ts';
 
 /** What is needed of env's Clock; observe knows env as little as env knows observe. */
 export interface MonotonicClock {
@@ -27,27 +28,17 @@ export function createMetrics(options: PrometheusMetricsOptions): PrometheusMetr
   const registry = new Registry();
   const registers = [registry];
   const counter = (name: string, help: string) => {
-    let uncounted = 0;
-    const counter = new Counter({
-      name,
-      help,
-      registers,
-      collect: () => {
-        counter.inc(uncounted);
-        uncounted = 0;
-      },
-    });
     // Some are counted a hundred thousand times a second, and read every fifteen.
-    return {
-      increment: (count = 1) => {
-        uncounted += count;
-      },
+    const plain = { total: 0, increment: (count = 1): void => void (plain.total += count) };
+    const collect = (): void => {
+      shown.reset();
+      shown.inc(plain.total);
     };
+    const shown = new Counter({ name, help, registers, collect });
+    return plain;
   };
-  const histogram = (name: string, help: string, buckets: readonly number[]) => {
-    const histogram = new Histogram({ name, help, buckets: [...buckets], registers });
-    return { observe: (value: number) => histogram.observe(value) };
-  };
+  const histogram = (name: string, help: string, buckets: readonly number[]) => registerHistograms(registry, name, help, buckets)({});
+  const callSeconds = registerHistograms(registry, 'shiplog_request_duration_seconds', 'Seconds from the start of a data call until its answer is ready.', SHORT_BUCKETS_S);
 
   const fillUptime = uptimeGauge(registry, options.clock);
   const fillNode = nodeGauges(registry);
@@ -68,6 +59,9 @@ export function createMetrics(options: PrometheusMetricsOptions): PrometheusMetr
       'Put and delete operations that became durable on this node, as primary or replica.',
     ),
     readsServed: counter('shiplog_reads_served_total', 'Reads of a key that this node answered.'),
+    keysExpired: counter('shiplog_keys_expired_total', 'Expired keys that this node deleted as the primary.'),
+    rowsEvicted: counter('shiplog_cache_evictions_total', 'Rows that left the read cache to make room. They stay in the table.'),
+    callSeconds: (call) => callSeconds({ call }),
     writesRefused: counter('shiplog_writes_refused_total', 'Writes answered 503 because a bound was reached.'),
     batchOperations: histogram('shiplog_batch_operations', 'Operations committed together as one frame.', COUNT_BUCKETS),
     groupBytes: histogram('shiplog_write_group_bytes', 'Bytes of log covered by one sync.', BYTE_BUCKETS),
@@ -129,6 +123,9 @@ function nodeGauges(registry: Registry): (node: NodeGauges) => void {
   const unappliedBytes = gauge(registry, 'shiplog_unapplied_bytes', 'Bytes of visible operations that the store does not have yet.');
   const logBytes = gauge(registry, 'shiplog_log_bytes', 'Bytes of all segments of the log.');
   const segments = gauge(registry, 'shiplog_log_segments', 'Number of segments of the log.');
+  const keys = gauge(registry, 'shiplog_table_keys', 'Keys in the table when they were last counted. Absent while unknown.');
+  const tableBytes = gauge(registry, 'shiplog_table_bytes', 'Bytes of the table, with its indexes.');
+  const salvageFiles = gauge(registry, 'shiplog_salvage_files', 'Files with writes that a failover left behind, and that wait for a decision.');
   const diskUsedBytes = gauge(registry, 'shiplog_disk_used_bytes', 'Bytes of the disk that the table and the log of this node take.');
   const diskFreeBytes = gauge(registry, 'shiplog_disk_free_bytes', 'Bytes that are free on the disk of the data directory. Absent while unknown.');
   const bodyBytes = gauge(registry, 'shiplog_request_body_bytes', 'Bytes reserved for the bodies of writes.');
@@ -159,6 +156,9 @@ function nodeGauges(registry: Registry): (node: NodeGauges) => void {
     unappliedBytes.set(node.unappliedBytes);
     logBytes.set(node.logBytes);
     segments.set(node.segmentCount);
+    setOrRemove(keys, node.keyCount);
+    tableBytes.set(node.tableBytes);
+    salvageFiles.set(node.salvageFileCount);
     diskUsedBytes.set(node.diskUsedBytes);
     setOrRemove(diskFreeBytes, node.diskFreeBytes);
     bodyBytes.set(node.requestBodyBytes);

@@ -47,6 +47,7 @@ export class RowCache {
   /** Keys and values stand here. A place is valid until the next call that finds, keeps or drops. */
   readonly bytes: Buffer;
   readonly #nowMs: () => number;
+  readonly #onEvicted: (rowCount: number) => void;
   readonly #words: Uint32Array;
   #slots: Uint32Array;
   #bucketMask: number;
@@ -65,7 +66,8 @@ export class RowCache {
    * @param bytesMax memory in all; it is taken as it is needed. Too little for a bucket and a row = keeps nothing.
    * @param nowMs by which rows expire.
    */
-  constructor(bytesMax: number, nowMs: () => number) {
+  constructor(bytesMax: number, nowMs: () => number, onEvicted: (rowCount: number) => void = () => {}) {
+    this.#onEvicted = onEvicted;
     this.#nowMs = nowMs;
     const buckets = bytesMax < 1 * KIB ? 0 : 2 ** Math.floor(Math.log2((bytesMax * INDEX_SHARE) / BUCKET_BYTES));
     const ringBytes = buckets === 0 ? 0 : Math.floor((bytesMax - buckets * BUCKET_BYTES) / 4) * 4;
@@ -282,11 +284,13 @@ export class RowCache {
 
   /** Of the last lap. */
   #forgetBefore(end: number): void {
+    const usedSlots = this.#usedSlots;
     while (this.#tail < end) {
       const size = this.#entrySizeAt(this.#tail);
       this.#clearSlot(this.#tail);
       this.#tail += size;
     }
+    this.#onEvicted(usedSlots - this.#usedSlots);
   }
 }
 

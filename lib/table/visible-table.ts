@@ -63,7 +63,7 @@ export class VisibleTable {
   /** One that can be used again. */
   #sparePending: PendingRows | undefined;
   readonly #cache: RowCache;
-  /** The key that is looked for. */
+  /** The request id, and the key, that are looked for. */
   readonly #idBytes = Buffer.alloc(16);
   readonly #keyBytes = Buffer.allocUnsafeSlow(CHARACTER_BYTES_MAX * LIMITS.keyBytesMax);
   /** Of the newest batch, by the primary's clock. */
@@ -89,7 +89,7 @@ export class VisibleTable {
 
   constructor(options: VisibleTableOptions) {
     this.#options = options;
-    this.#cache = new RowCache(options.cacheBytes, () => options.time.nowMs());
+    this.#cache = new RowCache(options.cacheBytes, () => options.time.nowMs(), (rowCount) => options.metrics.rowsEvicted.increment(rowCount));
     this.#writeLevel = options.store.writeLevel;
     this.visible = new Watermark('visible', options.store.applied.lsn);
     this.applied = new Watermark('applied', options.store.applied.lsn);

@@ -8,7 +8,7 @@ async function expirerUnderTest() {
   const test = await CommitUnderTest.create();
   const { table, groupCommit, clock } = test;
   const state = { isWritable: true, seconds: 0 };
-  const expirer = new Expirer({ table, groupCommit, clock, logger: SILENT_LOGGER, isWritable: () => state.isWritable, onSecond: () => (state.seconds += 1) });
+  const expirer = new Expirer({ table, groupCommit, clock, logger: SILENT_LOGGER, expired: { increment: () => {} }, isWritable: () => state.isWritable, onSecond: () => (state.seconds += 1) });
   const setFor = (key: string, ttlMs: number): Promise<unknown> => groupCommit.submit({ kind: 'timed-put', key, value: 'v', expiry: { ttlMs } });
   /** Of the log from there on. */
   const deletesAfter = async (lsn: number): Promise<readonly (readonly string[])[]> => {

@@ -325,6 +325,7 @@ export class FakeNode implements NodeApi {
       salvage: [],
       log: { segments: 1, bytes: 0, firstLsn: 1 },
       disk: { usedBytes: 0, freeBytes: null },
+      counts: { reads: 0, writes: 0 },
     };
   }
 

@@ -1,6 +1,4 @@
 import { spawnSync } from 'node:child_process';
-import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
 import SqliteDatabase from 'better-sqlite3';
 import { expect } from 'chai';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
@@ -21,7 +19,7 @@ describe('a table that somebody has changed behind the back of its node', () => 
     await eventually(async () => (await verdictOf(replica)) === 'sound');
     expect(shiplog('verify', primary.url, replica.url)).to.include({ status: 0 });
 
-    const database = new SqliteDatabase(await databaseOf(replica));
+    const database = new SqliteDatabase(await replica.databasePath());
     expect(database.prepare("UPDATE kv SET value = 'forged' WHERE key = 'key77'").run().changes).to.equal(1);
     database.close();
     const { status, stderr } = shiplog('verify', primary.url, replica.url);
@@ -45,7 +43,7 @@ describe('a table that somebody has changed behind the back of its node', () => 
     const primary = await cluster.start('primary', { 'scrub-interval-ms': '1s' });
     await primary.fill(100);
     await eventually(async () => (await verdictOf(primary)) === 'sound');
-    const database = new SqliteDatabase(await databaseOf(primary));
+    const database = new SqliteDatabase(await primary.databasePath());
     database.exec("DELETE FROM kv WHERE key = 'key7'");
     database.close();
     await eventually(async () => (await verdictOf(primary)) === 'damaged');
@@ -54,11 +52,6 @@ describe('a table that somebody has changed behind the back of its node', () => 
 
 async function verdictOf(node: NodeProcess): Promise<string> {
   return (await node.status()).table.verdict;
-}
-
-async function databaseOf({ dataDirectory }: NodeProcess): Promise<string> {
-  const [generation] = /gen-\d+/.exec(await readFile(join(dataDirectory, 'CURRENT'), 'utf8'))!;
-  return join(dataDirectory, generation, 'store.sqlite');
 }
 
 function shiplog(...args: readonly string[]): { readonly status: number | null; readonly stderr: string } {

@@ -231,6 +231,11 @@ export class NodeProcess {
     await eventually(async () => (await this.visibleLsn()) >= lsn, withinMs);
   }
 
+  async databasePath(): Promise<string> {
+    const [generation] = /gen-\d+/.exec(await readFile(join(this.dataDirectory, 'CURRENT'), 'utf8'))!;
+    return join(this.dataDirectory, generation, 'store.sqlite');
+  }
+
   /** Resident bytes. */
   async residentBytes(): Promise<number> {
     const status = await readFile(`/proc/${this.pid}/status`, 'utf8');

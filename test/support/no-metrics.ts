@@ -3,10 +3,13 @@ import type { Metrics, NodeGauges } from '../../lib/observe/metrics.ts';
 
 /** One per node: `gauges` are the node's own. */
 export function noMetrics(): Metrics & { gauges: () => NodeGauges } {
-  const ignored = { increment: () => {}, observe: () => {} };
+  const ignored = { total: 0, increment: () => {}, observe: () => {} };
   const metrics = {
     operationsCommitted: ignored,
     readsServed: ignored,
+    keysExpired: ignored,
+    rowsEvicted: ignored,
+    callSeconds: () => ignored,
     writesRefused: ignored,
     batchOperations: ignored,
     groupBytes: ignored,

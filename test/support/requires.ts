@@ -8,6 +8,7 @@ import Mocha from 'mocha';
  * asked for in the same way: mounting a file system or tracing another process takes it.
  */
 const packageOf = {
+  chromium: 'chromium',
   chrt: 'util-linux',
   curl: 'curl',
   fish: 'fish',
@@ -23,9 +24,12 @@ const packageOf = {
   openssl: 'openssl',
   perl: 'perl-base',
   prlimit: 'util-linux',
+  prometheus: 'prometheus',
+  promtool: 'prometheus',
   python3: 'python3',
   'redis-server': 'redis-server',
   root: undefined,
+  script: 'bsdutils',
   slowhttptest: 'slowhttptest',
   ss: 'iproute2',
   strace: 'strace',

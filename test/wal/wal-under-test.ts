@@ -6,6 +6,7 @@ import type { Disk } from '../../lib/env/disk.ts';
 import type { Random } from '../../lib/env/random.ts';
 import { type Logger, SILENT_LOGGER } from '../../lib/observe/logger.ts';
 import type { Metrics } from '../../lib/observe/metrics.ts';
+import { noMetrics } from '../support/no-metrics.ts';
 import type { LogNeeds } from '../../lib/wal/retention.ts';
 import { type FrameSource, Wal, frameOf } from '../../lib/wal/wal.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -105,23 +106,4 @@ export class StandingClock implements Clock {
   }
 }
 
-const ignore = { increment: () => {}, observe: () => {} };
-export const NO_METRICS: Metrics = {
-  operationsCommitted: ignore,
-  readsServed: ignore,
-  writesRefused: ignore,
-  batchOperations: ignore,
-  groupBytes: ignore,
-  syncSeconds: ignore,
-  applySeconds: ignore,
-  checkpointSeconds: ignore,
-  streamBytesSent: ignore,
-  streamBytesReceived: ignore,
-  streamReconnects: ignore,
-  snapshotsServed: ignore,
-  readGaugesFrom: () => {},
-  readRequestsFrom: () => {},
-  readCertificateExpiryFrom: () => {},
-  text: () => Promise.resolve(''),
-  contentType: 'text/plain',
-};
+export const NO_METRICS: Metrics = noMetrics();

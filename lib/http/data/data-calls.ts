@@ -10,6 +10,7 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../env/clock.ts';
 import type { NodeApi, StepDoubt } from '../../node/node-api.ts';
 import type { Logger } from '../../observe/logger.ts';
+import type { Histogram, Metrics } from '../../observe/metrics.ts';
 import { type DataAnswer, KeyAnswer, doubtfulAnswer, problemAnswer } from '../answer/data-answer.ts';
 import { logFailure } from '../answer/failure-log.ts';
 import { SpareMemory } from '../answer/spare-memory.ts';
@@ -82,6 +83,7 @@ export interface DataCallsOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly requestBodies: BodyBudget;
+  readonly metrics?: Pick<Metrics, 'callSeconds'>;
   /** Default: a new one of 256 MiB. */
   readonly largeAnswers?: BodyBudget;
 }
@@ -92,6 +94,7 @@ export class DataCalls implements DataContext {
   readonly largeAnswers: BodyBudget;
   readonly spareMemory = new SpareMemory();
   readonly #logger: Logger;
+  readonly #seconds: ReadonlyMap<DataCall, Histogram | undefined>;
   readonly #writeBodies: BodyBudget;
   readonly #readBodies = new BodyBudget(LIMITS.readRequestBodiesBytesMax);
 
@@ -100,6 +103,7 @@ export class DataCalls implements DataContext {
     this.clock = new PacedClock(options.clock);
     this.largeAnswers = options.largeAnswers ?? new BodyBudget(LIMITS.requestBodiesBytesMax);
     this.#logger = options.logger;
+    this.#seconds = new Map(DATA_CALLS.map((call) => [call, options.metrics?.callSeconds(call.route.replaceAll('/', ''))]));
     this.#writeBodies = options.requestBodies;
   }
 
@@ -130,22 +134,30 @@ export class DataCalls implements DataContext {
 
   /** Answers whatever happens. @returns the answer; undefined where it is still to come, and `listener` will hear of it. */
   answer<Request extends DataRequest>(call: DataCall, request: Request, listener: AnswerListener<Request>): DataAnswer | undefined {
+    const beganMs = this.clock.monotonicMs();
     try {
       const doubt = call.isRead === true ? this.node.step.doubt : undefined;
       const answering = call.answer(request, this);
-      if (answering instanceof KeyAnswer) return doubt === undefined ? answering : doubtfulAnswer(answering, doubt);
+      // The first test decides for most reads.
+      if (answering instanceof KeyAnswer || !(answering instanceof PendingPut || answering instanceof Promise)) return this.#timed(call, beganMs, doubt === undefined ? answering : doubtfulAnswer(answering, doubt));
+      const tell = (answer: DataAnswer | undefined, error?: unknown): void => {
+        listener.onAnswer(request, this.#timed(call, beganMs, answer === undefined ? this.#problem(call, request, error) : this.#later(call, answer, doubt)));
+      };
       if (answering instanceof PendingPut) {
         request.isQueued = answering.isQueued;
-        answering.begin((answer, error) => listener.onAnswer(request, answer === undefined ? this.#problem(call, request, error) : this.#later(call, answer, doubt)));
-      } else if (answering instanceof Promise) {
-        answering.then((answer) => listener.onAnswer(request, this.#later(call, answer, doubt)), (error: unknown) => listener.onAnswer(request, this.#problem(call, request, error)));
+        answering.begin(tell);
       } else {
-        return doubt === undefined ? answering : doubtfulAnswer(answering, doubt);
+        answering.then(tell, (error: unknown) => tell(undefined, error));
       }
       return undefined;
     } catch (error) {
-      return this.#problem(call, request, error);
+      return this.#timed(call, beganMs, this.#problem(call, request, error));
     }
+  }
+
+  #timed(call: DataCall, beganMs: number, answer: DataAnswer | undefined): DataAnswer | undefined {
+    this.#seconds.get(call)?.observe((this.clock.monotonicMs() - beganMs) / 1_000);
+    return answer;
   }
 
   /** Of a write, only a primary can doubt whether it will stay. */

@@ -1,0 +1,121 @@
+# promtool test rules alerts.test.yml
+# Each alert is silent about a short disturbance, and fires when the state lasts.
+rule_files:
+  - alerts.yml
+
+tests:
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="shiplog", instance="a"}', values: 1 1 1 1 1 0x5 }
+      - { series: 'shiplog_primary{job="shiplog", instance="a"}', values: 1 1 0 1 1 stale }
+    alert_rule_test:
+      - { alertname: ShiplogNoPrimary, eval_time: 2m }
+      - alertname: ShiplogNoPrimary
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { job: shiplog, severity: critical }
+            exp_annotations: { summary: 'shiplog has no primary, so writes fail. If it is gone for good, run shiplog promote.' }
+
+  - interval: 1m
+    input_series:
+      - { series: 'shiplog_primary{job="shiplog", instance="a"}', values: 1x10 }
+      - { series: 'shiplog_primary{job="shiplog", instance="b"}', values: 0 0 1 0 0 1x5 }
+    alert_rule_test:
+      - { alertname: ShiplogTwoPrimaries, eval_time: 2m }
+      - alertname: ShiplogTwoPrimaries
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { job: shiplog, severity: critical }
+            exp_annotations: { summary: 'shiplog has more than one primary. The older one steps down once they can connect.' }
+
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="shiplog", instance="a"}', values: 1 1 0 1 1 0x5 }
+    alert_rule_test:
+      - { alertname: ShiplogNodeDown, eval_time: 2m }
+      - alertname: ShiplogNodeDown
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { job: shiplog, instance: a, severity: warning }
+            exp_annotations: { summary: 'a gives no metrics.' }
+
+  - interval: 1m
+    input_series:
+      - { series: 'shiplog_primary{job="shiplog", instance="a"}', values: 1x10 }
+      - { series: 'shiplog_follower_connected{job="shiplog", instance="a", follower="b"}', values: 1 1 0 1 1 0x5 }
+      - { series: 'shiplog_primary{job="shiplog", instance="b"}', values: 0x10 }
+      - { series: 'shiplog_follower_connected{job="shiplog", instance="b", follower="a"}', values: 0x10 }
+    alert_rule_test:
+      - { alertname: ShiplogReplicaGone, eval_time: 2m }
+      - alertname: ShiplogReplicaGone
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { job: shiplog, instance: a, follower: b, severity: warning }
+            exp_annotations: { summary: 'b is not connected. If it is gone for good, run shiplog forget.' }
+
+  - interval: 1m
+    input_series:
+      - { series: 'shiplog_upstream_lag_seconds{job="shiplog", instance="a"}', values: 0 4 9 0 0 9x5 }
+    alert_rule_test:
+      - { alertname: ShiplogReplicaBehind, eval_time: 2m }
+      - alertname: ShiplogReplicaBehind
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { job: shiplog, instance: a, severity: warning }
+            exp_annotations: { summary: 'a is more than 5 s behind.' }
+
+  - interval: 1m
+    input_series:
+      - { series: 'shiplog_in_step{job="shiplog", instance="a"}', values: 1 1 0 1 1 0x5 }
+    alert_rule_test:
+      - { alertname: ShiplogOutOfStep, eval_time: 2m }
+      - alertname: ShiplogOutOfStep
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { job: shiplog, instance: a, severity: warning }
+            exp_annotations: { summary: 'a is out of step, so its reads may be old.' }
+
+  - interval: 1m
+    input_series:
+      - { series: 'shiplog_disk_free_bytes{job="shiplog", instance="a"}', values: 10000000000-50000000x30 }
+      - { series: 'shiplog_disk_free_bytes{job="shiplog", instance="b"}', values: 10000000000-1000000x30 }
+    alert_rule_test:
+      - { alertname: ShiplogDiskFillingUp, eval_time: 2m }
+      - alertname: ShiplogDiskFillingUp
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { job: shiplog, instance: a, severity: warning }
+            exp_annotations: { summary: 'The disk of a will be full within six hours.' }
+
+  - interval: 1m
+    input_series:
+      - { series: 'shiplog_table_sound{job="shiplog", instance="a"}', values: 1x4 0x5 }
+    alert_rule_test:
+      - { alertname: ShiplogTableDamaged, eval_time: 2m }
+      - alertname: ShiplogTableDamaged
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { job: shiplog, instance: a, severity: critical }
+            exp_annotations: { summary: 'The table of a is damaged. Run shiplog status.' }
+
+  - interval: 1m
+    input_series:
+      - { series: 'shiplog_certificate_expiry_timestamp_seconds{job="shiplog", instance="a"}', values: 2592300x10 }
+    alert_rule_test:
+      - { alertname: ShiplogCertificateEnding, eval_time: 2m }
+      - alertname: ShiplogCertificateEnding
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { job: shiplog, instance: a, severity: warning }
+            exp_annotations: { summary: 'The certificate of a ends within 30 days.' }
+
+  - interval: 1m
+    input_series:
+      - { series: 'shiplog_salvage_files{job="shiplog", instance="a"}', values: 0x4 1x5 }
+    alert_rule_test:
+      - { alertname: ShiplogSalvageWaiting, eval_time: 2m }
+      - alertname: ShiplogSalvageWaiting
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { job: shiplog, instance: a, severity: warning }
+            exp_annotations: { summary: 'A failover left writes behind on a. Run shiplog salvage show there.' }

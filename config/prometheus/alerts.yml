@@ -1,0 +1,73 @@
+# Alerts wait for at least a minute: a switchover or a restart meets some of these conditions for a moment.
+groups:
+  - name: shiplog
+    rules:
+      - alert: ShiplogNoPrimary
+        expr: group by (job) (up{job=~"shiplog.*"}) unless on (job) shiplog_primary == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.job }} has no primary, so writes fail. If it is gone for good, run shiplog promote.'
+
+      - alert: ShiplogTwoPrimaries
+        expr: sum by (job) (shiplog_primary) > 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.job }} has more than one primary. The older one steps down once they can connect.'
+
+      - alert: ShiplogNodeDown
+        expr: up{job=~"shiplog.*"} == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} gives no metrics.'
+
+      - alert: ShiplogReplicaGone
+        expr: shiplog_follower_connected == 0 and on (job, instance) shiplog_primary == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.follower }} is not connected. If it is gone for good, run shiplog forget.'
+
+      - alert: ShiplogReplicaBehind
+        expr: shiplog_upstream_lag_seconds > 5
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} is more than 5 s behind.'
+
+      - alert: ShiplogOutOfStep
+        expr: shiplog_in_step == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} is out of step, so its reads may be old.'
+
+      - alert: ShiplogDiskFillingUp
+        expr: predict_linear(shiplog_disk_free_bytes[1h], 6 * 3600) < 64 * 2^20
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} will be full within six hours.'
+
+      - alert: ShiplogTableDamaged
+        expr: shiplog_table_sound == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'The table of {{ $labels.instance }} is damaged. Run shiplog status.'
+
+      - alert: ShiplogCertificateEnding
+        expr: shiplog_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The certificate of {{ $labels.instance }} ends within 30 days.'
+
+      - alert: ShiplogSalvageWaiting
+        expr: shiplog_salvage_files > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'A failover left writes behind on {{ $labels.instance }}. Run shiplog salvage show there.'

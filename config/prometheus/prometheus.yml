@@ -1,0 +1,19 @@
+# One job for each cluster, with a name that begins with "shiplog": the alerts count primaries by job.
+# Files are relative to this one.
+global:
+  scrape_interval: 15s
+  evaluation_interval: 15s
+
+rule_files:
+  - alerts.yml
+
+scrape_configs:
+  - job_name: shiplog
+    authorization:
+      # A token of the scope "monitor", without that word.
+      credentials_file: shiplog.token
+    # For nodes with certificates:
+    # scheme: https
+    # tls_config: { ca_file: ca.pem }
+    static_configs:
+      - targets: ['127.0.0.1:4455', '127.0.0.1:4466']

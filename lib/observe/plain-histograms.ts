@@ -1,0 +1,38 @@
+/** Histograms that count in plain numbers. Those of prom-client look their labels up for each value, which is too slow for every request. */
+import type { Metric, Registry } from 'prom-client';
+import type { Histogram } from './metrics.ts';
+
+type Labels = Readonly<Record<string, string>>;
+
+/** @returns the function that adds a series to the metric. */
+export function registerHistograms(registry: Registry, name: string, help: string, bounds: readonly number[]): (labels: Labels) => Histogram {
+  const series = new Map<Labels, PlainHistogram>();
+  const get = () => ({ name, help, type: 'histogram', values: [...series].flatMap(([labels, histogram]) => histogram.samples(name, labels)) });
+  // A registry asks its metrics for no more than this.
+  registry.registerMetric({ name, get } as unknown as Metric);
+  return (labels) => series.set(labels, new PlainHistogram(bounds)).get(labels)!;
+}
+
+class PlainHistogram implements Histogram {
+  readonly #bounds: Float64Array;
+  readonly #counts: Float64Array;
+  #sum = 0;
+
+  constructor(bounds: readonly number[]) {
+    this.#bounds = Float64Array.of(...bounds, Infinity);
+    this.#counts = new Float64Array(this.#bounds.length);
+  }
+
+  observe(value: number): void {
+    let index = 0;
+    while (value > this.#bounds[index]!) index += 1;
+    this.#counts[index]! += 1;
+    this.#sum += value;
+  }
+
+  samples(name: string, labels: Labels): readonly object[] {
+    let count = 0;
+    const buckets = Array.from(this.#bounds, (bound, index) => ({ metricName: `${name}_bucket`, labels: { ...labels, le: bound === Infinity ? '+Inf' : bound }, value: (count += this.#counts[index]!) }));
+    return [...buckets, { metricName: `${name}_sum`, labels, value: this.#sum }, { metricName: `${name}_count`, labels, value: count }];
+  }
+}
