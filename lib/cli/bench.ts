@@ -206,8 +206,8 @@ class BenchRun {
     const { terminal } = this.#context;
     if (this.#options.json === true) terminal.json(document);
     else {
-      if (document.load !== null) terminal.table(LATENCY_HEADING, latencyRows(document.load));
-      if (document.lag.length > 0) terminal.table(LAG_HEADING, document.lag.map(lagRow));
+      if (document.load !== null) terminal.table(LATENCY_HEADING, latencyRows(document.load), ['p90', 'p99.9']);
+      if (document.lag.length > 0) terminal.table(LAG_HEADING, document.lag.map(lagRow), ['p90', 'p99.9']);
     }
     for (const { kind, text } of remarksOnBench(document, cpuShare)) {
       if (kind === 'warning') terminal.warn(text);

@@ -190,9 +190,10 @@ class LocalCluster {
     terminal.table(
       ['node', 'role', 'url', 'data'],
       this.#plans.map((plan, index) => [plan.name, roleOf(statuses[index]), plan.url, this.#shortPath(plan.dataDirectory)]),
+      ['role'],
     );
     const lines = curlLines(this.#plans).map((line) => `  ${terminal.colors.cyan(line)}`);
-    terminal.note(['', 'Try:', ...lines, '', 'Ctrl-C stops all nodes; their data stays.', ''].join('\n'));
+    terminal.note(['', 'Try:', ...lines, '', `The console is at ${this.#plans[0].url} in a browser.`, 'Ctrl-C stops all nodes; their data stays.', ''].join('\n'));
     for (const remark of remarksOn(this.#plans.map(({ url }, index) => ({ url, status: statuses[index] ?? null })), true)) terminal.warn(remark);
     terminal.success(`${this.#plans.length === 1 ? 'the node is' : `all ${this.#plans.length} nodes are`} ready`);
   }

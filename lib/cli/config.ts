@@ -48,6 +48,7 @@ Exit code 78: the configuration is wrong, or other nodes will refuse the certifi
       context.terminal.table(
         ['option', 'value', 'from', 'changes take'],
         OPTION_NAMES.map((name) => [name, shownValue(name, values[name]), sources[name], isLive(name) ? 'effect at once' : 'a restart']),
+        ['changes take'],
       );
       if (passedOver.length > 0) context.terminal.note(`${PASSED_OVER}: ${passedOver.join(', ')}`);
       context.terminal.note(tokens === undefined ? 'Access tokens: none is asked for' : `Access tokens: ${describeScopes(tokens)}; changes of their file take effect at once`);

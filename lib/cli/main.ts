@@ -34,6 +34,7 @@ void run();
 
 async function run(): Promise<void> {
   try {
+    if (process.argv.length === 2 && context.terminal.isInteractive) return await (await import('./overview.ts')).showOverview(context);
     const program = await createProgram(context, {
       useClientFiles: ({ tokenFile, caFile }) => {
         clientToken.useFile(tokenFile);

@@ -255,6 +255,7 @@ class TableView implements PromotionView {
         differenceOf(member, plan),
         member.url,
       ]),
+      ['url', 'role', 'position'],
     );
     for (const warning of plan.warnings) terminal.warn(`note: ${warning}`);
   }

@@ -45,7 +45,7 @@ Exit code 5: a file is damaged.`,
       const files = await locateSalvage(context, options);
       if (options.json === true) terminal.json(files.map(documentOf));
       else if (files.length === 0) terminal.success('nothing waits');
-      else terminal.table(['file', 'operations', 'size', 'after', 'written', 'content', 'data directory'], files.map(rowOf));
+      else terminal.table(['file', 'operations', 'size', 'after', 'written', 'content', 'data directory'], files.map(rowOf), ['size', 'after', 'written', 'data directory']);
       for (const file of files) {
         if (file.state !== 'damaged') continue;
         terminal.fail(file.error.message);
@@ -141,7 +141,7 @@ async function showFile(context: CommandContext, file: LocatedSalvage, options: 
     terminal.json({ type: 'summary', keys: total, ...counts });
     return;
   }
-  if (terminal.isInteractive) terminal.table(SHOW_HEADING, tableRows);
+  if (terminal.isInteractive) terminal.table(SHOW_HEADING, tableRows, ['position']);
   if (terminal.isInteractive && total > tableRows.length) terminal.note(`… and ${total - tableRows.length} more; through a pipe, or with --json, all are shown`);
   const apply = commandLine(['shiplog', 'salvage', 'apply', file.name], { 'data-dir': file.dataDirectory, url, ...flagsOf(options) });
   const withAbsent = counts.absent === 0 ? '' : ', with --absent also what is absent now';

@@ -8,6 +8,7 @@ import { type NodeAnswer, lacksAccess } from './status-survey.ts';
 import { readableDuration } from './terminal.ts';
 
 export const STATUS_HEADING: readonly string[] = ['node', 'role', 'state', 'epoch', 'visible', 'durable', 'lag', 'followers', 'uptime', 'url'];
+export const STATUS_SPARE: readonly string[] = ['durable', 'epoch', 'uptime', 'followers', 'visible', 'url'];
 
 export function statusRow(answer: NodeAnswer, answers: readonly NodeAnswer[]): readonly string[] {
   const { url, status } = answer;

@@ -8,7 +8,7 @@ import { printable } from '../observe/printable.ts';
 import type { CommandContext } from './command-context.ts';
 import { sparkline } from './sparkline.ts';
 import type { NodeAnswer, StatusSurvey } from './status-survey.ts';
-import { STATUS_HEADING, remarksOn, statusRow } from './status-table.ts';
+import { STATUS_HEADING, STATUS_SPARE, remarksOn, statusRow } from './status-table.ts';
 import { readableDuration } from './terminal.ts';
 
 export interface StatusWatchOptions {
@@ -19,7 +19,7 @@ export interface StatusWatchOptions {
 }
 
 /** Samples of lag that are kept for each node. */
-const SAMPLES_MAX = 30;
+const SAMPLES_MAX = 20;
 /** A lag that fills a block, where none is longer: heartbeats come once a second. */
 const LAG_CEILING_MS = 1_000;
 const LAG_COLUMN = STATUS_HEADING.indexOf('lag');
@@ -70,6 +70,7 @@ export class StatusWatch {
     const table = terminal.tableText(
       STATUS_HEADING.toSpliced(LAG_COLUMN + 1, 0, 'lag over time'),
       answers.map((answer) => statusRow(answer, answers).toSpliced(LAG_COLUMN + 1, 0, this.#lagOverTime(answer))),
+      [...STATUS_SPARE, 'role'],
     );
     const remarks = remarksOn(answers, this.#options.isWhole).map((remark) => printable(remark));
     return [`${this.#time()}, every ${readableDuration(this.#options.intervalMs)}; Ctrl-C ends`, table.trimEnd(), ...remarks].join('\n');

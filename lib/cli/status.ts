@@ -2,7 +2,7 @@ import { type Command, InvalidArgumentError } from 'commander';
 import { ShiplogClient } from '../client/shiplog-client.ts';
 import { CA_OPTION, type CommandContext, JSON_OPTION, TOKEN_OPTION, URL_OPTION, clientOf, defaultUrl, nodeTransport, parseUrl } from './command-context.ts';
 import { type NodeAnswer, StatusSurvey, lacksAccess } from './status-survey.ts';
-import { STATUS_HEADING, remarksOn, statusRow } from './status-table.ts';
+import { STATUS_HEADING, STATUS_SPARE, remarksOn, statusRow } from './status-table.ts';
 import { StatusWatch } from './status-watch.ts';
 
 const WATCH_INTERVAL_MS = 1_000;
@@ -37,7 +37,7 @@ Exit code 4: at least one node did not answer; 77: one refuses the access token,
     .action(async (named: string[], { url, json, watch }: { url?: string; json?: boolean; watch?: number | true }) => {
       const urls = [...new Set(url === undefined ? named : [url, ...named])];
       const asJson = json === true;
-      if (watch !== undefined) return watchNodes(context, urls, watch === true ? WATCH_INTERVAL_MS : watch, asJson);
+      if (watch !== undefined) return new StatusWatch(context, { survey: quickSurvey(context, urls), intervalMs: watch === true ? WATCH_INTERVAL_MS : watch, isWhole: urls.length <= 1, asJson }).run();
       const answers = await survey(context, urls);
       if (asJson) context.terminal.json(answers);
       else showTable(context, answers, urls.length <= 1);
@@ -52,21 +52,22 @@ async function survey(context: CommandContext, urls: readonly string[]): Promise
   return new StatusSurvey({ clientAt: (url) => clientOf(context, url), ...scopeOf(context, urls) }).ask();
 }
 
-async function watchNodes(context: CommandContext, urls: readonly string[], intervalMs: number, asJson: boolean): Promise<void> {
+export function quickSurvey(context: CommandContext, urls: readonly string[]): StatusSurvey {
   const transport = nodeTransport(context);
   const { clock } = context.environment;
   const clientAt = (url: string): ShiplogClient => new ShiplogClient({ transport, clock, url, timeoutMs: WATCH_TIMEOUT_MS });
-  await new StatusWatch(context, { survey: new StatusSurvey({ clientAt, ...scopeOf(context, urls) }), intervalMs, isWhole: urls.length <= 1, asJson }).run();
+  return new StatusSurvey({ clientAt, ...scopeOf(context, urls) });
 }
 
 function scopeOf(context: CommandContext, urls: readonly string[]): { readonly urls: readonly string[]; readonly followsMembers: boolean } {
   return { urls: urls.length === 0 ? [defaultUrl(context)] : urls, followsMembers: urls.length <= 1 };
 }
 
-function showTable({ terminal }: CommandContext, answers: readonly NodeAnswer[], isWhole: boolean): void {
+export function showTable({ terminal }: CommandContext, answers: readonly NodeAnswer[], isWhole: boolean): void {
   terminal.table(
     STATUS_HEADING,
     answers.map((answer) => statusRow(answer, answers)),
+    STATUS_SPARE,
   );
   for (const remark of remarksOn(answers, isWhole)) terminal.warn(remark);
 }

@@ -7,12 +7,13 @@ import type { SingleBar } from 'cli-progress';
 import pc from 'picocolors';
 import type { Clock } from '../env/clock.ts';
 import { printable } from '../observe/printable.ts';
-import { newBar, newTable } from './drawing.ts';
+import { newBar } from './drawing.ts';
+import { fittedTable } from './fitted-table.ts';
 import { StepBar } from './step-bar.ts';
 
 export interface TerminalOptions {
-  /** `rows` is 0 where a terminal does not tell. */
-  readonly stdout: Writable & { readonly isTTY?: boolean; readonly rows?: number };
+  /** `rows` and `columns` are 0 where a terminal does not tell. */
+  readonly stdout: Writable & { readonly isTTY?: boolean; readonly rows?: number; readonly columns?: number };
   readonly stderr: Writable & { readonly isTTY?: boolean };
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly clock: Clock;
@@ -56,20 +57,32 @@ export class Terminal {
   }
 
   /** A result for both: a table on a terminal, else a line with tabs for the heading and for each row. */
-  table(heading: readonly string[], rows: readonly (readonly string[])[]): void {
-    this.write(this.tableText(heading, rows));
+  table(heading: readonly string[], rows: readonly (readonly string[])[], spare?: readonly string[]): void {
+    this.write(this.tableText(heading, rows, spare));
   }
 
-  tableText(heading: readonly string[], rows: readonly (readonly string[])[]): string {
+  /** @param spare the columns that a narrow terminal does without, the least important first. */
+  tableText(heading: readonly string[], rows: readonly (readonly string[])[], spare: readonly string[] = []): string {
     const plainRows = rows.map((row) => row.map(printable));
     if (!this.isInteractive) return [heading, ...plainRows].map((row) => `${row.join('\t')}\n`).join('');
-    const table = newTable({
-      head: heading.map((title) => this.#resultColors.bold(title)),
-      // Its own colours don't know about NO_COLOR.
-      style: { head: [], border: [], compact: true },
-    });
-    table.push(...plainRows.map((row) => [...row]));
-    return `${table.toString()}\n`;
+    return `${fittedTable(heading, plainRows, { width: this.#width, spare, emphasize: this.#resultColors.bold })}\n`;
+  }
+
+  /** Cuts a line that would wrap on a terminal. Characters from U+1100 on may take two columns. */
+  fitted(line: string): string {
+    if (!this.isInteractive) return line;
+    let shown = '';
+    let left = this.#width;
+    for (const character of line) {
+      left -= character < '\u1100' ? 1 : 2;
+      if (left < 1) return `${shown}…`;
+      shown += character;
+    }
+    return line;
+  }
+
+  get #width(): number {
+    return this.#options.stdout.columns || COLUMNS_DEFAULT;
   }
 
   /** Begins a picture that is painted over and over, until it ends. */
@@ -146,6 +159,7 @@ const SHOW_CURSOR = '\u001b[?25h';
 const NO_WRAP = '\u001b[?7l';
 const WRAP = '\u001b[?7h';
 const ROWS_DEFAULT = 24;
+const COLUMNS_DEFAULT = 80;
 
 /** A picture that is painted over in place, without flicker: nothing is cleared before its line is written. */
 export class Screen {

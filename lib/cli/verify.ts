@@ -55,7 +55,8 @@ async function compareNodes(context: CommandContext, urls: readonly string[], as
   } else {
     terminal.table(
       ['node', 'position', 'chain', 'rows', 'as written', 'sha256'],
-      comparison.digests.map(({ url, position, chain, rowCount, sha256, isSound }) => [url, position, hex32(chain), String(rowCount), describeSound(isSound), sha256]),
+      comparison.digests.map(({ url, position, chain, rowCount, sha256, isSound }) => [url, position, hex32(chain), String(rowCount), describeSound(isSound), terminal.isInteractive ? sha256.slice(0, 12) : sha256]),
+      ['chain', 'position'],
     );
   }
   conclude(context, comparison);

@@ -50,7 +50,7 @@ the watch ends. Exit code 8: the log does not have the position any more.`,
       void Promise.race([context.takeSignals().stop, context.terminal.outputClosed]).then(() => end.abort());
       const changes = connect(node.url, { fetch: fetchOver(nodeTransport(context)), timeout: '1min' }).watch({ prefix, after, initial, signal: end.signal });
       try {
-        if (exec === undefined) await writeResults(results, linesOf(changes, json === true ? JSON.stringify : lineOf));
+        if (exec === undefined) await writeResults(results, linesOf(changes, json === true ? JSON.stringify : (change) => context.terminal.fitted(lineOf(change))));
         else for await (const change of changes) await runFor(change, exec, context);
       } catch (error) {
         if (!end.signal.aborted) throw error;
