@@ -26,6 +26,7 @@ import { answers } from './middleware/answers.ts';
 import { unrouted } from './middleware/unrouted.ts';
 import { OpenStreams } from './connection/open-streams.ts';
 import { PacedClock } from '../env/paced-clock.ts';
+import { addConsoleRoute } from './routes/console.ts';
 import { addDataRoutes } from './routes/data.ts';
 import { addExportRoute } from './routes/export.ts';
 import { addImportRoutes } from './routes/import.ts';
@@ -91,6 +92,7 @@ export function createApp(options: AppOptions): Koa<HttpState> {
   for (const addRoute of [addExportRoute, addKeysRoute, addWatchRoute]) addRoute(router, { node, clock, streams, logger, stallMs: answerIdleMs });
   addImportRoutes(router, { ...bodyOptions, streams, lingering, logger });
   addStatusRoutes(router, node);
+  addConsoleRoute(router);
   const adapt: Adapt = (handler, bodyKind) => transportRoute(handler, { ...bodyOptions, streams, lingering, logger }, bodyKind);
   addNodeRoutes(router, { node, adapt, passedWrites: new PassedWrites({ node, calls, access }), certificates: options.certificates });
   addOperationRoutes(router, node, adapt);

@@ -34,6 +34,7 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
   'abstract-level': ['adapters'],
   'express-session': ['adapters'],
   'unstorage': ['adapters'],
+  'uplot': ['console'],
   'node:fs': ['env', 'store', 'cli'],
   'node:fs/promises': ['env', 'cli'],
   'node:http': ['env', 'http'],
@@ -48,18 +49,18 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
 /** An import of them makes every start load much that few need: cli/drawing, env/node-http and http/app have them in other ways. */
 const COSTLY = ['cli-progress', 'cli-table3', '@koa/router', 'node:http', 'node:https'];
 
-/** Calls that reach past the four interfaces of env. The folders are the libraries' own insides, and the client, which runs where env does not. */
+/** Calls that reach past the four interfaces of env. The folders are the libraries' own insides, and the client and the console, which run where env does not. */
 const BANNED_CALLS: readonly { readonly pattern: RegExp; readonly except: readonly string[] }[] = [
-  { pattern: /\bDate\.now\(|\bnew Date\(\)/, except: ['env', 'observe', 'adapters'] },
+  { pattern: /\bDate\.now\(|\bnew Date\(\)/, except: ['env', 'observe', 'adapters', 'console'] },
   { pattern: /\bperformance\.now\(/, except: ['env', 'store', 'connect'] },
   { pattern: /\bprocess\.hrtime\b/, except: ['env'] },
-  { pattern: /(?<![.\w])set(Timeout|Interval|Immediate)\(/, except: ['env', 'cli', 'connect'] },
-  { pattern: /\bAbortSignal\.timeout\(/, except: ['connect'] },
+  { pattern: /(?<![.\w])set(Timeout|Interval|Immediate)\(/, except: ['env', 'cli', 'connect', 'console'] },
+  { pattern: /\bAbortSignal\.timeout\(/, except: ['connect', 'console'] },
   { pattern: /timers\/promises/, except: [] },
   { pattern: /\bMath\.random\(|\brandomBytes\(|\brandomUUID\(|\brandomInt\(|\bgetRandomValues\(/, except: ['env', 'connect'] },
   { pattern: /\bprocess\.(exit|on|once|kill)\(/, except: ['cli'] },
   { pattern: /\b(deflate|inflate|gzip|gunzip|brotliCompress|brotliDecompress)\(/, except: [] },
-  { pattern: /(?<![.\w])fetch\(/, except: [] },
+  { pattern: /(?<![.\w])fetch\(/, except: ['console'] },
 ];
 
 describe('the architecture', () => {

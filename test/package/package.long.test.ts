@@ -67,6 +67,7 @@ describe('the package', () => {
       expect(said).to.contain(join(directory, 'share/shiplog/primary'));
       await run('curl', ['-sf', `${primary}/set/key?ack=1`, '-d', 'value=kept']);
       expect((await run('curl', ['-sf', `${replica}/get/key`])).stdout).to.equal('kept');
+      expect((await run('curl', ['-sf', `${replica}/console/console/chart.js`])).stdout).to.contain("from '/console/uplot.js'");
     });
   });
 
@@ -128,7 +129,7 @@ describe('the package', () => {
   /** `shiplog cluster`, started where there is nothing of it. */
   async function withCluster(use: (primary: string, replica: string, said: string) => Promise<void>): Promise<void> {
     const port = await freePort(CLUSTER_PORTS);
-    const cluster = spawn(installed('.bin/shiplog'), ['cluster', '--port', String(port)], { cwd: directory, env: environment, stdio: ['ignore', 'pipe', 'pipe'] });
+    const cluster = spawn(installed('.bin/shiplog'), ['cluster', '--port', String(port)], { cwd: join(directory, 'no-compiler'), env: environment, stdio: ['ignore', 'pipe', 'pipe'] });
     const exited = once(cluster, 'exit');
     try {
       let said = '';

@@ -36,6 +36,9 @@ export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
   'GET /primary': 'open',
   'GET /replica': 'open',
 
+  // The page that asks for a token.
+  'GET /console/': 'open',
+
   'GET /wal': 'replication',
   'GET /peer/': 'replication',
   'POST /peer/': 'replication',

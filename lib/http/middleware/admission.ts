@@ -6,7 +6,7 @@ import type { AccessGuard } from '../access/access-guard.ts';
 import type { CertificateGuard } from '../access/certificate-guard.ts';
 import type { HttpMiddleware } from '../http-context.ts';
 import type { LingeringClose } from '../connection/lingering-close.ts';
-import { type RequestTarget, parseRequestTarget } from '../request/request-target.ts';
+import { CONSOLE_ROUTE, type RequestTarget, parseRequestTarget } from '../request/request-target.ts';
 import { scopeOf } from '../access/route-scopes.ts';
 import type { WriteGuard } from '../access/write-guard.ts';
 
@@ -24,6 +24,7 @@ export function admission({ access, certificates, writes, lingering }: Admission
     let target: RequestTarget;
     try {
       target = parseRequestTarget(req.url ?? '');
+      if (target.route === '/' && ctx.accepts('text', 'html') === 'html') target = { ...target, route: CONSOLE_ROUTE };
       ctx.state.target = target;
       checkHostCount(req);
       checkFraming(req);

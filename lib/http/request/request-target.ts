@@ -68,6 +68,7 @@ const DATA_ROUTES: ReadonlySet<string> = new Set(['/get/', '/set/', '/del/', '/t
 /** Many keys in one request. */
 const BULK_ROUTES: ReadonlySet<string> = new Set(['/batch', '/mget', '/keys', '/import', '/export', '/watch']);
 const PEER_ROUTE = '/peer/';
+export const CONSOLE_ROUTE = '/console/';
 
 function fromPath(raw: string, authority: string | undefined): RequestTarget {
   if (raw.includes('#')) {
@@ -86,6 +87,7 @@ function fromPath(raw: string, authority: string | undefined): RequestTarget {
 
 function routeOf(path: string): string {
   if (path.startsWith(PEER_ROUTE)) return PEER_ROUTE;
+  if (path.startsWith(CONSOLE_ROUTE)) return CONSOLE_ROUTE;
   // Koa parses its URL again, with url.parse as soon as it finds an odd character: keep those away from it.
   return /^[\w./~-]*$/.test(path) ? path : '/%';
 }

@@ -13,6 +13,7 @@ import { measureBootstrap, renderBootstrap } from './bootstrap.ts';
 import { CALLS, loadByWrk, measureCalls, renderCalls } from './calls.ts';
 import { measureCatchUp, renderCatchUp } from './catch-up.ts';
 import { measureClient, renderClient } from './client.ts';
+import { consoles } from './consoles.ts';
 import { assertRateKept, loadConstantly } from './constant-load.ts';
 import { measureDeletedKeys, renderDeletedKeys } from './deleted-keys.ts';
 import { endReaders, startReaders } from './followers.ts';
@@ -218,6 +219,11 @@ describe('npm run bench -- --rows', () => {
       expectReport(renderWatchers(result, options), '50 watchers', '0.7 × without');
     });
 
+    it('consoles: an idle node with open pages', async function () {
+      requires(this, 'chromium');
+      expectReport(await withRig({ seconds: 0.05, clients: 20 }, (rig) => consoles.run(rig)), 'open consoles: 2', '≤ 10 % of a core');
+    });
+
     it('client: beside fetch and ioredis', async function () {
       requires(this, 'redis-server');
       const rounds = await withRig({}, measureClient);
@@ -364,7 +370,7 @@ describe('npm run bench -- --rows', () => {
     expect(rowsNamed('memory,get-10m').map(({ name }) => name)).to.deep.equal(['get-10m', 'memory']);
     const run = (...args: readonly string[]): ReturnType<typeof spawnSync> => spawnSync(process.execPath, [join(import.meta.dirname, '../main.ts'), ...args], { encoding: 'utf8' });
     const { status, stderr } = run('--rows', 'memory,disk');
-    expect(stderr).to.equal("npm run bench: there is no row 'disk', expected some of calls,value-sizes,guarded,get-uncached,replica-get,replicated-set,in-step,get-10m,import,catch-up,bootstrap,follower-cost,memory,start,slow-clients,watched-table,deleted-keys,key-ranges,watchers,client\n");
+    expect(stderr).to.equal("npm run bench: there is no row 'disk', expected some of calls,value-sizes,guarded,get-uncached,replica-get,replicated-set,in-step,get-10m,import,catch-up,bootstrap,follower-cost,memory,start,slow-clients,watched-table,deleted-keys,key-ranges,watchers,client,consoles\n");
     expect(status).to.equal(2);
     expect(run('memory').status).to.equal(2);
     expect(run('--help').stdout).to.contain('--rows [A,B]');

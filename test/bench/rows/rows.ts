@@ -5,6 +5,7 @@ import { bootstrap } from './bootstrap.ts';
 import { calls } from './calls.ts';
 import { catchUp } from './catch-up.ts';
 import { client } from './client.ts';
+import { consoles } from './consoles.ts';
 import { deletedKeys } from './deleted-keys.ts';
 import { followerCost } from './follower-cost.ts';
 import { getHugeTable } from './get-10m.ts';
@@ -24,7 +25,7 @@ import { valueSizes } from './value-sizes.ts';
 import { watchedTable } from './watched-table.ts';
 import { watchers } from './watchers.ts';
 
-export const ROWS: readonly Row[] = [calls, valueSizes, guarded, getUncached, replicaGet, replicatedSet, inStep, getHugeTable, importRow, catchUp, bootstrap, followerCost, memory, start, slowClients, watchedTable, deletedKeys, keyRanges, watchers, client];
+export const ROWS: readonly Row[] = [calls, valueSizes, guarded, getUncached, replicaGet, replicatedSet, inStep, getHugeTable, importRow, catchUp, bootstrap, followerCost, memory, start, slowClients, watchedTable, deletedKeys, keyRanges, watchers, client, consoles];
 
 /** Every step has its own bound; this one is for those that nobody thought of. */
 const ROW_MS_MAX = 20 * 60_000;

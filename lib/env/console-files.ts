@@ -1,0 +1,33 @@
+/**
+ * The files of the console, by their paths below `/console/`: its page, and the modules that it imports. In a checkout they lose their types
+ * here, so there is nothing to build. No request ever names a file to read.
+ */
+import { readFile } from 'node:fs/promises';
+import { createRequire, stripTypeScriptTypes } from 'node:module';
+import { posix } from 'node:path';
+import { IS_CHECKOUT } from '../base/installation.ts';
+
+const IMPORT = /^((?:import|export) .* from )['"](.+?)(?:\.[jt]s)?['"]/gm;
+
+export async function readConsoleFiles(): Promise<ReadonlyMap<string, string>> {
+  const own = (path: string): Promise<string> => readFile(new URL(`../${path}`, import.meta.url), 'utf8');
+  const ofUplot = (name: string): Promise<string> => readFile(createRequire(import.meta.url).resolve(`uplot/dist/${name}`), 'utf8');
+  const files = new Map([
+    ['index.html', await own('console/index.html')],
+    ['console/style.css', await own('console/style.css')],
+    ['uplot.css', await ofUplot('uPlot.min.css')],
+    ['uplot.js', await ofUplot('uPlot.esm.js')],
+  ]);
+  // It grows while the loop runs.
+  const modules = new Set(['console/main']);
+  for (const name of modules) {
+    const source = IS_CHECKOUT ? stripTypeScriptTypes(await own(`${name}.ts`)) : await own(`${name}.js`);
+    const linked = source.replaceAll(IMPORT, (_all, start: string, specifier: string) => {
+      const imported = specifier.startsWith('.') ? posix.join(name, '..', specifier) : specifier;
+      if (!files.has(`${imported}.js`)) modules.add(imported);
+      return `${start}'/console/${imported}.js'`;
+    });
+    files.set(`${name}.js`, linked);
+  }
+  return files;
+}

@@ -1,0 +1,30 @@
+/** The console's page and its files. They are the same on all nodes and hold no data, so they need no token. */
+import { extname } from 'node:path';
+import type { Router } from '@koa/router';
+
+import { ShiplogError } from '../../base/errors.ts';
+import { readConsoleFiles } from '../../env/console-files.ts';
+import type { HttpContext, HttpState } from '../http-context.ts';
+import { CONSOLE_ROUTE } from '../request/request-target.ts';
+
+const HEADERS = {
+  'Content-Security-Policy': "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
+  'X-Content-Type-Options': 'nosniff',
+  'Cache-Control': 'no-store',
+} as const;
+
+export function addConsoleRoute(router: Router<HttpState>): void {
+  let files: ReturnType<typeof readConsoleFiles> | undefined;
+  router.get(CONSOLE_ROUTE, async (ctx: HttpContext) => {
+    const name = ctx.state.target.raw.split('?')[0]!.slice(CONSOLE_ROUTE.length) || 'index.html';
+    files ??= readConsoleFiles().catch((error: unknown) => {
+      files = undefined;
+      throw error;
+    });
+    const text = (await files).get(name);
+    if (text === undefined) throw new ShiplogError('not-found', 'the console has no such file');
+    ctx.set(HEADERS);
+    ctx.type = extname(name);
+    ctx.body = text;
+  });
+}
