@@ -44,6 +44,7 @@ export interface WatcherOptions {
 
 /** One call of `next` brings about so much, or one value. */
 export const PIECE_BYTES = 256 * KIB;
+const PAGE_POLL_MS = 5;
 
 export class Watcher implements FeedMember {
   readonly selection: KeySelection;
@@ -80,6 +81,9 @@ export class Watcher implements FeedMember {
       const events: WatchEvent[] = [];
       if (this.#ranges.length > 0) {
         await feed.batches.inTurn(() => this.#list(events));
+        // The table may be ahead of what watchers may see.
+        while (feed.lsn < this.#firstLsn! && this.#failure === undefined) await this.#bell.next(PAGE_POLL_MS);
+        if (feed.lsn < this.#firstLsn!) continue;
       } else if (this.#firstLsn !== undefined) {
         if (this.#afterLsn < this.#firstLsn) await this.#read(events, this.#firstLsn);
         else return this.#positionAlone(this.#afterLsn);

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { expect } from 'chai';
 import { shiplog, spawnShiplog } from '../cli/shiplog-process.ts';
-import { type NodeProcess, TestCluster } from '../support/cluster.ts';
+import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 
 describe('GET /watch', () => {
   let cluster: TestCluster;
@@ -25,6 +25,20 @@ describe('GET /watch', () => {
     const second = await write('POST', '/batch', '{"operations":[{"incr":"total"},{"del":"order/7"},{"set":"other","value":""}]}');
     await write('POST', '/set/order/8', 'late');
     expect(linesIn(await response.text())).to.deep.equal([{ position: start }, { key: 'order/7', value: 'paid', position: first }, { key: 'total', value: '1' }, { key: 'order/7', deleted: 'request', position: second }]);
+  });
+
+  it('holds first rows back while a replica in step lacks them', async () => {
+    const lsn = await primary.visibleLsn();
+    replica.signal('SIGSTOP');
+    await using _ = { [Symbol.asyncDispose]: async () => {
+      replica.signal('SIGCONT');
+      await replica.caughtUpWith(primary);
+    } };
+    const writing = primary.set('held', 'back');
+    await eventually(async () => (await primary.visibleLsn()) > lsn);
+    expect((await primary.request('GET', '/watch?key=held&initial=true&limit=1')).body).to.contain('back');
+    expect((await primary.status()).followers.filter(({ inStep }) => inStep)).to.deep.equal([]);
+    await writing;
   });
 
   it('tells of a touch, and that a key has expired', async () => {
