@@ -1,4 +1,5 @@
 /** A lock is a key that expires. Its holder writes it again and again, each time on the condition that its own last write is still there. */
+import { CodedError } from '../base/coded-error.ts';
 import type { CallOptions, WriteOptions } from './call-types.ts';
 import type { Client } from './client.ts';
 import { PreconditionFailed } from './errors.ts';
@@ -28,7 +29,8 @@ export async function takeLock(db: Client, key: string, { ttl = '30s', ack }: Lo
   const write = async (ifPosition: string | null, signal: AbortSignal): Promise<readonly [string, number]> => {
     const sentMs = performance.now();
     const { position } = await db.set(key, 'held', { ttl, ack, ifPosition, signal, timeout: '1d' });
-    return [position!, Math.max(0, sentMs + SURE_SHARE * ttlMs - performance.now())];
+    if (!position) throw new CodedError('bad-request', 'no lock at ack=memory');
+    return [position, Math.max(0, sentMs + SURE_SHARE * ttlMs - performance.now())];
   };
   const take = async (): ReturnType<typeof write> => {
     for (;;) {

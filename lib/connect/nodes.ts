@@ -3,6 +3,7 @@
  * once that is found; until then any node forwards them. A write has the same idempotency key in all attempts, so it happens once.
  */
 import { CodedError } from '../base/coded-error.ts';
+import { textOf } from './body.ts';
 import type { CallOptions } from './call-types.ts';
 import type { CallRequest } from './calls.ts';
 import { OutcomeUnknown, refusalOf } from './errors.ts';
@@ -113,7 +114,7 @@ export class Nodes {
     const response = await (this.#options.fetch ?? fetch)(url + target, { method, headers, body: body ?? null, signal, window: null, redirect: attempt === 1 ? 'error' : 'manual' });
     const { status } = response;
     if (status === 200 || status === 404) return response;
-    const text = await response.text();
+    const text = await textOf(response, signal);
     if (status !== 307) throw refusalOf(status, text, response.headers.get('retry-after'));
     const { origin, protocol } = new URL(response.headers.get('location')!);
     if (url.startsWith(protocol)) this.#writer = origin;

@@ -31,7 +31,7 @@ export class Deadline {
     // Node.js then keeps its list of such timers for the next call, which saves a twentieth of a `get`.
     (this.#timer as { unref?: () => void } | undefined)?.unref?.();
     clearTimeout(this.#timer);
-    if (ms !== undefined) this.#timer = setTimeout(() => this.abort(new CodedError('timeout', `the time of ${Math.round(ms)} ms is up`, { status: 504 })), ms);
+    if (ms !== undefined) this.#timer = setTimeout(() => this.abort(new CodedError('timeout', 'the time is up', { status: 504 })), ms);
   }
 
   /** It will never abort. */

@@ -1,4 +1,5 @@
 /** Follows `GET /watch`, and goes on at another node when the stream ends. */
+import { CodedError } from '../base/coded-error.ts';
 import type { CallOptions, Change } from './call-types.ts';
 import { queryOf } from './calls.ts';
 import { refusalOf } from './errors.ts';
@@ -10,7 +11,7 @@ export interface WatchOptions extends CallOptions {
   /** Without any prefix or key: all keys. */
   readonly prefix?: string | readonly string[] | undefined;
   readonly key?: string | readonly string[] | undefined;
-  /** The position of a change that was handled. Default: from now on. */
+  /** The position of a change that was handled. Default: from the moment at which the loop over the watch has reached a node. */
   readonly after?: string | undefined;
   /** Without `after`: first all keys as they are now. */
   readonly initial?: boolean | undefined;
@@ -25,19 +26,23 @@ type Line = Partial<Change> & { readonly step?: string; readonly status?: number
 /** Two of the node's signs of life are missing. */
 const SILENT_MS = 11_000;
 const RETRY_MS = 100;
+/** At one position. By then every node has had its turn. */
+const FAILURES_MAX = 16;
 
 export async function* watch(session: Session, options: WatchOptions): AsyncGenerator<Change, void> {
   const { prefix, key, values, signal } = options;
-  for (let { after } = options; ; await sleep(RETRY_MS, signal)) {
+  if ((prefix ?? key) && !queryOf({ prefix, key })) throw new CodedError('bad-request', 'no key to watch');
+  for (let { after } = options, failures = 0; ; await sleep(RETRY_MS, signal)) {
     const target = `/watch${queryOf({ prefix, key, values, after, initial: after === undefined ? options.initial : undefined })}`;
     // Held until their batch is whole: the next node would send them again.
     const changes: Change[] = [];
     let isFirst = true;
-    for await (const line of untilBroken(await session.lines<Line>({ method: 'GET', target }, options, SILENT_MS))) {
+    for await (const line of untilBroken(await session.lines<Line>({ method: 'GET', target }, options, SILENT_MS, after ? undefined : session.position))) {
       const { position, status, step } = line;
-      if (status !== undefined && status < 500) throw refusalOf(status, JSON.stringify(line));
+      if (status && (status < 500 || (status === 500 && (failures += 1) > FAILURES_MAX))) throw refusalOf(status, JSON.stringify(line));
       if (line.key !== undefined) changes.push(line as Change);
       if (position === undefined) continue;
+      if (position !== after) failures = 0;
       session.note((after = position));
       if (changes.length > 0) changes.push({ ...changes.pop()!, position });
       else await options.onPosition?.(position);
