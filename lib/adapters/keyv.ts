@@ -44,13 +44,9 @@ export class KeyvShiplog {
     return Promise.all(entries.map(({ key, value, ttl }) => this.set(key, value, ttl)));
   }
 
+  /** There is no `deleteMany`: Keyv 5 wants one boolean from it, Keyv 6 one for each key. */
   async delete(key: string): Promise<boolean> {
     return this.client.del(this.#prefix + key);
-  }
-
-  /** @returns whether all keys were there. */
-  async deleteMany(keys: readonly string[]): Promise<boolean> {
-    return (await Promise.all(keys.map((key) => this.delete(key)))).every(Boolean);
   }
 
   async clear(): Promise<void> {

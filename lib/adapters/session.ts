@@ -26,7 +26,14 @@ export class ShiplogStore extends session.Store {
   }
 
   get(id: string, callback: Callback<SessionData | null>): void {
-    tell(callback, async () => (await this.#sessions.get(id)) ?? null);
+    tell(callback, async () => {
+      const found = await this.client.entry(this.#prefix + id);
+      if (found === undefined) return null;
+      const data = JSON.parse(found.value) as Partial<SessionData>;
+      // A touch has moved the key's deadline, and not the one in the value.
+      if (data.cookie?.expires && found.expires !== undefined) data.cookie.expires = new Date(found.expires);
+      return data as SessionData;
+    });
   }
 
   set(id: string, data: SessionData, callback?: Callback): void {

@@ -63,6 +63,13 @@ describe('the adapter', () => {
       expect(await call('get', 'a')).to.equal(null);
     });
 
+    it('keeps a session that is saved after it has lived on touches', async () => {
+      await db.set('session/a', JSON.stringify(lasting(-1)));
+      await call('touch', 'a', lasting(2));
+      await call('set', 'a', await call('get', 'a'));
+      expect(await hoursLeft('session/a')).to.equal(2);
+    });
+
     it('passes errors to the callback', async () => {
       await db.set('session/broken', '{');
       expect(await rejectionOf(call('get', 'broken'))).to.be.instanceOf(SyntaxError);
