@@ -10,7 +10,7 @@ export class ClusterView {
   readonly #load = new Chart(byId('div', 'load-chart'), [byId('span', 'reads'), byId('span', 'writes')]);
   readonly #lag = new Chart(byId('div', 'lag-chart'), [byId('span', 'lag')]);
   #last: NodeStatus | undefined;
-  #names = '';
+  #members: readonly MemberRow[] = [];
 
   constructor(access: Access) {
     this.#access = access;
@@ -23,7 +23,8 @@ export class ClusterView {
     });
     this.#load.add([rateOf('reads', status, this.#last), rateOf('writes', status, this.#last)]);
     this.#lag.add([status === undefined ? null : lagMsOf(status)]);
-    this.#showMembers(status === undefined ? [] : memberRows(status));
+    // Links to the others are needed most when this node is gone.
+    this.#showMembers(status === undefined ? this.#members.map((member) => ({ ...member, role: 'unknown', lag: '–', tone: '' })) : memberRows(status));
     this.#last = status;
     if (status === undefined) return;
     document.title = `${status.name} · Shiplog`;
@@ -34,9 +35,9 @@ export class ClusterView {
   /** Rows stay while the members do: a link may have the focus. */
   #showMembers(members: readonly MemberRow[]): void {
     const body = byId('tbody', 'members');
-    const names = members.map(({ name, url }) => `${name} ${url}`).join();
-    if (names !== this.#names) body.replaceChildren(...members.map((member) => element('tr', {}, element('td', {}, nameOf(member)), element('td', {}), element('td', {}))));
-    this.#names = names;
+    const namesOf = (rows: readonly MemberRow[]): string => rows.map(({ name, url }) => `${name} ${url}`).join();
+    if (namesOf(members) !== namesOf(this.#members)) body.replaceChildren(...members.map((member) => element('tr', {}, element('td', {}, nameOf(member)), element('td', {}), element('td', {}))));
+    this.#members = members;
     for (const [index, { role, lag, tone }] of members.entries()) {
       const { cells } = body.rows[index]!;
       say(cells[1]!, role);

@@ -21,6 +21,7 @@ export class KeyList {
     this.#open = open;
     this.#input.addEventListener('input', () => void this.#goTo(this.#input.value));
     byId('button', 'up').addEventListener('click', () => void this.#goTo(this.prefix.replace(/[^/]*\/?$/, '')));
+    byId('button', 'refresh').addEventListener('click', () => void this.refresh());
     byId('button', 'next').addEventListener('click', () => void this.#enter(this.prefix, [...new Set([...this.#pageEnds, this.#next!])]));
     byId('button', 'previous').addEventListener('click', () => void this.#enter(this.prefix, this.#pageEnds.slice(0, -1)));
     this.#list.addEventListener('keydown', (event) => this.#move(event));

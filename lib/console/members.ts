@@ -44,7 +44,7 @@ function standingOf({ nodeId, url }: MemberStatus, status: NodeStatus): Lag & Pi
   const others = members.filter((member) => member.nodeId !== status.nodeId);
   const primary = others.length === members.length ? undefined : others.find((member) => others.length === 1 || member.url === upstream?.url);
   if (primary?.url === url) return { role: 'primary', ...(upstream?.connected === true ? NONE : AWAY) };
-  return { role: primary === undefined ? 'unknown' : 'replica', lag: 'see its page', tone: '' };
+  return { role: primary === undefined ? 'unknown' : 'replica', lag: "see the primary's page", tone: '' };
 }
 
 function lagOf(replica: { readonly connected: boolean; readonly inStep: boolean; readonly lagMs: number | null } | null | undefined): Lag {

@@ -24,6 +24,8 @@ export class ValueEditor {
       event.preventDefault();
       if (!this.#text.readOnly) void this.#inTurn(() => this.#save());
     });
+    this.#form.addEventListener('input', () => say(this.#note, 'Not saved yet.'));
+    addEventListener('beforeunload', (event) => this.#isChanged && event.preventDefault());
     byId('button', 'reload').addEventListener('click', () => void this.open(this.#entry!.key));
     byId('button', 'delete').addEventListener('click', () => void this.#inTurn(() => this.#delete()));
     byId('button', 'download').addEventListener('click', () => download(this.#entry!));
@@ -32,6 +34,9 @@ export class ValueEditor {
   open(key: string): Promise<void> {
     return this.#inTurn(async () => {
       if (!(await this.#mayLeave())) return;
+      // What is typed meanwhile would be lost.
+      this.#form.hidden = true;
+      say(this.#note, 'Loading …');
       const found = await this.#access.db.entry(key);
       this.#show(key, found && { ...found, key });
       if (found === undefined) say(this.#note, 'This key is gone. Save to make it anew.');
@@ -55,8 +60,12 @@ export class ValueEditor {
     }));
   }
 
+  get #isChanged(): boolean {
+    return this.#form.hidden === false && !this.#text.readOnly && this.#text.value !== (this.#entry?.value ?? '');
+  }
+
   async #mayLeave(): Promise<boolean> {
-    return this.#form.hidden === true || this.#text.readOnly || this.#text.value === (this.#entry?.value ?? '') || ask('Discard your changes?', 'Discard');
+    return !this.#isChanged || ask('Discard your changes?', 'Discard');
   }
 
   async #save(): Promise<void> {
@@ -67,7 +76,7 @@ export class ValueEditor {
     // With `ackDefault: "memory"` the answer has no position, and the next write would have no condition.
     if (position === null) this.#form.hidden = true;
     else this.#showFacts(key, { ...this.#entry, key, value, position });
-    say(this.#note, 'Saved.', 'good');
+    if (!this.#isChanged) say(this.#note, 'Saved.', 'good');
     this.#onWritten();
   }
 

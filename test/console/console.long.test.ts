@@ -70,6 +70,8 @@ describe('the console', () => {
       await sees('Watching order/');
       await db.batch([{ set: 'order/1044', value: 'new', ttl: '1ms' }, { del: 'order/1041' }]);
       for (const change of [/setorder\/1044/, /deletedorder\/1041/, /expiredorder\/1044/]) await sees(change);
+      await button('Refresh').click();
+      await sees('Entries 1 to 3');
       for (let round = 0; round < (isPictured ? 400 : 1); round += 1) await Promise.all([primary.fill(round % 90), ...Array.from({ length: 120 }, () => db.get('order/1042')), pause(30)]);
       await sees(/[1-9][\d.K]* reads\/s/);
       await page.evaluate('scrollTo(0, 0)');
@@ -90,12 +92,18 @@ describe('the console', () => {
     expect([await db.get('edit/me'), await field('Text').inputValue()]).to.deep.equal(['theirs', 'mine']);
     await button('Reload').click();
     await expectAccessible();
+    const loading = Promise.withResolvers<void>();
+    await page.route('**/get/*', (route) => loading.promise.then(() => route.continue()));
     await button('Discard').click();
+    await field('Text').waitFor({ state: 'hidden' });
+    loading.resolve();
     await sees('6 bytes');
     await field('Text').fill('ours');
     await button('Save').click();
     await sees('Saved.');
     expect(await db.entry('edit/me')).to.include({ value: 'ours', expires });
+    await field('Text').fill('more');
+    await sees('Not saved yet.');
   });
 
   it('makes, finds and deletes a key by the keyboard alone', async () => {
@@ -200,5 +208,7 @@ describe('the console', () => {
     await seesMember(/replica \(here\) primary/);
     await replica.set('afterwards', '');
     await sees(/setafterwards/);
+    await replica.kill();
+    await seesMember(/primary unknown/);
   });
 });
