@@ -24,6 +24,7 @@ import { measureImport, renderImport } from './import.ts';
 import { measureGuarded, renderGuarded } from './guarded.ts';
 import { measureInStep, renderInStep } from './in-step.ts';
 import { measureKeyRanges, renderKeyRanges } from './key-ranges.ts';
+import { massExpiry } from './mass-expiry.ts';
 import { measureMemory, renderMemory } from './memory.ts';
 import { cpuSeconds, memoryOf } from './process-figures.ts';
 import { measureReplicaGet, renderReplicaGet } from './replica-get.ts';
@@ -219,6 +220,10 @@ describe('npm run bench -- --rows', () => {
       expectReport(renderWatchers(result, options), '50 watchers', '0.7 × without');
     });
 
+    it('mass-expiry: writes on both nodes until all keys are deleted', async () => {
+      expectReport(await withRig({ seconds: 0.05, keys: 100 }, (rig) => massExpiry.run(rig)), 'while 1,000 keys expire', '≤ 100 ms more');
+    });
+
     it('consoles: an idle node with open pages', async function () {
       requires(this, 'chromium');
       expectReport(await withRig({ seconds: 0.05, clients: 20 }, (rig) => consoles.run(rig)), 'open consoles: 2', '≤ 10 % of a core');
@@ -370,7 +375,7 @@ describe('npm run bench -- --rows', () => {
     expect(rowsNamed('memory,get-10m').map(({ name }) => name)).to.deep.equal(['get-10m', 'memory']);
     const run = (...args: readonly string[]): ReturnType<typeof spawnSync> => spawnSync(process.execPath, [join(import.meta.dirname, '../main.ts'), ...args], { encoding: 'utf8' });
     const { status, stderr } = run('--rows', 'memory,disk');
-    expect(stderr).to.equal("npm run bench: there is no row 'disk', expected some of calls,value-sizes,guarded,get-uncached,replica-get,replicated-set,in-step,get-10m,import,catch-up,bootstrap,follower-cost,memory,start,slow-clients,watched-table,deleted-keys,key-ranges,watchers,client,consoles\n");
+    expect(stderr).to.equal("npm run bench: there is no row 'disk', expected some of calls,value-sizes,guarded,get-uncached,replica-get,replicated-set,in-step,get-10m,import,catch-up,bootstrap,follower-cost,memory,start,slow-clients,watched-table,deleted-keys,key-ranges,mass-expiry,watchers,client,consoles\n");
     expect(status).to.equal(2);
     expect(run('memory').status).to.equal(2);
     expect(run('--help').stdout).to.contain('--rows [A,B]');

@@ -14,6 +14,7 @@ import { guarded } from './guarded.ts';
 import { importRow } from './import.ts';
 import { inStep } from './in-step.ts';
 import { keyRanges } from './key-ranges.ts';
+import { massExpiry } from './mass-expiry.ts';
 import { memory } from './memory.ts';
 import { replicaGet } from './replica-get.ts';
 import { replicatedSet } from './replicated-set.ts';
@@ -25,7 +26,7 @@ import { valueSizes } from './value-sizes.ts';
 import { watchedTable } from './watched-table.ts';
 import { watchers } from './watchers.ts';
 
-export const ROWS: readonly Row[] = [calls, valueSizes, guarded, getUncached, replicaGet, replicatedSet, inStep, getHugeTable, importRow, catchUp, bootstrap, followerCost, memory, start, slowClients, watchedTable, deletedKeys, keyRanges, watchers, client, consoles];
+export const ROWS: readonly Row[] = [calls, valueSizes, guarded, getUncached, replicaGet, replicatedSet, inStep, getHugeTable, importRow, catchUp, bootstrap, followerCost, memory, start, slowClients, watchedTable, deletedKeys, keyRanges, massExpiry, watchers, client, consoles];
 
 /** Every step has its own bound; this one is for those that nobody thought of. */
 const ROW_MS_MAX = 20 * 60_000;
