@@ -1,9 +1,14 @@
 import type Koa from 'koa';
 
+import type { BodyBudget } from '../base/body-budget.ts';
 import type { Clock } from '../env/clock.ts';
 import type { NodeApi } from '../node/node-api.ts';
 import type { Logger } from '../observe/logger.ts';
+import type { AccessGuard } from './access/access-guard.ts';
+import type { CertificateGuard } from './access/certificate-guard.ts';
+import type { LingeringClose } from './connection/lingering-close.ts';
 import type { OpenStreams } from './connection/open-streams.ts';
+import type { DataCalls } from './data/data-calls.ts';
 import type { RequestTarget } from './request/request-target.ts';
 
 /** What middleware leaves for those behind it. */
@@ -25,4 +30,17 @@ export interface StreamRouteOptions {
   readonly logger: Logger;
   /** A client that takes nothing for so long is dropped. */
   readonly stallMs: number;
+}
+
+/** What the application gives its routes and middleware. */
+export interface RouteOptions extends StreamRouteOptions {
+  /** The present one: there is another when the tokens change. */
+  readonly access: () => AccessGuard;
+  /** Undefined where clients are not asked for certificates. */
+  readonly certificates: CertificateGuard | undefined;
+  /** Shared with the connections that bring data calls themselves. */
+  readonly calls: DataCalls;
+  readonly requestBodies: BodyBudget;
+  readonly bodyIdleMs: number;
+  readonly lingering: LingeringClose;
 }

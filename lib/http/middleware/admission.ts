@@ -2,23 +2,12 @@
 import type { IncomingMessage } from 'node:http';
 
 import { ShiplogError } from '../../base/errors.ts';
-import type { AccessGuard } from '../access/access-guard.ts';
-import type { CertificateGuard } from '../access/certificate-guard.ts';
-import type { HttpMiddleware } from '../http-context.ts';
-import type { LingeringClose } from '../connection/lingering-close.ts';
+import type { HttpMiddleware, RouteOptions } from '../http-context.ts';
 import { CONSOLE_ROUTE, type RequestTarget, parseRequestTarget } from '../request/request-target.ts';
 import { scopeOf } from '../access/route-scopes.ts';
 import type { WriteGuard } from '../access/write-guard.ts';
 
-interface AdmissionOptions {
-  readonly access: () => AccessGuard;
-  /** Undefined where clients are not asked for certificates. */
-  readonly certificates: CertificateGuard | undefined;
-  readonly writes: WriteGuard;
-  readonly lingering: LingeringClose;
-}
-
-export function admission({ access, certificates, writes, lingering }: AdmissionOptions): HttpMiddleware {
+export function admission({ access, certificates, lingering }: RouteOptions, writes: WriteGuard): HttpMiddleware {
   return (ctx, next) => {
     const { req } = ctx;
     let target: RequestTarget;

@@ -2,23 +2,15 @@
 import { isShiplogError } from '../../base/errors.ts';
 import { formatPosition } from '../../base/position.ts';
 import type { NodeApi } from '../../node/node-api.ts';
-import type { Logger } from '../../observe/logger.ts';
 import { ETAG_HEADER, POSITION_HEADER, positionAfterProblem } from '../answer/data-answer.ts';
-import type { HttpContext, HttpMiddleware } from '../http-context.ts';
-import type { LingeringClose } from '../connection/lingering-close.ts';
+import type { HttpContext, HttpMiddleware, RouteOptions } from '../http-context.ts';
 import { type FailedRequest, logFailure } from '../answer/failure-log.ts';
 import { problemOf } from '../answer/problem.ts';
 import { announcesBody } from '../request/request-body.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 import { type RequestTarget, isDataTarget } from '../request/request-target.ts';
 
-interface AnswersOptions {
-  readonly node: NodeApi;
-  readonly logger: Logger;
-  readonly lingering: LingeringClose;
-}
-
-export function answers({ node, logger, lingering }: AnswersOptions): HttpMiddleware {
+export function answers({ node, logger, lingering }: RouteOptions): HttpMiddleware {
   return async (ctx, next) => {
     if (lingering.isTooLate(ctx.req)) {
       ctx.respond = false;

@@ -1,22 +1,14 @@
 /** Data calls that came through node:http: what they mean is in data/. */
 import type { Router } from '@koa/router';
 
-import type { PacedClock } from '../../env/paced-clock.ts';
 import type { DataAnswer } from '../answer/data-answer.ts';
 import { ResponseWriter } from '../answer/response-writer.ts';
-import { DATA_CALLS, type DataCalls } from '../data/data-calls.ts';
-import type { HttpContext, HttpState } from '../http-context.ts';
+import { DATA_CALLS } from '../data/data-calls.ts';
+import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 import { KoaRequest } from './koa-request.ts';
 
-export interface DataRouteOptions {
-  readonly calls: DataCalls;
-  readonly clock: PacedClock;
-  readonly bodyIdleMs: number;
-  readonly answerIdleMs: number;
-}
-
-export function addDataRoutes(router: Router<HttpState>, { calls, clock, bodyIdleMs, answerIdleMs }: DataRouteOptions): void {
+export function addDataRoutes(router: Router<HttpState>, { calls, clock, bodyIdleMs, stallMs }: RouteOptions): void {
   for (const call of DATA_CALLS) {
     router.register(call.route, [...call.methods], async (ctx: HttpContext): Promise<void> => {
       const reservation = calls.budgetOf(call).open();
@@ -28,7 +20,7 @@ export function addDataRoutes(router: Router<HttpState>, { calls, clock, bodyIdl
         });
         if (answer === undefined) throw new ClientGoneError();
         if (answer.memory === undefined) show(ctx, answer);
-        else await sendLarge(ctx, answer, new ResponseWriter(ctx.res, { clock, stallMs: answerIdleMs }));
+        else await sendLarge(ctx, answer, new ResponseWriter(ctx.res, { clock, stallMs }));
       } finally {
         // Not before the answer: until then the values are in memory, and somebody has to count them.
         reservation.release();

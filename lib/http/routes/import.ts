@@ -6,19 +6,12 @@ import type { Router } from '@koa/router';
 
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { formatPosition } from '../../base/position.ts';
-import type { Clock } from '../../env/clock.ts';
-import type { NodeApi } from '../../node/node-api.ts';
-import type { Logger } from '../../observe/logger.ts';
-import type { BodyBudget } from '../../base/body-budget.ts';
 import { DATA_HEADERS, setPosition } from '../answer/data-answer.ts';
-import type { HttpContext, HttpState } from '../http-context.ts';
-import type { LingeringClose } from '../connection/lingering-close.ts';
-import type { OpenStreams } from '../connection/open-streams.ts';
+import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { ProgressLines } from '../answer/progress-lines.ts';
 import { parametersOf } from '../request/parameters.ts';
-import { RequestChunks } from '../request/request-chunks.ts';
+import { ClientGoneError, RequestChunks } from '../request/request-chunks.ts';
 import { announcesBody } from '../request/request-body.ts';
-import { ClientGoneError } from '../request/request-chunks.ts';
 import { parseQuery } from '../request/request-target.ts';
 import { untilShown } from '../data/until-shown.ts';
 import { bodyKindOf } from '../request/value.ts';
@@ -26,17 +19,7 @@ import { redirectTo, routeOfWrite } from '../data/write-route.ts';
 import { show } from './data.ts';
 import { KoaRequest } from './koa-request.ts';
 
-export interface ImportRouteOptions {
-  readonly node: NodeApi;
-  readonly clock: Clock;
-  readonly streams: OpenStreams;
-  readonly lingering: LingeringClose;
-  readonly logger: Logger;
-  readonly requestBodies: BodyBudget;
-  readonly bodyIdleMs: number;
-}
-
-export function addImportRoutes(router: Router<HttpState>, options: ImportRouteOptions): void {
+export function addImportRoutes(router: Router<HttpState>, options: RouteOptions): void {
   const { node, clock, streams, lingering, logger, requestBodies, bodyIdleMs } = options;
 
   router.post('/import', async (ctx: HttpContext): Promise<void> => {

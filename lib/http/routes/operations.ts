@@ -5,12 +5,13 @@ import { ShiplogError } from '../../base/errors.ts';
 import { promoteOptionsIn } from '../../base/promotion-document.ts';
 import { type TransportRequest, type TransportResponse, readBody } from '../../env/transport.ts';
 import type { NodeApi } from '../../node/node-api.ts';
-import type { HttpContext, HttpState } from '../http-context.ts';
+import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { parseQuery } from '../request/request-target.ts';
-import type { Adapt } from './transport-adapter.ts';
+import { transportRoute } from './transport-adapter.ts';
 
-export function addOperationRoutes(router: Router<HttpState>, node: NodeApi, adapt: Adapt): void {
-  router.post('/promote', adapt((request) => promote(node, request)));
+export function addOperationRoutes(router: Router<HttpState>, options: RouteOptions): void {
+  const { node } = options;
+  router.post('/promote', transportRoute(options, (request) => promote(node, request)));
 
   router.post('/forget', async (ctx: HttpContext) => {
     const parameters = parseQuery(ctx.state.target.query);

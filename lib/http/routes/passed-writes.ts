@@ -5,13 +5,14 @@
 import { ShiplogError } from '../../base/errors.ts';
 import type { Scope } from '../../base/access-token.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { CarryOutWrite, ForwardedResponse, NodeApi, PassedWriteSender, ReceivedWrite } from '../../node/node-api.ts';
+import type { CarryOutWrite, ForwardedResponse, PassedWriteSender, ReceivedWrite } from '../../node/node-api.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
 import { scopeOf } from '../access/route-scopes.ts';
 import { DATA_HEADERS, type DataAnswer, positionOfPut, problemAnswer } from '../answer/data-answer.ts';
-import { type AnswerListener, DATA_CALLS, type DataCall, type DataCalls } from '../data/data-calls.ts';
+import { type AnswerListener, DATA_CALLS, type DataCall } from '../data/data-calls.ts';
 import type { DataMethod } from '../data/data-request.ts';
 import { FORWARDED_HEADER } from '../data/forwarded-write.ts';
+import type { RouteOptions } from '../http-context.ts';
 import { RequestHead } from '../request/request-head.ts';
 import { endOfKey, standsAt } from '../request/request-reader.ts';
 import { type RequestSource, SocketRequest } from '../request/socket-request.ts';
@@ -19,20 +20,13 @@ import { parseRequestTarget } from '../request/request-target.ts';
 
 const WRITE_SCOPE = 'client-write';
 
-export interface PassedWritesOptions {
-  readonly node: NodeApi;
-  readonly calls: DataCalls;
-  /** The present one: it may change while a connection lives. */
-  readonly access: () => AccessGuard;
-}
-
 /** Of one node: its connections share the bounds. */
 export class PassedWrites {
-  readonly options: PassedWritesOptions;
+  readonly options: RouteOptions;
   #underWayCount = 0;
   #last: PassedKind | undefined;
 
-  constructor(options: PassedWritesOptions) {
+  constructor(options: RouteOptions) {
     this.options = options;
   }
 

@@ -2,13 +2,13 @@
 import type { Router } from '@koa/router';
 
 import { ShiplogError } from '../../base/errors.ts';
-import type { NodeApi, NodeRole, Verdict } from '../../node/node-api.ts';
+import type { NodeRole, Verdict } from '../../node/node-api.ts';
 import { parseDurationMs } from '../request/duration.ts';
-import type { HttpContext, HttpState } from '../http-context.ts';
+import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { parseQuery } from '../request/request-target.ts';
 import { welcomePage } from '../answer/welcome-page.ts';
 
-export function addStatusRoutes(router: Router<HttpState>, node: NodeApi): void {
+export function addStatusRoutes(router: Router<HttpState>, { node }: RouteOptions): void {
   router.get('/', (ctx: HttpContext) => showText(ctx, 200, welcomePage(node.status())));
 
   router.get('/status', async (ctx: HttpContext) => {

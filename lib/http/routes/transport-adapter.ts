@@ -8,33 +8,19 @@ import type { IncomingMessage } from 'node:http';
 
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Clock } from '../../env/clock.ts';
 import type { TransportHandler, TransportRequest, TransportResponse } from '../../env/transport.ts';
-import type { Logger } from '../../observe/logger.ts';
-import type { BodyBudget, BodyReservation } from '../../base/body-budget.ts';
-import type { HttpContext } from '../http-context.ts';
-import type { LingeringClose } from '../connection/lingering-close.ts';
-import type { OpenStreams } from '../connection/open-streams.ts';
+import type { BodyReservation } from '../../base/body-budget.ts';
+import type { HttpContext, RouteOptions } from '../http-context.ts';
 import { announcesBody, readRequestBody } from '../request/request-body.ts';
 import { ResponseWriter, UNBUFFERED } from '../answer/response-writer.ts';
-
-interface AdapterOptions {
-  readonly streams: OpenStreams;
-  readonly lingering: LingeringClose;
-  readonly logger: Logger;
-  readonly clock: Clock;
-  readonly requestBodies: BodyBudget;
-  readonly bodyIdleMs: number;
-}
 
 /** An `endless` body is handed on as it comes, also one of `writes`; any other is there, and within its bounds, before the node hears of it. */
 export type RequestBodyKind = 'whole' | 'endless' | 'writes';
 
 export type NodeRoute = (ctx: HttpContext) => Promise<void>;
-/** Makes a route of what a node offers to others. */
-export type Adapt = (handler: TransportHandler, bodyKind?: RequestBodyKind) => NodeRoute;
 
-export function transportRoute(handler: TransportHandler, options: AdapterOptions, bodyKind: RequestBodyKind = 'whole'): NodeRoute {
+/** Makes a route of what a node offers to others. */
+export function transportRoute(options: RouteOptions, handler: TransportHandler, bodyKind: RequestBodyKind = 'whole'): NodeRoute {
   const { streams, lingering, logger, requestBodies } = options;
   return async (ctx) => {
     const signal = streams.open(ctx.res, { hasWrites: bodyKind === 'writes' });
@@ -71,7 +57,7 @@ function toTransportRequest({ req, method, state }: HttpContext, signal: AbortSi
   return { method, target: state.target.raw, headers, signal, ...(body !== undefined && { body }) };
 }
 
-async function wholeBody({ req, res }: HttpContext, reservation: BodyReservation, { clock, bodyIdleMs }: AdapterOptions): Promise<Buffer | undefined> {
+async function wholeBody({ req, res }: HttpContext, reservation: BodyReservation, { clock, bodyIdleMs }: RouteOptions): Promise<Buffer | undefined> {
   if (!announcesBody(req)) return undefined;
   refuseEncoded(req);
   return await readRequestBody(req, res, { reservation, bytesMax: LIMITS.controlPayloadBytesMax, tooLarge: documentTooLarge, clock, idleMs: bodyIdleMs });
