@@ -3,8 +3,7 @@ import { type ShiplogError, expectedError, isShiplogError } from '../../base/err
 import { type ByteRange, textOf } from '../../base/operation-codec.ts';
 import { type Position, formatPosition, parsePosition } from '../../base/position.ts';
 import { formatDeadline } from '../../base/row.ts';
-import type { NodeApi, ReachedAck, StepDoubt } from '../../node/node-api.ts';
-import type { HttpContext } from '../http-context.ts';
+import type { ReachedAck, StepDoubt } from '../../node/node-api.ts';
 import { formatETag } from '../request/conditions.ts';
 import type { ValueFormat } from '../request/media-type.ts';
 import { needsEscape, rangeOf } from './json-value.ts';
@@ -183,11 +182,6 @@ export function missingAnswer(key: ByteRange, visible: Position): DataAnswer {
   const { bytes, start, end } = key;
   if (end - start > 100 || needsEscape(key)) return problemAnswer(noSuchKey(textOf(key)), visible);
   return new KeyAnswer(MISSING, visible, undefined, rangeOf(Buffer.concat([BEFORE_KEY, bytes.subarray(start, end), BEHIND_KEY])));
-}
-
-/** What reads on this node show by now. */
-export function setPosition(ctx: HttpContext, node: NodeApi): void {
-  ctx.set(POSITION_HEADER, formatPosition(node.visiblePosition()));
 }
 
 export const NO_BODY = rangeOf('');

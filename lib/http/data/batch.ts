@@ -6,7 +6,8 @@ import { type Position, formatPosition, parsePosition } from '../../base/positio
 import { EXPIRY_FIELDS, putIn } from '../../base/wanted-operation.ts';
 import type { BatchResult, BatchWrite, BatchWriteOutcome, NodeApi, WantedOperation, WriteCondition } from '../../node/node-api.ts';
 import { ACK_HEADER, type DataAnswer, POSITION_HEADER, documentAnswer, positionAfterWrite, problemAnswer, replayedAnswer } from '../answer/data-answer.ts';
-import { type DocumentShape, type JsonObject, checkFields, checkKey, checkValue, kindOf, parseJsonObject } from '../../base/json-document.ts';
+import { type DocumentShape, type JsonObject, checkFields, checkKey, checkValue, kindOf } from '../../base/json-document.ts';
+import { UNCONDITIONAL } from '../request/conditions.ts';
 import { COUNTING_PARAMETERS, countIn, lifetimeIn } from '../request/counting.ts';
 import { checkIdempotencyKey, repeatableRequest } from '../request/repeatable-request.ts';
 import type { DataContext } from './data-calls.ts';
@@ -67,10 +68,8 @@ const SHAPE: DocumentShape = { depthMax: 3, entriesMax: ENTRIES_PER_ITEM * LIMIT
 const EXAMPLE = '{"operations":[{"set":"key","value":"text"},{"del":"key"}]}';
 
 /** @throws ShiplogError saying which operation is wrong, and how. */
-function batchIn({ bytes, start, end }: ByteRange): readonly BatchWrite[] {
-  const document = parseJsonObject(bytes.subarray(start, end), 'the body', SHAPE);
-  checkFields(document, ['operations'], 'the body');
-  const operations = listOf(document, 'operations', LIMITS.batchOperationsMax, EXAMPLE);
+function batchIn(body: ByteRange): readonly BatchWrite[] {
+  const operations = listOf(body, SHAPE, 'operations', LIMITS.batchOperationsMax, EXAMPLE);
   return operations.map((each, index) => {
     try {
       return writeOf(each, '');
@@ -91,7 +90,6 @@ const KINDS = {
     read: (key, { by, max, ttl }, where) => ({ kind: 'increment', key, by: by === undefined ? 1n : countOf(by, `${where}.by`), ...(max !== undefined && { max: countOf(max, `${where}.max`) }), ...(ttl !== undefined && lifetimeIn(`${where}.ttl`, textIn(ttl, `${where}.ttl`))) }),
   },
 } as const satisfies Readonly<Record<string, { readonly fields: readonly string[]; readonly read: (key: string, fields: JsonObject, where: string) => WantedOperation }>>;
-const UNCONDITIONAL: WriteCondition = {};
 const KIND_NAMES = Object.keys(KINDS) as (keyof typeof KINDS)[];
 const OPERATIONS_EXPECTED = '{"set":"key","value":"text"}, {"del":"key"} or {"incr":"key","by":1}';
 

@@ -2,15 +2,11 @@
 import { type ByteRange, textOf } from '../../base/operation-codec.ts';
 import type { Answering, DataContext } from './data-calls.ts';
 import type { DataRequest } from './data-request.ts';
-import { admitWrite, carryOut, carryOutAtOnce, refuseBody } from './write.ts';
+import { admitWrite, carryOutBodiless, refuseBody } from './write.ts';
 
 export function incr(request: DataRequest, { node }: DataContext): Answering {
   const key = textOf(admitIncrement(request));
-  const operation = { kind: 'increment', key, ...request.head.counting } as const;
-  const atOnce = carryOutAtOnce(request, node, () => operation);
-  if (atOnce !== undefined) return atOnce;
-  request.keep();
-  return carryOut(request, node, operation, undefined);
+  return carryOutBodiless(request, node, { kind: 'increment', key, ...request.head.counting });
 }
 
 /** As `admitWrite`. */

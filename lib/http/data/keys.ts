@@ -6,7 +6,7 @@ import { formatDeadline } from '../../base/row.ts';
 import type { KeyList, KeyListRequest } from '../../node/node-api.ts';
 import { type DataAnswer, POSITION_HEADER, documentAnswer } from '../answer/data-answer.ts';
 import { reserveIfLarge } from '../answer/large-answer.ts';
-import { RANGE_PARAMETERS, keyRangeOf, textsOf } from '../request/key-range.ts';
+import { RANGE_PARAMETERS, textsOf } from '../request/key-range.ts';
 import type { ValueFormat } from '../request/media-type.ts';
 import { flagOf, parametersOf } from '../request/parameters.ts';
 import { parseQuery } from '../request/request-target.ts';
@@ -23,7 +23,8 @@ export async function keys(request: DataRequest, { node, largeAnswers }: DataCon
   const asked = parseQuery(query);
   const wanted = pageOf(asked, format);
   const isCount = flagOf(asked, 'count');
-  if (isCount) refuseBeside(asked, 'count', PAGE_PARAMETERS);
+  const other = isCount ? PAGE_PARAMETERS.find((name) => asked.has(name)) : undefined;
+  if (other !== undefined) throw new ShiplogError('bad-request', `count and ${other} don't go together: count is of all keys in a range`);
   if (flagOf(asked, 'values') && format !== 'json') throw new ShiplogError('bad-request', 'values come as JSON only: send Accept: application/json');
   request.keep();
   await untilShown(request, node, freshness);
@@ -64,7 +65,7 @@ function nextTarget(asked: ReadonlyMap<string, string>, after: string): string {
 /** @throws ShiplogError `bad-request`, `bad-key`. */
 function pageOf(asked: ReadonlyMap<string, string>, format: ValueFormat): KeyListRequest {
   if (asked.get('delimiter') === '') throw new ShiplogError('bad-request', 'delimiter is empty, expected text like /');
-  return { ...keyRangeOf(asked), ...textsOf(asked, ['after', 'delimiter']), limit: limitOf(asked.get('limit')), isReverse: flagOf(asked, 'reverse'), detail: flagOf(asked, 'values') ? 'value' : format === 'json' ? 'position' : 'key' };
+  return { ...textsOf(asked, [...RANGE_PARAMETERS, 'after', 'delimiter']), limit: limitOf(asked.get('limit')), isReverse: flagOf(asked, 'reverse'), detail: flagOf(asked, 'values') ? 'value' : format === 'json' ? 'position' : 'key' };
 }
 
 function limitOf(text: string | undefined): number {
@@ -72,9 +73,4 @@ function limitOf(text: string | undefined): number {
   const limit = /^\d{1,9}$/.test(text) ? Number(text) : 0;
   if (limit < 1 || limit > LIMITS.listedKeysMax) throw new ShiplogError('bad-request', `limit is ${JSON.stringify(text.slice(0, 100))}, expected 1 to ${LIMITS.listedKeysMax}; the answer says where to go on`);
   return limit;
-}
-
-function refuseBeside(asked: ReadonlyMap<string, string>, name: string, others: readonly string[]): void {
-  const other = others.find((each) => asked.has(each));
-  if (other !== undefined) throw new ShiplogError('bad-request', `${name} and ${other} don't go together: ${name} is of all keys in a range`);
 }

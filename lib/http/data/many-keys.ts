@@ -1,6 +1,7 @@
 /** What the bodies of requests for many keys have in common. */
 import { ShiplogError } from '../../base/errors.ts';
-import { type JsonObject, kindOf } from '../../base/json-document.ts';
+import { type DocumentShape, checkFields, kindOf, parseJsonObject } from '../../base/json-document.ts';
+import type { ByteRange } from '../../base/operation-codec.ts';
 import type { DataRequest } from './data-request.ts';
 
 /** More than there can be: up to here a list that is too long is told so. */
@@ -16,8 +17,10 @@ export function bodyOf(request: DataRequest, bytesMax: number): ReturnType<DataR
   });
 }
 
-/** @throws ShiplogError `bad-request`, `batch-too-large`. */
-export function listOf(document: JsonObject, name: string, countMax: number, example: string): readonly unknown[] {
+/** Reads the list that is the only field of a body. @throws ShiplogError `bad-request`, `batch-too-large`, or as `parseJsonObject`. */
+export function listOf({ bytes, start, end }: ByteRange, shape: DocumentShape, name: string, countMax: number, example: string): readonly unknown[] {
+  const document = parseJsonObject(bytes.subarray(start, end), 'the body', shape);
+  checkFields(document, [name], 'the body');
   const list = document[name];
   if (!Array.isArray(list)) throw new ShiplogError('bad-request', `${name} is ${kindOf(list)}, expected ${example}`);
   if (list.length === 0) throw new ShiplogError('bad-request', `${name} is empty, expected ${example}`);

@@ -7,7 +7,7 @@ import { formatDeadline } from '../../base/row.ts';
 import type { NodeApi, ReadResult } from '../../node/node-api.ts';
 import { type DataAnswer, POSITION_HEADER, documentAnswer } from '../answer/data-answer.ts';
 import { LARGE_ANSWER_BYTES, checkRoomForJson, reserveIfLarge, untilTurn } from '../answer/large-answer.ts';
-import { type DocumentShape, checkFields, checkKey, parseJsonObject } from '../../base/json-document.ts';
+import { type DocumentShape, checkKey } from '../../base/json-document.ts';
 import type { DataContext } from './data-calls.ts';
 import type { DataRequest } from './data-request.ts';
 import { ENTRIES_PER_ITEM, bodyOf, listOf } from './many-keys.ts';
@@ -60,8 +60,6 @@ const SHAPE: DocumentShape = { depthMax: 2, entriesMax: ENTRIES_PER_ITEM * LIMIT
 const EXAMPLE = '{"keys":["one","two"]}';
 
 /** @throws ShiplogError saying which key is wrong, and how. */
-function keysIn({ bytes, start, end }: ByteRange): readonly string[] {
-  const document = parseJsonObject(bytes.subarray(start, end), 'the body', SHAPE);
-  checkFields(document, ['keys'], 'the body');
-  return listOf(document, 'keys', LIMITS.readKeysMax, EXAMPLE).map((key, index) => checkKey(key, `keys[${index}]`));
+function keysIn(body: ByteRange): readonly string[] {
+  return listOf(body, SHAPE, 'keys', LIMITS.readKeysMax, EXAMPLE).map((key, index) => checkKey(key, `keys[${index}]`));
 }

@@ -3,14 +3,10 @@ import { ShiplogError } from '../../base/errors.ts';
 import { type ByteRange, textOf } from '../../base/operation-codec.ts';
 import type { Answering, DataContext } from './data-calls.ts';
 import type { DataRequest } from './data-request.ts';
-import { admitWrite, carryOut, carryOutAtOnce, refuseBody } from './write.ts';
+import { admitWrite, carryOutBodiless, refuseBody } from './write.ts';
 
 export function touch(request: DataRequest, { node }: DataContext): Answering {
-  const operation = { kind: 'touch', key: textOf(admitTouch(request)), expiry: request.head.expiry } as const;
-  const atOnce = carryOutAtOnce(request, node, () => operation);
-  if (atOnce !== undefined) return atOnce;
-  request.keep();
-  return carryOut(request, node, operation, undefined);
+  return carryOutBodiless(request, node, { kind: 'touch', key: textOf(admitTouch(request)), expiry: request.head.expiry });
 }
 
 /** As `admitWrite`. */

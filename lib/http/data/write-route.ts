@@ -50,12 +50,14 @@ export async function routeOfWrite(request: Pick<DataRequest, 'head' | 'isGone'>
 
 /** Asked before the upload, too: a node that can't take a write should say so before it takes the body. @returns a redirect, where the client is sent elsewhere. @throws as `routeOfWrite`. */
 export async function redirected(request: DataRequest, node: NodeApi): Promise<DataAnswer | undefined> {
-  return isLocal(request, node) ? undefined : redirectTo(await routeOfWrite(request, node), request, node);
+  if (isLocal(request, node)) return undefined;
+  const route = await routeOfWrite(request, node);
+  return route.kind === 'redirect' ? redirectTo(route, request, node) : undefined;
 }
 
-/** Undefined where the client is not sent elsewhere. */
+/** Sends the client to the primary. Undefined where that is this node. */
 export function redirectTo(route: WriteRoute, { target }: Pick<DataRequest, 'target'>, node: NodeApi): DataAnswer | undefined {
-  if (route.kind !== 'redirect') return undefined;
+  if (route.kind === 'local') return undefined;
   const location = `${route.primaryUrl.replace(/\/$/, '')}${target}`;
   const body = rangeOf(`writes go to ${location}\n`);
   const position = formatPosition(node.visiblePosition());

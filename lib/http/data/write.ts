@@ -30,6 +30,14 @@ export function refuseBody({ headers }: RequestHead, hint: string): void {
   if ((headers['content-length'] ?? '0') !== '0' || headers['transfer-encoding'] !== undefined) throw new ShiplogError('bad-request', `the request has a body, expected none: ${hint}`);
 }
 
+/** Carries out a write whose head says all: at once where that is possible. */
+export function carryOutBodiless(request: DataRequest, node: NodeApi, operation: WantedOperation): PendingPut | Promise<DataAnswer> {
+  const atOnce = carryOutAtOnce(request, node, () => operation);
+  if (atOnce !== undefined) return atOnce;
+  request.keep();
+  return carryOut(request, node, operation, undefined);
+}
+
 /** Without a promise, where nothing has to be asked or waited for before it. @returns undefined where something has. */
 export function carryOutAtOnce(request: DataRequest, node: NodeApi, operationIn: () => WantedOperation): PendingPut | undefined {
   const { writing, writeCondition } = request.head;
@@ -52,7 +60,7 @@ function contentOf(operation: WantedOperation): string {
   return `${operation.kind} ${operation.key}\0${operation.kind === 'put' || operation.kind === 'timed-put' ? operation.value : ''}`;
 }
 
-export function answerToWrite(result: WriteResult, operation: WantedOperation, head: RequestHead, node: NodeApi): DataAnswer {
+function answerToWrite(result: WriteResult, operation: WantedOperation, head: RequestHead, node: NodeApi): DataAnswer {
   const answer = firstAnswerTo(result, operation, head, node);
   return result.isReplayed === true ? replayedAnswer(answer) : answer;
 }

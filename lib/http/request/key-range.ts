@@ -1,14 +1,8 @@
 /** Which keys a request means by `prefix`, `from` and `before`. */
-import type { KeyRange } from '../../base/key-range.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 
 export const RANGE_PARAMETERS = ['prefix', 'from', 'before'] as const;
-
-/** @throws ShiplogError `bad-key`. */
-export function keyRangeOf(asked: ReadonlyMap<string, string>): KeyRange {
-  return textsOf(asked, RANGE_PARAMETERS);
-}
 
 /** Those parameters that are there. Each is a key or a part of one. @throws ShiplogError `bad-key`. */
 export function textsOf<Name extends string>(asked: ReadonlyMap<string, string>, names: readonly Name[]): Partial<Record<Name, string>> {

@@ -5,7 +5,7 @@ import { isShiplogError, messageOf, ShiplogError } from '../../base/errors.ts';
 import { exportChunks, exportLine } from '../../base/export-document.ts';
 import { formatPosition } from '../../base/position.ts';
 import type { TableExport } from '../../node/node-api.ts';
-import { DATA_HEADERS, POSITION_HEADER, setPosition } from '../answer/data-answer.ts';
+import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
 import type { HttpContext, HttpState, StreamRouteOptions } from '../http-context.ts';
 import { NDJSON_TYPE } from '../answer/progress-lines.ts';
 import { ResponseWriter } from '../answer/response-writer.ts';
@@ -27,7 +27,7 @@ export function addExportRoute(router: Router<HttpState>, options: StreamRouteOp
     ctx.set('Content-Type', NDJSON_TYPE);
     if (ctx.method === 'HEAD') {
       ctx.status = 200;
-      setPosition(ctx, node);
+      ctx.set(POSITION_HEADER, formatPosition(node.visiblePosition()));
       return;
     }
 

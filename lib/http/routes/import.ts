@@ -6,7 +6,7 @@ import type { Router } from '@koa/router';
 
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { formatPosition } from '../../base/position.ts';
-import { DATA_HEADERS, setPosition } from '../answer/data-answer.ts';
+import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { ProgressLines } from '../answer/progress-lines.ts';
 import { parametersOf } from '../request/parameters.ts';
@@ -34,9 +34,8 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
     if (!announcesBody(ctx.req) && ctx.req.headers['content-length'] === undefined) throw new ShiplogError('length-required', 'the request has no body, expected lines of JSON (with curl: -T FILE -X POST)');
     const request = new KoaRequest(ctx);
     await untilShown(request, node, freshness);
-    const route = await routeOfWrite(request, node);
     // However long it is, it should travel once: a replica passes nothing on.
-    const redirect = redirectTo(route.kind === 'forward' ? { kind: 'redirect', primaryUrl: route.primaryUrl } : route, request, node);
+    const redirect = redirectTo(await routeOfWrite(request, node), request, node);
     if (redirect !== undefined) return show(ctx, redirect);
     if (id !== undefined) await node.imports.supersede(id);
 
@@ -72,7 +71,7 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
     if (id === undefined || parameters.size !== 1) throw new ShiplogError('bad-request', 'name the import: /import?id=ID');
     const account = node.imports.account(id);
     if (account === undefined) throw new ShiplogError('not-found', `there is no import ${JSON.stringify(id)}: this node has not seen it, or was started anew`);
-    setPosition(ctx, node);
+    ctx.set(POSITION_HEADER, formatPosition(node.visiblePosition()));
     ctx.set('Content-Type', 'application/json');
     ctx.body = `${JSON.stringify(account)}\n`;
   });
