@@ -11,22 +11,22 @@ export class AccessGuard {
    * By the digest of their secret, so that a request costs the same however many there are. How long a look-up takes tells something of
    * digests at most, from which no secret follows.
    */
-  readonly #scopes: ReadonlyMap<string, readonly Scope[]> | undefined;
+  readonly #tokens: ReadonlyMap<string, readonly AccessToken[]> | undefined;
 
   /** @param tokens undefined where this node has none: then everything is open. */
   constructor(tokens: readonly AccessToken[] | undefined) {
-    this.#scopes = tokens === undefined ? undefined : scopesByDigest(tokens);
+    this.#tokens = tokens === undefined ? undefined : Map.groupBy(tokens, ({ secret }) => digestOf(secret));
   }
 
   /** @throws ShiplogError `token-required` or `scope-required`. */
   check(authorization: string | undefined, needed: Scope | 'open'): void {
-    if (this.#scopes === undefined || needed === 'open') return;
+    if (this.#tokens === undefined || needed === 'open') return;
     const secret = /^Bearer +([\x21-\x7e]+)$/i.exec(authorization ?? '')?.[1];
     if (secret === undefined) throw new ShiplogError('token-required', 'the request bears no access token, expected Authorization: Bearer TOKEN');
-    const held = this.#scopes.get(digestOf(secret));
+    const held = this.#tokens.get(digestOf(secret));
     if (held === undefined) throw new ShiplogError('token-required', 'this node does not know the access token of the request');
-    if (held.some((scope) => covers(scope, needed))) return;
-    throw new ShiplogError('scope-required', `the access token is for ${held.join(' and ')}, expected one for ${needed}`);
+    if (held.some(({ scope }) => covers(scope, needed))) return;
+    throw new ShiplogError('scope-required', `the access token is for ${held.map(({ scope }) => scope).join(' and ')}, expected one for ${needed}`);
   }
 
   allows(authorization: string | undefined, needed: Scope | 'open'): boolean {
@@ -42,17 +42,6 @@ export class AccessGuard {
   allowsStill({ method, url, headers }: IncomingMessage): boolean {
     return this.allows(headers.authorization, scopeOf(method!, url!) ?? 'open');
   }
-}
-
-function scopesByDigest(tokens: readonly AccessToken[]): ReadonlyMap<string, readonly Scope[]> {
-  const scopes = new Map<string, Scope[]>();
-  for (const { scope, secret } of tokens) {
-    const digest = digestOf(secret);
-    const held = scopes.get(digest);
-    if (held === undefined) scopes.set(digest, [scope]);
-    else held.push(scope);
-  }
-  return scopes;
 }
 
 function digestOf(secret: string): string {

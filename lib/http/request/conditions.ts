@@ -78,10 +78,5 @@ function parseETags(header: string, text: string): '*' | readonly string[] {
 
 function positionsOf(tags: '*' | readonly string[]): '*' | readonly Position[] {
   if (tags === '*') return '*';
-  const positions: Position[] = [];
-  for (const tag of tags) {
-    const position = parsePosition(tag.endsWith(JSON_SUFFIX) ? tag.slice(0, -JSON_SUFFIX.length) : tag);
-    if (position !== undefined) positions.push(position);
-  }
-  return positions;
+  return tags.map((tag) => parsePosition(tag.endsWith(JSON_SUFFIX) ? tag.slice(0, -JSON_SUFFIX.length) : tag)).filter((position) => position !== undefined);
 }

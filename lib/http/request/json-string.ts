@@ -57,13 +57,13 @@ function diagnose(text: string): string {
   if (SINGLE_QUOTES.includes(first)) return `the body begins with ${first} at position ${start}, expected a double quote (")`;
   if (first === '\ufeff') return `the body begins with a byte order mark, expected one string like ${EXAMPLE}`;
   if (first !== '"') {
-    return `the body has ${shown(first)} at position ${start}, expected one string like ${EXAMPLE} (a shell takes the quotes away: write -d '${EXAMPLE}')`;
+    return `the body has ${JSON.stringify(first)} at position ${start}, expected one string like ${EXAMPLE} (a shell takes the quotes away: write -d '${EXAMPLE}')`;
   }
 
   const end = endOfString(text, start);
   if (typeof end === 'string') return end;
   const rest = skipSpace(text, end);
-  return `the string ends at position ${end - 1}, but ${shown(text.slice(rest, rest + 1))} follows at position ${rest}, expected nothing more`;
+  return `the string ends at position ${end - 1}, but ${JSON.stringify(text.slice(rest, rest + 1))} follows at position ${rest}, expected nothing more`;
 }
 
 /** Index after the closing quote, or what is wrong inside. */
@@ -71,10 +71,10 @@ function endOfString(text: string, start: number): number | string {
   for (let index = start + 1; index < text.length; index += 1) {
     const char = text[index]!;
     if (char === '"') return index + 1;
-    if (char < ' ') return `the string has the control character ${shown(char)} at position ${index}, expected an escape like \\n`;
+    if (char < ' ') return `the string has the control character ${JSON.stringify(char)} at position ${index}, expected an escape like \\n`;
     if (char !== '\\') continue;
     const escape = /^\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4})/.exec(text.slice(index, index + 6));
-    if (escape === null) return `the string has the bad escape ${shown(text.slice(index, index + 2))} at position ${index}`;
+    if (escape === null) return `the string has the bad escape ${JSON.stringify(text.slice(index, index + 2))} at position ${index}`;
     index += escape[0].length - 1;
   }
   return `the string that begins at position ${start} has no closing quote`;
@@ -84,10 +84,6 @@ function skipSpace(text: string, from: number): number {
   let index = from;
   while (index < text.length && ' \t\r\n'.includes(text[index]!)) index += 1;
   return index;
-}
-
-function shown(text: string): string {
-  return JSON.stringify(text);
 }
 
 function loneSurrogateIndex(text: string): number {

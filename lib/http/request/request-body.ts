@@ -5,17 +5,14 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 
 import { ShiplogError } from '../../base/errors.ts';
-import { valueTooLarge } from '../../base/json-document.ts';
 import { KIB } from '../../base/limits.ts';
 import type { Clock } from '../../env/clock.ts';
 import type { BodyReservation } from '../../base/body-budget.ts';
+import type { BodyBounds } from '../data/data-request.ts';
 import { RequestChunks } from './request-chunks.ts';
 
 export interface RequestBodyOptions {
   readonly reservation: BodyReservation;
-  readonly bytesMax: number;
-  /** Says that there is more than that; default: a value is too large. */
-  readonly tooLarge?: (got: string) => ShiplogError;
   readonly clock: Clock;
   /** In each period of this length the body has to end, or to bring its share: see `PERIODS_MAX`. */
   readonly idleMs: number;
@@ -35,8 +32,8 @@ export function announcesBody(req: IncomingMessage): boolean {
  * and before a byte is read; after a rejection the rest of the body is still unread.
  * @throws ShiplogError `length-required`, `value-too-large`, `overloaded` or `body-timeout`; ClientGoneError.
  */
-export async function readRequestBody(req: IncomingMessage, res: ServerResponse, options: RequestBodyOptions): Promise<Buffer> {
-  const { reservation, bytesMax, tooLarge = valueTooLarge } = options;
+export async function readRequestBody(req: IncomingMessage, res: ServerResponse, options: RequestBodyOptions & BodyBounds): Promise<Buffer> {
+  const { reservation, bytesMax, tooLarge } = options;
   const announcedBytes = announcedLength(req);
   if (announcedBytes !== undefined) {
     if (announcedBytes > bytesMax) throw tooLarge(`${announcedBytes} bytes`);
@@ -63,8 +60,8 @@ function outOfBudget(): ShiplogError {
   return new ShiplogError('overloaded', 'the bodies of other requests fill the memory that is set aside for them; try again shortly', { retryAfterS: 1 });
 }
 
-async function collect(req: IncomingMessage, announcedBytes: number | undefined, options: RequestBodyOptions): Promise<Buffer> {
-  const { reservation, bytesMax, tooLarge = valueTooLarge, clock, idleMs } = options;
+async function collect(req: IncomingMessage, announcedBytes: number | undefined, options: RequestBodyOptions & BodyBounds): Promise<Buffer> {
+  const { reservation, bytesMax, tooLarge, clock, idleMs } = options;
   const chunks = new RequestChunks(req, { clock, idleMs, progressBytesMin: Math.ceil((announcedBytes ?? 0) / PERIODS_MAX) });
   let buffer: Buffer = EMPTY;
   let size = 0;

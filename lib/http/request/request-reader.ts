@@ -155,7 +155,7 @@ const VERSION = Buffer.from(' HTTP/1.1\r\n');
 const CRLF = Buffer.from('\r\n');
 const EMPTY_LINE = Buffer.from('\r\n\r\n');
 /** By byte, whether it may be there. What is not ASCII has to be escaped: node:http says so. */
-const IN_KEY = allBut('?#');
+export const IN_KEY = allBut('?#');
 const IN_QUERY = allBut('#');
 const VISIBLE = allBut('');
 
@@ -174,13 +174,8 @@ export function standsAt(bytes: Buffer, index: number, expected: Buffer): boolea
   return true;
 }
 
-/** @returns the first index from `index` on whose byte is not in a key; or `end`. */
-export function endOfKey(bytes: Buffer, index: number, end: number): number {
-  return endOf(IN_KEY, bytes, index, end);
-}
-
 /** @returns the first index from `index` on whose byte is not in `set`; or `end`. */
-function endOf(set: Uint8Array, bytes: Buffer, index: number, end = bytes.length): number {
+export function endOf(set: Uint8Array, bytes: Buffer, index: number, end = bytes.length): number {
   let at = index;
   while (at < end && set[bytes[at]!] === 1) at += 1;
   return at;

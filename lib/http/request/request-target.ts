@@ -101,6 +101,6 @@ function decodeField(field: string): string {
 }
 
 /** For messages: quoted, on one line, never long. */
-function quoted(text: string): string {
+export function quoted(text: string): string {
   return JSON.stringify(text.length > 60 ? `${text.slice(0, 60)}…` : text);
 }

@@ -4,7 +4,7 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 
-import { ShiplogError, unreachable } from '../../base/errors.ts';
+import { ShiplogError } from '../../base/errors.ts';
 import { valueTooLarge } from '../../base/json-document.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
 import { type ByteRange, isText } from '../../base/operation-codec.ts';
@@ -12,6 +12,7 @@ import { textInForm } from './form.ts';
 import { parseJsonString } from './json-string.ts';
 import { parseMediaType } from './media-type.ts';
 import { decodeUtf8 } from '../../base/utf8.ts';
+import { quoted } from './request-target.ts';
 
 export type BodyKind = 'json' | 'form' | 'text';
 
@@ -19,17 +20,17 @@ export type BodyKind = 'json' | 'form' | 'text';
 export function bodyKindOf(headers: IncomingHttpHeaders): BodyKind {
   const encoding = headers['content-encoding'];
   if (encoding !== undefined && encoding.trim().toLowerCase() !== 'identity') {
-    throw new ShiplogError('unsupported-media-type', `the body has Content-Encoding ${shown(encoding)}, expected none: send it uncompressed`);
+    throw new ShiplogError('unsupported-media-type', `the body has Content-Encoding ${quoted(encoding)}, expected none: send it uncompressed`);
   }
   const header = headers['content-type'];
   if (header === undefined) return 'text';
 
   const { essence, charset } = parseMediaType(header);
   if (essence.startsWith('multipart/')) {
-    throw new ShiplogError('unsupported-media-type', `the body is ${shown(essence)}, expected text or JSON (with curl, instead of -F: -T FILE or --data-binary @FILE for a file, -d TEXT for a text)`);
+    throw new ShiplogError('unsupported-media-type', `the body is ${quoted(essence)}, expected text or JSON (with curl, instead of -F: -T FILE or --data-binary @FILE for a file, -d TEXT for a text)`);
   }
   if (charset !== undefined && charset !== 'utf-8' && charset !== 'utf8') {
-    throw new ShiplogError('unsupported-media-type', `the body has the charset ${shown(charset)}, expected utf-8`);
+    throw new ShiplogError('unsupported-media-type', `the body has the charset ${quoted(charset)}, expected utf-8`);
   }
   if (essence === 'application/json') return 'json';
   return essence === 'application/x-www-form-urlencoded' ? 'form' : 'text';
@@ -48,7 +49,8 @@ export function bodyTooLarge(kind: BodyKind, got: string): ShiplogError {
 
 /** @throws ShiplogError `bad-json`, `bad-form`, `bad-utf8` or `value-too-large`, saying what and where. */
 export function decodeValue(kind: BodyKind, body: Buffer): string {
-  const value = decode(kind, body);
+  const text = decodeText(kind === 'form' ? textInForm(body) : body);
+  const value = kind === 'json' ? parseJsonString(text) : text;
   const bytes = kind === 'text' ? body.length : Buffer.byteLength(value);
   if (bytes > LIMITS.valueBytesMax) throw valueTooLarge(`${bytes} bytes`);
   return value;
@@ -67,26 +69,9 @@ export function valueBytesOf(kind: BodyKind, body: ByteRange): ByteRange {
 
 const SPELLED_BYTES_MAX: Readonly<Record<BodyKind, number>> = { json: 6, form: 3, text: 1 };
 
-function decode(kind: BodyKind, body: Buffer): string {
-  switch (kind) {
-    case 'json':
-      return parseJsonString(decodeText(body, 'body'));
-    case 'form':
-      return decodeText(textInForm(body), 'body');
-    case 'text':
-      return decodeText(body, 'body');
-    default:
-      return unreachable(kind);
-  }
-}
-
-function decodeText(bytes: Buffer, what: string): string {
+function decodeText(bytes: Buffer): string {
   const decoded = decodeUtf8(bytes);
   if (decoded.ok) return decoded.text;
   const byte = bytes[decoded.index]!.toString(16).padStart(2, '0');
-  throw new ShiplogError('bad-utf8', `the ${what} is not valid UTF-8: byte 0x${byte} at position ${decoded.index}`);
-}
-
-function shown(text: string): string {
-  return JSON.stringify(text.length > 60 ? `${text.slice(0, 60)}…` : text);
+  throw new ShiplogError('bad-utf8', `the body is not valid UTF-8: byte 0x${byte} at position ${decoded.index}`);
 }

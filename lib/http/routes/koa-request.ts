@@ -1,18 +1,10 @@
 import type { ByteRange } from '../../base/operation-codec.ts';
-import type { Clock } from '../../env/clock.ts';
 import { rangeOf } from '../answer/json-value.ts';
 import type { BodyBounds, DataMethod, DataRequest } from '../data/data-request.ts';
 import type { HttpContext } from '../http-context.ts';
-import type { BodyReservation } from '../../base/body-budget.ts';
-import { readRequestBody } from '../request/request-body.ts';
+import { type RequestBodyOptions, readRequestBody } from '../request/request-body.ts';
 import { idempotencyKeyIn } from '../request/repeatable-request.ts';
 import { RequestHead } from '../request/request-head.ts';
-
-interface BodyOptions {
-  readonly reservation: BodyReservation;
-  readonly clock: Clock;
-  readonly idleMs: number;
-}
 
 /** A request of node:http as plain data. */
 export class KoaRequest implements DataRequest {
@@ -24,10 +16,10 @@ export class KoaRequest implements DataRequest {
   readonly idempotencyKey: string | undefined;
   isQueued = false;
   readonly #ctx: HttpContext;
-  readonly #bodyOptions: BodyOptions | undefined;
+  readonly #bodyOptions: RequestBodyOptions | undefined;
 
   /** @param bodyOptions for those whose body is read as a whole. */
-  constructor(ctx: HttpContext, bodyOptions?: BodyOptions, ownParameters?: readonly string[]) {
+  constructor(ctx: HttpContext, bodyOptions?: RequestBodyOptions, ownParameters?: readonly string[]) {
     const { raw, query, rawKey = '' } = ctx.state.target;
     this.method = ctx.method as DataMethod;
     this.target = raw;

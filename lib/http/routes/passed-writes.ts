@@ -14,7 +14,7 @@ import type { DataMethod } from '../data/data-request.ts';
 import { FORWARDED_HEADER } from '../data/forwarded-write.ts';
 import type { RouteOptions } from '../http-context.ts';
 import { RequestHead } from '../request/request-head.ts';
-import { endOfKey, standsAt } from '../request/request-reader.ts';
+import { IN_KEY, endOf, standsAt } from '../request/request-reader.ts';
 import { type RequestSource, SocketRequest } from '../request/socket-request.ts';
 import { parseRequestTarget } from '../request/request-target.ts';
 
@@ -36,7 +36,7 @@ export class PassedWrites {
       try {
         checkCertificate(WRITE_SCOPE);
         const { bytes, start, end } = write.target;
-        const keyEnd = endOfKey(bytes, start, end);
+        const keyEnd = endOf(IN_KEY, bytes, start, end);
         if (this.#last?.includes(write, keyEnd) !== true) this.#last = new PassedKind(write);
         this.#last.admit(this.options.access());
         this.#carryOut(this.#last, write, keyEnd, new PassedSource(this, sender));

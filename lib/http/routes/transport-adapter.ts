@@ -4,7 +4,6 @@
  * them has rules of their own, heartbeats among them. So are confirmations; any other request has to be
  * small, and here in time.
  */
-import type { IncomingMessage } from 'node:http';
 
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -27,7 +26,7 @@ export function transportRoute(options: RouteOptions, handler: TransportHandler,
     const reservation = requestBodies.open();
     let response: TransportResponse;
     try {
-      const body = bodyKind === 'whole' ? await wholeBody(ctx, reservation, options) : flowingBody(ctx);
+      const body = await bodyOf(ctx, bodyKind, reservation, options);
       response = await handler(toTransportRequest(ctx, signal, body));
     } finally {
       reservation.release();
@@ -57,22 +56,13 @@ function toTransportRequest({ req, method, state }: HttpContext, signal: AbortSi
   return { method, target: state.target.raw, headers, signal, ...(body !== undefined && { body }) };
 }
 
-async function wholeBody({ req, res }: HttpContext, reservation: BodyReservation, { clock, bodyIdleMs }: RouteOptions): Promise<Buffer | undefined> {
+async function bodyOf({ req, res }: HttpContext, kind: RequestBodyKind, reservation: BodyReservation, { clock, bodyIdleMs }: RouteOptions): Promise<TransportRequest['body']> {
   if (!announcesBody(req)) return undefined;
-  refuseEncoded(req);
-  return await readRequestBody(req, res, { reservation, bytesMax: LIMITS.controlPayloadBytesMax, tooLarge: documentTooLarge, clock, idleMs: bodyIdleMs });
-}
-
-function flowingBody({ req, res }: HttpContext): AsyncIterable<Uint8Array> | undefined {
-  if (!announcesBody(req)) return undefined;
-  refuseEncoded(req);
+  if (req.headers['content-encoding'] !== undefined) throw new ShiplogError('unsupported-media-type', 'the body has a Content-Encoding, expected none');
+  if (kind === 'whole') return await readRequestBody(req, res, { reservation, bytesMax: LIMITS.controlPayloadBytesMax, tooLarge: documentTooLarge, clock, idleMs: bodyIdleMs });
   if (req.headers.expect !== undefined) res.writeContinue();
   // A handler that has read enough still wants to answer: leaving the loop must not close the connection.
   return req.iterator({ destroyOnReturn: false }) as AsyncIterable<Uint8Array>;
-}
-
-function refuseEncoded({ headers }: IncomingMessage): void {
-  if (headers['content-encoding'] !== undefined) throw new ShiplogError('unsupported-media-type', 'the body has a Content-Encoding, expected none');
 }
 
 function documentTooLarge(got: string): ShiplogError {
