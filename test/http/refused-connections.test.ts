@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { readDescriptorLimit } from '../../lib/env/descriptor-limit.ts';
-import { DescriptorCap } from '../../lib/http/connection/descriptor-cap.ts';
+import { isWithinDescriptorCap } from '../../lib/http/connection/descriptor-cap.ts';
 import { RefusedConnections } from '../../lib/http/connection/refused-connections.ts';
 import { type LogFields, SILENT_LOGGER } from '../../lib/observe/logger.ts';
 import { FakeClock } from '../support/fake-clock.ts';
@@ -58,18 +58,18 @@ describe('refused connections', () => {
   });
 });
 
-describe('DescriptorCap', () => {
+describe('isWithinDescriptorCap', () => {
   const numbered = (fd: number): Socket => ({ _handle: { fd } }) as unknown as Socket;
 
   it('keeps 64 descriptors from connections, or an eighth of a low limit', () => {
     for (const [limit, admitted] of [[1_024, 960], [128, 112], [60, 52]] as const) {
-      expect(new DescriptorCap(limit).admits(numbered(admitted - 1)), `${limit}`).to.equal(true);
-      expect(new DescriptorCap(limit).admits(numbered(admitted)), `${limit}`).to.equal(false);
+      expect(isWithinDescriptorCap(numbered(admitted - 1), limit), `${limit}`).to.equal(true);
+      expect(isWithinDescriptorCap(numbered(admitted), limit), `${limit}`).to.equal(false);
     }
   });
 
   it('admits all where the system names no limit, or no number', () => {
-    expect(new DescriptorCap(undefined).admits(numbered(100_000))).to.equal(true);
-    expect(new DescriptorCap(128).admits({ _handle: null } as unknown as Socket)).to.equal(true);
+    expect(isWithinDescriptorCap(numbered(100_000), undefined)).to.equal(true);
+    expect(isWithinDescriptorCap({ _handle: null } as unknown as Socket, 128)).to.equal(true);
   });
 });

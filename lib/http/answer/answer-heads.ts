@@ -3,7 +3,7 @@ import type { Position } from '../../base/position.ts';
 import type { Clock } from '../../env/clock.ts';
 import type { AnswerBuffer } from './answer-buffer.ts';
 import { type DataAnswer, KeyAnswer, type KeyAnswerKind } from './data-answer.ts';
-import { reasonOf } from './problem.ts';
+import { headOf } from './problem.ts';
 
 /**
  * The head of a kind of answers, cut where they differ. It is made of one of them, in which three numbers stand that no other
@@ -109,13 +109,6 @@ export class AnswerHeads {
 }
 
 const NOTHING = Buffer.alloc(0);
-
-/** All but the end of the last line. */
-function headOf({ status, headers }: DataAnswer): string {
-  let text = `HTTP/1.1 ${status} ${reasonOf(status)}`;
-  for (const name in headers) text += `\r\n${name}: ${headers[name]}`;
-  return text;
-}
 
 function isSameEpoch(one: Position | undefined, other: Position | undefined): boolean {
   return one?.epochNumber === other?.epochNumber && one?.epochTag === other?.epochTag;

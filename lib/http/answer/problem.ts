@@ -35,14 +35,15 @@ function asKnown(error: unknown): ShiplogError {
 /** The same as a whole answer, for where there is no response object. The connection ends with it. */
 export function problemAsHttp(error: unknown): string {
   const { status, headers, body } = problemOf(error);
-  const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`);
-  return `HTTP/1.1 ${status} ${reasonOf(status)}\r\n${lines.join('')}Content-Length: ${Buffer.byteLength(body)}\r\nConnection: close\r\n\r\n${body}`;
+  return `${headOf({ status, headers })}\r\nContent-Length: ${Buffer.byteLength(body)}\r\nConnection: close\r\n\r\n${body}`;
 }
 
 const INTERNAL_DETAIL = 'an internal error; the log of this node says more';
 const FULL_DISK_DETAIL = 'this node has no room on its disk to write that down; its log names the file';
 
-/** The words behind a status in the first line of an answer. */
-export function reasonOf(status: number): string {
-  return http.STATUS_CODES[status] ?? 'Error';
+/** Writes the head of an answer, all but the end of its last line. */
+export function headOf({ status, headers }: Omit<Problem, 'body'>): string {
+  let text = `HTTP/1.1 ${status} ${http.STATUS_CODES[status] ?? 'Error'}`;
+  for (const name in headers) text += `\r\n${name}: ${headers[name]}`;
+  return text;
 }

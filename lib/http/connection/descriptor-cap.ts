@@ -9,16 +9,10 @@ import { descriptorOf } from './node-insides.ts';
 /** Or an eighth, where the limit is low. */
 const DESCRIPTORS_KEPT = 64;
 
-export class DescriptorCap {
-  readonly #numberMax: number;
-
-  /** @param limit of the process; undefined where it is not known. */
-  constructor(limit = Infinity) {
-    this.#numberMax = limit - Math.min(DESCRIPTORS_KEPT, Math.ceil(limit / 8));
-  }
-
-  /** The system gives a connection the lowest number that is free: a high one says that nearly all are taken. */
-  admits(socket: Socket): boolean {
-    return descriptorOf(socket) < this.#numberMax;
-  }
+/**
+ * The system gives a connection the lowest number that is free: a high one says that nearly all are taken.
+ * @param limit of the process; undefined where it is not known.
+ */
+export function isWithinDescriptorCap(socket: Socket, limit = Infinity): boolean {
+  return descriptorOf(socket) < limit - Math.min(DESCRIPTORS_KEPT, Math.ceil(limit / 8));
 }

@@ -19,6 +19,7 @@ import type { BodyBudget } from '../../base/body-budget.ts';
 import { RequestReader } from '../request/request-reader.ts';
 import type { RequestSource, SocketRequest } from '../request/socket-request.ts';
 import type { FastPath, HandOverReason } from './fast-path.ts';
+import { destroyAfter } from './lingering-close.ts';
 import { WriteShortcut } from './node-insides.ts';
 
 export const PENDING_MAX = 256;
@@ -273,11 +274,8 @@ export class FastConnection implements RequestSource, AnswerListener<SocketReque
       return;
     }
     this.#isEnding = true;
-    this.#socket.end(() => {
-      // Not before the last answer is out: a client that reads slowly has `answerIdleMs` for that.
-      const timer = this.#path.pacedClock.setTimer(LINGER_MS, () => this.#socket.destroy());
-      this.#socket.once('close', () => timer.cancel());
-    });
+    // Not before the last answer is out: a client that reads slowly has `answerIdleMs` for that.
+    this.#socket.end(() => destroyAfter(this.#socket, this.#path.pacedClock, LINGER_MS));
     this.#socket.resume();
   }
 

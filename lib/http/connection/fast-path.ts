@@ -12,6 +12,7 @@ import { AnswerHeads } from '../answer/answer-heads.ts';
 import type { DataCalls } from '../data/data-calls.ts';
 import { FOREIGN_REASONS, type ForeignReason, HEAD_BYTES_MAX } from '../request/request-reader.ts';
 import { FastConnection } from './fast-connection.ts';
+import type { ListenerLimits } from './listener.ts';
 import { InputBuffer, lend } from './node-insides.ts';
 import type { PacedClock } from '../../env/paced-clock.ts';
 
@@ -24,21 +25,12 @@ export interface FastPathOptions {
   readonly access: () => AccessGuard;
 }
 
-export interface FastPathLimits {
-  readonly headBytesMax: number;
-  /** For a new connection that says nothing. */
-  readonly headersTimeoutMs: number;
-  readonly keepAliveTimeoutMs: number;
-  /** For a client that takes nothing of its answers. */
-  readonly answerIdleMs: number;
-}
-
 /** What the listener lends. */
 export interface FastPathHost {
   readonly clock: Clock;
   /** For clients that have to go. */
   readonly pacedClock: PacedClock;
-  readonly limits: FastPathLimits;
+  readonly limits: ListenerLimits;
   /** Gives a connection to node:http. */
   readonly accept: (socket: Socket) => void;
   /** As many requests wait for their answers as may, everywhere in this listener. */
@@ -60,14 +52,14 @@ const OWN_REASONS = [
   'closing',
 ] as const;
 
-export const HAND_OVER_REASONS = [...FOREIGN_REASONS, ...OWN_REASONS] as const;
+const HAND_OVER_REASONS = [...FOREIGN_REASONS, ...OWN_REASONS] as const;
 export type HandOverReason = ForeignReason | (typeof OWN_REASONS)[number];
 
 export class FastPath {
   readonly calls: DataCalls;
   readonly clock: Clock;
   readonly pacedClock: PacedClock;
-  readonly limits: FastPathLimits;
+  readonly limits: ListenerLimits;
   readonly answers: AnswerHeads;
   readonly access: () => AccessGuard;
   readonly guard: () => WriteGuard;

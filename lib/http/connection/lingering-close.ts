@@ -52,7 +52,10 @@ export class LingeringClose {
     res.flushHeaders();
     if (body.length > 0) res.write(body);
     socket.end();
-    this.#drain(req, socket);
+    destroyAfter(socket, this.#clock, this.#lingerMs);
+    if (req.readableEnded) socket.destroySoon();
+    req.once('end', () => socket.destroySoon());
+    req.resume();
   }
 
   /**
@@ -66,12 +69,10 @@ export class LingeringClose {
     req.once('close', () => timer.cancel());
     req.resume();
   }
+}
 
-  #drain(req: IncomingMessage, socket: Socket): void {
-    const timer = this.#clock.setTimer(this.#lingerMs, () => socket.destroy());
-    socket.once('close', () => timer.cancel());
-    if (req.readableEnded) socket.destroySoon();
-    req.once('end', () => socket.destroySoon());
-    req.resume();
-  }
+/** Destroys a connection that has not closed by then. */
+export function destroyAfter(socket: Socket, clock: Clock, delayMs: number): void {
+  const timer = clock.setTimer(delayMs, () => socket.destroy());
+  socket.once('close', () => timer.cancel());
 }

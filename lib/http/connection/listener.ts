@@ -2,6 +2,7 @@
  * The one place that listens. Bounds what a connection may do before there is a request to judge:
  * how long a head may take and be, how many connections there are, and how much may come before its turn.
  */
+import { once } from 'node:events';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Server as SecureServer } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
@@ -18,7 +19,7 @@ import type { RequestCounts } from '../../observe/metrics.ts';
 import { AddressCap } from './address-cap.ts';
 import type { CertificateGuard } from '../access/certificate-guard.ts';
 import { CompactRequest } from './compact-request.ts';
-import { DescriptorCap } from './descriptor-cap.ts';
+import { isWithinDescriptorCap } from './descriptor-cap.ts';
 import { FastPath, type FastPathOptions } from './fast-path.ts';
 import { HeldRequests } from './held-requests.ts';
 import { InFlightRequests } from './in-flight-requests.ts';
@@ -57,6 +58,7 @@ export interface ListenerLimits {
   /** Of requests that came before their turn, all together. */
   readonly readAheadBytesMax: number;
   readonly headBytesMax: number;
+  /** Also for a new connection that says nothing. */
   readonly headersTimeoutMs: number;
   readonly keepAliveTimeoutMs: number;
   /** For a client that takes nothing of its answer. */
@@ -151,15 +153,10 @@ export class HttpListener {
   /** @throws ShiplogError `port-in-use`, `no-such-address`, or `bad-config` where the port is not for this user. */
   async listen(): Promise<{ readonly host: string; readonly port: number }> {
     const { host, port } = this.#options;
-    await new Promise<void>((resolve, reject) => {
-      const onError = (error: NodeJS.ErrnoException): void => reject(listenError(error, host, port));
-      this.#server.once('error', onError);
-      this.#server.listen({ host, port, backlog: BACKLOG }, () => {
-        this.#server.off('error', onError);
-        this.#server.on('error', (error) => this.#options.logger.error('the listener reported an error', { error: error.message }));
-        resolve();
-      });
+    await once(this.#server.listen({ host, port, backlog: BACKLOG }), 'listening').catch((error: NodeJS.ErrnoException) => {
+      throw listenError(error, host, port);
     });
+    this.#server.on('error', (error) => this.#options.logger.error('the listener reported an error', { error: error.message }));
     const address = this.#server.address() as AddressInfo;
     return { host: address.address, port: address.port };
   }
@@ -187,7 +184,7 @@ export class HttpListener {
     for (const res of this.#inFlight.lastOfEach()) {
       // Whose head is out already has not told its client: what that one still asks is answered, as the last.
       if (res.headersSent) continue;
-      lastOfConnection(res);
+      res.setHeader('Connection', 'close');
       this.#inFlight.giveUp(res.req.socket);
     }
 
@@ -235,10 +232,9 @@ export class HttpListener {
   /** Before anybody else looks at a connection: also a handshake takes its time. */
   #capConnections(): void {
     const descriptorLimit = readDescriptorLimit();
-    const descriptors = new DescriptorCap(descriptorLimit);
     const listeners = this.#server.listeners('connection') as ((this: Server, socket: Socket) => void)[];
     this.#server.removeAllListeners('connection').on('connection', (socket: Socket) => {
-      if (!descriptors.admits(socket)) this.#refused.note('descriptors', { descriptorLimit });
+      if (!isWithinDescriptorCap(socket, descriptorLimit)) this.#refused.note('descriptors', { descriptorLimit });
       else if (!this.#addresses.admit(socket)) this.#refused.note('address', { address: socket.remoteAddress });
       else {
         for (const listener of listeners) listener.call(this.#server, socket);
@@ -273,7 +269,7 @@ export class HttpListener {
     });
     // Node drops what comes in the same bytes as a request for another protocol, and would take up in the middle of the next one.
     if (this.#closing || req.headers.upgrade !== undefined) {
-      lastOfConnection(res);
+      res.setHeader('Connection', 'close');
       this.#inFlight.giveUp(req.socket);
     }
     if (before !== undefined) {
@@ -339,7 +335,3 @@ const DEFAULT_LIMITS: ListenerLimits = {
 
 /** Connections that wait to be accepted; the kernel has a bound of its own. With Node's 511, a burst waits for seconds. */
 const BACKLOG = 4_096;
-
-function lastOfConnection(res: ServerResponse): void {
-  if (!res.headersSent) res.setHeader('Connection', 'close');
-}

@@ -10,16 +10,13 @@ import type { Timer } from '../../env/clock.ts';
 import type { InFlightRequests } from './in-flight-requests.ts';
 import type { PacedClock } from '../../env/paced-clock.ts';
 import { problemAsHttp } from '../answer/problem.ts';
+import { destroyAfter } from './lingering-close.ts';
+import type { ListenerLimits } from './listener.ts';
 
 export interface UnreadableRequestsOptions {
   readonly inFlight: InFlightRequests;
   readonly pacedClock: PacedClock;
-  readonly limits: HeadLimits;
-}
-
-interface HeadLimits {
-  readonly headBytesMax: number;
-  readonly headersTimeoutMs: number;
+  readonly limits: ListenerLimits;
 }
 
 /** Long enough for the answer to be read. */
@@ -76,7 +73,7 @@ export class UnreadableRequests {
     }
     if (!socket.writable) {
       // Has its last answer already (see LingeringClose), and time to read it.
-      this.#destroySoon(socket);
+      destroyAfter(socket, this.#options.pacedClock, LINGER_MS);
       return;
     }
     const { inFlight, limits } = this.#options;
@@ -87,7 +84,7 @@ export class UnreadableRequests {
         return;
       }
       socket.end(problemAsHttp(problemWith(error, limits)));
-      this.#destroySoon(socket);
+      destroyAfter(socket, this.#options.pacedClock, LINGER_MS);
     };
     let left = earlier.length;
     if (left === 0) answer();
@@ -98,14 +95,9 @@ export class UnreadableRequests {
       });
     }
   }
-
-  #destroySoon(socket: Socket): void {
-    const timer = this.#options.pacedClock.setTimer(LINGER_MS, () => socket.destroy());
-    socket.once('close', () => timer.cancel());
-  }
 }
 
-function problemWith(error: NodeJS.ErrnoException, limits: HeadLimits): ShiplogError {
+function problemWith(error: NodeJS.ErrnoException, limits: ListenerLimits): ShiplogError {
   switch (error.code) {
     case 'HPE_HEADER_OVERFLOW':
       return new ShiplogError('head-too-large', `the request line and headers take more than ${limits.headBytesMax} bytes together, or there are more than ${LIMITS.requestHeadersMax} headers`);
