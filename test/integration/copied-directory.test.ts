@@ -33,7 +33,7 @@ describe('a data directory that was copied', () => {
   });
 
   it('while its node wrote is refused, or replaced by a snapshot (slow)', async () => {
-    const node = await start(original, '--checkpoint-operations', '1000', '--checkpoint-interval-ms', '1000');
+    let node = await start(original, '--checkpoint-operations', '1000', '--checkpoint-interval-ms', '1000');
     await fill(node, 1);
     await untilCheckpointed();
     cp(`${original}/gen-000001/store.sqlite`, `${room.path}/older.sqlite`);
@@ -41,10 +41,13 @@ describe('a data directory that was copied', () => {
       await fill(node, 2, first, end);
       await untilCheckpointed();
     }
+    // No further checkpoint may come before the copy, however slow the machine is.
+    await node.stop();
+    node = await start(original, '--checkpoint-interval-ms', '600000');
     await fill(node, 2, KEYS / 2, KEYS / 2 + 500);
     // What follows the last checkpoint is beside the table: it does not belong to an older one.
-    while (statSync(`${original}/gen-000001/store.sqlite-wal`).size === 0) await pause(2);
-    await pause(100);
+    await fetch(`${node.url}/keys?limit=1`);
+    expect(statSync(`${original}/gen-000001/store.sqlite-wal`).size).to.be.above(0);
     cp(original, copy);
     cp(`${room.path}/older.sqlite`, `${copy}/gen-000001/store.sqlite`);
     expect((await rejectionOf(start(copy))).message).to.contain('was copied while a node wrote to it');

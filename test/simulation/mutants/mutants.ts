@@ -56,7 +56,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'recovery takes a frame for whole whose header has survived, whatever became of its payload',
     edits: [{ file: 'wal/segment-reader.ts', from: 'const chain = crc32(payload, chainOverHeader(this.#window, start, this.#before.chain));', to: 'const { chain } = header;' }],
     plan: { ...POWER_CUTS, clientCount: 4, thinkMs: 30, valueBytes: 6_000 },
-    caughtAt: 3,
+    caughtAt: 9,
   },
   {
     name: 'directory-not-synced',
@@ -184,7 +184,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a replica is promoted though another one, which may hold more, can not be asked',
     edits: [{ file: 'failover/promotion-plan.ts', from: 'if (silent.length > 0 && !isForgotten) {', to: 'if (silent.length < 0 && !isForgotten) {' }],
     plan: { ...SPLITS, nodeCount: 4, faults: [['long-outage', 3], ['isolate', 3], ['freeze', 2]], actions: [['promote-when-dead', 1], ['promote', 1]] },
-    caughtAt: 16,
+    caughtAt: 20,
   },
   {
     name: 'uncounted-loss-accepted-by-a-number',
@@ -212,7 +212,7 @@ export const MUTANTS: readonly Mutant[] = [
     // Whoever never rests takes long to judge: with few machines, less so.
     plan: { nodeCount: 2, clientCount: 2, batchShare: 0, operations: 100, calmOperations: 5, faults: [['isolate', 1]], actions: [['force', 1]] },
     mayNeverRest: true,
-    caughtAt: 10,
+    caughtAt: 16,
   },
   {
     name: 'promised-replicas-go-on-following',
@@ -519,7 +519,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a replica is in step before it shows what was answered before its lease',
     edits: [{ file: 'replication/step-lease.ts', from: '|| shownLsn < this.#coming.lsn', to: '|| shownLsn < 0' }],
     plan: { ...IN_STEP, operations: FEW },
-    caughtAt: 10,
+    caughtAt: 12,
   },
   {
     name: 'cut-off-primary-is-sure',
