@@ -36,6 +36,7 @@ describe('the console', () => {
   });
 
   async function visit({ url }: NodeProcess, options: BrowserContextOptions = {}): Promise<void> {
+    await replica.caughtUpWith(primary);
     page = await (await browser!.newContext({ viewport: { width: 1_440, height: 900 }, ...options })).newPage();
     page.on('pageerror', ({ message }) => complaints.push(message));
     page.on('console', (message) => message.text().includes('Security Policy') && complaints.push(message.text()));
@@ -72,8 +73,8 @@ describe('the console', () => {
       for (const change of [/setorder\/1044/, /deletedorder\/1041/, /expiredorder\/1044/]) await sees(change);
       await button('Refresh').click();
       await sees('Entries 1 to 3');
-      for (let round = 0; round < (isPictured ? 400 : 1); round += 1) await Promise.all([primary.fill(round % 90), ...Array.from({ length: 120 }, () => db.get('order/1042')), pause(30)]);
-      await sees(/[1-9][\d.K]* reads\/s/);
+      for (let round = 0; round < (isPictured ? 400 : 0); round += 1) await Promise.all([primary.fill(round % 90), ...Array.from({ length: 120 }, () => db.get('order/1042')), pause(30)]);
+      await eventually(() => db.get('order/1042').then(() => page.getByText(/[1-9][\d.K]* reads\/s/).isVisible()));
       await page.evaluate('scrollTo(0, 0)');
       if (isPictured) await page.screenshot({ path: join(import.meta.dirname, `../../docs/${picture}.png`), fullPage: width > 360 });
       await expectAccessible();
