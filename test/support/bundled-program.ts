@@ -39,6 +39,8 @@ export async function bundleProgram(): Promise<Readonly<Record<string, string>>>
     banner: { js: HEAD },
   });
   for (const name of Object.keys(ENTRIES)) cpSync(join(import.meta.dirname, 'cached-script.ts'), join(outdir, `${name}.ts`));
+  // Nodes serve the console from its sources.
+  for (const folder of ['lib/console', 'lib/connect', 'lib/base']) symlinkSync(join(ROOT, folder), join(directory, folder));
 
   const variables = { [PROGRAM_VARIABLE]: directory, NODE_COMPILE_CACHE: join(directory, 'cache') };
   // What is compiled is kept when a process ends by itself, which nodes in tests seldom do.
