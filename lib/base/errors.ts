@@ -101,6 +101,11 @@ export class ShiplogError extends CodedError {
   }
 }
 
+/** `bad-request` for a part of a request. The message shows the beginning of its text. */
+export function unexpectedText(name: string, text: string, expected: string): ShiplogError {
+  return new ShiplogError('bad-request', `${name} is ${JSON.stringify(text.slice(0, 100))}, expected ${expected}`);
+}
+
 /** An error without a stack, which takes far longer than the answer: programs ask for keys that may not exist all day. */
 export function expectedError(code: ErrorCode, message: string, details?: ErrorDetails): ShiplogError {
   const { stackTraceLimit } = Error;

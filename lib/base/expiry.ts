@@ -1,6 +1,6 @@
 /** What requests say of a key's deadline, and what becomes of it. */
 import { parseDuration } from './duration.ts';
-import { ShiplogError } from './errors.ts';
+import { ShiplogError, unexpectedText } from './errors.ts';
 import { kindOf } from './json-document.ts';
 
 /** `keep`: the deadline that the key has. Without any, a write makes its key permanent. */
@@ -15,8 +15,8 @@ export function parseTtl(name: string, text: string): Expiry | undefined {
   if (text === 'never') return undefined;
   if (text === 'keep') return 'keep';
   const ttlMs = parseDuration(text);
-  if (typeof ttlMs === 'string') throw new ShiplogError('bad-request', `${name} is ${JSON.stringify(text.slice(0, 100))}, expected ${EXPECTED}${ttlMs}`);
-  if (ttlMs < 1 || ttlMs > TTL_MS_MAX) throw new ShiplogError('bad-request', `${name} is ${JSON.stringify(text.slice(0, 100))}, expected from 1ms to 36500d; to keep a key for ever, say never`);
+  if (typeof ttlMs === 'string') throw unexpectedText(name, text, `${EXPECTED}${ttlMs}`);
+  if (ttlMs < 1 || ttlMs > TTL_MS_MAX) throw unexpectedText(name, text, 'from 1ms to 36500d; to keep a key for ever, say never');
   return { ttlMs: Math.ceil(ttlMs) };
 }
 

@@ -34,6 +34,12 @@ for (const isFast of [true, false]) {
       expect(await expiresOf('k')).to.equal(null);
     });
 
+    it('are never made permanent because of how their parameter is written', async () => {
+      await server.post('/set/k?%74tl=1h', '1');
+      expect(await expiresOf('k')).to.equal(deadline(3_600_000));
+      await problemOf(await server.post('/set/k?ttl', '2'), 400, 'bad-request');
+    });
+
     it('get another deadline without their value', async () => {
       await server.post('/set/k', 'v');
       expect(await (await server.fetch('/touch/k?ttl=5%20min', { method: 'POST' })).text()).to.equal('OK');

@@ -25,7 +25,7 @@ import type { DataMethod, DataRequest } from './data-request.ts';
 import { del } from './del.ts';
 import { get } from './get.ts';
 import { admitIncrement, incr } from './incr.ts';
-import { keys } from './keys.ts';
+import { KEYS_PARAMETERS, keys } from './keys.ts';
 import { mget } from './mget.ts';
 import { PendingPut } from './pending-put.ts';
 import { isPlainSet, set } from './set.ts';
@@ -74,7 +74,7 @@ export const DATA_CALLS: readonly DataCall[] = [
   { route: '/touch/', methods: ['POST'], bodies: 'none', admit: admitTouch, answer: touch, parameters: ['ttl'] },
   { route: '/incr/', methods: ['POST'], bodies: 'none', admit: admitIncrement, answer: incr, parameters: COUNTING_PARAMETERS },
   { route: '/mget', methods: ['POST'], bodies: 'of reads', isRead: true, admit: ({ head }) => [head.reading, head.bodyKind], answer: mget },
-  { route: '/keys', methods: ['GET'], bodies: 'none', isRead: true, admit: () => {}, answer: keys },
+  { route: '/keys', methods: ['GET'], bodies: 'none', isRead: true, admit: () => {}, answer: keys, parameters: KEYS_PARAMETERS },
   { route: '/batch', methods: ['POST'], bodies: 'of writes', admit: ({ head }) => [head.writing, head.bodyKind, checkIdempotencyKey(head)], answer: batch },
 ];
 

@@ -1,33 +1,29 @@
 /** `GET /keys`: which keys there are, a page at a time. The cursor is a key, so it works on any node and never expires. */
-import { ShiplogError } from '../../base/errors.ts';
+import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { type Position, formatPosition } from '../../base/position.ts';
 import { formatDeadline } from '../../base/row.ts';
 import type { KeyList, KeyListRequest } from '../../node/node-api.ts';
 import { type DataAnswer, POSITION_HEADER, documentAnswer } from '../answer/data-answer.ts';
 import { reserveIfLarge } from '../answer/large-answer.ts';
-import { RANGE_PARAMETERS, textsOf } from '../request/key-range.ts';
 import type { ValueFormat } from '../request/media-type.ts';
-import { flagOf, parametersOf } from '../request/parameters.ts';
-import { parseQuery } from '../request/request-target.ts';
+import { type Query, RANGE_PARAMETERS } from '../request/query.ts';
 import type { DataContext } from './data-calls.ts';
 import type { DataRequest } from './data-request.ts';
 import { untilEverywhere, untilShown } from './until-shown.ts';
 
 const PAGE_PARAMETERS = ['after', 'reverse', 'limit', 'delimiter', 'values'] as const;
+export const KEYS_PARAMETERS = [...RANGE_PARAMETERS, ...PAGE_PARAMETERS, 'count'];
 
 export async function keys(request: DataRequest, { node, largeAnswers }: DataContext): Promise<DataAnswer> {
-  const { format, headers, search } = request.head;
-  const query = search.slice(1);
-  const freshness = parametersOf(query, headers, 'read', [...RANGE_PARAMETERS, ...PAGE_PARAMETERS, 'count']);
-  const asked = parseQuery(query);
+  const { reading, query: asked, format } = request.head;
   const wanted = pageOf(asked, format);
-  const isCount = flagOf(asked, 'count');
+  const isCount = asked.flag('count');
   const other = isCount ? PAGE_PARAMETERS.find((name) => asked.has(name)) : undefined;
   if (other !== undefined) throw new ShiplogError('bad-request', `count and ${other} don't go together: count is of all keys in a range`);
-  if (flagOf(asked, 'values') && format !== 'json') throw new ShiplogError('bad-request', 'values come as JSON only: send Accept: application/json');
+  if (asked.flag('values') && format !== 'json') throw new ShiplogError('bad-request', 'values come as JSON only: send Accept: application/json');
   request.keep();
-  await untilShown(request, node, freshness);
+  await untilShown(request, node, reading);
   const answer = (shown: Position, lines: () => string, document: () => object, link: Readonly<Record<string, string>> = {}): DataAnswer => {
     const position = formatPosition(shown);
     const text = format === 'json' ? `${JSON.stringify({ position, ...document() })}\n` : lines();
@@ -35,11 +31,11 @@ export async function keys(request: DataRequest, { node, largeAnswers }: DataCon
   };
   if (isCount) {
     const { position, count } = await node.countKeys(wanted);
-    await untilEverywhere(node, freshness, position.lsn, '');
+    await untilEverywhere(node, reading, position.lsn, '');
     return answer(position, () => `${count}`, () => ({ count }));
   }
   const page = await node.listKeys(wanted);
-  await untilEverywhere(node, freshness, page.position.lsn, '');
+  await untilEverywhere(node, reading, page.position.lsn, '');
   const next = page.isLast ? undefined : page.entries.at(-1)!.key;
   const link = next === undefined ? {} : { Link: `<${nextTarget(asked, next)}>; rel="next"` };
   return answer(page.position, () => page.entries.map(({ key }) => `${encodeKey(key)}\n`).join(''), () => documentOf(page, wanted, next), link);
@@ -56,21 +52,21 @@ function encodeKey(key: string): string {
   return encodeURIComponent(key).replaceAll('%2F', '/');
 }
 
-function nextTarget(asked: ReadonlyMap<string, string>, after: string): string {
+function nextTarget(asked: Query, after: string): string {
   // What was waited for is shown by then.
   const kept = [...asked].filter(([name]) => name !== 'after' && name !== 'min' && name !== 'wait');
   return `/keys?${[...kept, ['after', after] as const].map(([name, value]) => `${name}=${encodeKey(value)}`).join('&')}`;
 }
 
 /** @throws ShiplogError `bad-request`, `bad-key`. */
-function pageOf(asked: ReadonlyMap<string, string>, format: ValueFormat): KeyListRequest {
+function pageOf(asked: Query, format: ValueFormat): KeyListRequest {
   if (asked.get('delimiter') === '') throw new ShiplogError('bad-request', 'delimiter is empty, expected text like /');
-  return { ...textsOf(asked, [...RANGE_PARAMETERS, 'after', 'delimiter']), limit: limitOf(asked.get('limit')), isReverse: flagOf(asked, 'reverse'), detail: flagOf(asked, 'values') ? 'value' : format === 'json' ? 'position' : 'key' };
+  return { ...asked.keyTexts([...RANGE_PARAMETERS, 'after', 'delimiter']), limit: limitOf(asked.get('limit')), isReverse: asked.flag('reverse'), detail: asked.flag('values') ? 'value' : format === 'json' ? 'position' : 'key' };
 }
 
 function limitOf(text: string | undefined): number {
   if (text === undefined) return LIMITS.listedKeys;
   const limit = /^\d{1,9}$/.test(text) ? Number(text) : 0;
-  if (limit < 1 || limit > LIMITS.listedKeysMax) throw new ShiplogError('bad-request', `limit is ${JSON.stringify(text.slice(0, 100))}, expected 1 to ${LIMITS.listedKeysMax}; the answer says where to go on`);
+  if (limit < 1 || limit > LIMITS.listedKeysMax) throw unexpectedText('limit', text, `1 to ${LIMITS.listedKeysMax}; the answer says where to go on`);
   return limit;
 }

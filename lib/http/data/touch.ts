@@ -12,7 +12,7 @@ export function touch(request: DataRequest, { node }: DataContext): Answering {
 /** As `admitWrite`. */
 export function admitTouch(request: DataRequest): ByteRange {
   const key = admitWrite(request);
-  if (!request.head.hasTtl) throw new ShiplogError('bad-request', 'the request does not say how long to keep the key, expected ttl=30m or ttl=never');
+  if (!request.head.query.has('ttl')) throw new ShiplogError('bad-request', 'the request does not say how long to keep the key, expected ttl=30m or ttl=never');
   refuseBody(request.head, 'to write a value, use /set');
   return key;
 }

@@ -1,7 +1,7 @@
 /** Judges the head of every request before anything acts on it. */
 import type { IncomingMessage } from 'node:http';
 
-import { ShiplogError } from '../../base/errors.ts';
+import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import type { HttpMiddleware, RouteOptions } from '../http-context.ts';
 import { CONSOLE_ROUTE, type RequestTarget, parseRequestTarget } from '../request/request-target.ts';
 import { scopeOf } from '../access/route-scopes.ts';
@@ -51,9 +51,7 @@ function checkHostCount(req: IncomingMessage): void {
 function checkFraming(req: IncomingMessage): void {
   const coding = req.headers['transfer-encoding'];
   if (coding === undefined) return;
-  if (coding.toLowerCase() !== 'chunked') {
-    throw new ShiplogError('bad-request', `Transfer-Encoding is ${JSON.stringify(coding.slice(0, 100))}, expected chunked alone`);
-  }
+  if (coding.toLowerCase() !== 'chunked') throw unexpectedText('Transfer-Encoding', coding, 'chunked alone');
   if (req.headers['content-length'] !== undefined || req.httpVersion !== '1.1') {
     throw new ShiplogError('bad-request', 'Transfer-Encoding comes with Content-Length or with HTTP/1.0, expected either alone');
   }

@@ -1,8 +1,8 @@
 /** What an increment asks for beside its key. */
-import { ShiplogError } from '../../base/errors.ts';
+import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import { parseTtl } from '../../base/expiry.ts';
 import { COUNT_EXPECTED, type Increment, parseCount } from '../../base/increment.ts';
-import { parseQuery } from './request-target.ts';
+import type { Query } from './query.ts';
 
 export type Counting = Omit<Increment, 'kind' | 'key'>;
 
@@ -10,11 +10,8 @@ export type Counting = Omit<Increment, 'kind' | 'key'>;
 export const COUNTING_PARAMETERS = ['by', 'max', 'ttl'] as const;
 
 /** @throws ShiplogError `bad-request`. */
-export function countingOf(query: string): Counting {
-  const parameters = parseQuery(query);
-  const by = parameters.get('by');
-  const max = parameters.get('max');
-  const ttl = parameters.get('ttl');
+export function countingOf(query: Query): Counting {
+  const [by, max, ttl] = COUNTING_PARAMETERS.map((name) => query.get(name));
   return { by: by === undefined ? 1n : countIn('by', by), ...(max !== undefined && { max: countIn('max', max) }), ...(ttl !== undefined && lifetimeIn('ttl', ttl)) };
 }
 
@@ -28,6 +25,6 @@ export function lifetimeIn(name: string, text: string): Pick<Increment, 'ttlMs'>
 /** @param name for the message. */
 export function countIn(name: string, text: string): bigint {
   const count = parseCount(text);
-  if (count === undefined) throw new ShiplogError('bad-request', `${name} is ${JSON.stringify(text.slice(0, 100))}, expected ${COUNT_EXPECTED}`);
+  if (count === undefined) throw unexpectedText(name, text, COUNT_EXPECTED);
   return count;
 }

@@ -6,8 +6,8 @@ import { FORWARDED_HEADER, passedHeadersOf } from '../data/forwarded-write.ts';
 import { UNCONDITIONAL, writeConditionOf } from './conditions.ts';
 import { type ValueFormat, negotiateFormat } from './media-type.ts';
 import { type Counting, countingOf } from './counting.ts';
-import { type DataParameters, parametersOf } from './parameters.ts';
-import { parseQuery } from './request-target.ts';
+import { type DataParameters, READ_PARAMETERS, WRITE_PARAMETERS, parametersOf } from './parameters.ts';
+import { Query } from './query.ts';
 import { IDEMPOTENCY_HEADER } from './repeatable-request.ts';
 import { type BodyKind, bodyKindOf } from './value.ts';
 
@@ -23,11 +23,11 @@ export class RequestHead {
   readonly isConditional: boolean;
   /** Parameters that only this call has. */
   readonly #ownParameters: readonly string[];
+  #query: Query | undefined;
   #reading: DataParameters | undefined;
   #writing: DataParameters | undefined;
   #counting: Counting | undefined;
-  #hasTtl: boolean | undefined;
-  #expiry: Expiry | undefined;
+  #expiry: Expiry | 'never' | undefined;
   #format: ValueFormat | undefined;
   #writeCondition: WriteCondition | undefined;
   #bodyKind: BodyKind | undefined;
@@ -42,45 +42,35 @@ export class RequestHead {
     this.isConditional = headers['if-match'] !== undefined || headers['if-none-match'] !== undefined;
   }
 
+  get query(): Query {
+    return (this.#query ??= new Query(this.search.slice(1)));
+  }
+
   /** What a read asks for beside its key. */
   get reading(): DataParameters {
-    return (this.#reading ??= parametersOf(this.search.slice(1), this.headers, 'read'));
+    return (this.#reading ??= parametersOf(this.query, this.headers, [...READ_PARAMETERS, ...this.#ownParameters]));
   }
 
   /** What a write asks for beside key, value and condition. */
   get writing(): DataParameters {
-    return (this.#writing ??= parametersOf(this.search.slice(1), this.headers, 'write', this.#ownParameters));
-  }
-
-  /** Whether a write says something of its key's deadline. */
-  get hasTtl(): boolean {
-    if (this.#hasTtl === undefined) {
-      const ttl = this.search.includes('ttl=') ? parseQuery(this.search.slice(1)).get('ttl') : undefined;
-      this.#expiry = ttl === undefined ? undefined : parseTtl('ttl', ttl);
-      this.#hasTtl = ttl !== undefined;
-    }
-    return this.#hasTtl;
+    return (this.#writing ??= parametersOf(this.query, this.headers, [...WRITE_PARAMETERS, ...this.#ownParameters]));
   }
 
   /** What becomes of the key's deadline with this write; undefined = the key never expires. */
   get expiry(): Expiry | undefined {
-    return this.hasTtl ? this.#expiry : undefined;
+    this.#expiry ??= parseTtl('ttl', this.query.get('ttl') ?? 'never') ?? 'never';
+    return this.#expiry === 'never' ? undefined : this.#expiry;
   }
 
   /** What an increment asks for beside its key. */
   get counting(): Counting {
-    return (this.#counting ??= countingOf(this.search.slice(1)));
+    return (this.#counting ??= countingOf(this.query));
   }
 
   /** All in the head that decides what a write stores, as the elements of a JSON array. */
   get terms(): string {
-    return (this.#terms ??= JSON.stringify([this.#ownQuery, this.headers['if-match'], this.headers['if-none-match']]).slice(1, -1));
-  }
-
-  get #ownQuery(): string {
-    if (this.search === '' || this.#ownParameters.length === 0) return '';
-    const parameters = parseQuery(this.search.slice(1));
-    return this.#ownParameters.flatMap((name) => (parameters.has(name) ? [`${name}=${parameters.get(name)}`] : [])).join('&');
+    const own = (name: string): string[] => (this.query.has(name) ? [`${name}=${this.query.get(name)}`] : []);
+    return (this.#terms ??= JSON.stringify([this.#ownParameters.flatMap(own).join('&'), this.headers['if-match'], this.headers['if-none-match']]).slice(1, -1));
   }
 
   /** In which a value is wanted. */

@@ -5,6 +5,7 @@
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { parseHostName } from './host-name.ts';
+import { quoted } from './query.ts';
 
 export interface RequestTarget {
   /** Path and query, still encoded, without scheme and authority: fit to be sent on. */
@@ -47,22 +48,6 @@ export function refuseBareQuestionMark(search: string): void {
   if (/^\?&*$/.test(search)) throw new ShiplogError('unknown-parameter', 'the target ends with a question mark and has no parameter; a question mark inside a key is written %3F');
 }
 
-/**
- * The decoded query. A name that comes twice is refused: which one counts would be a guess.
- * @throws ShiplogError `bad-request` naming what is wrong.
- */
-export function parseQuery(query: string): ReadonlyMap<string, string> {
-  const parameters = new Map<string, string>();
-  for (const field of query.split('&')) {
-    if (field === '') continue;
-    const equals = field.indexOf('=');
-    const name = decodeField(equals === -1 ? field : field.slice(0, equals));
-    if (parameters.has(name)) throw new ShiplogError('bad-request', `the query names ${quoted(name)} twice`);
-    parameters.set(name, equals === -1 ? '' : decodeField(field.slice(equals + 1)));
-  }
-  return parameters;
-}
-
 const SLASH = 0x2f;
 const DATA_ROUTES: ReadonlySet<string> = new Set(['/get/', '/set/', '/del/', '/touch/', '/incr/']);
 /** Many keys in one request. */
@@ -90,17 +75,4 @@ function routeOf(path: string): string {
   if (path.startsWith(CONSOLE_ROUTE)) return CONSOLE_ROUTE;
   // Koa parses its URL again, with url.parse as soon as it finds an odd character: keep those away from it.
   return /^[\w./~-]*$/.test(path) ? path : '/%';
-}
-
-function decodeField(field: string): string {
-  try {
-    return decodeURIComponent(field.replaceAll('+', ' '));
-  } catch {
-    throw new ShiplogError('bad-request', `the query holds ${quoted(field)}, which is not percent-encoded UTF-8`);
-  }
-}
-
-/** For messages: quoted, on one line, never long. */
-export function quoted(text: string): string {
-  return JSON.stringify(text.length > 60 ? `${text.slice(0, 60)}…` : text);
 }

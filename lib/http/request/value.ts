@@ -12,7 +12,7 @@ import { textInForm } from './form.ts';
 import { parseJsonString } from './json-string.ts';
 import { parseMediaType } from './media-type.ts';
 import { decodeUtf8 } from '../../base/utf8.ts';
-import { quoted } from './request-target.ts';
+import { quoted } from './query.ts';
 
 export type BodyKind = 'json' | 'form' | 'text';
 

@@ -5,8 +5,8 @@ import { ShiplogError } from '../../base/errors.ts';
 import { checkKey } from '../../base/json-document.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { WatchRequest } from '../../node/node-api.ts';
-import { type Freshness, flagOf, parametersOf, positionOf } from './parameters.ts';
-import { parseQuery } from './request-target.ts';
+import { type Freshness, READ_PARAMETERS, parametersOf, positionOf } from './parameters.ts';
+import { Query } from './query.ts';
 
 export interface WatchParameters extends WatchRequest {
   readonly freshness: Freshness;
@@ -20,15 +20,14 @@ export interface WatchParameters extends WatchRequest {
 export function watchParametersOf(query: string, headers: IncomingHttpHeaders): WatchParameters {
   const { prefix = [], key = [], other = [] } = Object.groupBy(query.split('&'), (field) => /^(prefix|key)=/.exec(field)?.[1] ?? 'other');
   if (prefix.length + key.length > LIMITS.watchedRangesMax) throw new ShiplogError('bad-request', `the query has ${prefix.length + key.length} prefixes and keys, expected at most ${LIMITS.watchedRangesMax}`);
-  const freshness = parametersOf(other.join('&'), headers, 'read', ['after', 'initial', 'values', 'limit']);
-  const asked = parseQuery(other.join('&'));
-  const limit = asked.get('limit');
-  if (limit !== undefined && !/^[1-9]\d{0,14}$/.test(limit)) throw new ShiplogError('bad-request', `limit is ${JSON.stringify(limit.slice(0, 100))}, expected a number from 1 on`);
+  const asked = new Query(other.join('&'));
+  const freshness = parametersOf(asked, headers, [...READ_PARAMETERS, 'after', 'initial', 'values', 'limit']);
+  const limit = asked.matching('limit', /^[1-9]\d{0,14}$/, 'a number from 1 on');
   return {
-    prefixes: prefix.map((field) => parseQuery(field).get('prefix')!).map((text) => text && checkKey(text, 'prefix')),
-    keys: key.map((field) => checkKey(parseQuery(field).get('key'), 'key')),
+    prefixes: prefix.map((field) => new Query(field).get('prefix')!).map((text) => text && checkKey(text, 'prefix')),
+    keys: key.map((field) => checkKey(new Query(field).get('key'), 'key')),
     start: startOf(asked, headers['last-event-id']),
-    hasValues: flagOf(asked, 'values', true),
+    hasValues: asked.flag('values', true),
     freshness,
     limit: Number(limit ?? Number.POSITIVE_INFINITY),
     quietMs: asked.has('wait') ? freshness.waitMs : Number.POSITIVE_INFINITY,
@@ -36,9 +35,9 @@ export function watchParametersOf(query: string, headers: IncomingHttpHeaders): 
 }
 
 /** An EventSource comes back with its first URL, so its last event counts more than the query. */
-function startOf(asked: ReadonlyMap<string, string>, lastEventId: string | string[] | undefined): WatchRequest['start'] {
+function startOf(asked: Query, lastEventId: string | string[] | undefined): WatchRequest['start'] {
   const after = asked.get('after');
-  const isInitial = flagOf(asked, 'initial');
+  const isInitial = asked.flag('initial');
   if (isInitial && after !== undefined) throw new ShiplogError('bad-request', "initial and after don't go together: the rows are those of now");
   if (typeof lastEventId === 'string' && lastEventId !== '') return positionOf('Last-Event-ID', lastEventId);
   if (after !== undefined) return positionOf('after', after);

@@ -9,9 +9,7 @@ import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
 import type { HttpContext, HttpState, StreamRouteOptions } from '../http-context.ts';
 import { NDJSON_TYPE } from '../answer/progress-lines.ts';
 import { ResponseWriter } from '../answer/response-writer.ts';
-import { parametersOf } from '../request/parameters.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
-import { parseQuery } from '../request/request-target.ts';
 import { untilShown } from '../data/until-shown.ts';
 import { KoaRequest } from './koa-request.ts';
 
@@ -20,10 +18,9 @@ export function addExportRoute(router: Router<HttpState>, options: StreamRouteOp
 
   router.get('/export', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
-    const { query } = ctx.state.target;
-    const freshness = parametersOf(query, ctx.req.headers, 'read', ['prefix']);
-    const prefix = parseQuery(query).get('prefix') ?? '';
-    await untilShown(new KoaRequest(ctx), node, freshness);
+    const request = new KoaRequest(ctx, undefined, ['prefix']);
+    const prefix = request.head.query.get('prefix') ?? '';
+    await untilShown(request, node, request.head.reading);
     ctx.set('Content-Type', NDJSON_TYPE);
     if (ctx.method === 'HEAD') {
       ctx.status = 200;

@@ -9,10 +9,9 @@ import { formatPosition } from '../../base/position.ts';
 import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { ProgressLines } from '../answer/progress-lines.ts';
-import { parametersOf } from '../request/parameters.ts';
 import { ClientGoneError, RequestChunks } from '../request/request-chunks.ts';
 import { announcesBody } from '../request/request-body.ts';
-import { parseQuery } from '../request/request-target.ts';
+import { Query } from '../request/query.ts';
 import { untilShown } from '../data/until-shown.ts';
 import { bodyKindOf } from '../request/value.ts';
 import { redirectTo, routeOfWrite } from '../data/write-route.ts';
@@ -24,15 +23,13 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
 
   router.post('/import', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
-    const { query } = ctx.state.target;
-    const { durability, ...freshness } = parametersOf(query, ctx.req.headers, 'write', ['skip', 'id']);
-    const parameters = parseQuery(query);
-    const skip = skipOf(parameters.get('skip'));
-    const id = idOf(parameters.get('id'));
+    const request = new KoaRequest(ctx, undefined, ['skip', 'id']);
+    const { writing: { durability, ...freshness }, query } = request.head;
+    const skip = Number(query.matching('skip', /^\d{1,15}$/, 'a number of lines') ?? 0);
+    const id = idIn(query);
     if (durability.ack === 'memory') throw new ShiplogError('bad-request', 'ack is memory, expected local, step, all, or a number of replicas: what an import counts as done is synced');
     bodyKindOf(ctx.req.headers);
     if (!announcesBody(ctx.req) && ctx.req.headers['content-length'] === undefined) throw new ShiplogError('length-required', 'the request has no body, expected lines of JSON (with curl: -T FILE -X POST)');
-    const request = new KoaRequest(ctx);
     await untilShown(request, node, freshness);
     // However long it is, it should travel once: a replica passes nothing on.
     const redirect = redirectTo(await routeOfWrite(request, node), request, node);
@@ -66,8 +63,8 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
 
   router.get('/import', (ctx: HttpContext): void => {
     ctx.set(DATA_HEADERS);
-    const parameters = parseQuery(ctx.state.target.query);
-    const id = idOf(parameters.get('id'));
+    const parameters = new Query(ctx.state.target.query);
+    const id = idIn(parameters);
     if (id === undefined || parameters.size !== 1) throw new ShiplogError('bad-request', 'name the import: /import?id=ID');
     const account = node.imports.account(id);
     if (account === undefined) throw new ShiplogError('not-found', `there is no import ${JSON.stringify(id)}: this node has not seen it, or was started anew`);
@@ -77,13 +74,6 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
   });
 }
 
-function skipOf(text: string | undefined): number {
-  if (text === undefined) return 0;
-  if (!/^\d{1,15}$/.test(text)) throw new ShiplogError('bad-request', `skip is ${JSON.stringify(text.slice(0, 100))}, expected a number of lines`);
-  return Number(text);
-}
-
-function idOf(text: string | undefined): string | undefined {
-  if (text !== undefined && !/^[\w.-]{1,64}$/.test(text)) throw new ShiplogError('bad-request', `id is ${JSON.stringify(text.slice(0, 100))}, expected 1 to 64 letters, digits, dots, dashes or underscores`);
-  return text;
+function idIn(query: Query): string | undefined {
+  return query.matching('id', /^[\w.-]{1,64}$/, '1 to 64 letters, digits, dots, dashes or underscores');
 }

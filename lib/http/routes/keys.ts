@@ -9,24 +9,20 @@ import { ProgressLines } from '../answer/progress-lines.ts';
 import { untilShown } from '../data/until-shown.ts';
 import { redirectTo, routeOfWrite } from '../data/write-route.ts';
 import type { HttpContext, HttpState, StreamRouteOptions } from '../http-context.ts';
-import { RANGE_PARAMETERS, textsOf } from '../request/key-range.ts';
-import { parametersOf } from '../request/parameters.ts';
-import { parseQuery } from '../request/request-target.ts';
+import { RANGE_PARAMETERS } from '../request/query.ts';
 import { show } from './data.ts';
 import { KoaRequest } from './koa-request.ts';
 
 export function addKeysRoute(router: Router<HttpState>, { node, clock, streams, logger, stallMs }: StreamRouteOptions): void {
   router.delete('/keys', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
-    const { query } = ctx.state.target;
-    const { durability, ...freshness } = parametersOf(query, ctx.req.headers, 'write', [...RANGE_PARAMETERS, 'all']);
-    const asked = parseQuery(query);
-    const range = textsOf(asked, RANGE_PARAMETERS);
+    const request = new KoaRequest(ctx, undefined, [...RANGE_PARAMETERS, 'all']);
+    const { writing: { durability, ...freshness }, query: asked } = request.head;
+    const range = asked.keyTexts(RANGE_PARAMETERS);
     const isNarrow = Object.values(range).some((text) => text !== '');
     if (!isNarrow && asked.get('all') !== 'yes') throw new ShiplogError('bad-request', 'this would delete all keys: say so with all=yes, or name a prefix');
     if (isNarrow && asked.has('all')) throw new ShiplogError('bad-request', 'all goes with no prefix and no range: it means all keys');
     if (durability.ack === 'memory') throw new ShiplogError('bad-request', 'ack is memory, expected local, step, all, or a number of replicas: what counts as deleted is synced');
-    const request = new KoaRequest(ctx);
     await untilShown(request, node, freshness);
     // It may take longer than a replica waits for the primary.
     const redirect = redirectTo(await routeOfWrite(request, node), request, node);

@@ -3,7 +3,6 @@ import type { Router } from '@koa/router';
 
 import { untilShown } from '../data/until-shown.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
-import { parametersOf } from '../request/parameters.ts';
 import { KoaRequest } from './koa-request.ts';
 import { PassedWrites } from './passed-writes.ts';
 import { type NodeRoute, transportRoute } from './transport-adapter.ts';
@@ -13,8 +12,9 @@ export function addNodeRoutes(router: Router<HttpState>, options: RouteOptions):
   const passedWrites = new PassedWrites(options);
   router.get('/wal', transportRoute(options, (request) => node.serveLog(request)));
   router.get('/snapshot', async (ctx: HttpContext) => {
-    const freshness = parametersOf(ctx.state.target.query, ctx.req.headers, 'read');
-    await untilShown(new KoaRequest(ctx), node, freshness);
+    const request = new KoaRequest(ctx);
+    const freshness = request.head.reading;
+    await untilShown(request, node, freshness);
     await transportRoute(options, (request) => node.serveSnapshot(request, freshness.min))(ctx);
   });
   const routes: Readonly<Record<string, NodeRoute>> = {

@@ -6,7 +6,7 @@ import { promoteOptionsIn } from '../../base/promotion-document.ts';
 import { type TransportRequest, type TransportResponse, readBody } from '../../env/transport.ts';
 import type { NodeApi } from '../../node/node-api.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
-import { parseQuery } from '../request/request-target.ts';
+import { Query } from '../request/query.ts';
 import { transportRoute } from './transport-adapter.ts';
 
 export function addOperationRoutes(router: Router<HttpState>, options: RouteOptions): void {
@@ -14,9 +14,9 @@ export function addOperationRoutes(router: Router<HttpState>, options: RouteOpti
   router.post('/promote', transportRoute(options, (request) => promote(node, request)));
 
   router.post('/forget', async (ctx: HttpContext) => {
-    const parameters = parseQuery(ctx.state.target.query);
+    const parameters = new Query(ctx.state.target.query);
     const name = parameters.get('node');
-    if (name === undefined || [...parameters.keys()].length !== 1) throw new ShiplogError('bad-request', 'name the node: /forget?node=NAME');
+    if (name === undefined || parameters.size !== 1) throw new ShiplogError('bad-request', 'name the node: /forget?node=NAME');
     await node.forget(name);
     ctx.body = 'OK';
   });

@@ -3,9 +3,8 @@ import type { Router } from '@koa/router';
 
 import { ShiplogError } from '../../base/errors.ts';
 import type { NodeRole, Verdict } from '../../node/node-api.ts';
-import { parseDurationMs } from '../request/duration.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
-import { parseQuery } from '../request/request-target.ts';
+import { Query } from '../request/query.ts';
 import { welcomePage } from '../answer/welcome-page.ts';
 
 export function addStatusRoutes(router: Router<HttpState>, { node }: RouteOptions): void {
@@ -54,10 +53,9 @@ function showText(ctx: HttpContext, status: number, text: string): void {
 
 /** `lagMsMax` is undefined where the request doesn't say: then the node's own bound counts. */
 function demandsOf(ctx: HttpContext): { readonly lagMsMax: number | undefined; readonly mustBeInStep: boolean } {
-  const parameters = parseQuery(ctx.state.target.query);
+  const parameters = new Query(ctx.state.target.query);
   for (const name of parameters.keys()) {
     if (name !== 'max_lag' && name !== 'step') throw new ShiplogError('unknown-parameter', `there is no parameter ${JSON.stringify(name.slice(0, 100))}, expected max_lag or step`);
   }
-  const text = parameters.get('max_lag');
-  return { lagMsMax: text === undefined ? undefined : parseDurationMs('max_lag', text), mustBeInStep: parameters.has('step') };
+  return { lagMsMax: parameters.durationMs('max_lag'), mustBeInStep: parameters.has('step') };
 }

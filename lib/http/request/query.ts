@@ -1,0 +1,65 @@
+/** The parameters of a request. Whatever reads one throws a ShiplogError that says what stands there, and what was expected. */
+import { parseDuration } from '../../base/duration.ts';
+import { ShiplogError, unexpectedText } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+
+/** Which keys a request means. */
+export const RANGE_PARAMETERS = ['prefix', 'from', 'before'] as const;
+
+export class Query extends Map<string, string> {
+  /** @param encoded what follows the question mark. A name that comes twice is refused: which one counts would be a guess. */
+  constructor(encoded: string) {
+    super();
+    for (const field of encoded.split('&')) {
+      if (field === '') continue;
+      const equals = field.indexOf('=');
+      const name = decodeField(equals === -1 ? field : field.slice(0, equals));
+      if (this.has(name)) throw new ShiplogError('bad-request', `the query names ${quoted(name)} twice`);
+      this.set(name, equals === -1 ? '' : decodeField(field.slice(equals + 1)));
+    }
+  }
+
+  /** Undefined where there is no such parameter. */
+  matching(name: string, pattern: RegExp, expected: string): string | undefined {
+    const text = this.get(name);
+    if (text !== undefined && !pattern.test(text)) throw unexpectedText(name, text, expected);
+    return text;
+  }
+
+  flag(name: string, fallback = false): boolean {
+    return (this.matching(name, /^(?:true|false)$/, 'true or false') ?? String(fallback)) === 'true';
+  }
+
+  /** In whole milliseconds. */
+  durationMs(name: string, msMax = Infinity): number | undefined {
+    const text = this.get(name);
+    if (text === undefined) return undefined;
+    const ms = parseDuration(text);
+    if (typeof ms === 'string') throw unexpectedText(name, text, `a duration like 500ms, 5s or 2m${ms}`);
+    if (ms > msMax) throw new ShiplogError('bad-request', `${name} is ${text}, expected at most ${msMax / 1_000}s`);
+    return Math.ceil(ms);
+  }
+
+  /** Those of the parameters that are there. Each is a key or a part of one. */
+  keyTexts<Name extends string>(names: readonly Name[]): Partial<Record<Name, string>> {
+    const present = names.filter((name) => this.has(name));
+    for (const name of present) {
+      const bytes = Buffer.byteLength(this.get(name)!);
+      if (bytes > LIMITS.keyBytesMax) throw new ShiplogError('bad-key', `${name} is ${bytes} bytes long, expected at most ${LIMITS.keyBytesMax}, as keys are`);
+    }
+    return Object.fromEntries(present.map((name) => [name, this.get(name)])) as Partial<Record<Name, string>>;
+  }
+}
+
+function decodeField(field: string): string {
+  try {
+    return decodeURIComponent(field.replaceAll('+', ' '));
+  } catch {
+    throw new ShiplogError('bad-request', `the query holds ${quoted(field)}, which is not percent-encoded UTF-8`);
+  }
+}
+
+/** For messages: quoted, on one line, never long. */
+export function quoted(text: string): string {
+  return JSON.stringify(text.length > 60 ? `${text.slice(0, 60)}…` : text);
+}
