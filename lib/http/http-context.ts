@@ -15,8 +15,8 @@ import type { RequestTarget } from './request/request-target.ts';
 export interface HttpState {
   /** Set by admission, before any route runs. */
   target: RequestTarget;
-  /** Also set there, for whoever lets a request wait: by then its token may be gone. @throws ShiplogError `token-required` or `scope-required`. */
-  checkAccess: () => void;
+  /** Also set there, for whoever lets a request wait: by then its token may be gone. */
+  access: () => AccessGuard;
 }
 
 export type HttpContext = Koa.ParameterizedContext<HttpState>;

@@ -35,7 +35,7 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
   'express-session': ['adapters'],
   'unstorage': ['adapters'],
   'uplot': ['console'],
-  'node:fs': ['env', 'store', 'cli'],
+  'node:fs': ['env', 'store', 'cli', 'http'],
   'node:fs/promises': ['env', 'cli'],
   'node:http': ['env', 'http'],
   'node:https': ['env', 'http'],

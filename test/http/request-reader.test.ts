@@ -1,17 +1,18 @@
 import { expect } from 'chai';
 
-import { textOf } from '../../lib/base/operation-codec.ts';
+import { type ByteRange, textOf } from '../../lib/base/operation-codec.ts';
 import { AccessGuard } from '../../lib/http/access/access-guard.ts';
 import { WriteGuard } from '../../lib/http/access/write-guard.ts';
 import { BODY_BYTES_MAX, HEAD_BYTES_MAX, RequestReader } from '../../lib/http/request/request-reader.ts';
-import type { RequestSource, SocketRequest } from '../../lib/http/request/socket-request.ts';
+import type { DataRequest, Requester } from '../../lib/http/data/data-request.ts';
+import { VALUE_BOUNDS } from '../../lib/http/request/value.ts';
 import { CLIENT_HEADS } from './fast/client-heads.ts';
 
 const GET = 'GET /get/key HTTP/1.1\r\n';
 const SET = 'POST /set/key HTTP/1.1\r\n';
 const HOST = 'Host: localhost\r\n';
 const LENGTH = 'Content-Length: 5\r\n';
-const SOURCE: RequestSource = { isGone: false, onGone: () => () => {}, access: () => OPEN };
+const SOURCE: Requester = { isGone: false, onAnswer: () => {}, onGone: () => () => {}, access: () => OPEN };
 const OPEN = new AccessGuard(undefined);
 const GUARD = new WriteGuard([]);
 
@@ -19,35 +20,37 @@ describe('RequestReader', () => {
   it('frames a read, whatever key, query and headers it has', () => {
     const text = `GET /get/a%20b?min=1.c04d-3 HTTP/1.1\r\n${HOST}Accept: application/json\r\nX-Any: \xe9\r\n\r\n`;
     const request = framed(`${text}rest`);
-    expect(request).to.include({ method: 'GET', end: text.length, bodyBytes: 0, target: '/get/a%20b?min=1.c04d-3' });
-    expect(textOf(request.key)).to.equal('a%20b');
+    expect(request).to.include({ end: text.length, bodyBytes: 0, target: '/get/a%20b?min=1.c04d-3' });
+    expect([request.head.method, textOf(request.key)]).to.deep.equal(['GET', 'a b']);
     expect(request.head.search).to.equal('?min=1.c04d-3');
     expect(request.head.headers).to.include({ 'host': 'localhost', 'accept': 'application/json', 'x-any': '\xe9' });
-    expect(framed(`HEAD /get/a/b!"$ HTTP/1.1\r\nhOsT:x\r\n\r\nrest`)).to.include({ method: 'HEAD' });
+    expect(framed(`HEAD /get/a/b!"$ HTTP/1.1\r\nhOsT:x\r\n\r\nrest`).head.method).to.equal('HEAD');
   });
 
   it('frames writes, and says where their bodies are', () => {
     const text = `${SET}${HOST}${LENGTH}Content-Type: application/json\r\n\r\n`;
     const request = framed(`${text}"abc"rest`);
-    expect(request).to.include({ method: 'POST', bodyBytes: 5, end: text.length + 5 });
-    expect(textOf(request.body())).to.equal('"abc"');
-    expect(framed(`PUT /set/k HTTP/1.1\r\n${HOST}Content-Length: 0\r\n\r\n`)).to.include({ method: 'PUT', bodyBytes: 0 });
-    expect(framed(`DELETE /del/k HTTP/1.1\r\n${HOST}Content-Length: 0\r\n\r\n`)).to.include({ method: 'DELETE', bodyBytes: 0 });
+    expect(request).to.nested.include({ 'head.method': 'POST', 'bodyBytes': 5, 'end': text.length + 5 });
+    expect(textOf(request.body(VALUE_BOUNDS.text) as ByteRange)).to.equal('"abc"');
+    expect(framed(`PUT /set/k HTTP/1.1\r\n${HOST}Content-Length: 0\r\n\r\n`)).to.nested.include({ 'head.method': 'PUT', 'bodyBytes': 0 });
+    expect(framed(`DELETE /del/k HTTP/1.1\r\n${HOST}Content-Length: 0\r\n\r\n`)).to.nested.include({ 'head.method': 'DELETE', 'bodyBytes': 0 });
     for (const route of ['/mget', '/batch']) expect(framed(`POST ${route}?min=1.c04d-3 HTTP/1.1\r\n${HOST}${LENGTH}\r\nhello`).call.route).to.equal(route);
   });
 
   it('begins where it is told to, and keeps what it framed when its bytes change', () => {
     const first = `${GET}${HOST}\r\n`;
     const bytes = Buffer.from(`${first}${SET}${HOST}${LENGTH}\r\nhello`, 'latin1');
-    const request = reader().next(bytes, first.length) as SocketRequest;
+    const request = reader().next(bytes, first.length) as DataRequest;
+    void request.key;
+    request.keep();
     request.keep();
     bytes.fill('x');
-    expect([textOf(request.key), textOf(request.body()), request.target]).to.deep.equal(['key', 'hello', '/set/key']);
+    expect([textOf(request.key), textOf(request.body(VALUE_BOUNDS.text) as ByteRange), request.target]).to.deep.equal(['key', 'hello', '/set/key']);
   });
 
   for (const { client, get, set } of CLIENT_HEADS) {
     it(`takes what ${client} sends, and no beginning of it for anything else`, () => {
-      expect(framed(get).method).to.equal('GET');
+      expect(framed(get).head.method).to.equal('GET');
       expect(framed(`${set}hello`).bodyBytes).to.equal(5);
       for (const text of [get, set]) {
         for (let length = 0; length < text.length; length += 1) expect(read(text.slice(0, length)), text.slice(0, length)).to.equal('partial');
@@ -57,7 +60,7 @@ describe('RequestReader', () => {
 
   it('remembers the last head, and no more of it than is the same', () => {
     const remembering = reader();
-    const next = (text: string): SocketRequest => remembering.next(Buffer.from(text, 'latin1'), 0) as SocketRequest;
+    const next = (text: string): DataRequest => remembering.next(Buffer.from(text, 'latin1'), 0) as DataRequest;
     const { head } = next(`${GET}${HOST}\r\n`);
     expect(next(`GET /get/other HTTP/1.1\r\n${HOST}\r\n`).head).to.equal(head);
     expect(next(`GET /get/other?min=1.c04d-3 HTTP/1.1\r\n${HOST}\r\n`).head).to.include({ search: '?min=1.c04d-3', headers: head.headers });
@@ -128,6 +131,6 @@ function read(text: string): ReturnType<RequestReader['next']> {
   return reader().next(Buffer.from(text, 'latin1'), 0);
 }
 
-function framed(text: string): SocketRequest {
-  return read(text) as SocketRequest;
+function framed(text: string): DataRequest {
+  return read(text) as DataRequest;
 }

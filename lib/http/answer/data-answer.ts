@@ -1,23 +1,23 @@
 /** What data calls are answered with: the one place that knows the names, the order and the form of it all. */
+import type { BodyBudget, BodyReservation } from '../../base/body-budget.ts';
 import { type ShiplogError, expectedError, isShiplogError } from '../../base/errors.ts';
 import { type ByteRange, textOf } from '../../base/operation-codec.ts';
 import { type Position, formatPosition, parsePosition } from '../../base/position.ts';
 import { formatDeadline } from '../../base/row.ts';
-import type { ReachedAck, StepDoubt } from '../../node/node-api.ts';
+import type { ReachedAck } from '../../node/node-api.ts';
 import { formatETag } from '../request/conditions.ts';
 import type { ValueFormat } from '../request/media-type.ts';
 import { needsEscape, rangeOf } from './json-value.ts';
-import type { HeldMemory } from './large-answer.ts';
-import { problemOf } from './problem.ts';
+import { reserveIfLarge } from './large-answer.ts';
+import { headOf, problemOf } from './problem.ts';
 
 export interface DataAnswer {
   readonly status: number;
   /** In the order in which they are sent, the length of the body among them. */
   readonly headers: Readonly<Record<string, string>>;
-  /** Valid until the end of the turn in which the answer is given. */
   readonly body: ByteRange;
-  /** What a large body has taken of the memory for such. */
-  readonly memory?: HeldMemory | undefined;
+  /** What a large body has taken of the memory for such: to be released once it is sent, or nobody is left to read it. */
+  readonly memory?: BodyReservation | undefined;
 }
 
 /** Of every answer to a data request. */
@@ -34,37 +34,36 @@ export const EXPIRES_HEADER = 'Shiplog-Expires';
 export const REPLAYED_HEADER = 'Shiplog-Replayed';
 export const STEP_HEADER = 'Shiplog-Step';
 
-export const CONTENT_TYPES: Readonly<Record<ValueFormat, string>> = { text: 'text/plain; charset=utf-8', json: 'application/json' };
+const CONTENT_TYPES: Readonly<Record<ValueFormat, string>> = { text: 'text/plain; charset=utf-8', json: 'application/json' };
 
 /** What the answers of one kind have in common. */
-export interface KeyAnswerKind {
+export interface AnswerKind {
   readonly status: number;
   readonly format: ValueFormat;
-  readonly hasBody: boolean;
-  readonly ack: ReachedAck | undefined;
-  readonly contentType: string;
+  /** Those behind the ones that differ, but for the length. Without a type there is no body. */
+  readonly headers: Readonly<Record<string, string>>;
+  /** The head as bytes: up to the position, and from those headers up to the length. */
+  readonly beginning: Buffer;
+  readonly end: Buffer;
 }
 
-export const FOUND: Readonly<Record<ValueFormat, KeyAnswerKind>> = { text: kindOf({ format: 'text' }), json: kindOf({ format: 'json' }) };
-export const NOT_MODIFIED: Readonly<Record<ValueFormat, KeyAnswerKind>> = {
-  text: kindOf({ status: 304, format: 'text', hasBody: false }),
-  json: kindOf({ status: 304, format: 'json', hasBody: false }),
-};
+export const FOUND = { text: kindOf(200, 'text', CONTENT_TYPES.text), json: kindOf(200, 'json', CONTENT_TYPES.json) } as const;
+export const NOT_MODIFIED = { text: kindOf(304, 'text'), json: kindOf(304, 'json') } as const;
 /** By what was reached: there are no more of them than replicas. */
-const WRITTEN: Readonly<Record<ValueFormat, Map<ReachedAck, KeyAnswerKind>>> = { text: new Map(), json: new Map() };
+const WRITTEN: Readonly<Record<ValueFormat, Map<ReachedAck, AnswerKind>>> = { text: new Map(), json: new Map() };
 
-/** What nearly all requests get. Heads of one kind differ in three numbers at most: two LSNs and a length. */
-export class KeyAnswer implements DataAnswer {
-  readonly kind: KeyAnswerKind;
+/** What nearly all requests get. `AnswerBuffer` writes the same headers without making strings of them. */
+export class UsualAnswer implements DataAnswer {
+  readonly kind: AnswerKind;
   readonly position: Position;
   /** Of the key's last write; undefined where that has none yet. */
   readonly keyPosition: Position | undefined;
   readonly body: ByteRange;
-  readonly memory: HeldMemory | undefined;
+  readonly memory: BodyReservation | undefined;
   /** The key's deadline; null = never, or nothing is said of it. */
   readonly expiresAtMs: number | null;
 
-  constructor(kind: KeyAnswerKind, position: Position, keyPosition: Position | undefined, body: ByteRange, memory?: HeldMemory, expiresAtMs: number | null = null) {
+  constructor(kind: AnswerKind, position: Position, keyPosition: Position | undefined, body: ByteRange, memory?: BodyReservation, expiresAtMs: number | null = null) {
     this.kind = kind;
     this.position = position;
     this.keyPosition = keyPosition;
@@ -77,19 +76,14 @@ export class KeyAnswer implements DataAnswer {
     return this.kind.status;
   }
 
-  withBody(body: ByteRange): KeyAnswer {
-    return new KeyAnswer(this.kind, this.position, this.keyPosition, body, this.memory, this.expiresAtMs);
-  }
-
   get headers(): Readonly<Record<string, string>> {
-    const { format, hasBody, ack, contentType } = this.kind;
     return {
       ...DATA_HEADERS,
       [POSITION_HEADER]: formatPosition(this.position),
-      ...(this.keyPosition !== undefined && { [ETAG_HEADER]: formatETag(this.keyPosition, format) }),
+      ...(this.keyPosition !== undefined && { [ETAG_HEADER]: formatETag(this.keyPosition, this.kind.format) }),
       ...(this.expiresAtMs !== null && { [EXPIRES_HEADER]: formatDeadline(this.expiresAtMs) }),
-      ...(ack !== undefined && { [ACK_HEADER]: String(ack) }),
-      ...(hasBody && { 'Content-Type': contentType, 'Content-Length': String(this.body.end - this.body.start) }),
+      ...this.kind.headers,
+      ...(this.status !== 304 && { 'Content-Length': String(this.body.end - this.body.start) }),
     };
   }
 }
@@ -113,20 +107,22 @@ export function positionAfterProblem(error: unknown, visible: Position): Positio
 
 /** @param result of a put or a delete; only a put leaves a key that has an ETag. */
 export function writtenAnswer(result: { readonly position: Position | null; readonly ack: ReachedAck }, isPut: boolean, visible: Position): DataAnswer {
-  return new KeyAnswer(writtenKind(result.ack, 'text'), positionAfterWrite(result, visible), isPut ? (result.position ?? undefined) : undefined, OK);
+  return new UsualAnswer(writtenKind(result.ack, 'text'), positionAfterWrite(result, visible), isPut ? (result.position ?? undefined) : undefined, OK);
+}
+
+/** Says nothing but that a put is on the primary's disk. */
+export function putAnswer(position: Position): DataAnswer {
+  return new UsualAnswer(PUT, position, position, OK);
 }
 
 /** @param count what an increment has made of the value; as JSON it is a string, as in an answer to `/get`: many programs would round a number. */
 export function countedAnswer(result: { readonly position: Position | null; readonly ack: ReachedAck }, count: string, format: ValueFormat, visible: Position): DataAnswer {
-  return new KeyAnswer(writtenKind(result.ack, format), positionAfterWrite(result, visible), result.position ?? undefined, rangeOf(format === 'json' ? `"${count}"` : count));
+  return new UsualAnswer(writtenKind(result.ack, format), positionAfterWrite(result, visible), result.position ?? undefined, rangeOf(format === 'json' ? `"${count}"` : count));
 }
 
-function writtenKind(ack: ReachedAck, format: ValueFormat): KeyAnswerKind {
-  const known = WRITTEN[format].get(ack);
-  if (known !== undefined) return known;
-  const kind = kindOf({ ack, format });
-  WRITTEN[format].set(ack, kind);
-  return kind;
+export function writtenKind(ack: ReachedAck, format: ValueFormat): AnswerKind {
+  if (!WRITTEN[format].has(ack)) WRITTEN[format].set(ack, kindOf(200, format, CONTENT_TYPES[format], ack));
+  return WRITTEN[format].get(ack)!;
 }
 
 /** Whether the body of a write's answer says no more than that it is written. */
@@ -134,25 +130,24 @@ export function isOk(body: Uint8Array): boolean {
   return OK.bytes.equals(body);
 }
 
-/** Of an answer that says nothing but that a put is on this node's disk; else undefined. */
+/** Of a `putAnswer`; else undefined. */
 export function positionOfPut(answer: DataAnswer): Position | undefined {
-  return answer instanceof KeyAnswer && answer.body === OK && answer.kind.ack === 'local' && answer.position === answer.keyPosition ? answer.position : undefined;
+  return answer instanceof UsualAnswer && answer.body === OK && answer.kind === PUT && answer.position === answer.keyPosition ? answer.position : undefined;
 }
 
-/** The first answer to a request that has come again. */
-export function replayedAnswer({ status, headers, body }: DataAnswer): DataAnswer {
-  return { status, headers: { ...headers, [REPLAYED_HEADER]: 'true' }, body };
+export function withHeader({ status, headers, body, memory }: DataAnswer, name: string, value: string): DataAnswer {
+  return { status, headers: { ...headers, [name]: value }, body, memory };
 }
 
-/** With what is to be said of it: others may have more, or may not hear of it. */
-export function doubtfulAnswer({ status, headers, body, memory }: DataAnswer, doubt: StepDoubt): DataAnswer {
-  return { status, headers: { ...headers, [STEP_HEADER]: doubt }, body, memory };
+/** Says where it is the first answer to a request that has come again. */
+export function withReplay(answer: DataAnswer, { isReplayed }: { readonly isReplayed?: true }): DataAnswer {
+  return isReplayed === true ? withHeader(answer, REPLAYED_HEADER, 'true') : answer;
 }
 
-/** What a request for many keys gets. Where that may be long, `reserve` counts it. */
-export function documentAnswer(format: ValueFormat, headers: Readonly<Record<string, string>>, text: string, reserve?: (body: ByteRange) => HeldMemory | undefined): DataAnswer {
+/** What a read of many keys gets. @throws ShiplogError `overloaded`. */
+export function documentAnswer(format: ValueFormat, position: Position, text: string, largeAnswers: BodyBudget): DataAnswer {
   const body = rangeOf(text);
-  return { status: 200, headers: { ...DATA_HEADERS, ...headers, 'Content-Type': CONTENT_TYPES[format], 'Content-Length': String(body.end) }, body, memory: reserve?.(body) };
+  return new UsualAnswer(FOUND[format], position, undefined, body, reserveIfLarge(largeAnswers, body));
 }
 
 /** @param before headers that were known by the time at which it failed. */
@@ -174,19 +169,23 @@ export function noSuchKey(key: string): ShiplogError {
 
 const MARK = 'MARK';
 const NO_KEY = problemOf(noSuchKey(MARK));
-const MISSING = kindOf({ status: NO_KEY.status, contentType: NO_KEY.headers['Content-Type']! });
+const MISSING = kindOf(NO_KEY.status, 'text', NO_KEY.headers['Content-Type']);
 const [BEFORE_KEY, BEHIND_KEY] = NO_KEY.body.split(MARK).map((text) => Buffer.from(text)) as [Buffer, Buffer];
 
 /** What `noSuchKey` would be answered with. Programs ask all day for keys that may not exist, so the text is made once. */
 export function missingAnswer(key: ByteRange, visible: Position): DataAnswer {
   const { bytes, start, end } = key;
   if (end - start > 100 || needsEscape(key)) return problemAnswer(noSuchKey(textOf(key)), visible);
-  return new KeyAnswer(MISSING, visible, undefined, rangeOf(Buffer.concat([BEFORE_KEY, bytes.subarray(start, end), BEHIND_KEY])));
+  return new UsualAnswer(MISSING, visible, undefined, rangeOf(Buffer.concat([BEFORE_KEY, bytes.subarray(start, end), BEHIND_KEY])));
 }
 
 export const NO_BODY = rangeOf('');
 const OK = rangeOf('OK');
+const PUT = writtenKind('local', 'text');
 
-function kindOf(kind: Partial<KeyAnswerKind>): KeyAnswerKind {
-  return { status: 200, format: 'text', hasBody: true, ack: undefined, contentType: CONTENT_TYPES[kind.format ?? 'text'], ...kind };
+function kindOf(status: number, format: ValueFormat, contentType?: string, ack?: ReachedAck): AnswerKind {
+  const headers = { ...(ack !== undefined && { [ACK_HEADER]: String(ack) }), ...(contentType !== undefined && { 'Content-Type': contentType }) };
+  const lines = Object.entries(headers).map(([name, value]) => `\r\n${name}: ${value}`).join('');
+  const beginning = Buffer.from(headOf({ status, headers: { ...DATA_HEADERS, [POSITION_HEADER]: '' } }));
+  return { status, format, headers, beginning, end: Buffer.from(contentType === undefined ? lines : `${lines}\r\nContent-Length: `) };
 }

@@ -1,7 +1,8 @@
-import { ShiplogError } from '../../base/errors.ts';
+import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import { problemText } from '../../base/problem.ts';
 import { DiskFullError } from '../../env/disk.ts';
 import { http } from '../../env/node-http.ts';
+import type { Logger } from '../../observe/logger.ts';
 
 /** An error as it goes over the wire: RFC 9457, one line, newline at the end. */
 export interface Problem {
@@ -32,7 +33,12 @@ function asKnown(error: unknown): ShiplogError {
   return error instanceof DiskFullError ? new ShiplogError('disk-full', FULL_DISK_DETAIL, { retryAfterS: 5 }) : new ShiplogError('internal', INTERNAL_DETAIL);
 }
 
-/** The same as a whole answer, for where there is no response object. The connection ends with it. */
+/** Clients learn nothing of this node's own failures but that there was one. The log names neither key nor value: the route tells enough. */
+export function logIfInternal(logger: Logger, { method, route }: { readonly method: string; readonly route: string | undefined }, error: unknown): void {
+  if (!isShiplogError(error) || error.status === 500) logger.error('a request failed', { method, route, error: messageOf(error), ...(error instanceof Error && { stack: error.stack }) });
+}
+
+/** A problem as a whole answer, for where there is no response object. The connection ends with it. */
 export function problemAsHttp(error: unknown): string {
   const { status, headers, body } = problemOf(error);
   return `${headOf({ status, headers })}\r\nContent-Length: ${Buffer.byteLength(body)}\r\nConnection: close\r\n\r\n${body}`;

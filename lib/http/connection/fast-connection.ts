@@ -4,26 +4,20 @@
  *   bytes ─▶ RequestReader ─▶ DataCalls ─▶ answers, in the order of the requests
  *                      └───▶ anything else: lent to node:http, as soon as all before it is answered, until that is done with it
  *
- * What it holds is bounded: it reads on only while less than `UNSENT_BYTES_MAX` of answers and fewer than
- * `PENDING_MAX` requests wait.
+ * What it holds is bounded: it reads on only while the system takes its answers, and fewer than `PENDING_MAX` requests wait.
  */
 import type { Socket } from 'node:net';
 
-import { assert } from '../../base/errors.ts';
-import { KIB } from '../../base/limits.ts';
+import type { BodyReservation } from '../../base/body-budget.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
 import type { DataAnswer } from '../answer/data-answer.ts';
-import type { HeldMemory } from '../answer/large-answer.ts';
-import type { AnswerListener } from '../data/data-calls.ts';
-import type { BodyBudget } from '../../base/body-budget.ts';
+import type { DataRequest, Requester } from '../data/data-request.ts';
 import { RequestReader } from '../request/request-reader.ts';
-import type { RequestSource, SocketRequest } from '../request/socket-request.ts';
-import type { FastPath, HandOverReason } from './fast-path.ts';
+import type { FastPath, FastPathHost, HandOverReason } from './fast-path.ts';
 import { destroyAfter } from './lingering-close.ts';
-import { WriteShortcut } from './node-insides.ts';
+import { SocketOutlet } from './node-insides.ts';
 
 export const PENDING_MAX = 256;
-const UNSENT_BYTES_MAX = 64 * KIB;
 /** A head in more pieces than this is not worth being put together here. */
 const PIECES_MAX = 16;
 /** Beyond what clients are told, as in node:http: the last request may be on its way. */
@@ -31,14 +25,15 @@ const KEEP_ALIVE_EXTRA_MS = 1_000;
 /** For a client to read its last answers while it still sends. */
 const LINGER_MS = 1_000;
 
-export class FastConnection implements RequestSource, AnswerListener<SocketRequest> {
+export class FastConnection implements Requester {
   readonly access: () => AccessGuard;
   readonly #socket: Socket;
   readonly #path: FastPath;
+  readonly #host: FastPathHost;
   readonly #reader: RequestReader;
   /** What is received then goes to the socket's stream. */
   readonly #endInput: () => void;
-  readonly #output: WriteShortcut;
+  readonly #outlet: SocketOutlet;
   /** Received and not taken yet. */
   #rest: Buffer = EMPTY;
   #restPieces = 0;
@@ -46,16 +41,12 @@ export class FastConnection implements RequestSource, AnswerListener<SocketReque
   #memory: Buffer | undefined;
   /** Of the request that `#rest` is the beginning of; 0 where that is not known, undefined where it is none. */
   #wantedBytes: number | undefined;
-  /** Taken for the body of that request. */
-  #reserved: { readonly budget: BodyBudget; readonly bytes: number } | undefined;
-  /** In the order of their requests. */
-  readonly #slots: SocketRequest[] = [];
-  /** Of answers whose turn has not come. */
-  #slotBytes = 0;
-  /** Answers that leave at the end of the turn: a piece of the buffer that all connections share. */
-  #heldAnswers: Uint8Array | undefined;
+  /** That request, where its body is counted in the budget. */
+  #reservedFor: DataRequest | undefined;
+  /** Whose answers are not on their way yet, in their order. */
+  readonly #pending: DataRequest[] = [];
   /** Of large answers that the system has not taken yet. */
-  #largeAnswers: HeldMemory[] = [];
+  readonly #largeAnswers: BodyReservation[] = [];
   #isTurnPlanned = false;
   /** Why it is handed over once everything before is answered. */
   #leaving: HandOverReason | undefined;
@@ -75,13 +66,14 @@ export class FastConnection implements RequestSource, AnswerListener<SocketReque
 
   /** @param hasSpoken it has brought requests before */
   constructor(socket: Socket, path: FastPath, nowMs: number, hasSpoken: boolean) {
-    this.access = path.access;
+    this.access = path.host.access;
     this.#socket = socket;
     this.#path = path;
-    this.#reader = new RequestReader(path.limits.headBytesMax, this, path.guard);
+    this.#host = path.host;
+    this.#reader = new RequestReader(path.host.limits.headBytesMax, this, path.host.guard);
     this.#idleSinceMs = nowMs;
     this.#hasSpoken = hasSpoken;
-    this.#output = new WriteShortcut(socket, this.#onDrain);
+    this.#outlet = new SocketOutlet(socket, this.#onDrain);
     for (const [event, listener] of this.#listeners()) socket.on(event, listener);
     this.#endInput = path.input.open(socket, this.#onData);
   }
@@ -104,8 +96,8 @@ export class FastConnection implements RequestSource, AnswerListener<SocketReque
     const isPartial = this.#wantedBytes !== undefined;
     const isStuck = isPartial && this.#wasPartial && !this.#wasActive;
     this.#wasPartial = isPartial;
-    this.#limitReading(this.#output.isBusy);
-    if (this.#wasActive || this.#isBusy || this.#output.isBusy) {
+    this.#limitReading(this.#outlet.isBusy);
+    if (this.#wasActive || this.#isBusy || this.#outlet.isBusy) {
       this.#wasActive = false;
       this.#idleSinceMs = nowMs;
       return false;
@@ -125,7 +117,7 @@ export class FastConnection implements RequestSource, AnswerListener<SocketReque
     this.#isClosing = true;
     this.#socket.pause();
     // The client has been told that it may go on.
-    if (this.#output.isBusy) this.#leave('closing');
+    if (this.#outlet.isBusy) this.#leave('closing');
     else this.#proceed();
   }
 
@@ -134,12 +126,17 @@ export class FastConnection implements RequestSource, AnswerListener<SocketReque
   }
 
   get #isBusy(): boolean {
-    return this.#slots.length > 0;
+    return this.#pending.length > 0;
+  }
+
+  /** Something has come that can't be taken yet. */
+  get #isHeldUp(): boolean {
+    return this.#rest.length > 0 && this.#wantedBytes === undefined;
   }
 
   /** For a connection without a request. */
   get #patienceMs(): number {
-    const { headersTimeoutMs, keepAliveTimeoutMs } = this.#path.limits;
+    const { headersTimeoutMs, keepAliveTimeoutMs } = this.#host.limits;
     return this.#hasSpoken ? keepAliveTimeoutMs + KEEP_ALIVE_EXTRA_MS : headersTimeoutMs;
   }
 
@@ -149,15 +146,10 @@ export class FastConnection implements RequestSource, AnswerListener<SocketReque
     this.#hasSpoken = true;
     this.#wantedBytes = undefined;
     this.#restPieces += 1;
-    this.#planTurn();
-    this.#collectAnswers();
     const bytes = this.#rest.length === 0 ? chunk : this.#joined(chunk);
     const rest = this.#mayTake() ? this.#takeRequests(bytes) : bytes;
     this.#keep(rest, bytes !== chunk);
-    this.#holdAnswers();
-    // A client that sends on would fill the memory until the turn ends.
-    if (rest.length > 0 && this.#wantedBytes === undefined) this.#proceed();
-    if (this.#path.output.isFull) this.#path.takeTurns();
+    if (this.#isHeldUp || this.#leaving !== undefined) this.#proceed();
   };
 
   /** `#rest` and what follows it. Of a long body each piece is copied once. */
@@ -198,8 +190,8 @@ export class FastConnection implements RequestSource, AnswerListener<SocketReque
   };
 
   readonly #onUnread = (): void => {
-    this.#path.pacedClock.inTurn(() => {
-      if (!this.#isGone && this.#output.isBusy) this.#socket.destroy();
+    this.#host.pacedClock.inTurn(() => {
+      if (!this.#isGone && this.#outlet.isBusy) this.#socket.destroy();
     });
   };
 
@@ -209,11 +201,9 @@ export class FastConnection implements RequestSource, AnswerListener<SocketReque
     this.#isGone = true;
     this.#rest = EMPTY;
     this.#memory = undefined;
-    if (this.#heldAnswers !== undefined) this.#path.output.release(this.#heldAnswers, false);
-    this.#giveBackReserved();
+    this.#giveBack(this.#reservedFor);
     this.#releaseLargeAnswers();
-    for (const { answer } of this.#slots) answer?.memory?.release();
-    this.#path.noteGone(this, this.#slots.length);
+    this.#path.noteGone(this, this.#pending.length);
     this.#tellGone();
   };
 
@@ -237,7 +227,7 @@ export class FastConnection implements RequestSource, AnswerListener<SocketReque
   #limitReading(isLimited: boolean): void {
     if (isLimited === this.#isReadingLimited) return;
     this.#isReadingLimited = isLimited;
-    this.#socket.setTimeout(isLimited ? this.#path.limits.answerIdleMs : 0);
+    this.#socket.setTimeout(isLimited ? this.#host.limits.answerIdleMs : 0);
   }
 
   #leave(reason: HandOverReason): void {
@@ -245,19 +235,18 @@ export class FastConnection implements RequestSource, AnswerListener<SocketReque
     this.#proceed();
   }
 
-  /** Does what can be done now: takes requests, sends answers; then reads on, waits, leaves or ends. */
+  /** Does what can be done now: takes requests; then reads on, waits, leaves or ends. */
   #proceed(): void {
     if (this.#isGone || this.#isEnding || this.#socket.destroyed) return;
-    this.#collectAnswers();
-    if (this.#rest.length > 0 && this.#wantedBytes === undefined && this.#mayTake()) this.#keep(this.#takeRequests(this.#rest), true);
-    this.#flush();
+    if (this.#isHeldUp && this.#mayTake()) this.#keep(this.#takeRequests(this.#rest), true);
+    if (this.#isClosing || this.#leaving !== undefined) this.#path.answers.flush();
     if (this.#isClosing && !this.#isBusy && this.#rest.length > 0) this.#leaving ??= 'closing';
     if (this.#leaving !== undefined) {
-      if (this.#isBusy || this.#output.isBusy) this.#socket.pause();
+      if (this.#isBusy || this.#outlet.isBusy) this.#socket.pause();
       else this.#handOver(this.#leaving);
     } else if (this.#isClosing) {
       if (!this.#isBusy) this.#end();
-    } else if (this.#output.isBusy || (this.#rest.length > 0 && this.#wantedBytes === undefined)) {
+    } else if (this.#outlet.isBusy || this.#isHeldUp) {
       this.#socket.pause();
     } else if (this.#socket.isPaused()) {
       this.#socket.resume();
@@ -265,7 +254,7 @@ export class FastConnection implements RequestSource, AnswerListener<SocketReque
   }
 
   /**
-   * As LingeringClose does: a connection that is closed with unread bytes takes answers with it that the client has not read.
+   * As in lingering-close: a connection that is closed with unread bytes takes answers with it that the client has not read.
    * There may be such bytes where it was paused, while the last answers were made.
    */
   #end(): void {
@@ -275,14 +264,12 @@ export class FastConnection implements RequestSource, AnswerListener<SocketReque
     }
     this.#isEnding = true;
     // Not before the last answer is out: a client that reads slowly has `answerIdleMs` for that.
-    this.#socket.end(() => destroyAfter(this.#socket, this.#path.pacedClock, LINGER_MS));
+    this.#socket.end(() => destroyAfter(this.#socket, this.#host.pacedClock, LINGER_MS));
     this.#socket.resume();
   }
 
   #mayTake(): boolean {
-    if (this.#leaving !== undefined) return false;
-    if (this.#path.output.isFull) this.#flush();
-    return this.#slots.length < PENDING_MAX && this.#slotBytes < UNSENT_BYTES_MAX && !this.#output.isBusy;
+    return this.#leaving === undefined && this.#pending.length < PENDING_MAX && !this.#outlet.isBusy;
   }
 
   /** @returns what is left. */
@@ -311,11 +298,11 @@ export class FastConnection implements RequestSource, AnswerListener<SocketReque
       this.#leaving = request;
       return undefined;
     }
-    const { calls } = this.#path;
+    const { calls, isFull } = this.#host;
     // It has to show what those before it do, which the client will know as done by then.
-    if (this.#isBusy && !(this.#slots.at(-1)!.isQueued && calls.mayQueue(request))) return undefined;
+    if (this.#isBusy && !(this.#pending.at(-1)!.isQueued && calls.mayQueue(request))) return undefined;
     const isWhole = request.end <= bytes.length;
-    this.#leaving = this.#path.isFull ? 'overload' : this.#reserve(request) ? undefined : 'memory';
+    this.#leaving = isFull() ? 'overload' : this.#reserve(request) ? undefined : 'memory';
     // Whoever refuses by the head does so before the body is there.
     if (!isWhole && !calls.takesBody(request)) this.#leaving ??= 'refused';
     if (this.#leaving !== undefined) return undefined;
@@ -323,119 +310,57 @@ export class FastConnection implements RequestSource, AnswerListener<SocketReque
       this.#wantedBytes = request.end - index;
       return undefined;
     }
-    this.#carryOut(request);
+    this.#reservedFor = undefined;
+    this.#pending.push(request);
     this.#path.noteRequest();
+    calls.carryOut(request);
     return request.end;
   }
 
   /** Also for a body that is not all here yet: until it is handed over it is in memory. */
-  #reserve({ call, bodyBytes }: SocketRequest): boolean {
-    if (bodyBytes === 0 || this.#reserved !== undefined) return true;
-    const budget = this.#path.calls.budgetOf(call);
-    if (!budget.take(bodyBytes)) return false;
-    this.#reserved = { budget, bytes: bodyBytes };
-    return true;
+  #reserve(request: DataRequest): boolean {
+    if (request.bodyBytes === 0 || this.#reservedFor !== undefined) return true;
+    if (this.#host.calls.budgetOf(request.call).take(request.bodyBytes)) this.#reservedFor = request;
+    return this.#reservedFor !== undefined;
   }
 
-  #giveBackReserved(): void {
-    this.#reserved?.budget.take(-this.#reserved.bytes);
-    this.#reserved = undefined;
+  #giveBack(request: DataRequest | undefined): void {
+    if (request !== undefined && request.bodyBytes > 0) this.#host.calls.budgetOf(request.call).take(-request.bodyBytes);
   }
 
-  #carryOut(request: SocketRequest): void {
-    const answer = this.#path.calls.answer(request.call, request, this);
-    if (answer !== undefined && !this.#isBusy) {
-      this.#giveBackReserved();
-      this.#append(answer, request);
-      return;
-    }
-    // What is known at once still has to wait for its turn.
-    this.#slots.push(request);
-    this.#path.notePending(1);
-    this.#reserved = undefined;
-    if (answer !== undefined) this.onAnswer(request, answer);
-  }
-
-  onAnswer(request: SocketRequest, answer: DataAnswer | undefined): void {
-    // With the answer, also where the connection is gone by then: so long, the value is in memory.
-    if (request.bodyBytes > 0) this.#path.calls.budgetOf(request.call).take(-request.bodyBytes);
-    if (this.#isGone) {
-      answer?.memory?.release();
-    } else if (answer === undefined) {
-      // Its client has left while it waited.
-      this.#socket.destroy();
-    } else {
-      request.answer = answer;
-      this.#slotBytes += lengthOf(answer);
-      this.#planTurn();
-    }
-  }
-
-  /** The other writes of a group are answered in the same turn: they share one write to the socket. */
-  #planTurn(): void {
-    if (this.#isTurnPlanned) return;
+  /** Only answers to queued writes can come before their turn. Their bodies are short, and do not change. */
+  onAnswer(request: DataRequest, answer: DataAnswer | undefined): void {
+    // Not before the answer, also where the connection is gone by then: so long, the value is in memory.
+    this.#giveBack(request);
+    if (this.#isGone) return answer?.memory?.release();
+    // Its client has left while it waited.
+    if (answer === undefined) return void this.#socket.destroy();
+    request.answer = answer;
+    while (this.#pending[0]?.answer !== undefined) this.#send(this.#pending.shift()!);
+    if (this.#isTurnPlanned || !this.#socket.isPaused()) return;
+    // The other writes of a group are answered first.
     this.#isTurnPlanned = true;
-    this.#path.planTurn(this);
+    this.#host.clock.defer(() => {
+      this.#isTurnPlanned = false;
+      this.#proceed();
+    });
   }
 
-  /** What was planned: does all that can be done now. */
-  takeTurn(): void {
-    this.#isTurnPlanned = false;
-    this.#proceed();
-  }
-
-  #collectAnswers(): void {
-    assert(this.#path.output.length === 0, 'answers of another connection were not cut off');
-    for (let answer = this.#slots[0]?.answer; answer !== undefined; answer = this.#slots[0]?.answer) {
-      const request = this.#slots.shift()!;
-      this.#path.notePending(-1);
-      this.#slotBytes -= lengthOf(answer);
-      this.#append(answer, request);
-    }
-  }
-
-  #append(answer: DataAnswer, { method }: SocketRequest): void {
-    const { output, answers } = this.#path;
-    const { body, memory } = answer;
-    answers.add(output, answer, this.#isClosing && !this.#isBusy && this.#rest.length === 0);
-    if (method === 'HEAD') return;
-    if (memory === undefined) {
-      output.addPart(body.bytes, body.start, body.end);
-      return;
-    }
-    this.#flush();
-    this.#output.write(body.bytes.subarray(body.start, body.end), true);
-    this.#largeAnswers.push(memory);
-    if (!this.#output.isBusy) this.#releaseLargeAnswers();
+  #send({ answer, head }: DataRequest): void {
+    this.#path.noteAnswer();
+    this.#path.answers.add(this.#outlet, answer!, head.method !== 'HEAD', this.#isClosing && !this.#isBusy && this.#rest.length === 0);
+    if (answer!.memory === undefined) return;
+    this.#largeAnswers.push(answer!.memory);
+    if (!this.#outlet.isBusy) this.#releaseLargeAnswers();
   }
 
   #releaseLargeAnswers(): void {
     for (const memory of this.#largeAnswers.splice(0)) memory.release();
   }
 
-  /** Until the turn ends, or there are more of them. */
-  #holdAnswers(): void {
-    if (this.#path.output.length === 0) return;
-    this.#sendHeldAnswers();
-    this.#heldAnswers = this.#path.output.cut();
-  }
-
-  #flush(): void {
-    this.#holdAnswers();
-    this.#sendHeldAnswers();
-  }
-
-  #sendHeldAnswers(): void {
-    const answers = this.#heldAnswers;
-    if (answers === undefined) return;
-    this.#heldAnswers = undefined;
-    this.#output.write(answers);
-    this.#path.output.release(answers, this.#output.isBusy);
-  }
-
   #handOver(reason: HandOverReason): void {
     this.#isGone = true;
-    this.#giveBackReserved();
+    this.#giveBack(this.#reservedFor);
     this.#limitReading(false);
     this.#endInput();
     for (const [event, listener] of this.#listeners()) this.#socket.off(event, listener);
@@ -444,10 +369,3 @@ export class FastConnection implements RequestSource, AnswerListener<SocketReque
 }
 
 const EMPTY = Buffer.alloc(0);
-/** Of the head of an answer. */
-const HEAD_LENGTH = 300;
-
-/** About. */
-function lengthOf({ body }: DataAnswer): number {
-  return HEAD_LENGTH + body.end - body.start;
-}

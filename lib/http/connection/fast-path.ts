@@ -8,9 +8,8 @@ import type { Clock } from '../../env/clock.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
 import type { WriteGuard } from '../access/write-guard.ts';
 import { AnswerBuffer } from '../answer/answer-buffer.ts';
-import { AnswerHeads } from '../answer/answer-heads.ts';
 import type { DataCalls } from '../data/data-calls.ts';
-import { FOREIGN_REASONS, type ForeignReason, HEAD_BYTES_MAX } from '../request/request-reader.ts';
+import { FOREIGN_REASONS, type ForeignReason } from '../request/request-reader.ts';
 import { FastConnection } from './fast-connection.ts';
 import type { ListenerLimits } from './listener.ts';
 import { InputBuffer, lend } from './node-insides.ts';
@@ -25,8 +24,8 @@ export interface FastPathOptions {
   readonly access: () => AccessGuard;
 }
 
-/** What the listener lends. */
-export interface FastPathHost {
+/** With what the listener lends. */
+export interface FastPathHost extends FastPathOptions {
   readonly clock: Clock;
   /** For clients that have to go. */
   readonly pacedClock: PacedClock;
@@ -56,39 +55,22 @@ const HAND_OVER_REASONS = [...FOREIGN_REASONS, ...OWN_REASONS] as const;
 export type HandOverReason = ForeignReason | (typeof OWN_REASONS)[number];
 
 export class FastPath {
-  readonly calls: DataCalls;
-  readonly clock: Clock;
-  readonly pacedClock: PacedClock;
-  readonly limits: ListenerLimits;
-  readonly answers: AnswerHeads;
-  readonly access: () => AccessGuard;
-  readonly guard: () => WriteGuard;
-  /** All connections receive into it. */
+  readonly host: FastPathHost;
+  /** All connections receive into one buffer, and answer through another. */
   readonly input = new InputBuffer();
-  /** Each connection cuts off what it has added before the next one adds anything. */
-  readonly output = new AnswerBuffer();
-  readonly #host: FastPathHost;
+  readonly answers: AnswerBuffer;
   readonly #connections = new Set<FastConnection>();
   readonly #handOvers = new Map<HandOverReason, number>(HAND_OVER_REASONS.map((reason) => [reason, 0]));
   /** What takes a connection back that was handed over. */
   readonly #lent = new WeakMap<Socket, () => boolean>();
-  /** Connections that have something to do. */
-  #turns: FastConnection[] = [];
-  #isTurnPlanned = false;
   #requestCount = 0;
   #pendingCount = 0;
   #isTicking = false;
   #isClosing = false;
 
-  constructor(options: FastPathOptions, host: FastPathHost) {
-    this.calls = options.calls;
-    this.access = options.access;
-    this.guard = options.guard;
-    this.clock = host.clock;
-    this.pacedClock = host.pacedClock;
-    this.limits = { ...host.limits, headBytesMax: Math.min(HEAD_BYTES_MAX, host.limits.headBytesMax) };
-    this.answers = new AnswerHeads(host.clock, host.limits.keepAliveTimeoutMs);
-    this.#host = host;
+  constructor(host: FastPathHost) {
+    this.host = host;
+    this.answers = new AnswerBuffer(host.clock, host.limits.keepAliveTimeoutMs);
   }
 
   /** Requests that it has answered or will. */
@@ -111,10 +93,10 @@ export class FastPath {
 
   take(socket: Socket, hasSpoken = false): void {
     if (this.#isClosing) {
-      this.#host.accept(socket);
+      this.host.accept(socket);
       return;
     }
-    this.#connections.add(new FastConnection(socket, this, this.clock.monotonicMs(), hasSpoken));
+    this.#connections.add(new FastConnection(socket, this, this.host.clock.monotonicMs(), hasSpoken));
     if (!this.#isTicking) this.#planTick();
   }
 
@@ -128,46 +110,19 @@ export class FastPath {
     for (const connection of this.#connections) connection.destroy();
   }
 
-  /** No request at all is taken now. */
-  get isFull(): boolean {
-    return this.#host.isFull();
-  }
-
-  /**
-   * Gives a connection a turn when the system has said all it has to say now. The answers of all connections
-   * then leave close together, and a client that has many of them is woken once instead of for each.
-   */
-  planTurn(connection: FastConnection): void {
-    this.#turns.push(connection);
-    if (this.#isTurnPlanned) return;
-    this.#isTurnPlanned = true;
-    this.answers.holdTime();
-    this.clock.defer(() => {
-      this.#isTurnPlanned = false;
-      this.takeTurns();
-      this.answers.releaseTime();
-    });
-  }
-
-  /** Now, for those who have one. */
-  takeTurns(): void {
-    const turns = this.#turns;
-    this.#turns = [];
-    for (const each of turns) each.takeTurn();
-  }
-
   noteRequest(): void {
     this.#requestCount += 1;
+    this.#pendingCount += 1;
   }
 
-  notePending(change: number): void {
-    this.#pendingCount += change;
+  noteAnswer(): void {
+    this.#pendingCount -= 1;
   }
 
   noteGone(connection: FastConnection, pending: number): void {
     this.#connections.delete(connection);
     this.#pendingCount -= pending;
-    this.#host.onProgress();
+    this.host.onProgress();
   }
 
   /** Gives a connection away; `rest` is what was received and not taken. */
@@ -175,7 +130,7 @@ export class FastPath {
     this.#handOvers.set(reason, this.#handOvers.get(reason)! + 1);
     socket.pause();
     if (!hasEnded && rest.length > 0) socket.unshift(rest);
-    this.#lent.set(socket, lend(socket, this.#host.accept));
+    this.#lent.set(socket, lend(socket, this.host.accept));
     if (hasEnded) {
       // A stream that has ended takes nothing back.
       socket.emit('data', rest);
@@ -194,18 +149,18 @@ export class FastPath {
   #planTick(): void {
     this.#isTicking = this.#connections.size > 0;
     if (!this.#isTicking) return;
-    this.clock.setTimer(Math.min(TICK_MS_MAX, this.limits.headersTimeoutMs), () => this.#tick(this.#connections.values()));
+    this.host.clock.setTimer(Math.min(TICK_MS_MAX, this.host.limits.headersTimeoutMs), () => this.#tick(this.#connections.values()));
   }
 
   /** Some at a time, and one that has to go: many that are given away in one turn would hold up everybody else. */
   #tick(connections: Iterator<FastConnection>): void {
-    const nowMs = this.clock.monotonicMs();
+    const nowMs = this.host.clock.monotonicMs();
     for (let count = 0; count < TICK_CONNECTIONS_MAX; count += 1) {
       const next = connections.next();
       if (next.done === true) return this.#planTick();
       if (next.value.tick(nowMs)) break;
     }
-    this.clock.defer(() => this.#tick(connections));
+    this.host.clock.defer(() => this.#tick(connections));
   }
 }
 

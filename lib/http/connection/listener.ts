@@ -212,7 +212,8 @@ export class HttpListener {
   #putInFront(options: FastPathOptions): FastPath {
     const event = this.#secureServer === undefined ? 'connection' : 'secureConnection';
     const [accept] = this.#server.listeners(event) as ((this: Server, socket: Socket) => void)[];
-    const fast = new FastPath(options, {
+    const fast = new FastPath({
+      ...options,
       clock: this.#options.clock,
       pacedClock: this.#pacedClock,
       limits: this.#limits,

@@ -2,10 +2,12 @@
  * All that reaches past what Node documents, to make connections cheaper. It holds for Node 24, and each part looks first
  * whether it is so: where a version is made differently, the documented way is taken, which is slower and does the same.
  */
+import { writeSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 
 import { KIB } from '../../base/limits.ts';
+import type { Outlet } from '../answer/answer-buffer.ts';
 
 /** What is used here of a socket's insides. */
 interface SocketInsides {
@@ -91,50 +93,48 @@ function namesOfOnRead(): { readonly buffer: symbol; readonly onRead: symbol } |
 // ——— writing ———
 
 /**
- * Gives bytes to a socket without the stream's own bookkeeping, which costs a tenth of what a short request does.
- * A stream that holds nothing would hand a write to the socket's own `_write` at once, and then note, a tick
- * later, that it is done. Just that is shortened: what the system does not take at once is waited for here.
- *
- * TLS takes one write at a time, and none at once. There the stream keeps them in order.
+ * Writes to a socket's descriptor: the stream's own bookkeeping costs a tenth of what a short request does. The stream gets a copy of
+ * what the system does not take at once, and all that follows until that has left. With TLS, and on Windows, it gets everything.
  */
-export class WriteShortcut {
+export class SocketOutlet implements Outlet {
   readonly #socket: Socket;
   readonly #isEncrypted: boolean;
-  readonly #onDrain: () => void;
-  /** Writes that the system has not taken yet. */
-  #pendingCount = 0;
-  #isWriting = false;
+  readonly #descriptor: number;
+  readonly #onWritten: (() => void) | undefined;
 
-  /** @param onDrain called when the system has taken everything, after a time in which it had not. Of TLS the stream's `drain` says so. */
+  /** @param onDrain called when it is not busy any more. Of TLS the stream's `drain` says so. */
   constructor(socket: Socket, onDrain: () => void) {
     this.#socket = socket;
     this.#isEncrypted = socket instanceof TLSSocket;
-    this.#onDrain = onDrain;
+    this.#descriptor = this.#isEncrypted ? -1 : descriptorOf(socket);
+    this.#onWritten = this.#isEncrypted ? undefined : () => this.isBusy || onDrain();
   }
 
-  /** The system has not taken everything yet, and what was written must not change. */
+  /** The client has to read first. TLS takes no write at once, so there the stream's own bound counts. */
   get isBusy(): boolean {
-    return this.#pendingCount > 0 || (this.#isEncrypted && this.#socket.writableNeedDrain);
+    return this.#isEncrypted ? this.#socket.writableNeedDrain : this.#socket.writableLength > 0;
   }
 
-  /** @param isOwn nobody changes the bytes later */
-  write(bytes: Uint8Array, isOwn = false): void {
-    if (this.#isEncrypted) {
-      // An idle stream encrypts the bytes before `write` returns.
-      this.#socket.write(isOwn || this.#socket.writableLength === 0 ? bytes : Buffer.from(bytes));
-      return;
+  write(bytes: Buffer, start: number, end: number): void {
+    const socket = this.#socket;
+    // Its descriptor may belong to a file by now.
+    if (socket.destroyed) return;
+    const isIdle = socket.writableLength === 0;
+    const taken = isIdle && this.#descriptor >= 0 ? this.#writeAtOnce(bytes, start, end) : 0;
+    if (start + taken === end) return;
+    const rest = bytes.subarray(start + taken, end);
+    // An idle stream encrypts the bytes before `write` returns.
+    socket.write(isIdle && this.#isEncrypted ? rest : Buffer.from(rest), this.#onWritten);
+  }
+
+  #writeAtOnce(bytes: Buffer, start: number, end: number): number {
+    try {
+      return writeSync(this.#descriptor, bytes, start, end - start);
+    } catch {
+      // The system has no room, or the connection is broken: the stream waits, or says so.
+      return 0;
     }
-    this.#pendingCount += 1;
-    this.#isWriting = true;
-    this.#socket._write(bytes, 'buffer' as BufferEncoding, this.#onWritten);
-    this.#isWriting = false;
   }
-
-  readonly #onWritten = (error?: Error | null): void => {
-    this.#pendingCount -= 1;
-    if (error != null) this.#socket.destroy(error);
-    else if (!this.#isWriting && this.#pendingCount === 0) this.#onDrain();
-  };
 }
 
 // ——— node:http ———

@@ -5,30 +5,37 @@ import type { ByteRange } from '../../base/operation-codec.ts';
 import { type Position, formatPosition, parsePosition } from '../../base/position.ts';
 import { EXPIRY_FIELDS, putIn } from '../../base/wanted-operation.ts';
 import type { BatchResult, BatchWrite, BatchWriteOutcome, NodeApi, WantedOperation, WriteCondition } from '../../node/node-api.ts';
-import { ACK_HEADER, type DataAnswer, POSITION_HEADER, documentAnswer, positionAfterWrite, problemAnswer, replayedAnswer } from '../answer/data-answer.ts';
+import { type DataAnswer, UsualAnswer, positionAfterWrite, problemAnswer, withReplay, writtenKind } from '../answer/data-answer.ts';
+import { rangeOf } from '../answer/json-value.ts';
 import { type DocumentShape, type JsonObject, checkFields, checkKey, checkValue, kindOf } from '../../base/json-document.ts';
 import { UNCONDITIONAL } from '../request/conditions.ts';
 import { COUNTING_PARAMETERS, countIn, lifetimeIn } from '../request/counting.ts';
 import { checkIdempotencyKey, repeatableRequest } from '../request/repeatable-request.ts';
-import type { DataContext } from './data-calls.ts';
+import type { DataCalls } from './data-calls.ts';
 import type { DataRequest } from './data-request.ts';
-import { ENTRIES_PER_ITEM, bodyOf, listOf } from './many-keys.ts';
-import { untilShown } from './until-shown.ts';
-import { isLocal, passOn, redirected } from './write-route.ts';
+import { ENTRIES_PER_ITEM, boundsOf, listOf } from './many-keys.ts';
+import { type CarryOut, Write } from './write.ts';
 
-export async function batch(request: DataRequest, { node }: DataContext): Promise<DataAnswer> {
-  const { writing } = request.head;
-  checkIdempotencyKey(request.head);
-  request.keep();
-  const redirect = isLocal(request, node) ? undefined : await redirected(request, node);
-  if (redirect !== undefined) return redirect;
-  const body = await bodyOf(request, LIMITS.batchBodyBytesMax);
-  const writes = batchIn(body);
-  if (writing.min !== undefined) await untilShown(request, node, writing);
-  const answer = isLocal(request, node) ? undefined : await passOn(request, node, body);
-  if (answer !== undefined) return answer;
-  const result = await node.writeBatch(writes, writing.durability, { request: repeatableRequest(request, body.bytes.subarray(body.start, body.end)) });
-  return result.isReplayed === true ? replayedAnswer(answerTo(result, writes, node)) : answerTo(result, writes, node);
+const BOUNDS = boundsOf(LIMITS.batchBodyBytesMax);
+
+export function batch(request: DataRequest, calls: DataCalls): void {
+  new Write(request, calls).begin(read, BOUNDS);
+}
+
+/** Judges all but the body. @throws ShiplogError */
+export function admitBatch({ head }: DataRequest): void {
+  void [head.writing, checkIdempotencyKey(head), head.bodyKind];
+}
+
+function read(request: DataRequest, body: ByteRange | undefined): CarryOut {
+  const writes = batchIn(body!);
+  return (node, write) => {
+    const repeatable = request.idempotencyKey === undefined ? undefined : repeatableRequest(request, body!.bytes.subarray(body!.start, body!.end));
+    node.writeBatch(writes, request.head.writing.durability, { request: repeatable }).then(
+      (result) => write.tell(withReplay(answerTo(result, writes, node), result)),
+      (error: unknown) => write.onFailed(error),
+    );
+  };
 }
 
 function answerTo(result: BatchResult, writes: readonly BatchWrite[], node: NodeApi): DataAnswer {
@@ -36,11 +43,10 @@ function answerTo(result: BatchResult, writes: readonly BatchWrite[], node: Node
   switch (result.outcome) {
     case 'written': {
       const { position, ack, results } = result;
-      const headers = { [POSITION_HEADER]: formatPosition(positionAfterWrite(result, visible)), [ACK_HEADER]: String(ack) };
-      return documentAnswer('json', headers, `{"position":${shown(position)},"ack":${JSON.stringify(ack)},"results":[${results.map(shownOutcome).join(',')}]}\n`);
+      return new UsualAnswer(writtenKind(ack, 'json'), positionAfterWrite(result, visible), undefined, rangeOf(`{"position":${shown(position)},"ack":${JSON.stringify(ack)},"results":[${results.map(shownOutcome).join(',')}]}\n`));
     }
     case 'precondition-failed':
-      return problemAnswer(conditionFailed(result.index, result.current, writes), visible, { [POSITION_HEADER]: formatPosition(visible) });
+      return problemAnswer(conditionFailed(result.index, result.current, writes), visible);
     default:
       return unreachable(result);
   }

@@ -1,17 +1,27 @@
-import type { ByteRange } from '../../base/operation-codec.ts';
 import type { ShiplogError } from '../../base/errors.ts';
+import type { ByteRange } from '../../base/operation-codec.ts';
+import type { AccessGuard } from '../access/access-guard.ts';
+import type { DataAnswer } from '../answer/data-answer.ts';
+import { decodeKey } from '../request/key.ts';
 import type { RequestHead } from '../request/request-head.ts';
+import type { DataCall } from './data-calls.ts';
 
-export type DataMethod = 'GET' | 'HEAD' | 'POST' | 'PUT' | 'DELETE';
-
-/** Who has sent a request, for those that let it wait. */
-export interface Requester {
-  /** Has left: nobody reads the answer. */
+/** The client of a request, for those that let it wait. */
+export interface Client {
+  /** It has left: nobody reads the answer. */
   readonly isGone: boolean;
   /** @returns what takes the listener back. */
   onGone(listener: () => void): () => void;
-  /** Whether it still may do this: its token may be gone by now. @throws ShiplogError `token-required` or `scope-required`. */
-  checkAccess(): void;
+  /** The present guard: the client's token may be gone by now. */
+  access(): AccessGuard;
+}
+
+/** The way by which a data request came, and its answer goes. */
+export interface Requester extends Client {
+  /** Where bodies don't come with their heads. @throws ShiplogError `length-required`, `overloaded`, `body-timeout` or what `tooLarge` says; ClientGoneError. */
+  readonly readBody?: (bounds: BodyBounds) => Promise<ByteRange>;
+  /** Called once. @param answer undefined where the client has left; its body is valid until this returns. */
+  onAnswer(request: DataRequest, answer: DataAnswer | undefined): void;
 }
 
 /** What a body may have at most. */
@@ -21,22 +31,78 @@ export interface BodyBounds {
   readonly tooLarge: (got: string) => ShiplogError;
 }
 
-/** A data request that has been let in, whichever way it came. */
-export interface DataRequest extends Requester {
-  readonly method: DataMethod;
+/** Any request that may have to wait. */
+export interface WaitingRequest {
   readonly head: RequestHead;
-  /** The client may send it again. */
-  readonly idempotencyKey: string | undefined;
-  /** What stands behind the route, still percent-encoded; empty where the route takes no key. */
-  readonly key: ByteRange;
+  readonly requester: Client;
+}
+
+/** A data request that has been let in, whichever way it came. */
+export class DataRequest implements WaitingRequest {
+  readonly call: DataCall;
+  readonly head: RequestHead;
+  readonly requester: Requester;
+  /** Where the next request begins; beyond the bytes where the body is not all there yet. */
+  readonly end: number;
+  /** It stands beside the head, which many requests share. */
+  idempotencyKey: string | undefined;
+  /** Others like it may begin before it is answered, and happen behind it all the same. */
+  isQueued = false;
+  beganMs = 0;
+  /** While it waits for the answers before it. */
+  answer: DataAnswer | undefined;
+  #bytes: Buffer;
+  /** Where `#bytes` began among those that came; undefined until they are a copy. */
+  #copiedFrom: number | undefined;
+  readonly #keyStart: number;
+  readonly #keyEnd: number;
+  readonly #bodyStart: number;
+  #key: ByteRange | undefined;
+
+  /** The places are those in `bytes`. The key is still percent-encoded, and empty where the route takes none. */
+  constructor(call: DataCall, head: RequestHead, requester: Requester, bytes: Buffer, keyStart: number, keyEnd: number, bodyStart: number, end: number) {
+    this.call = call;
+    this.head = head;
+    this.requester = requester;
+    this.#bytes = bytes;
+    this.#keyStart = keyStart;
+    this.#keyEnd = keyEnd;
+    this.#bodyStart = bodyStart;
+    this.end = end;
+    this.idempotencyKey = head.idempotencyKey;
+  }
+
+  /** As UTF-8. @throws ShiplogError `bad-key`. */
+  get key(): ByteRange {
+    return (this.#key ??= decodeKey(this.#range(this.#keyStart, this.#keyEnd)));
+  }
+
   /** Path and query, still encoded: fit to be sent on. */
-  readonly target: string;
-  /** True where `body` answers at once. */
-  readonly isWhole: boolean;
-  /** @throws ShiplogError `length-required`, `overloaded`, `body-timeout` or what `tooLarge` says; ClientGoneError. */
-  body(bounds: BodyBounds): ByteRange | Promise<ByteRange>;
-  /** Its call says so: others like it may begin before it is answered, and happen behind it all the same. */
-  isQueued: boolean;
-  /** To be called by whoever does not answer at once: until then, the bytes of the request may change in the next turn. */
-  keep(): void;
+  get target(): string {
+    const { bytes, start, end } = this.#range(this.#keyStart, this.#keyEnd);
+    return this.head.route + bytes.toString('latin1', start, end) + this.head.search;
+  }
+
+  /** Of a body that came with the head. */
+  get bodyBytes(): number {
+    return this.end - this.#bodyStart;
+  }
+
+  /** A promise only where the requester has to read it. */
+  body(bounds: BodyBounds): ByteRange | Promise<ByteRange> {
+    return this.requester.readBody?.(bounds) ?? this.#range(this.#bodyStart, this.end);
+  }
+
+  /** To be called before anything is waited for: the next request may come into the same bytes. */
+  keep(): void {
+    if (this.#copiedFrom !== undefined) return;
+    this.#bytes = Buffer.from(this.#bytes.subarray(this.#keyStart, this.end));
+    this.#copiedFrom = this.#keyStart;
+    this.#key = undefined;
+  }
+
+  #range(start: number, end: number): ByteRange {
+    const offset = this.#copiedFrom ?? 0;
+    return { bytes: this.#bytes, start: start - offset, end: end - offset };
+  }
 }

@@ -1,9 +1,10 @@
 /** `DELETE /del/KEY` */
 import { textOf } from '../../base/operation-codec.ts';
-import type { Answering, DataContext } from './data-calls.ts';
+import type { DataCalls } from './data-calls.ts';
 import type { DataRequest } from './data-request.ts';
-import { admitWrite, carryOutBodiless } from './write.ts';
+import { carryingOut } from './one-key.ts';
+import { Write } from './write.ts';
 
-export function del(request: DataRequest, { node }: DataContext): Answering {
-  return carryOutBodiless(request, node, { kind: 'delete', key: textOf(admitWrite(request)) });
+export function del(request: DataRequest, calls: DataCalls): void {
+  new Write(request, calls).begin(() => carryingOut(request, { kind: 'delete', key: textOf(request.key) }));
 }

@@ -1,10 +1,13 @@
 /** What of a client's write goes on to the primary, and what of the primary's answer comes back. */
 import type { IncomingHttpHeaders } from 'node:http';
 
+import type { ByteRange } from '../../base/operation-codec.ts';
 import { type Position, formatPosition, parsePosition } from '../../base/position.ts';
-import type { ForwardedResponse } from '../../node/node-api.ts';
+import type { ForwardedResponse, PassedWrite } from '../../node/node-api.ts';
 import { ACK_HEADER, DATA_HEADERS, type DataAnswer, ETAG_HEADER, POSITION_HEADER, REPLAYED_HEADER, STEP_HEADER, isOk, writtenAnswer } from '../answer/data-answer.ts';
 import { rangeOf } from '../answer/json-value.ts';
+import { IDEMPOTENCY_HEADER } from '../request/repeatable-request.ts';
+import type { DataRequest } from './data-request.ts';
 
 /** Marks a request as passed on once already; its value is the id of the node that did it. */
 export const FORWARDED_HEADER = 'shiplog-forwarded';
@@ -13,12 +16,12 @@ export const CLUSTER_HEADER = 'shiplog-cluster';
 
 /** Host is the transport's business: it has to name the primary. Browser headers were judged here. */
 export function passedHeadersOf(headers: IncomingHttpHeaders): Readonly<Record<string, string>> {
-  const passed: Record<string, string> = {};
-  for (const name of REQUEST_HEADERS) {
-    const value = headers[name];
-    if (typeof value === 'string') passed[name] = value;
-  }
-  return passed;
+  return Object.fromEntries(REQUEST_HEADERS.flatMap((name) => (typeof headers[name] === 'string' ? [[name, headers[name]]] : [])));
+}
+
+export function passedWrite({ head, target, idempotencyKey }: DataRequest, body: ByteRange | undefined): PassedWrite {
+  const headers = idempotencyKey === undefined ? head.passedHeaders : { ...head.passedHeaders, [IDEMPOTENCY_HEADER]: idempotencyKey };
+  return { method: head.method, target, headers, body: body?.bytes.subarray(body.start, body.end) };
 }
 
 /** The primary's answer, without what belongs to one connection. @param visible for an answer that names no position. */

@@ -1,18 +1,17 @@
 /** `POST /incr/KEY`: adds to a number, and answers the result. */
-import { type ByteRange, textOf } from '../../base/operation-codec.ts';
-import type { Answering, DataContext } from './data-calls.ts';
+import { textOf } from '../../base/operation-codec.ts';
+import type { DataCalls } from './data-calls.ts';
 import type { DataRequest } from './data-request.ts';
-import { admitWrite, carryOutBodiless, refuseBody } from './write.ts';
+import { admitWrite, carryingOut, refuseBody } from './one-key.ts';
+import { Write } from './write.ts';
 
-export function incr(request: DataRequest, { node }: DataContext): Answering {
-  const key = textOf(admitIncrement(request));
-  return carryOutBodiless(request, node, { kind: 'increment', key, ...request.head.counting });
+export function incr(request: DataRequest, calls: DataCalls): void {
+  new Write(request, calls).begin(() => carryingOut(request, { kind: 'increment', key: textOf(request.key), ...request.head.counting }));
 }
 
 /** As `admitWrite`. */
-export function admitIncrement(request: DataRequest): ByteRange {
-  const key = admitWrite(request);
+export function admitIncrement(request: DataRequest): void {
+  admitWrite(request);
   void request.head.counting;
   refuseBody(request.head, 'how much to add is the parameter by');
-  return key;
 }

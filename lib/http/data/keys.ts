@@ -4,31 +4,26 @@ import { LIMITS } from '../../base/limits.ts';
 import { type Position, formatPosition } from '../../base/position.ts';
 import { formatDeadline } from '../../base/row.ts';
 import type { KeyList, KeyListRequest } from '../../node/node-api.ts';
-import { type DataAnswer, POSITION_HEADER, documentAnswer } from '../answer/data-answer.ts';
-import { reserveIfLarge } from '../answer/large-answer.ts';
+import { type DataAnswer, documentAnswer, withHeader } from '../answer/data-answer.ts';
 import type { ValueFormat } from '../request/media-type.ts';
 import { type Query, RANGE_PARAMETERS } from '../request/query.ts';
-import type { DataContext } from './data-calls.ts';
+import type { DataCalls } from './data-calls.ts';
 import type { DataRequest } from './data-request.ts';
 import { untilEverywhere, untilShown } from './until-shown.ts';
 
 const PAGE_PARAMETERS = ['after', 'reverse', 'limit', 'delimiter', 'values'] as const;
 export const KEYS_PARAMETERS = [...RANGE_PARAMETERS, ...PAGE_PARAMETERS, 'count'];
 
-export async function keys(request: DataRequest, { node, largeAnswers }: DataContext): Promise<DataAnswer> {
+export async function keys(request: DataRequest, { node, largeAnswers }: DataCalls): Promise<DataAnswer> {
   const { reading, query: asked, format } = request.head;
   const wanted = pageOf(asked, format);
   const isCount = asked.flag('count');
   const other = isCount ? PAGE_PARAMETERS.find((name) => asked.has(name)) : undefined;
   if (other !== undefined) throw new ShiplogError('bad-request', `count and ${other} don't go together: count is of all keys in a range`);
   if (asked.flag('values') && format !== 'json') throw new ShiplogError('bad-request', 'values come as JSON only: send Accept: application/json');
-  request.keep();
   await untilShown(request, node, reading);
-  const answer = (shown: Position, lines: () => string, document: () => object, link: Readonly<Record<string, string>> = {}): DataAnswer => {
-    const position = formatPosition(shown);
-    const text = format === 'json' ? `${JSON.stringify({ position, ...document() })}\n` : lines();
-    return documentAnswer(format, { [POSITION_HEADER]: position, ...link }, text, (body) => reserveIfLarge(largeAnswers, body));
-  };
+  const answer = (position: Position, lines: () => string, document: () => object): DataAnswer =>
+    documentAnswer(format, position, format === 'json' ? `${JSON.stringify({ position: formatPosition(position), ...document() })}\n` : lines(), largeAnswers);
   if (isCount) {
     const { position, count } = await node.countKeys(wanted);
     await untilEverywhere(node, reading, position.lsn, '');
@@ -37,8 +32,8 @@ export async function keys(request: DataRequest, { node, largeAnswers }: DataCon
   const page = await node.listKeys(wanted);
   await untilEverywhere(node, reading, page.position.lsn, '');
   const next = page.isLast ? undefined : page.entries.at(-1)!.key;
-  const link = next === undefined ? {} : { Link: `<${nextTarget(asked, next)}>; rel="next"` };
-  return answer(page.position, () => page.entries.map(({ key }) => `${encodeKey(key)}\n`).join(''), () => documentOf(page, wanted, next), link);
+  const listed = answer(page.position, () => page.entries.map(({ key }) => `${encodeKey(key)}\n`).join(''), () => documentOf(page, wanted, next));
+  return next === undefined ? listed : withHeader(listed, 'Link', `<${nextTarget(asked, next)}>; rel="next"`);
 }
 
 function documentOf({ entries }: KeyList, { delimiter }: KeyListRequest, next: string | undefined): object {

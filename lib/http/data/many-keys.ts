@@ -2,19 +2,13 @@
 import { ShiplogError } from '../../base/errors.ts';
 import { type DocumentShape, checkFields, kindOf, parseJsonObject } from '../../base/json-document.ts';
 import type { ByteRange } from '../../base/operation-codec.ts';
-import type { DataRequest } from './data-request.ts';
+import type { BodyBounds } from './data-request.ts';
 
 /** More than there can be: up to here a list that is too long is told so. */
 export const ENTRIES_PER_ITEM = 16;
 
-/** @throws ShiplogError `batch-too-large`, or as `DataRequest.body`. */
-export function bodyOf(request: DataRequest, bytesMax: number): ReturnType<DataRequest['body']> {
-  // Whatever is no encoding of text, and no other charset: JSON is what it has to be.
-  void request.head.bodyKind;
-  return request.body({
-    bytesMax,
-    tooLarge: (got) => new ShiplogError('batch-too-large', `the body has ${got}, expected at most ${bytesMax} bytes: send several requests, or use POST /import`),
-  });
+export function boundsOf(bytesMax: number): BodyBounds {
+  return { bytesMax, tooLarge: (got) => new ShiplogError('batch-too-large', `the body has ${got}, expected at most ${bytesMax} bytes: send several requests, or use POST /import`) };
 }
 
 /** Reads the list that is the only field of a body. @throws ShiplogError `bad-request`, `batch-too-large`, or as `parseJsonObject`. */

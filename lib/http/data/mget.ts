@@ -5,34 +5,33 @@ import type { ByteRange } from '../../base/operation-codec.ts';
 import { formatPosition } from '../../base/position.ts';
 import { formatDeadline } from '../../base/row.ts';
 import type { NodeApi, ReadResult } from '../../node/node-api.ts';
-import { type DataAnswer, POSITION_HEADER, documentAnswer } from '../answer/data-answer.ts';
-import { LARGE_ANSWER_BYTES, checkRoomForJson, reserveIfLarge, untilTurn } from '../answer/large-answer.ts';
+import { type DataAnswer, documentAnswer } from '../answer/data-answer.ts';
+import { LARGE_ANSWER_BYTES, checkRoomForJson, untilTurn } from '../answer/large-answer.ts';
 import { type DocumentShape, checkKey } from '../../base/json-document.ts';
-import type { DataContext } from './data-calls.ts';
+import type { DataCalls } from './data-calls.ts';
 import type { DataRequest } from './data-request.ts';
-import { ENTRIES_PER_ITEM, bodyOf, listOf } from './many-keys.ts';
+import { ENTRIES_PER_ITEM, boundsOf, listOf } from './many-keys.ts';
 import { untilEverywhere, untilShown } from './until-shown.ts';
 
-export async function mget(request: DataRequest, context: DataContext): Promise<DataAnswer> {
-  const { reading } = request.head;
+export async function mget(request: DataRequest, calls: DataCalls): Promise<DataAnswer> {
   request.keep();
-  const keys = keysIn(await bodyOf(request, LIMITS.readBodyBytesMax));
-  await untilShown(request, context.node, reading);
-  return answerWith(keys, request, context);
+  const keys = keysIn(await request.body(BOUNDS));
+  await untilShown(request, calls.node, request.head.reading);
+  return answerWith(keys, request, calls);
 }
 
 /** In one turn: the values and the position are of one state. @param hasTurn what takes long to answer has waited for others. */
-function answerWith(keys: readonly string[], request: DataRequest, context: DataContext, hasTurn = false): DataAnswer | Promise<DataAnswer> {
-  const { node, clock, largeAnswers } = context;
+function answerWith(keys: readonly string[], request: DataRequest, calls: DataCalls, hasTurn = false): DataAnswer | Promise<DataAnswer> {
+  const { node, clock, largeAnswers } = calls;
   const values = readWithin(node, keys);
   const length = values.reduce((sum, found) => sum + (found?.value.length ?? 0), 0);
   if (length >= LARGE_ANSWER_BYTES) {
-    if (!hasTurn) return untilTurn(request, clock).then(() => answerWith(keys, request, context, true));
+    if (!hasTurn) return untilTurn(request.requester, clock).then(() => answerWith(keys, request, calls, true));
     checkRoomForJson(largeAnswers, length);
   }
-  const position = formatPosition(node.visiblePosition());
+  const position = node.visiblePosition();
   const waiting = keys.flatMap((key, index) => untilEverywhere(node, request.head.reading, values[index]?.position.lsn, key) ?? []);
-  const answer = (): DataAnswer => documentAnswer('json', { [POSITION_HEADER]: position }, `{"position":"${position}","values":[${values.map((found, index) => shownText(keys[index]!, found)).join(',')}]}\n`, (body) => reserveIfLarge(largeAnswers, body));
+  const answer = (): DataAnswer => documentAnswer('json', position, `{"position":"${formatPosition(position)}","values":[${values.map((found, index) => shownText(keys[index]!, found)).join(',')}]}\n`, largeAnswers);
   return waiting.length === 0 ? answer() : Promise.all(waiting).then(answer);
 }
 
@@ -57,6 +56,7 @@ function readWithin(node: NodeApi, keys: readonly string[]): readonly (ReadResul
 }
 
 const SHAPE: DocumentShape = { depthMax: 2, entriesMax: ENTRIES_PER_ITEM * LIMITS.readKeysMax };
+const BOUNDS = boundsOf(LIMITS.readBodyBytesMax);
 const EXAMPLE = '{"keys":["one","two"]}';
 
 /** @throws ShiplogError saying which key is wrong, and how. */

@@ -3,7 +3,7 @@ import type { Position } from '../../base/position.ts';
 import type { NodeApi } from '../../node/node-api.ts';
 import type { Freshness } from '../request/parameters.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
-import type { Requester } from './data-request.ts';
+import type { WaitingRequest } from './data-request.ts';
 
 /** Whether reads here show the position by now. */
 export function isShown(node: NodeApi, position: Position): boolean {
@@ -19,9 +19,9 @@ export function isFresh(node: NodeApi, { min, isSure }: Freshness): boolean {
 /**
  * Resolves once the node shows what the request asks for: a position, or all that was answered. Whoever leaves meanwhile waits no longer, and
  * nothing comes of the request: a client that gave up has looked what became of its write, and must not find it minutes later.
- * @throws ClientGoneError; ShiplogError as `NodeApi.waitFor`, `StepReadsApi.untilSure` and `Requester.checkAccess`.
+ * @throws ClientGoneError; ShiplogError as `NodeApi.waitFor`, `StepReadsApi.untilSure` and `RequestHead.checkAccess`.
  */
-export async function untilShown(requester: Requester, node: NodeApi, freshness: Freshness): Promise<void> {
+export async function untilShown({ head, requester }: WaitingRequest, node: NodeApi, freshness: Freshness): Promise<void> {
   if (isFresh(node, freshness)) return;
   const { min, waitMs, isSure } = freshness;
   const leaving = new AbortController();
@@ -33,7 +33,7 @@ export async function untilShown(requester: Requester, node: NodeApi, freshness:
     stay();
   }
   leaving.signal.throwIfAborted();
-  requester.checkAccess();
+  head.checkAccess(requester.access());
 }
 
 /**

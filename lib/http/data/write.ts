@@ -1,83 +1,93 @@
-/** What puts and deletes of one key have in common. */
-import { ShiplogError, unreachable } from '../../base/errors.ts';
+/**
+ * The way of every write: it is read, then carried out here, passed on to the primary, or its client is sent there.
+ * Nearly all take that way in one turn, without a promise.
+ */
+import type { EpochHistory } from '../../base/epoch-history.ts';
+import { assert } from '../../base/errors.ts';
 import type { ByteRange } from '../../base/operation-codec.ts';
-import { formatPosition } from '../../base/position.ts';
-import type { NodeApi, WantedOperation, WriteResult } from '../../node/node-api.ts';
-import { type DataAnswer, POSITION_HEADER, countedAnswer, noSuchKey, preconditionFailed, problemAnswer, replayedAnswer, writtenAnswer } from '../answer/data-answer.ts';
-import { decodeKey } from '../request/key.ts';
-import { checkIdempotencyKey, repeatableRequest } from '../request/repeatable-request.ts';
-import { refuseBareQuestionMark } from '../request/request-target.ts';
-import type { RequestHead } from '../request/request-head.ts';
-import type { DataRequest } from './data-request.ts';
-import { type PendingPut, ToldWrite } from './pending-put.ts';
+import type { Position } from '../../base/position.ts';
+import type { ForwardListener, ForwardedResponse, NodeApi, WriteListener, WriteResult, WriteRoute } from '../../node/node-api.ts';
+import { type DataAnswer, putAnswer, writtenAnswer } from '../answer/data-answer.ts';
+import type { DataCalls } from './data-calls.ts';
+import type { BodyBounds, DataRequest } from './data-request.ts';
+import { passedWrite, relayedAnswer } from './forwarded-write.ts';
 import { untilShown } from './until-shown.ts';
-import { isLocal, passOn } from './write-route.ts';
+import { checkForwarded, redirectTo, routeAtOnce, routeOfWrite } from './write-route.ts';
 
-/** Judges all but the body, in the order in which it is told. @returns the key. @throws ShiplogError */
-export function admitWrite({ head, key, method }: DataRequest): ByteRange {
-  if (head.search !== '') refuseBareQuestionMark(head.search);
-  void head.writing;
-  void head.expiry;
-  const decoded = decodeKey(key);
-  if (method !== 'DELETE') void head.bodyKind;
-  void head.writeCondition;
-  checkIdempotencyKey(head);
-  return decoded;
-}
+/** Carries a write out on this node, and has `write` told what became of it. Does not throw. */
+export type CarryOut = (node: NodeApi, write: Write) => void;
+/** Also on a replica, which passes on nothing that makes no sense. @param body undefined where the call takes none. @throws ShiplogError */
+export type ReadWrite = (request: DataRequest, body: ByteRange | undefined) => CarryOut;
 
-/** @param hint where its content belongs. @throws ShiplogError `bad-request`. */
-export function refuseBody({ headers }: RequestHead, hint: string): void {
-  if ((headers['content-length'] ?? '0') !== '0' || headers['transfer-encoding'] !== undefined) throw new ShiplogError('bad-request', `the request has a body, expected none: ${hint}`);
-}
+export class Write implements WriteListener, ForwardListener {
+  readonly #request: DataRequest;
+  readonly #calls: DataCalls;
+  #carryOut!: CarryOut;
 
-/** Carries out a write whose head says all: at once where that is possible. */
-export function carryOutBodiless(request: DataRequest, node: NodeApi, operation: WantedOperation): PendingPut | Promise<DataAnswer> {
-  const atOnce = carryOutAtOnce(request, node, () => operation);
-  if (atOnce !== undefined) return atOnce;
-  request.keep();
-  return carryOut(request, node, operation, undefined);
-}
+  constructor(request: DataRequest, calls: DataCalls) {
+    this.#request = request;
+    this.#calls = calls;
+  }
 
-/** Without a promise, where nothing has to be asked or waited for before it. @returns undefined where something has. */
-export function carryOutAtOnce(request: DataRequest, node: NodeApi, operationIn: () => WantedOperation): PendingPut | undefined {
-  const { writing, writeCondition } = request.head;
-  if (writing.min !== undefined || !isLocal(request, node)) return undefined;
-  const operation = operationIn();
-  const repeatable = repeatableRequest(request, contentOf(operation));
-  return new ToldWrite((listener) => node.tell(operation, writeCondition, listener, writing.durability, repeatable), (result) => answerToWrite(result, operation, request.head, node));
-}
+  /** @param bounds undefined where the call takes no body. @throws ShiplogError where it is refused at once. */
+  begin(read: ReadWrite, bounds?: BodyBounds): void {
+    const request = this.#request;
+    const { head, requester, call } = request;
+    const route = requester.readBody === undefined && head.writing.min === undefined ? routeAtOnce(this.#calls.node) : undefined;
+    if (route?.kind !== 'local') request.keep();
+    if (route === undefined || route.kind === 'redirect') return void this.#inSteps(read, bounds).catch((error: unknown) => this.onFailed(error));
+    checkForwarded(head, route, this.#calls.node);
+    const body = bounds && (request.body(bounds) as ByteRange);
+    this.#carryOut = read(request, body);
+    // Not those that are passed on: where the way to the primary breaks, they could change places.
+    request.isQueued = route.kind === 'local' && call.mayQueue?.(head) === true;
+    this.#follow(route, body);
+  }
 
-/** @param body as it came, for the node that has to do it. */
-export async function carryOut(request: DataRequest, node: NodeApi, operation: WantedOperation, body: ByteRange | undefined): Promise<DataAnswer> {
-  const { writing, writeCondition } = request.head;
-  if (writing.min !== undefined) await untilShown(request, node, writing);
-  const answer = await passOn(request, node, body);
-  if (answer !== undefined) return answer;
-  return answerToWrite(await node.write(operation, writeCondition, writing.durability, repeatableRequest(request, contentOf(operation))), operation, request.head, node);
-}
+  async #inSteps(read: ReadWrite, bounds: BodyBounds | undefined): Promise<void> {
+    const request = this.#request;
+    const { node } = this.#calls;
+    // A node that can't take a write says so before the upload.
+    const before = bounds && (await routeOfWrite(request, node));
+    if (before?.kind === 'redirect') return this.#follow(before, undefined);
+    const body = bounds && (await request.body(bounds));
+    this.#carryOut = read(request, body);
+    await untilShown(request, node, request.head.writing);
+    this.#follow(await routeOfWrite(request, node), body);
+  }
 
-function contentOf(operation: WantedOperation): string {
-  return `${operation.kind} ${operation.key}\0${operation.kind === 'put' || operation.kind === 'timed-put' ? operation.value : ''}`;
-}
+  #follow(route: WriteRoute, body: ByteRange | undefined): void {
+    const request = this.#request;
+    const { node } = this.#calls;
+    if (route.kind === 'local') this.#carryOut(node, this);
+    else if (route.kind === 'forward') node.forward(route.primaryUrl, passedWrite(request, body), this, request.head.writing.durability);
+    else this.tell(redirectTo(route.primaryUrl, request.target, node));
+  }
 
-function answerToWrite(result: WriteResult, operation: WantedOperation, head: RequestHead, node: NodeApi): DataAnswer {
-  const answer = firstAnswerTo(result, operation, head, node);
-  return result.isReplayed === true ? replayedAnswer(answer) : answer;
-}
+  tell(answer: DataAnswer): void {
+    this.#calls.tell(this.#request, answer);
+  }
 
-function firstAnswerTo(result: WriteResult, operation: WantedOperation, head: RequestHead, node: NodeApi): DataAnswer {
-  const visible = node.visiblePosition();
-  const isPut = operation.kind !== 'delete';
-  switch (result.outcome) {
-    case 'written':
-      return result.count === undefined ? writtenAnswer(result, isPut, visible) : countedAnswer(result, result.count, head.format, visible);
-    case 'precondition-failed':
-      // Conditions count only where the request would succeed without them (RFC 9110, 13.2.1).
-      if (result.current !== null || isPut) return preconditionFailed(result.current, 'text', visible);
-      return problemAnswer(noSuchKey(operation.key), visible, { [POSITION_HEADER]: formatPosition(visible) });
-    case 'absent':
-      return problemAnswer(noSuchKey(operation.key), visible, { [POSITION_HEADER]: formatPosition(visible) });
-    default:
-      return unreachable(result);
+  onFailed(error: unknown): void {
+    this.#calls.fail(this.#request, error);
+  }
+
+  onWritten(lsn: number, history: EpochHistory): void {
+    this.onPut(history.positionOf(lsn));
+  }
+
+  onPut(position: Position): void {
+    this.tell(putAnswer(position));
+  }
+
+  onOther(result: WriteResult): void {
+    assert(result.outcome === 'written', 'a put without a condition is written');
+    this.tell(writtenAnswer(result, true, this.#calls.node.visiblePosition()));
+  }
+
+  onAnswer(answer: ForwardedResponse | 'local'): void {
+    const { node } = this.#calls;
+    if (answer === 'local') this.#carryOut(node, this);
+    else this.tell(relayedAnswer(answer, node.visiblePosition()));
   }
 }

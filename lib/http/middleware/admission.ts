@@ -28,8 +28,8 @@ export function admission({ access, certificates, lingering }: RouteOptions, wri
     // What has no route is nobody's: it is answered 404 or 405.
     const needed = scopeOf(ctx.method, target.route) ?? 'open';
     certificates?.check(req.socket, needed);
-    ctx.state.checkAccess = () => access().check(req.headers.authorization, needed);
-    ctx.state.checkAccess();
+    ctx.state.access = access;
+    access().check(req.headers.authorization, needed);
     if (req.method !== 'GET' && req.method !== 'HEAD') writes.check(req.headers, target.authority);
     return next();
   };

@@ -1,11 +1,9 @@
 /** The outermost middleware: whatever happens inside, one proper answer goes out. */
-import { isShiplogError } from '../../base/errors.ts';
 import { formatPosition } from '../../base/position.ts';
 import type { NodeApi } from '../../node/node-api.ts';
 import { ETAG_HEADER, POSITION_HEADER, positionAfterProblem } from '../answer/data-answer.ts';
 import type { HttpContext, HttpMiddleware, RouteOptions } from '../http-context.ts';
-import { type FailedRequest, logFailure } from '../answer/failure-log.ts';
-import { problemOf } from '../answer/problem.ts';
+import { logIfInternal, problemOf } from '../answer/problem.ts';
 import { announcesBody } from '../request/request-body.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 import { type RequestTarget, isDataTarget } from '../request/request-target.ts';
@@ -19,14 +17,13 @@ export function answers({ node, logger, lingering }: RouteOptions): HttpMiddlewa
     try {
       await next();
     } catch (error) {
+      if (!(error instanceof ClientGoneError)) logIfInternal(logger, { method: ctx.method, route: (ctx.state.target as RequestTarget | undefined)?.route }, error);
       if (error instanceof ClientGoneError || ctx.res.headersSent) {
         // Nobody left to tell, or half an answer is out: only the end of the connection can tell the truth.
-        if (!(error instanceof ClientGoneError)) logFailure(logger, requestOf(ctx), error);
         ctx.respond = false;
         ctx.res.destroy();
         return;
       }
-      if (!isShiplogError(error) || error.status === 500) logFailure(logger, requestOf(ctx), error);
       showProblem(ctx, error, node);
     }
     if (ctx.respond !== false && (lingering.isLast(ctx.req) || (!ctx.req.complete && announcesBody(ctx.req)))) {
@@ -47,8 +44,4 @@ function showProblem(ctx: HttpContext, error: unknown, node: NodeApi): void {
   // Undefined where the request was refused before its target was understood.
   const target = ctx.state.target as RequestTarget | undefined;
   if (target !== undefined && isDataTarget(target)) ctx.set(POSITION_HEADER, formatPosition(positionAfterProblem(error, node.visiblePosition())));
-}
-
-function requestOf(ctx: HttpContext): FailedRequest {
-  return { method: ctx.method, route: (ctx.state.target as RequestTarget | undefined)?.route };
 }

@@ -50,7 +50,7 @@ export function judgeRead(headers: IncomingHttpHeaders, position: Position, form
   return 'send';
 }
 
-const JSON_SUFFIX = '+json';
+export const JSON_SUFFIX = '+json';
 /** Of a write without such headers. */
 export const UNCONDITIONAL: WriteCondition = {};
 /** As Apache, Caddy and Jetty add it, inside the quotes. */

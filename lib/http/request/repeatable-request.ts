@@ -16,22 +16,14 @@ const ID_LENGTH = 32;
 const FINGERPRINT_LENGTH = 16;
 
 /** @throws ShiplogError `bad-request`. */
-export function checkIdempotencyKey({ headers }: Pick<RequestHead, 'headers'>): void {
-  const key = headers[IDEMPOTENCY_HEADER];
-  if (key === undefined || (typeof key === 'string' && KEY.test(key))) return;
-  throw new ShiplogError('bad-request', `Idempotency-Key has ${key.length} characters or one that is no visible ASCII, expected 1 to 255 of these`);
-}
-
-/** What `checkIdempotencyKey` has let pass. */
-export function idempotencyKeyIn({ headers }: Pick<RequestHead, 'headers'>): string | undefined {
-  const key = headers[IDEMPOTENCY_HEADER];
-  return typeof key === 'string' ? key : undefined;
+export function checkIdempotencyKey({ idempotencyKey: key }: RequestHead): void {
+  if (key !== undefined && !KEY.test(key)) throw new ShiplogError('bad-request', `Idempotency-Key has ${key.length} characters or one that is no visible ASCII, expected 1 to 255 of these`);
 }
 
 /** Undefined where it does not have such a key. @param content what it wants to be written, and where. */
-export function repeatableRequest({ method, head, idempotencyKey }: DataRequest, content: string | Buffer): RepeatableRequest | undefined {
+export function repeatableRequest({ head, idempotencyKey }: DataRequest, content: string | Buffer): RepeatableRequest | undefined {
   if (idempotencyKey === undefined) return undefined;
-  const terms = `["${method}",${head.terms}]`;
+  const terms = `["${head.method}",${head.terms}]`;
   const request = typeof content === 'string' ? terms + content : Buffer.concat([Buffer.from(terms), content]);
   return { requestId: hash('sha256', idempotencyKey).slice(0, ID_LENGTH), fingerprint: hash('sha256', request).slice(0, FINGERPRINT_LENGTH) };
 }

@@ -2,8 +2,10 @@ import type { IncomingHttpHeaders } from 'node:http';
 
 import { type Expiry, parseTtl } from '../../base/expiry.ts';
 import type { WriteCondition } from '../../node/node-api.ts';
-import { FORWARDED_HEADER, passedHeadersOf } from '../data/forwarded-write.ts';
-import { UNCONDITIONAL, writeConditionOf } from './conditions.ts';
+import type { AccessGuard } from '../access/access-guard.ts';
+import { scopeOf } from '../access/route-scopes.ts';
+import { passedHeadersOf } from '../data/forwarded-write.ts';
+import { writeConditionOf } from './conditions.ts';
 import { type ValueFormat, negotiateFormat } from './media-type.ts';
 import { type Counting, countingOf } from './counting.ts';
 import { type DataParameters, READ_PARAMETERS, WRITE_PARAMETERS, parametersOf } from './parameters.ts';
@@ -12,15 +14,18 @@ import { IDEMPOTENCY_HEADER } from './repeatable-request.ts';
 import { type BodyKind, bodyKindOf } from './value.ts';
 
 /**
- * Query and headers of a data request. What they mean is worked out when somebody asks, and once: a client sends the same head
+ * A data request without its key and body. What they mean is worked out when somebody asks, and once: a client sends the same head
  * again and again, and a connection that notices keeps this one. Each part throws a ShiplogError where it can't be understood.
  */
 export class RequestHead {
+  readonly method: string;
+  readonly route: string;
   /** From the question mark on, still encoded; empty where there is none. */
   readonly search: string;
   /** Names in lower case. */
   readonly headers: IncomingHttpHeaders;
   readonly isConditional: boolean;
+  readonly idempotencyKey: string | undefined;
   /** Parameters that only this call has. */
   readonly #ownParameters: readonly string[];
   #query: Query | undefined;
@@ -33,13 +38,22 @@ export class RequestHead {
   #bodyKind: BodyKind | undefined;
   #passedHeaders: Readonly<Record<string, string>> | undefined;
   #terms: string | undefined;
-  #isPlainWrite: boolean | undefined;
+  #admittedBy: AccessGuard | undefined;
 
-  constructor(search: string, headers: IncomingHttpHeaders, ownParameters: readonly string[] = []) {
+  constructor(method: string, { route, parameters = [] }: { readonly route: string; readonly parameters?: readonly string[] }, search: string, headers: IncomingHttpHeaders) {
+    this.method = method;
+    this.route = route;
+    this.#ownParameters = parameters;
     this.search = search;
-    this.#ownParameters = ownParameters;
     this.headers = headers;
     this.isConditional = headers['if-match'] !== undefined || headers['if-none-match'] !== undefined;
+    this.idempotencyKey = headers[IDEMPOTENCY_HEADER] as string | undefined;
+  }
+
+  /** @throws ShiplogError `token-required` or `scope-required`. */
+  checkAccess(guard: AccessGuard): void {
+    if (guard !== this.#admittedBy) guard.check(this.headers.authorization, scopeOf(this.method, this.route)!);
+    this.#admittedBy = guard;
   }
 
   get query(): Query {
@@ -89,10 +103,5 @@ export class RequestHead {
   /** What goes on to the primary where this node is a replica. */
   get passedHeaders(): Readonly<Record<string, string>> {
     return (this.#passedHeaders ??= passedHeadersOf(this.headers));
-  }
-
-  /** A write that is only to be stored, as durably as it says. */
-  get isPlainWrite(): boolean {
-    return (this.#isPlainWrite ??= this.writing.min === undefined && this.writeCondition === UNCONDITIONAL && this.headers[IDEMPOTENCY_HEADER] === undefined && this.headers[FORWARDED_HEADER] === undefined);
   }
 }

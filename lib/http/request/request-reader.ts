@@ -17,10 +17,9 @@ import type { AccessGuard } from '../access/access-guard.ts';
 import { scopeOf } from '../access/route-scopes.ts';
 import type { WriteGuard } from '../access/write-guard.ts';
 import { DATA_CALLS, type DataCall } from '../data/data-calls.ts';
-import type { DataMethod } from '../data/data-request.ts';
+import { DataRequest, type Requester } from '../data/data-request.ts';
 import { IDEMPOTENCY_KEY_LENGTH_MAX } from './repeatable-request.ts';
 import { RequestHead } from './request-head.ts';
-import { type RequestSource, SocketRequest } from './socket-request.ts';
 
 /** Why a request is not framed here, or not let in: those who refuse it have their home behind node:http. */
 export const FOREIGN_REASONS = [
@@ -44,15 +43,15 @@ export const BODY_BYTES_MAX = 1 * MIB;
 /** Of one connection: a client sends the same fields with every request, so the last ones are remembered. */
 export class RequestReader {
   readonly #headBytesMax: number;
-  readonly #source: RequestSource;
+  readonly #requester: Requester;
   /** The present one: there is another when the configuration changes. */
   readonly #guard: () => WriteGuard;
   /** By the beginning of their requests. */
   readonly #remembered: (Remembered | undefined)[] = [];
 
-  constructor(headBytesMax: number, source: RequestSource, guard: () => WriteGuard) {
-    this.#headBytesMax = headBytesMax;
-    this.#source = source;
+  constructor(headBytesMax: number, requester: Requester, guard: () => WriteGuard) {
+    this.#headBytesMax = Math.min(HEAD_BYTES_MAX, headBytesMax);
+    this.#requester = requester;
     this.#guard = guard;
   }
 
@@ -60,7 +59,7 @@ export class RequestReader {
    * @param bytes of the connection; the request begins at `index`. Its body may end beyond them.
    * @returns `partial` where more bytes may make a request of it.
    */
-  next(bytes: Buffer, index: number): SocketRequest | ForeignReason | 'partial' {
+  next(bytes: Buffer, index: number): DataRequest | ForeignReason | 'partial' {
     const start = startAt(bytes, index);
     if (start === undefined) return this.#unfinished(bytes, index);
     const keyStart = index + start.bytes.length;
@@ -78,7 +77,7 @@ export class RequestReader {
     const { head, fields } = remembered;
     const refusal = this.#refusal(fields, start);
     if (refusal !== undefined) return refusal;
-    const request = new SocketRequest(start, head, this.#source, bytes, index, keyStart, keyEnd, bodyStart, bodyStart + fields.bodyBytes);
+    const request = new DataRequest(start.call, head, this.#requester, bytes, keyStart, keyEnd, bodyStart, bodyStart + fields.bodyBytes);
     if (remembered.behindName !== undefined) request.idempotencyKey = bytes.toString('latin1', keyEnd + remembered.rest.length, bodyStart - remembered.behindName.length);
     return request;
   }
@@ -94,7 +93,7 @@ export class RequestReader {
     if (fields === undefined) return this.#unfinished(bytes, index);
     if (typeof fields === 'string') return fields;
     const end = fieldsStart + fields.bytes.length;
-    return { ...partsOf(bytes.subarray(keyEnd, end)), head: new RequestHead(bytes.toString('latin1', keyEnd, searchEnd), fields.headers, start.call.parameters), fields };
+    return { ...partsOf(bytes.subarray(keyEnd, end)), head: new RequestHead(start.method, start.call, bytes.toString('latin1', keyEnd, searchEnd), fields.headers), fields };
   }
 
   /** Undefined where their end is not there yet. */
@@ -108,7 +107,7 @@ export class RequestReader {
 
   /** Judged once for each guard, as long as the fields are the same. */
   #refusal(fields: Fields, { method, scope }: Start): ForeignReason | undefined {
-    const access = this.#source.access();
+    const access = this.#requester.access();
     if (fields.admittedBy !== access) {
       if (!access.allows(fields.headers.authorization, scope)) return 'token';
       fields.admittedBy = access;
@@ -135,7 +134,7 @@ export class RequestReader {
 interface Start {
   readonly index: number;
   readonly call: DataCall;
-  readonly method: DataMethod;
+  readonly method: string;
   readonly scope: Scope | 'open';
   readonly takesKey: boolean;
   readonly takesBody: boolean;
@@ -143,7 +142,7 @@ interface Start {
   readonly bytes: Buffer;
 }
 
-const STARTS: readonly Start[] = DATA_CALLS.flatMap((call) => call.methods.flatMap((method) => (method === 'GET' ? (['GET', 'HEAD'] as const) : [method])).map((method) => ({ call, method }))).map(({ call, method }, index) => {
+const STARTS: readonly Start[] = DATA_CALLS.flatMap((call) => call.methods.flatMap((method) => (method === 'GET' ? ['GET', 'HEAD'] : [method])).map((method) => ({ call, method }))).map(({ call, method }, index) => {
   const text = `${method} ${call.route}`;
   return { index, call, method, scope: scopeOf(method, call.route)!, takesKey: call.route.endsWith('/'), takesBody: call.bodies !== 'none', text, bytes: Buffer.from(text) };
 });
@@ -155,7 +154,7 @@ const VERSION = Buffer.from(' HTTP/1.1\r\n');
 const CRLF = Buffer.from('\r\n');
 const EMPTY_LINE = Buffer.from('\r\n\r\n');
 /** By byte, whether it may be there. What is not ASCII has to be escaped: node:http says so. */
-export const IN_KEY = allBut('?#');
+const IN_KEY = allBut('?#');
 const IN_QUERY = allBut('#');
 const VISIBLE = allBut('');
 
@@ -168,16 +167,16 @@ function startAt(bytes: Buffer, index: number): Start | undefined {
   return undefined;
 }
 
-export function standsAt(bytes: Buffer, index: number, expected: Buffer): boolean {
+function standsAt(bytes: Buffer, index: number, expected: Buffer): boolean {
   if (index + expected.length > bytes.length) return false;
   for (let at = 0; at < expected.length; at += 1) if (bytes[index + at] !== expected[at]) return false;
   return true;
 }
 
-/** @returns the first index from `index` on whose byte is not in `set`; or `end`. */
-export function endOf(set: Uint8Array, bytes: Buffer, index: number, end = bytes.length): number {
+/** @returns the first index from `index` on whose byte is not in `set`, or their end. */
+function endOf(set: Uint8Array, bytes: Buffer, index: number): number {
   let at = index;
-  while (at < end && set[bytes[at]!] === 1) at += 1;
+  while (at < bytes.length && set[bytes[at]!] === 1) at += 1;
   return at;
 }
 

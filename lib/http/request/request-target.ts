@@ -14,8 +14,8 @@ export interface RequestTarget {
   readonly route: string;
   /** The key, still percent-encoded, one character per byte; undefined where the path carries none. */
   readonly rawKey: string | undefined;
-  /** After the `?`, still encoded; empty where there is none. */
-  readonly query: string;
+  /** From the question mark on, still encoded; empty where there is none. */
+  readonly search: string;
   /** `host:port` of a target in absolute form; it counts instead of the Host header (RFC 9112, 3.2.2). */
   readonly authority: string | undefined;
 }
@@ -40,14 +40,6 @@ export function isDataTarget(target: RequestTarget): boolean {
   return target.rawKey !== undefined || BULK_ROUTES.has(target.route);
 }
 
-/**
- * Refuses a question mark behind a key that no parameter follows: it was meant as a part of the key, and another key would be written.
- * @throws ShiplogError `unknown-parameter`, as where something follows.
- */
-export function refuseBareQuestionMark(search: string): void {
-  if (/^\?&*$/.test(search)) throw new ShiplogError('unknown-parameter', 'the target ends with a question mark and has no parameter; a question mark inside a key is written %3F');
-}
-
 const SLASH = 0x2f;
 const DATA_ROUTES: ReadonlySet<string> = new Set(['/get/', '/set/', '/del/', '/touch/', '/incr/']);
 /** Many keys in one request. */
@@ -61,13 +53,11 @@ function fromPath(raw: string, authority: string | undefined): RequestTarget {
   }
   const mark = raw.indexOf('?');
   const path = mark === -1 ? raw : raw.slice(0, mark);
-  const query = mark === -1 ? '' : raw.slice(mark + 1);
+  const search = raw.slice(path.length);
 
   const prefix = path.slice(0, path.indexOf('/', 1) + 1);
-  if (DATA_ROUTES.has(prefix)) {
-    return { raw, route: prefix, rawKey: path.slice(prefix.length), query, authority };
-  }
-  return { raw, route: routeOf(path), rawKey: undefined, query, authority };
+  if (DATA_ROUTES.has(prefix)) return { raw, route: prefix, rawKey: path.slice(prefix.length), search, authority };
+  return { raw, route: routeOf(path), rawKey: undefined, search, authority };
 }
 
 function routeOf(path: string): string {

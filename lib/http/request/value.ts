@@ -8,6 +8,7 @@ import { ShiplogError } from '../../base/errors.ts';
 import { valueTooLarge } from '../../base/json-document.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
 import { type ByteRange, isText } from '../../base/operation-codec.ts';
+import type { BodyBounds } from '../data/data-request.ts';
 import { textInForm } from './form.ts';
 import { parseJsonString } from './json-string.ts';
 import { parseMediaType } from './media-type.ts';
@@ -36,14 +37,14 @@ export function bodyKindOf(headers: IncomingHttpHeaders): BodyKind {
   return essence === 'application/x-www-form-urlencoded' ? 'form' : 'text';
 }
 
-/** Longest body that can hold an acceptable value, in bytes: JSON writes a byte as up to six (`\\u0000`), a form as up to three (`%00`). */
-export function bodyBytesMax(kind: BodyKind): number {
-  return SPELLED_BYTES_MAX[kind] * LIMITS.valueBytesMax + (kind === 'text' ? 0 : KIB);
-}
+/** The longest body that can hold an acceptable value: JSON writes a byte as up to six (`\\u0000`), a form as up to three (`%00`). */
+export const VALUE_BOUNDS: Readonly<Record<BodyKind, BodyBounds>> = {
+  text: { bytesMax: LIMITS.valueBytesMax, tooLarge: valueTooLarge },
+  json: { bytesMax: 6 * LIMITS.valueBytesMax + KIB, tooLarge: bodyTooLarge },
+  form: { bytesMax: 3 * LIMITS.valueBytesMax + KIB, tooLarge: bodyTooLarge },
+};
 
-/** Of a body beyond `bodyBytesMax`: only where it is the value itself is its length that of the value. */
-export function bodyTooLarge(kind: BodyKind, got: string): ShiplogError {
-  if (kind === 'text') return valueTooLarge(got);
+function bodyTooLarge(got: string): ShiplogError {
   return new ShiplogError('value-too-large', `the body has ${got}, more than any value of at most ${LIMITS.valueBytesMax} bytes takes`);
 }
 
@@ -66,8 +67,6 @@ export function valueBytesOf(kind: BodyKind, body: ByteRange): ByteRange {
   const bytes = Buffer.from(decodeValue(kind, body.bytes.subarray(body.start, body.end)));
   return { bytes, start: 0, end: bytes.length };
 }
-
-const SPELLED_BYTES_MAX: Readonly<Record<BodyKind, number>> = { json: 6, form: 3, text: 1 };
 
 function decodeText(bytes: Buffer): string {
   const decoded = decodeUtf8(bytes);

@@ -2,22 +2,29 @@
 import type { Router } from '@koa/router';
 
 import type { DataAnswer } from '../answer/data-answer.ts';
+import { rangeOf } from '../answer/json-value.ts';
 import { ResponseWriter } from '../answer/response-writer.ts';
 import { DATA_CALLS } from '../data/data-calls.ts';
+import { type BodyBounds, DataRequest } from '../data/data-request.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
+import { readRequestBody } from '../request/request-body.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
-import { KoaRequest } from './koa-request.ts';
+import { requestOf, show } from './koa-request.ts';
 
 export function addDataRoutes(router: Router<HttpState>, { calls, clock, bodyIdleMs, stallMs }: RouteOptions): void {
   for (const call of DATA_CALLS) {
     router.register(call.route, [...call.methods], async (ctx: HttpContext): Promise<void> => {
       const reservation = calls.budgetOf(call).open();
+      const { promise, resolve } = Promise.withResolvers<DataAnswer | undefined>();
+      const { head, requester: client } = requestOf(ctx, call.parameters);
+      const requester = Object.assign(client, {
+        readBody: async (bounds: BodyBounds) => rangeOf(await readRequestBody(ctx.req, ctx.res, { reservation, clock, idleMs: bodyIdleMs, ...bounds })),
+        onAnswer: (_request: DataRequest, answer: DataAnswer | undefined) => resolve(answer && copyOf(answer)),
+      });
+      const key = Buffer.from(ctx.state.target.rawKey ?? '', 'latin1');
       try {
-        const answer = await new Promise<DataAnswer | undefined>((resolve) => {
-          const request = new KoaRequest(ctx, { reservation, clock, idleMs: bodyIdleMs }, call.parameters);
-          const known = calls.answer(call, request, { onAnswer: (_request, later) => resolve(later) });
-          if (known !== undefined) resolve(known);
-        });
+        calls.carryOut(new DataRequest(call, head, requester, key, 0, key.length, key.length, key.length));
+        const answer = await promise;
         if (answer === undefined) throw new ClientGoneError();
         if (answer.memory === undefined) show(ctx, answer);
         else await sendLarge(ctx, answer, new ResponseWriter(ctx.res, { clock, stallMs }));
@@ -29,10 +36,8 @@ export function addDataRoutes(router: Router<HttpState>, { calls, clock, bodyIdl
   }
 }
 
-export function show(ctx: HttpContext, { status, headers, body }: DataAnswer): void {
-  ctx.status = status;
-  ctx.set(headers);
-  if (headers['Content-Length'] !== undefined) ctx.body = Buffer.from(body.bytes.subarray(body.start, body.end));
+function copyOf({ status, headers, body, memory }: DataAnswer): DataAnswer {
+  return { status, headers, body: rangeOf(Buffer.from(body.bytes.subarray(body.start, body.end))), memory };
 }
 
 /** A client that takes nothing of it for a while is dropped. */
@@ -47,5 +52,5 @@ async function sendLarge(ctx: HttpContext, { status, headers, body, memory }: Da
   ctx.status = status;
   ctx.set(headers);
   ctx.respond = false;
-  if (await writer.write(body.bytes.subarray(body.start, body.end))) res.end();
+  if (await writer.write(body.bytes)) res.end();
 }

@@ -11,14 +11,14 @@ import { NDJSON_TYPE } from '../answer/progress-lines.ts';
 import { ResponseWriter } from '../answer/response-writer.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 import { untilShown } from '../data/until-shown.ts';
-import { KoaRequest } from './koa-request.ts';
+import { requestOf } from './koa-request.ts';
 
 export function addExportRoute(router: Router<HttpState>, options: StreamRouteOptions): void {
   const { node, streams } = options;
 
   router.get('/export', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
-    const request = new KoaRequest(ctx, undefined, ['prefix']);
+    const request = requestOf(ctx, ['prefix']);
     const prefix = request.head.query.get('prefix') ?? '';
     await untilShown(request, node, request.head.reading);
     ctx.set('Content-Type', NDJSON_TYPE);

@@ -12,28 +12,22 @@ import { ProgressLines } from '../answer/progress-lines.ts';
 import { ClientGoneError, RequestChunks } from '../request/request-chunks.ts';
 import { announcesBody } from '../request/request-body.ts';
 import { Query } from '../request/query.ts';
-import { untilShown } from '../data/until-shown.ts';
 import { bodyKindOf } from '../request/value.ts';
-import { redirectTo, routeOfWrite } from '../data/write-route.ts';
-import { show } from './data.ts';
-import { KoaRequest } from './koa-request.ts';
+import { redirectsToPrimary, requestOf } from './koa-request.ts';
 
 export function addImportRoutes(router: Router<HttpState>, options: RouteOptions): void {
   const { node, clock, streams, lingering, logger, requestBodies, bodyIdleMs } = options;
 
   router.post('/import', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
-    const request = new KoaRequest(ctx, undefined, ['skip', 'id']);
-    const { writing: { durability, ...freshness }, query } = request.head;
+    const request = requestOf(ctx, ['skip', 'id']);
+    const { writing: { durability }, query } = request.head;
     const skip = Number(query.matching('skip', /^\d{1,15}$/, 'a number of lines') ?? 0);
     const id = idIn(query);
     if (durability.ack === 'memory') throw new ShiplogError('bad-request', 'ack is memory, expected local, step, all, or a number of replicas: what an import counts as done is synced');
     bodyKindOf(ctx.req.headers);
     if (!announcesBody(ctx.req) && ctx.req.headers['content-length'] === undefined) throw new ShiplogError('length-required', 'the request has no body, expected lines of JSON (with curl: -T FILE -X POST)');
-    await untilShown(request, node, freshness);
-    // However long it is, it should travel once: a replica passes nothing on.
-    const redirect = redirectTo(await routeOfWrite(request, node), request, node);
-    if (redirect !== undefined) return show(ctx, redirect);
+    if (await redirectsToPrimary(ctx, request, node)) return;
     if (id !== undefined) await node.imports.supersede(id);
 
     const signal = streams.open(ctx.res);
@@ -63,7 +57,7 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
 
   router.get('/import', (ctx: HttpContext): void => {
     ctx.set(DATA_HEADERS);
-    const parameters = new Query(ctx.state.target.query);
+    const parameters = new Query(ctx.state.target.search.slice(1));
     const id = idIn(parameters);
     if (id === undefined || parameters.size !== 1) throw new ShiplogError('bad-request', 'name the import: /import?id=ID');
     const account = node.imports.account(id);

@@ -6,27 +6,21 @@ import { formatPosition } from '../../base/position.ts';
 import type { KeyRemoval } from '../../node/node-api.ts';
 import { DATA_HEADERS } from '../answer/data-answer.ts';
 import { ProgressLines } from '../answer/progress-lines.ts';
-import { untilShown } from '../data/until-shown.ts';
-import { redirectTo, routeOfWrite } from '../data/write-route.ts';
 import type { HttpContext, HttpState, StreamRouteOptions } from '../http-context.ts';
 import { RANGE_PARAMETERS } from '../request/query.ts';
-import { show } from './data.ts';
-import { KoaRequest } from './koa-request.ts';
+import { redirectsToPrimary, requestOf } from './koa-request.ts';
 
 export function addKeysRoute(router: Router<HttpState>, { node, clock, streams, logger, stallMs }: StreamRouteOptions): void {
   router.delete('/keys', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
-    const request = new KoaRequest(ctx, undefined, [...RANGE_PARAMETERS, 'all']);
-    const { writing: { durability, ...freshness }, query: asked } = request.head;
+    const request = requestOf(ctx, [...RANGE_PARAMETERS, 'all']);
+    const { writing: { durability }, query: asked } = request.head;
     const range = asked.keyTexts(RANGE_PARAMETERS);
     const isNarrow = Object.values(range).some((text) => text !== '');
     if (!isNarrow && asked.get('all') !== 'yes') throw new ShiplogError('bad-request', 'this would delete all keys: say so with all=yes, or name a prefix');
     if (isNarrow && asked.has('all')) throw new ShiplogError('bad-request', 'all goes with no prefix and no range: it means all keys');
     if (durability.ack === 'memory') throw new ShiplogError('bad-request', 'ack is memory, expected local, step, all, or a number of replicas: what counts as deleted is synced');
-    await untilShown(request, node, freshness);
-    // It may take longer than a replica waits for the primary.
-    const redirect = redirectTo(await routeOfWrite(request, node), request, node);
-    if (redirect !== undefined) return show(ctx, redirect);
+    if (await redirectsToPrimary(ctx, request, node)) return;
 
     const signal = streams.open(ctx.res, { hasWrites: true });
     const progress = new ProgressLines(ctx, clock, stallMs);

@@ -1,52 +1,37 @@
-import type { ByteRange } from '../../base/operation-codec.ts';
-import { rangeOf } from '../answer/json-value.ts';
-import type { BodyBounds, DataMethod, DataRequest } from '../data/data-request.ts';
+/** Requests of node:http as those know them that say what they mean. */
+import type { NodeApi } from '../../node/node-api.ts';
+import type { DataAnswer } from '../answer/data-answer.ts';
+import type { Client, WaitingRequest } from '../data/data-request.ts';
+import { untilShown } from '../data/until-shown.ts';
+import { redirectTo, routeOfWrite } from '../data/write-route.ts';
 import type { HttpContext } from '../http-context.ts';
-import { type RequestBodyOptions, readRequestBody } from '../request/request-body.ts';
-import { idempotencyKeyIn } from '../request/repeatable-request.ts';
 import { RequestHead } from '../request/request-head.ts';
 
-/** A request of node:http as plain data. */
-export class KoaRequest implements DataRequest {
-  readonly method: DataMethod;
-  readonly head: RequestHead;
-  readonly key: ByteRange;
-  readonly target: string;
-  readonly isWhole = false;
-  readonly idempotencyKey: string | undefined;
-  isQueued = false;
-  readonly #ctx: HttpContext;
-  readonly #bodyOptions: RequestBodyOptions | undefined;
+/** @param parameters those that only its route has */
+export function requestOf({ method, req, res, state: { target, access } }: HttpContext, parameters: readonly string[] = []): WaitingRequest {
+  const requester: Client = {
+    get isGone() {
+      return res.destroyed;
+    },
+    onGone(listener) {
+      res.once('close', listener);
+      return () => res.off('close', listener);
+    },
+    access,
+  };
+  return { head: new RequestHead(method, { route: target.route, parameters }, target.search, req.headers), requester };
+}
 
-  /** @param bodyOptions for those whose body is read as a whole. */
-  constructor(ctx: HttpContext, bodyOptions?: RequestBodyOptions, ownParameters?: readonly string[]) {
-    const { raw, query, rawKey = '' } = ctx.state.target;
-    this.method = ctx.method as DataMethod;
-    this.target = raw;
-    this.head = new RequestHead(raw.includes('?') ? `?${query}` : '', ctx.req.headers, ownParameters);
-    this.key = rangeOf(Buffer.from(rawKey, 'latin1'));
-    this.idempotencyKey = idempotencyKeyIn(this.head);
-    this.#ctx = ctx;
-    this.#bodyOptions = bodyOptions;
-  }
+/** For a write that may take any time, which a replica does not pass on. @returns true where it is answered: the client is sent to the primary. */
+export async function redirectsToPrimary(ctx: HttpContext, request: WaitingRequest, node: NodeApi): Promise<boolean> {
+  await untilShown(request, node, request.head.writing);
+  const route = await routeOfWrite(request, node);
+  if (route.kind !== 'local') show(ctx, redirectTo(route.primaryUrl, ctx.state.target.raw, node));
+  return route.kind !== 'local';
+}
 
-  get isGone(): boolean {
-    return this.#ctx.res.destroyed;
-  }
-
-  onGone(listener: () => void): () => void {
-    const { res } = this.#ctx;
-    res.once('close', listener);
-    return () => res.off('close', listener);
-  }
-
-  checkAccess(): void {
-    this.#ctx.state.checkAccess();
-  }
-
-  async body(bounds: BodyBounds): Promise<ByteRange> {
-    return rangeOf(await readRequestBody(this.#ctx.req, this.#ctx.res, { ...this.#bodyOptions!, ...bounds }));
-  }
-
-  keep(): void {}
+export function show(ctx: HttpContext, { status, headers, body }: DataAnswer): void {
+  ctx.status = status;
+  ctx.set(headers);
+  if (headers['Content-Length'] !== undefined) ctx.body = body.bytes.subarray(body.start, body.end);
 }

@@ -3,7 +3,7 @@ import type { Router } from '@koa/router';
 
 import { untilShown } from '../data/until-shown.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
-import { KoaRequest } from './koa-request.ts';
+import { requestOf } from './koa-request.ts';
 import { PassedWrites } from './passed-writes.ts';
 import { type NodeRoute, transportRoute } from './transport-adapter.ts';
 
@@ -12,7 +12,7 @@ export function addNodeRoutes(router: Router<HttpState>, options: RouteOptions):
   const passedWrites = new PassedWrites(options);
   router.get('/wal', transportRoute(options, (request) => node.serveLog(request)));
   router.get('/snapshot', async (ctx: HttpContext) => {
-    const request = new KoaRequest(ctx);
+    const request = requestOf(ctx);
     const freshness = request.head.reading;
     await untilShown(request, node, freshness);
     await transportRoute(options, (request) => node.serveSnapshot(request, freshness.min))(ctx);

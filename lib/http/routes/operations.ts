@@ -14,7 +14,7 @@ export function addOperationRoutes(router: Router<HttpState>, options: RouteOpti
   router.post('/promote', transportRoute(options, (request) => promote(node, request)));
 
   router.post('/forget', async (ctx: HttpContext) => {
-    const parameters = new Query(ctx.state.target.query);
+    const parameters = new Query(ctx.state.target.search.slice(1));
     const name = parameters.get('node');
     if (name === undefined || parameters.size !== 1) throw new ShiplogError('bad-request', 'name the node: /forget?node=NAME');
     await node.forget(name);

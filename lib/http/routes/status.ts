@@ -53,7 +53,7 @@ function showText(ctx: HttpContext, status: number, text: string): void {
 
 /** `lagMsMax` is undefined where the request doesn't say: then the node's own bound counts. */
 function demandsOf(ctx: HttpContext): { readonly lagMsMax: number | undefined; readonly mustBeInStep: boolean } {
-  const parameters = new Query(ctx.state.target.query);
+  const parameters = new Query(ctx.state.target.search.slice(1));
   for (const name of parameters.keys()) {
     if (name !== 'max_lag' && name !== 'step') throw new ShiplogError('unknown-parameter', `there is no parameter ${JSON.stringify(name.slice(0, 100))}, expected max_lag or step`);
   }

@@ -3,18 +3,17 @@ import type { ServerResponse } from 'node:http';
 import type { Router } from '@koa/router';
 
 import { BodyBudget } from '../../base/body-budget.ts';
-import { ShiplogError, isShiplogError } from '../../base/errors.ts';
+import { ShiplogError } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
 import type { Watch, WatchEvent } from '../../node/node-api.ts';
 import { DATA_HEADERS } from '../answer/data-answer.ts';
-import { logFailure } from '../answer/failure-log.ts';
-import { problemOf } from '../answer/problem.ts';
+import { logIfInternal, problemOf } from '../answer/problem.ts';
 import { ResponseWriter, UNBUFFERED } from '../answer/response-writer.ts';
 import { type WatchFormat, watchFormatOf, watchLine } from '../answer/watch-lines.ts';
 import { untilShown } from '../data/until-shown.ts';
 import type { HttpContext, HttpState, StreamRouteOptions } from '../http-context.ts';
 import { type WatchParameters, watchParametersOf } from '../request/watch-parameters.ts';
-import { KoaRequest } from './koa-request.ts';
+import { requestOf } from './koa-request.ts';
 
 /** So much may wait for each client. Larger pieces share one budget. */
 const OWN_BYTES = 16 * KIB;
@@ -26,8 +25,8 @@ export function addWatchRoute(router: Router<HttpState>, options: StreamRouteOpt
   router.get('/watch', async (ctx: HttpContext): Promise<void> => {
     const { req, res } = ctx;
     ctx.set(DATA_HEADERS);
-    const asked = watchParametersOf(ctx.state.target.query, req.headers);
-    await untilShown(new KoaRequest(ctx), node, asked.freshness);
+    const asked = watchParametersOf(ctx.state.target.search.slice(1), req.headers);
+    await untilShown(requestOf(ctx), node, asked.freshness);
     const watch = await node.watch(asked, streams.open(res));
     const format = watchFormatOf(req.headers.accept);
     ctx.respond = false;
@@ -65,7 +64,7 @@ class WatchAnswer {
       while (!this.#isOver) await watch.next(Math.min(LIMITS.watchHeartbeatMs, this.#quietLeftMs)).then((events) => this.#write(events));
     } catch (error) {
       if (this.#res.destroyed) return;
-      if (!isShiplogError(error) || error.status === 500) logFailure(logger, { method: 'GET', route: '/watch' }, error);
+      logIfInternal(logger, { method: 'GET', route: '/watch' }, error);
       await this.#writer.write(Buffer.from(format.problem(problemOf(error).body)));
     }
   }

@@ -1,111 +1,90 @@
-import { once } from 'node:events';
-import type { Socket } from 'node:net';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect } from 'chai';
 
 import { KIB } from '../../../lib/base/limits.ts';
-import { AnswerBuffer } from '../../../lib/http/answer/answer-buffer.ts';
-import { WriteShortcut } from '../../../lib/http/connection/node-insides.ts';
-import { socketPair } from './socket-pair.ts';
+import { textOf } from '../../../lib/base/operation-codec.ts';
+import type { Position } from '../../../lib/base/position.ts';
+import { AnswerBuffer, type Outlet } from '../../../lib/http/answer/answer-buffer.ts';
+import { type DataAnswer, FOUND, NOT_MODIFIED, NO_BODY, UsualAnswer, missingAnswer, putAnswer, withHeader, writtenAnswer } from '../../../lib/http/answer/data-answer.ts';
+import { rangeOf } from '../../../lib/http/answer/json-value.ts';
+import { headOf } from '../../../lib/http/answer/problem.ts';
+import { ManualClock } from '../test-clock.ts';
+
+const ENDING = '\r\nDate: Thu, 01 Jan 1970 00:00:00 GMT\r\nConnection: keep-alive\r\nKeep-Alive: timeout=75\r\n\r\n';
+
+class Recorder implements Outlet {
+  readonly writes: string[] = [];
+
+  write(bytes: Buffer, start: number, end: number): void {
+    this.writes.push(bytes.toString('utf8', start, end));
+  }
+}
 
 describe('AnswerBuffer', () => {
-  it('cuts off what was added, and is empty then', () => {
-    const buffer = new AnswerBuffer();
-    buffer.addText('žluť ', false);
-    for (const value of [0, 9, 10, 99, 100, 12_345, Number.MAX_SAFE_INTEGER]) {
-      buffer.addDecimal(value);
-      buffer.addText(' ', true);
+  let clock: ManualClock;
+  let buffer: AnswerBuffer;
+
+  beforeEach(() => {
+    clock = new ManualClock();
+    buffer = new AnswerBuffer(clock, 75_000);
+  });
+
+  it('writes the headers that an answer names, whatever its numbers and epochs', () => {
+    for (const lsn of [0, 9, 10, 99, 100, 12_345, 2 ** 31, 999_999_999_999_999]) {
+      const [visible, older] = [{ epochNumber: 12, epochTag: 'c04d', lsn }, at(lsn)];
+      const answers = [
+        new UsualAnswer(FOUND.text, visible, older, rangeOf('žluť')),
+        new UsualAnswer(FOUND.json, visible, visible, rangeOf('""'), undefined, 1_700_000_000_000),
+        new UsualAnswer(NOT_MODIFIED.json, visible, older, NO_BODY),
+        missingAnswer(rangeOf('k'), visible),
+        putAnswer(visible),
+        writtenAnswer({ position: null, ack: 'memory' }, true, visible),
+        writtenAnswer({ position: older, ack: 2 }, false, visible),
+        withHeader(putAnswer(visible), 'Shiplog-Step', 'alone'),
+      ];
+      const outlet = new Recorder();
+      for (const answer of answers) buffer.add(outlet, answer, true, false);
+      buffer.flush();
+      expect(outlet.writes).to.deep.equal([answers.map(textFor).join('')]);
     }
-    buffer.addBytes(Buffer.from('ab'));
-    buffer.addPart(Buffer.from('abcdef'), 2, 4);
-    expect(textOf(buffer.cut())).to.equal('žluť 0 9 10 99 100 12345 9007199254740991 abcd');
-    expect(buffer.length).to.equal(0);
   });
 
-  it('leaves pieces alone until they are released, in whatever order, and fills the same memory again then', () => {
-    const buffer = new AnswerBuffer();
-    const held: { piece: Uint8Array; text: string }[] = [];
-    const memories = new Set<ArrayBufferLike>();
-    for (let index = 0; index < 20_000; index += 1) {
-      const text = `${index} ${'x'.repeat((index * 37) % 400)}`;
-      buffer.addText(text, true);
-      held.push({ piece: buffer.cut(), text });
-      memories.add(held.at(-1)!.piece.buffer);
-      // Some in between, all now and then.
-      const released = index % 50 === 0 ? held.splice(0) : held.splice(index % held.length, index % 2);
-      for (const { piece, text } of released) {
-        expect(textOf(piece) === text, `piece ${text.slice(0, 10)}`).to.equal(true);
-        buffer.release(piece, false);
-      }
+  it('sends when the turn ends, with the date of that turn', async () => {
+    const outlet = new Recorder();
+    buffer.add(outlet, found('one'), true, false);
+    expect(outlet.writes).to.deep.equal([]);
+    await nextTurn();
+    expect(outlet.writes).to.deep.equal([textFor(found('one'))]);
+    clock.advance(1_000);
+    buffer.add(outlet, found('two'), false, true);
+    await nextTurn();
+    expect(outlet.writes[1]).to.equal(`${headOf(found('two'))}\r\nDate: Thu, 01 Jan 1970 00:00:01 GMT\r\nConnection: close\r\n\r\n`);
+  });
+
+  it('gives each connection its own answers in their order, however large heads and bodies are', () => {
+    const outlets = [new Recorder(), new Recorder(), new Recorder()];
+    const expected = ['', '', ''];
+    const sizes = [0, 1, 300, 32 * KIB - 700, 64 * KIB - 300, 64 * KIB - 1, 64 * KIB, 300 * KIB];
+    for (const [index, [headBytes, bodyBytes]] of sizes.flatMap((head) => sizes.map((body) => [head, body] as const)).entries()) {
+      const plain = found(String(index % 10).repeat(bodyBytes));
+      const answer = headBytes === 0 ? plain : withHeader(plain, 'Link', 'l'.repeat(headBytes));
+      buffer.add(outlets[index % 3]!, answer, true, false);
+      expected[index % 3] += textFor(answer);
+      answer.body.bytes.fill('!');
     }
-    expect(memories.size).to.equal(1);
-  });
-
-  it('takes other memory where a piece is needed for longer, or where there is no room', () => {
-    const buffer = new AnswerBuffer();
-    const pieceOf = (text: string): Uint8Array => {
-      buffer.addText(text, true);
-      return buffer.cut();
-    };
-    const needed = pieceOf('needed');
-    buffer.release(needed, true);
-    const first = pieceOf('first');
-    const large = pieceOf('l'.repeat(200 * KIB));
-    // Of memory that was left: it says nothing about what is filled now.
-    buffer.release(first, false);
-    const last = pieceOf('last');
-    expect([needed, first, last].map(textOf)).to.deep.equal(['needed', 'first', 'last']);
-    expect(textOf(large)).to.equal('l'.repeat(200 * KIB));
-    buffer.release(large, false);
-    buffer.release(last, false);
-    expect(pieceOf('again').buffer.byteLength, 'nothing large is kept').to.equal(64 * KIB);
-  });
-
-  it('leaves to a socket what the system has not taken yet, whatever is added then', async () => {
-    const { near, far, close } = await socketPair();
-    far.pause();
-    const buffer = new AnswerBuffer();
-    let expected = '';
-    let drains = 0;
-    const socket = new WriteShortcut(near, () => (drains += 1));
-    for (let index = 0, heldBytes = 0; heldBytes < 2_000_000; index += 1) {
-      // Some of them larger than the buffer begins with.
-      const text = `${index % 10}`.repeat(index % 7 === 0 ? 200_000 : 50_000);
-      expected += text;
-      buffer.addText(text, true);
-      const piece = buffer.cut();
-      socket.write(piece);
-      buffer.release(piece, socket.isBusy);
-      if (socket.isBusy) heldBytes += text.length;
-    }
-    expect(drains).to.equal(0);
-    near.end();
-    far.resume();
-    const text = await received(far);
-    close();
-    expect(text === expected, 'the bytes that were added').to.equal(true);
-    expect({ drains, isBusy: socket.isBusy }).to.deep.equal({ drains: 1, isBusy: false });
-  });
-
-  it('waits no longer for what the system will not take any more', async () => {
-    const { near, far, close } = await socketPair();
-    far.pause();
-    const socket = new WriteShortcut(near, () => expect.fail('it was not taken'));
-    while (!socket.isBusy) socket.write(Buffer.alloc(1_000_000));
-    near.destroy();
-    await once(near, 'close');
-    expect(socket.isBusy).to.equal(false);
-    socket.write(Buffer.from('more'));
-    expect(socket.isBusy).to.equal(false);
-    close();
+    buffer.flush();
+    expect(outlets.map(({ writes }, index) => writes.join('') === expected[index])).to.deep.equal([true, true, true]);
   });
 });
 
-function textOf(bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString('utf8');
+function at(lsn: number): Position {
+  return { epochNumber: 1, epochTag: '00ff', lsn };
 }
 
-async function received(socket: Socket): Promise<string> {
-  const chunks: Buffer[] = [];
-  for await (const chunk of socket) chunks.push(chunk as Buffer);
-  return Buffer.concat(chunks).toString('utf8');
+function found(value: string): DataAnswer {
+  return new UsualAnswer(FOUND.text, at(7), at(3), rangeOf(value));
+}
+
+function textFor(answer: DataAnswer): string {
+  return headOf(answer) + ENDING + textOf(answer.body);
 }
