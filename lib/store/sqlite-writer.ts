@@ -8,6 +8,7 @@ import { RollingDigest } from '../table/rolling-digest.ts';
 import type { RowHints } from '../table/row-hints.ts';
 import type { RowsCheck } from '../table/store.ts';
 import { type AnswerBounds, AnswerTable, type LoggedAnswer, loggedAnswer } from './answer-table.ts';
+import { LastWrites } from './last-writes.ts';
 import { ShortSleeps } from './short-sleeps.ts';
 import { allowDeadlines, givesSpaceBack, readAppliedState, replaceEpochs } from './schema.ts';
 import { sqliteCodeOf } from './sqlite-code.ts';
@@ -203,20 +204,17 @@ export class SqliteWriter {
 
   #writeRows({ after, end, payload, wallMs }: ApplyRequest): void {
     const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length);
-    const offsets = new Uint32Array(end.lsn - after.lsn);
-    // Only a key's last write is seen after the transaction, so only that one is carried out.
-    const lastIndexes = new Map<string, number>();
+    const last = new LastWrites(bytes, end.lsn - after.lsn);
     const answers: LoggedAnswer[] = [];
     const operation = new OperationCursor(bytes);
     for (let index = 0; operation.next(); index += 1) {
       if (operation.isAnswer) answers.push(loggedAnswer(after.lsn + 1 + index, bytes, operation));
       if (!operation.isData) continue;
       this.#sleeps.count(1);
-      offsets[index] = operation.start;
-      lastIndexes.set(bytes.toString('utf8', operation.keyStart, operation.valueStart), index);
+      last.note(operation, index);
     }
     this.#answers.write(answers, wallMs, this.#sleeps);
-    const keys = [...lastIndexes.keys()];
+    const keys = Array.from({ length: last.count }, (_, place) => last.keyAt(place));
     const lastRowId = this.#lastRowId.get() ?? 0;
     // Behind all that there are.
     const noRow = lastRowId + 1;
@@ -228,9 +226,9 @@ export class SqliteWriter {
     for (const place of inOrderOf(rowIds, noRow)) {
       this.#sleeps.count(1);
       const key = keys[place]!;
-      const index = lastIndexes.get(key)!;
+      const index = last.indexes[place]!;
       const isNew = rowIds[place] === noRow;
-      operation.goTo(offsets[index]!);
+      operation.goTo(last.offsets[place]!);
       if (!operation.isPut) {
         if (!isNew) this.#deleteRow(rowIds[place]!);
         continue;
