@@ -52,6 +52,12 @@ export function encodedSize(operation: Operation): number {
   }
 }
 
+/** Puts without conditions and deadlines, as the log will hold them. */
+export interface EncodedPuts {
+  readonly payload: Buffer;
+  readonly operationCount: number;
+}
+
 /** A payload of operations, one after another. */
 export function encodeOperations(operations: readonly Operation[]): Buffer {
   const payload = Buffer.allocUnsafe(operations.reduce((size, operation) => size + encodedSize(operation), 0));
@@ -149,6 +155,11 @@ export function encodePut(key: ByteRange, value: ByteRange, expiresAtMs: number 
   return keyStart + keyBytes + valueBytes;
 }
 
+/** For a put without a deadline whose key and value stand behind the header already. */
+export function encodePutHeader(target: Buffer, offset: number, keyBytes: number, valueBytes: number): void {
+  encodeDataHeader(target, offset, { kind: KIND_PUT, flags: 0, keyBytes, valueBytes });
+}
+
 function encodeDataHeader(target: Buffer, offset: number, { kind, flags, keyBytes, valueBytes }: { readonly kind: number; readonly flags: number; readonly keyBytes: number; readonly valueBytes: number }): void {
   assert(keyBytes > 0 && keyBytes <= LIMITS.keyBytesMax, `key of ${keyBytes} bytes reached the log`);
   target[offset] = kind;
@@ -161,7 +172,7 @@ function encodeDataHeader(target: Buffer, offset: number, { kind, flags, keyByte
 const SHORT_BYTES_MAX = 64;
 const SHORT_TEXT_MAX = 12;
 
-function copyBytes({ bytes, start, end }: ByteRange, target: Buffer, offset: number): void {
+export function copyBytes({ bytes, start, end }: ByteRange, target: Buffer, offset: number): void {
   if (end - start > SHORT_BYTES_MAX) {
     bytes.copy(target, offset, start, end);
     return;

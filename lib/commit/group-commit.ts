@@ -9,7 +9,7 @@ import { ShiplogError, assert, isShiplogError, messageOf, unreachable } from '..
 import type { RepeatableRequest } from '../base/first-answer.ts';
 import { KIB, LIMITS } from '../base/limits.ts';
 import { type DataOperation, NO_REQUEST, type PutOperation } from '../base/operation.ts';
-import { type ByteRange, decodeOperations, encodedPutSize } from '../base/operation-codec.ts';
+import { type ByteRange, type EncodedPuts, decodeOperations, encodedPutSize } from '../base/operation-codec.ts';
 import { type DerivedOperation, type WantedOperation, derive, isDerived } from '../base/wanted-operation.ts';
 import { type Clock, nextTurn } from '../env/clock.ts';
 import type { Logger } from '../observe/logger.ts';
@@ -34,6 +34,7 @@ import {
   BatchFrame,
   FoundKeys,
   LoneAnswer,
+  QueuedPutBatch,
   QueuedPuts,
   QueuedWrite,
   SharedFrame,
@@ -200,6 +201,15 @@ export class GroupCommit {
     });
   }
 
+  /** What `submitBatch` does for puts without conditions. */
+  submitPuts(puts: EncodedPuts, { awaitsSync = true, request }: SubmitOptions = {}): Promise<BatchOutcome> {
+    return new Promise((resolve, reject) => {
+      checkBatchSize(puts.operationCount, puts.payload.length);
+      this.#admit(puts.payload.length, puts.operationCount);
+      this.#enqueue(new QueuedPutBatch(puts, { request, awaitsSync, resolve, reject }));
+    });
+  }
+
   /**
    * Deletes those of some keys that were found in the table, and are still meant when their turn comes.
    * @throws ShiplogError as `submit`.
@@ -279,6 +289,11 @@ export class GroupCommit {
       this.#queueOperations -= operationCount;
       if (framed === 'answered') continue;
       groupBytes += framed.payload.length;
+      if (framed instanceof QueuedPutBatch) {
+        group.frames.push(framed.take());
+        shared = undefined;
+        continue;
+      }
       if (framed instanceof BatchFrame) {
         shared = undefined;
         group.frames.push(framed);
@@ -295,7 +310,7 @@ export class GroupCommit {
   }
 
   /** What goes into the log is returned; whether the entry is answered by now or depends on the group, is told. */
-  #judge(entry: QueueEntry, group: Group): SharedWrites | BatchFrame | 'answered' | 'depends' {
+  #judge(entry: QueueEntry, group: Group): SharedWrites | BatchFrame | QueuedPutBatch | 'answered' | 'depends' {
     if ('request' in entry && entry.request !== undefined) {
       // Its first answer is on its way to the disk.
       if (group.requestIds.has(entry.request.requestId)) return 'depends';
@@ -309,6 +324,10 @@ export class GroupCommit {
     try {
       switch (entry.kind) {
         case 'puts':
+          group.earlier.note(entry);
+          return entry;
+        case 'put-batch':
+          if (entry.request !== undefined) group.requestIds.add(entry.request.requestId);
           group.earlier.note(entry);
           return entry;
         case 'write':
@@ -333,7 +352,7 @@ export class GroupCommit {
   }
 
   /** @returns false for a request that comes for the first time, or was refused for the moment. */
-  #replay(entry: QueuedWrite | QueuedBatch, request: RepeatableRequest): boolean {
+  #replay(entry: QueuedWrite | QueuedBatch | QueuedPutBatch, request: RepeatableRequest): boolean {
     try {
       const first = this.#options.table.answerTo(request.requestId);
       if (first === undefined) return false;
@@ -491,7 +510,7 @@ export class GroupCommit {
 
 function onlyDeletes(entry: QueueEntry): boolean {
   if (entry.kind === 'found') return true;
-  if (entry.kind === 'puts') return false;
+  if (entry.kind === 'puts' || entry.kind === 'put-batch') return false;
   return entry.kind === 'write' ? entry.operation.kind === 'delete' : entry.operations.every(({ operation }) => operation.kind === 'delete');
 }
 

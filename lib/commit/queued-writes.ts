@@ -6,7 +6,7 @@ import type { CountRefusal } from '../base/increment.ts';
 import { KIB, LIMITS } from '../base/limits.ts';
 import { type AnswerOutcome, type RepeatableRequest, answerOf } from '../base/first-answer.ts';
 import type { DataOperation, DeleteOperation, Operation, PutOperation } from '../base/operation.ts';
-import { type ByteRange, encodeOperations, encodedSize, encodePut } from '../base/operation-codec.ts';
+import { type ByteRange, type EncodedPuts, encodeOperations, encodedSize, encodePut } from '../base/operation-codec.ts';
 import { type WantedOperation, standInFor } from '../base/wanted-operation.ts';
 import { type DecidedOperations, writtenOutcome } from './batch-decision.ts';
 import type { Committer } from './committer.ts';
@@ -228,7 +228,7 @@ export interface Deletion {
   readonly endLsn: number | null;
 }
 
-export type QueueEntry = QueuedPuts | QueuedWrite | QueuedBatch | FoundKeys;
+export type QueueEntry = QueuedPuts | QueuedWrite | QueuedBatch | QueuedPutBatch | FoundKeys;
 
 export interface QueuedBatch extends Encoded {
   readonly kind: 'batch';
@@ -237,6 +237,42 @@ export interface QueuedBatch extends Encoded {
   readonly awaitsSync: boolean;
   readonly resolve: (outcome: BatchOutcome) => void;
   readonly reject: (error: unknown) => void;
+}
+
+/**
+ * A batch of nothing but puts. Nothing of it has to be judged, so it waits as bytes: thousands of objects that wait for a sync
+ * outlive the young generation, and cost more than all else.
+ */
+export class QueuedPutBatch implements Encoded {
+  readonly kind = 'put-batch';
+  readonly payload: Buffer;
+  readonly operationCount: number;
+  readonly request: RepeatableRequest | undefined;
+  readonly resolve: (outcome: BatchOutcome) => void;
+  readonly reject: (error: unknown) => void;
+  readonly #awaitsSync: boolean;
+
+  constructor({ payload, operationCount }: EncodedPuts, { request, awaitsSync, resolve, reject }: Pick<QueuedBatch, 'request' | 'awaitsSync' | 'resolve' | 'reject'>) {
+    this.payload = payload;
+    this.operationCount = operationCount;
+    this.request = request;
+    this.resolve = resolve;
+    this.reject = reject;
+    this.#awaitsSync = awaitsSync;
+  }
+
+  /** Its turn has come. */
+  take(): Frame {
+    const { payload, operationCount, request, reject } = this;
+    if (!this.#awaitsSync) this.resolve({ outcome: 'taken', isWritten: Array.from({ length: operationCount }, () => true) });
+    const resolve = (firstLsn: number): void => {
+      const lsns: number[] = [];
+      for (let index = 0; index < operationCount; index += 1) lsns.push(firstLsn + index);
+      this.resolve({ outcome: 'written', lsns, endLsn: lsns.at(-1)! });
+    };
+    if (request === undefined) return { operationCount, payloads: [payload], resolve, reject };
+    return { operationCount: operationCount + 1, payloads: [payload, encodeOperations([answerOf(request, { written: '1'.repeat(operationCount) })])], resolve, reject };
+  }
 }
 
 /** A frame to be, and who is to hear of it. */

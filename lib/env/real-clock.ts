@@ -4,8 +4,11 @@ import type { Clock, Timer } from './clock.ts';
 const NODE_TIMER_MS_MAX = 2 ** 31 - 1;
 
 export class RealClock implements Clock {
+  /** The global one is a getter, and every data call asks twice. */
+  readonly #performance = performance;
+
   monotonicMs(): number {
-    return performance.now();
+    return this.#performance.now();
   }
 
   wallMs(): number {

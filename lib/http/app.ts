@@ -13,7 +13,6 @@ import Koa from 'koa';
 import { messageOf } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { HttpState, RouteOptions } from './http-context.ts';
-import { LingeringClose } from './connection/lingering-close.ts';
 import { admission } from './middleware/admission.ts';
 import { answers } from './middleware/answers.ts';
 import { unrouted } from './middleware/unrouted.ts';
@@ -33,7 +32,7 @@ import { WriteGuard } from './access/write-guard.ts';
 /** By `require`: what the package has for `import` imports Node's HTTP in the way that costs a twentieth of a start (env/node-http). */
 const { Router } = createRequire(import.meta.url)('@koa/router') as typeof KoaRouter;
 
-export interface AppOptions extends Omit<RouteOptions, 'bodyIdleMs' | 'stallMs' | 'lingering'> {
+export interface AppOptions extends Omit<RouteOptions, 'bodyIdleMs' | 'stallMs' | 'lingerMs'> {
   /**
    * The node's own names, as `name` or `name:port`: advertised host, listen host and whatever the
    * operator adds. Loopback names need no mention.
@@ -43,13 +42,11 @@ export interface AppOptions extends Omit<RouteOptions, 'bodyIdleMs' | 'stallMs' 
   readonly bodyIdleMs?: number;
   /** A large answer of which nothing is taken for so long is given up. The system says so late: when a third of its buffer is empty, which may have 4 MiB. */
   readonly answerIdleMs?: number;
-  /** How long the rest of a refused body is read and dropped. */
   readonly lingerMs?: number;
 }
 
 export function createApp({ allowedHosts = [], bodyIdleMs = LIMITS.bodyIdleMs, answerIdleMs = LIMITS.answerIdleMs, lingerMs = LINGER_MS, ...shared }: AppOptions): Koa<HttpState> {
-  const clock = new PacedClock(shared.clock);
-  const options: RouteOptions = { ...shared, clock, bodyIdleMs, stallMs: answerIdleMs, lingering: new LingeringClose(clock, lingerMs) };
+  const options: RouteOptions = { ...shared, clock: new PacedClock(shared.clock), bodyIdleMs, stallMs: answerIdleMs, lingerMs };
 
   const router = new Router<HttpState>({ sensitive: true, strict: true });
   for (const addRoutes of ROUTES) addRoutes(router, options);

@@ -1,12 +1,11 @@
 import type Koa from 'koa';
 
 import type { BodyBudget } from '../base/body-budget.ts';
-import type { Clock } from '../env/clock.ts';
 import type { NodeApi } from '../node/node-api.ts';
 import type { Logger } from '../observe/logger.ts';
 import type { AccessGuard } from './access/access-guard.ts';
 import type { CertificateGuard } from './access/certificate-guard.ts';
-import type { LingeringClose } from './connection/lingering-close.ts';
+import type { Lingering } from './connection/lingering-close.ts';
 import type { OpenStreams } from './connection/open-streams.ts';
 import type { DataCalls } from './data/data-calls.ts';
 import type { RequestTarget } from './request/request-target.ts';
@@ -17,23 +16,20 @@ export interface HttpState {
   target: RequestTarget;
   /** Also set there, for whoever lets a request wait: by then its token may be gone. */
   access: () => AccessGuard;
+  /** Set there where a proxy may read the request differently, and with it where the next one begins: its answer is the last. */
+  isAmbiguous?: true;
 }
 
 export type HttpContext = Koa.ParameterizedContext<HttpState>;
 export type HttpMiddleware = Koa.Middleware<HttpState>;
 
-/** What routes need whose answers grow while the client reads them. */
-export interface StreamRouteOptions {
+/** What the application gives its routes and middleware. */
+export interface RouteOptions extends Lingering {
   readonly node: NodeApi;
-  readonly clock: Clock;
   readonly streams: OpenStreams;
   readonly logger: Logger;
-  /** A client that takes nothing for so long is dropped. */
+  /** A client that takes nothing of an answer for so long is dropped. */
   readonly stallMs: number;
-}
-
-/** What the application gives its routes and middleware. */
-export interface RouteOptions extends StreamRouteOptions {
   /** The present one: there is another when the tokens change. */
   readonly access: () => AccessGuard;
   /** Undefined where clients are not asked for certificates. */
@@ -42,5 +38,4 @@ export interface RouteOptions extends StreamRouteOptions {
   readonly calls: DataCalls;
   readonly requestBodies: BodyBudget;
   readonly bodyIdleMs: number;
-  readonly lingering: LingeringClose;
 }

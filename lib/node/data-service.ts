@@ -5,7 +5,7 @@ import type { KeyRange } from '../base/key-range.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { RepeatableRequest } from '../base/first-answer.ts';
 import type { CountRefusal } from '../base/increment.ts';
-import { type ByteRange, textOf } from '../base/operation-codec.ts';
+import { type ByteRange, type EncodedPuts, textOf } from '../base/operation-codec.ts';
 import { type Position, POSITION_ZERO, formatPosition } from '../base/position.ts';
 import type { KeyedRow, RowContent, StoredRow } from '../base/row.ts';
 import { setsDeadline } from '../base/wanted-operation.ts';
@@ -315,12 +315,14 @@ export class DataService {
     generation.groupCommit.put(key, value, expiresAtMs, new AcknowledgedPut(this.#core, asked, durability.timeoutMs, listener));
   }
 
-  async writeBatch(writes: readonly BatchWrite[], durability: WriteDurability = {}, { awaitsSync = false, request }: { readonly awaitsSync?: boolean; readonly request?: RepeatableRequest | undefined } = {}): Promise<BatchResult> {
+  async writeBatch(batch: readonly BatchWrite[] | EncodedPuts, durability: WriteDurability = {}, { awaitsSync = false, request }: { readonly awaitsSync?: boolean; readonly request?: RepeatableRequest | undefined } = {}): Promise<BatchResult> {
     if (this.#isPrimaryChanging) await this.#untilRoleSettled();
+    const writes = 'payload' in batch ? [] : batch;
     const { engine, groupCommit } = this.#writable(writes.map((write) => write.operation), request);
     const level = awaitsSync ? this.#syncedLevel(durability) : this.#core.acknowledgements.admit(durability.ack, this.#core.live);
     const operations = writes.map(({ operation, condition }) => ({ operation, condition: commitCondition(condition, engine) }));
-    const result = await groupCommit.submitBatch(operations, { awaitsSync: level !== 'memory', request });
+    const options = { awaitsSync: level !== 'memory', request };
+    const result = await ('payload' in batch ? groupCommit.submitPuts(batch, options) : groupCommit.submitBatch(operations, options));
     switch (result.outcome) {
       case 'taken':
         return { outcome: 'written', position: null, ack: 'memory', results: result.isWritten.map((isWritten, index) => (isWritten ? writtenAt(null, result.counts?.get(index)) : ABSENT)) };

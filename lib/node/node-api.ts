@@ -8,7 +8,7 @@ import type { EpochHistory, EpochRef } from '../base/epoch-history.ts';
 import type { ShiplogError } from '../base/errors.ts';
 import type { RepeatableRequest } from '../base/first-answer.ts';
 import type { KeyDetail, KeyRange, PageRange } from '../base/key-range.ts';
-import type { ByteRange } from '../base/operation-codec.ts';
+import type { ByteRange, EncodedPuts } from '../base/operation-codec.ts';
 import type { Position } from '../base/position.ts';
 import type { PromoteEvent, PromoteOptions } from '../base/promotion-document.ts';
 import type { RowContent } from '../base/row.ts';
@@ -304,7 +304,7 @@ export interface NodeApi {
    * A delete of what does not exist is no failure. With `awaitsSync` it is answered at `local` or more, whatever is the default.
    * @throws ShiplogError as `write`; `batch-too-large`.
    */
-  writeBatch(writes: readonly BatchWrite[], durability?: WriteDurability, options?: { readonly awaitsSync?: boolean; readonly request?: RepeatableRequest | undefined }): Promise<BatchResult>;
+  writeBatch(writes: readonly BatchWrite[] | EncodedPuts, durability?: WriteDurability, options?: { readonly awaitsSync?: boolean; readonly request?: RepeatableRequest | undefined }): Promise<BatchResult>;
 
   /**
    * Sends a client's write on to the primary; the listener hears of it once this node shows it too. Where the primary changes meanwhile,

@@ -1,7 +1,8 @@
 import { expect } from 'chai';
+import { ShiplogError } from '../../lib/base/errors.ts';
 import { LIMITS } from '../../lib/base/limits.ts';
 import type { BatchedOperation, BatchOutcome } from '../../lib/commit/queued-writes.ts';
-import { operationsOf } from '../../lib/base/operation-codec.ts';
+import { type EncodedPuts, encodeOperations, operationsOf } from '../../lib/base/operation-codec.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { row } from '../support/log-writer.ts';
 import { CommitUnderTest, Gate, watch } from './commit-under-test.ts';
@@ -9,11 +10,54 @@ import { CommitUnderTest, Gate, watch } from './commit-under-test.ts';
 const put = (key: string, value = 'v', condition?: BatchedOperation['condition']): BatchedOperation => ({ operation: { kind: 'put', key, value }, condition });
 const del = (key: string, condition?: BatchedOperation['condition']): BatchedOperation => ({ operation: { kind: 'delete', key }, condition });
 
+const puts = (...keys: readonly string[]): EncodedPuts => ({ payload: encodeOperations(keys.map((key) => ({ kind: 'put', key, value: 'v' }))), operationCount: keys.length });
+
 async function framesOf(test: CommitUnderTest): Promise<string[][]> {
   const frames: string[][] = [];
   for await (const batch of test.wal.readBatches(1)) frames.push(operationsOf(batch).map((operation) => ('key' in operation ? operation.key : operation.kind)));
   return frames;
 }
+
+describe('a batch of encoded puts in group commit', () => {
+  const request = { requestId: 'a'.repeat(32), fingerprint: 'b'.repeat(16) };
+
+  it('is a frame of its own, which later writes of its group see', async () => {
+    const test = await CommitUnderTest.create();
+    const outcomes = [test.put('before', 'v'), test.groupCommit.submitPuts(puts('a', 'b')), test.delete('a'), test.groupCommit.submitPuts(puts('c'))];
+    expect(await test.clock.until(Promise.all(outcomes))).to.deep.equal([{ outcome: 'written', lsn: 2 }, { outcome: 'written', lsns: [3, 4], endLsn: 4 }, { outcome: 'written', lsn: 5 }, { outcome: 'written', lsns: [6], endLsn: 6 }]);
+    expect(await framesOf(test)).to.deep.equal([['before'], ['a', 'b'], ['a'], ['c']]);
+    expect(test.count('sync'), 'one group').to.equal(1);
+  });
+
+  it('happens once, also where it comes again within its group or as a list of operations', async () => {
+    const test = await CommitUnderTest.create();
+    const { groupCommit } = test;
+    const outcomes = [groupCommit.submitPuts(puts('a', 'b'), { request }), groupCommit.submitPuts(puts('a', 'b'), { request }), groupCommit.submitBatch([put('a'), put('b')], { request })];
+    const first = { outcome: 'written', lsns: [2, 3], endLsn: 3 };
+    expect(await test.clock.until(Promise.all(outcomes))).to.deep.equal([first, { ...first, isReplayed: true }, { ...first, isReplayed: true }]);
+    expect(await framesOf(test)).to.deep.equal([['a', 'b', 'answer']]);
+  });
+
+  it('is answered before its sync only where that is asked for', async () => {
+    const syncs = new Gate();
+    syncs.open();
+    const test = await CommitUnderTest.create({ delay: (call) => (call.name === 'sync' ? syncs.pass() : Promise.resolve()) });
+    syncs.close();
+    const [synced, taken] = [watch(test.groupCommit.submitPuts(puts('a'))), watch(test.groupCommit.submitPuts(puts('b', 'c'), { awaitsSync: false }))];
+    await test.clock.settle();
+    expect([synced.isSettled, taken.value]).to.deep.equal([false, { outcome: 'taken', isWritten: [true, true] }]);
+    syncs.open();
+    await test.clock.settle();
+    expect([synced.isSettled, test.table.get('c')?.lsn]).to.deep.equal([true, 4]);
+  });
+
+  it('is refused where the disk takes only deletes', async () => {
+    const test = await CommitUnderTest.create();
+    test.refusalOfPuts = () => Promise.resolve(new ShiplogError('disk-full', 'no room'));
+    expect(await rejectionOf(test.clock.until(test.groupCommit.submitPuts(puts('a'), { awaitsSync: false })))).to.include({ code: 'disk-full' });
+    expect([test.table.get('a'), test.groupCommit.queueBytes]).to.deep.equal([undefined, 0]);
+  });
+});
 
 describe('a batch in group commit', () => {
   it('is one frame of its own with consecutive LSNs, whoever else is in its group', async () => {

@@ -5,7 +5,7 @@ import type { RepeatableRequest } from '../../lib/base/first-answer.ts';
 import { type KeyRange, boundsOf } from '../../lib/base/key-range.ts';
 import { LIMITS } from '../../lib/base/limits.ts';
 import type { DataOperation } from '../../lib/base/operation.ts';
-import { type ByteRange, textOf } from '../../lib/base/operation-codec.ts';
+import { type ByteRange, decodeOperations, textOf } from '../../lib/base/operation-codec.ts';
 import { type Position, formatPosition } from '../../lib/base/position.ts';
 import { derive, isDerived } from '../../lib/base/wanted-operation.ts';
 import type { PromoteEvent, PromoteOptions } from '../../lib/base/promotion-document.ts';
@@ -170,7 +170,8 @@ export class FakeNode implements NodeApi {
   askedSync = false;
 
   writeBatch(...[writes, durability, options]: Parameters<NodeApi['writeBatch']>): Promise<BatchResult> {
-    return this.#once(options?.request, () => this.#writeBatch(writes, durability, options));
+    const all = 'payload' in writes ? decodeOperations(writes.payload, writes.operationCount).map((operation) => ({ operation: operation as DataOperation, condition: {} })) : writes;
+    return this.#once(options?.request, () => this.#writeBatch(all, durability, options));
   }
 
   async #writeBatch(writes: readonly BatchWrite[], durability: WriteDurability = {}, { awaitsSync = false }: { readonly awaitsSync?: boolean } = {}): Promise<BatchResult> {

@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { type ByteRange, textOf } from '../../lib/base/operation-codec.ts';
 import { AccessGuard } from '../../lib/http/access/access-guard.ts';
 import { WriteGuard } from '../../lib/http/access/write-guard.ts';
-import { BODY_BYTES_MAX, HEAD_BYTES_MAX, RequestReader } from '../../lib/http/request/request-reader.ts';
+import { BODY_BYTES_MAX, HEAD_BYTES_MAX, type KnownHeads, RequestReader } from '../../lib/http/request/request-reader.ts';
 import type { DataRequest, Requester } from '../../lib/http/data/data-request.ts';
 import { VALUE_BOUNDS } from '../../lib/http/request/value.ts';
 import { CLIENT_HEADS } from './fast/client-heads.ts';
@@ -70,6 +70,24 @@ describe('RequestReader', () => {
     expect(next(`${SET}${HOST}${LENGTH}\r\nhello`).bodyBytes).to.equal(5);
     expect(next(`${SET}${HOST}Content-Length: 3\r\n\r\nabc`).bodyBytes).to.equal(3);
     expect(next(`${GET}${HOST}${LENGTH}\r\nhello`)).to.equal('length');
+  });
+
+  it('shares heads with other connections, but neither idempotency keys nor what a guard has judged of another head', () => {
+    const known: KnownHeads = new Map();
+    const guard = new AccessGuard([{ scope: 'client-write', secret: 'good' }]);
+    const next = (name: string, token: string): ReturnType<RequestReader['next']> =>
+      new RequestReader(HEAD_BYTES_MAX, { ...SOURCE, access: () => guard }, () => GUARD, known).next(Buffer.from(`${SET}${HOST}Idempotency-Key: ${name}\r\nAuthorization: Bearer ${token}\r\n${LENGTH}\r\nhello`), 0);
+    const [first, second] = [next('one', 'good'), next('other', 'good')] as [DataRequest, DataRequest];
+    expect(second.head).to.equal(first.head);
+    expect([first.idempotencyKey, second.idempotencyKey, textOf(second.body(VALUE_BOUNDS.text) as ByteRange)]).to.deep.equal(['one', 'other', 'hello']);
+    expect(next('one', 'evil')).to.equal('token');
+  });
+
+  it('keeps a bounded number of heads', () => {
+    const known: KnownHeads = new Map();
+    const shared = new RequestReader(HEAD_BYTES_MAX, SOURCE, () => GUARD, known);
+    for (let lsn = 0; lsn < 3_000; lsn += 1) shared.next(Buffer.from(`GET /get/k?min=1.c04d-${lsn} HTTP/1.1\r\n${HOST}\r\n`), 0);
+    expect(known.size).to.be.within(1, 512);
   });
 
   const foreign: readonly (readonly [reason: string, text: string])[] = [

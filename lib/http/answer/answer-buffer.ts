@@ -1,13 +1,9 @@
-/**
- * Where answers become bytes, as node:http would write them. All connections of a listener share it, and it is sent when the turn of
- * the event loop ends: a client that has many connections is woken once instead of for each.
- */
+/** Where answers become bytes, as node:http would write them. All connections of a listener share it. */
 import { KIB } from '../../base/limits.ts';
 import type { ByteRange } from '../../base/operation-codec.ts';
-import type { Position } from '../../base/position.ts';
 import { formatDeadline } from '../../base/row.ts';
-import type { Clock } from '../../env/clock.ts';
 import { JSON_SUFFIX } from '../request/conditions.ts';
+import { ByteWriter } from './byte-writer.ts';
 import { type DataAnswer, ETAG_HEADER, EXPIRES_HEADER, UsualAnswer } from './data-answer.ts';
 import { rangeOf } from './json-value.ts';
 import { LARGE_ANSWER_BYTES } from './large-answer.ts';
@@ -19,62 +15,49 @@ export interface Outlet {
   write(bytes: Buffer, start: number, end: number): void;
 }
 
-/** With so much it does not wait for the end of the turn. */
+/** With so much it is sent without being told to. */
 const FULL_BYTES = 32 * KIB;
-const ZERO = 0x30;
-const DOT = 0x2e;
-const DASH = 0x2d;
-const ETAG_BEGINNING = Buffer.from(`\r\n${ETAG_HEADER}: "`);
-const ETAG_ENDS = { text: Buffer.from('"'), json: Buffer.from(`${JSON_SUFFIX}"`) } as const;
+const ETAG_BEGINNING = `\r\n${ETAG_HEADER}: "`;
 
 export class AnswerBuffer {
-  readonly #clock: Clock;
   readonly #keepAliveS: number;
   /** There is always room for a head and a body that are not large. */
-  readonly #bytes = Buffer.allocUnsafeSlow(2 * FULL_BYTES + 2 * LARGE_ANSWER_BYTES);
-  #length = 0;
+  readonly #writer = new ByteWriter(Buffer.allocUnsafeSlow(2 * FULL_BYTES + 2 * LARGE_ANSWER_BYTES));
   /** Each reaches up to the next one. */
   #pieces: { readonly outlet: Outlet; readonly start: number }[] = [];
-  #isFlushPlanned = false;
   #second = Number.NaN;
   /** What node:http adds to a head, and the empty line. */
   #endings!: Readonly<Record<'open' | 'last', Buffer>>;
 
-  constructor(clock: Clock, keepAliveTimeoutMs: number) {
-    this.#clock = clock;
+  constructor(keepAliveTimeoutMs: number) {
     this.#keepAliveS = Math.floor(keepAliveTimeoutMs / 1_000);
   }
 
   /** @param isLast the connection ends with this answer */
   add(outlet: Outlet, answer: DataAnswer, hasBody: boolean, isLast: boolean): void {
-    if (!this.#isFlushPlanned) this.#beginTurn();
-    if (this.#pieces.at(-1)?.outlet !== outlet) this.#pieces.push({ outlet, start: this.#length });
+    if (this.#pieces.at(-1)?.outlet !== outlet) this.#pieces.push({ outlet, start: this.#writer.end });
     if (answer instanceof UsualAnswer) this.#addHead(answer);
     else this.#addRange(outlet, rangeOf(Buffer.from(headOf(answer), 'latin1')));
-    this.#addBytes(isLast ? this.#endings.last : this.#endings.open);
+    this.#writer.add(isLast ? this.#endings.last : this.#endings.open);
     if (hasBody) this.#addRange(outlet, answer.body);
-    if (this.#length >= FULL_BYTES) this.flush();
+    if (this.#writer.end >= FULL_BYTES) this.flush();
   }
 
   /** Sends what all connections have added. */
   flush(): void {
     const pieces = this.#pieces;
-    for (const [index, { outlet, start }] of pieces.entries()) {
-      const end = pieces[index + 1]?.start ?? this.#length;
-      if (end > start) outlet.write(this.#bytes, start, end);
+    for (let index = 0; index < pieces.length; index += 1) {
+      const { outlet, start } = pieces[index]!;
+      const end = pieces[index + 1]?.start ?? this.#writer.end;
+      if (end > start) outlet.write(this.#writer.bytes, start, end);
     }
     this.#pieces = [];
-    this.#length = 0;
+    this.#writer.end = 0;
   }
 
-  /** All answers of a turn have one date: asking for the time costs as much as writing it. */
-  #beginTurn(): void {
-    this.#isFlushPlanned = true;
-    this.#clock.defer(() => {
-      this.#isFlushPlanned = false;
-      this.flush();
-    });
-    const second = Math.floor(this.#clock.wallMs() / 1_000);
+  /** For all answers from here on: to ask for the time costs as much as to write it. */
+  setDate(wallMs: number): void {
+    const second = Math.floor(wallMs / 1_000);
     if (second === this.#second) return;
     this.#second = second;
     const ending = (connection: string): Buffer => Buffer.from(`\r\nDate: ${new Date(second * 1_000).toUTCString()}\r\nConnection: ${connection}\r\n\r\n`);
@@ -82,48 +65,25 @@ export class AnswerBuffer {
   }
 
   #addHead({ kind, position, keyPosition, expiresAtMs, body }: UsualAnswer): void {
-    this.#addBytes(kind.beginning);
-    this.#addPosition(position);
+    const writer = this.#writer;
+    writer.add(kind.beginning);
+    writer.addPosition(position);
     if (keyPosition !== undefined) {
-      this.#addBytes(ETAG_BEGINNING);
-      this.#addPosition(keyPosition);
-      this.#addBytes(kind.format === 'text' ? ETAG_ENDS.text : ETAG_ENDS.json);
+      writer.addAscii(ETAG_BEGINNING);
+      writer.addPosition(keyPosition);
+      if (kind.format === 'json') writer.addAscii(JSON_SUFFIX);
+      writer.addAscii('"');
     }
-    if (expiresAtMs !== null) this.#length += this.#bytes.write(`\r\n${EXPIRES_HEADER}: ${formatDeadline(expiresAtMs)}`, this.#length, 'latin1');
-    this.#addBytes(kind.end);
-    if (kind.status !== 304) this.#addDecimal(body.end - body.start);
+    if (expiresAtMs !== null) writer.addAscii(`\r\n${EXPIRES_HEADER}: ${formatDeadline(expiresAtMs)}`);
+    writer.add(kind.end);
+    if (kind.status !== 304) writer.addDecimal(body.end - body.start);
   }
 
   /** What is large leaves from where it stands. */
-  #addRange(outlet: Outlet, { bytes, start, end }: ByteRange): void {
-    if (end - start < LARGE_ANSWER_BYTES) return void (this.#length += bytes.copy(this.#bytes, this.#length, start, end));
+  #addRange(outlet: Outlet, range: ByteRange): void {
+    if (range.end - range.start < LARGE_ANSWER_BYTES) return this.#writer.addRange(range);
     this.flush();
-    outlet.write(bytes, start, end);
+    outlet.write(range.bytes, range.start, range.end);
     this.#pieces.push({ outlet, start: 0 });
-  }
-
-  #addBytes(source: Buffer): void {
-    this.#bytes.set(source, this.#length);
-    this.#length += source.length;
-  }
-
-  /** As `formatPosition`. */
-  #addPosition({ epochNumber, epochTag, lsn }: Position): void {
-    this.#addDecimal(epochNumber);
-    this.#bytes[this.#length++] = DOT;
-    for (let index = 0; index < epochTag.length; index += 1) this.#bytes[this.#length++] = epochTag.charCodeAt(index);
-    this.#bytes[this.#length++] = DASH;
-    this.#addDecimal(lsn);
-  }
-
-  #addDecimal(value: number): void {
-    const start = this.#length;
-    this.#length += 1;
-    for (let bound = 10; bound <= value; bound *= 10) this.#length += 1;
-    for (let at = this.#length - 1, rest = value; at >= start; at -= 1) {
-      const digit = rest % 10;
-      this.#bytes[at] = ZERO + digit;
-      rest = (rest - digit) / 10;
-    }
   }
 }

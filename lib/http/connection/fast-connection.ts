@@ -70,7 +70,7 @@ export class FastConnection implements Requester {
     this.#socket = socket;
     this.#path = path;
     this.#host = path.host;
-    this.#reader = new RequestReader(path.host.limits.headBytesMax, this, path.host.guard);
+    this.#reader = new RequestReader(path.host.limits.headBytesMax, this, path.host.guard, path.heads);
     this.#idleSinceMs = nowMs;
     this.#hasSpoken = hasSpoken;
     this.#outlet = new SocketOutlet(socket, this.#onDrain);
@@ -336,14 +336,19 @@ export class FastConnection implements Requester {
     // Its client has left while it waited.
     if (answer === undefined) return void this.#socket.destroy();
     request.answer = answer;
-    while (this.#pending[0]?.answer !== undefined) this.#send(this.#pending.shift()!);
-    if (this.#isTurnPlanned || !this.#socket.isPaused()) return;
-    // The other writes of a group are answered first.
+    while (this.#isBusy && this.#pending[0]!.answer !== undefined) this.#send(this.#pending.length === 1 ? this.#pending.pop()! : this.#pending.shift()!);
+    if (this.#socket.isPaused()) this.#planTurn();
+  }
+
+  #planTurn(): void {
+    if (!this.#isTurnPlanned) this.#path.planTurn(this);
     this.#isTurnPlanned = true;
-    this.#host.clock.defer(() => {
-      this.#isTurnPlanned = false;
-      this.#proceed();
-    });
+  }
+
+  /** What was planned: does all that can be done now. */
+  takeTurn(): void {
+    this.#isTurnPlanned = false;
+    this.#proceed();
   }
 
   #send({ answer, head }: DataRequest): void {

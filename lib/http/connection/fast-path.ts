@@ -9,7 +9,7 @@ import type { AccessGuard } from '../access/access-guard.ts';
 import type { WriteGuard } from '../access/write-guard.ts';
 import { AnswerBuffer } from '../answer/answer-buffer.ts';
 import type { DataCalls } from '../data/data-calls.ts';
-import { FOREIGN_REASONS, type ForeignReason } from '../request/request-reader.ts';
+import { FOREIGN_REASONS, type ForeignReason, type KnownHeads } from '../request/request-reader.ts';
 import { FastConnection } from './fast-connection.ts';
 import type { ListenerLimits } from './listener.ts';
 import { InputBuffer, lend } from './node-insides.ts';
@@ -59,10 +59,14 @@ export class FastPath {
   /** All connections receive into one buffer, and answer through another. */
   readonly input = new InputBuffer();
   readonly answers: AnswerBuffer;
+  readonly heads: KnownHeads = new Map();
   readonly #connections = new Set<FastConnection>();
   readonly #handOvers = new Map<HandOverReason, number>(HAND_OVER_REASONS.map((reason) => [reason, 0]));
   /** What takes a connection back that was handed over. */
   readonly #lent = new WeakMap<Socket, () => boolean>();
+  /** Connections that have something to do when the turn ends. */
+  #turns: FastConnection[] = [];
+  #isTurnPlanned = false;
   #requestCount = 0;
   #pendingCount = 0;
   #isTicking = false;
@@ -70,7 +74,7 @@ export class FastPath {
 
   constructor(host: FastPathHost) {
     this.host = host;
-    this.answers = new AnswerBuffer(host.clock, host.limits.keepAliveTimeoutMs);
+    this.answers = new AnswerBuffer(host.limits.keepAliveTimeoutMs);
   }
 
   /** Requests that it has answered or will. */
@@ -117,6 +121,25 @@ export class FastPath {
 
   noteAnswer(): void {
     this.#pendingCount -= 1;
+    this.#planEndOfTurn();
+  }
+
+  planTurn(connection: FastConnection): void {
+    this.#turns.push(connection);
+    this.#planEndOfTurn();
+  }
+
+  /** When the system has said all that it has to say now. Answers then leave close together: a client with many connections is woken once. */
+  #planEndOfTurn(): void {
+    if (this.#isTurnPlanned) return;
+    this.#isTurnPlanned = true;
+    this.answers.setDate(this.host.clock.wallMs());
+    this.host.clock.defer(() => {
+      for (const connection of this.#turns) connection.takeTurn();
+      this.#turns = [];
+      this.#isTurnPlanned = false;
+      this.answers.flush();
+    });
   }
 
   noteGone(connection: FastConnection, pending: number): void {

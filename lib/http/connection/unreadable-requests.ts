@@ -72,7 +72,7 @@ export class UnreadableRequests {
       return;
     }
     if (!socket.writable) {
-      // Has its last answer already (see LingeringClose), and time to read it.
+      // Has its last answer already (see lingering-close), and time to read it.
       destroyAfter(socket, this.#options.pacedClock, LINGER_MS);
       return;
     }

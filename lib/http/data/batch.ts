@@ -1,15 +1,16 @@
 /** `POST /batch`: writes many keys together or not at all. */
 import { ShiplogError, unreachable } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { ByteRange } from '../../base/operation-codec.ts';
+import type { ByteRange, EncodedPuts } from '../../base/operation-codec.ts';
 import { type Position, formatPosition, parsePosition } from '../../base/position.ts';
 import { EXPIRY_FIELDS, putIn } from '../../base/wanted-operation.ts';
-import type { BatchResult, BatchWrite, BatchWriteOutcome, NodeApi, WantedOperation, WriteCondition } from '../../node/node-api.ts';
+import type { BatchResult, BatchWrite, NodeApi, WantedOperation, WriteCondition } from '../../node/node-api.ts';
 import { type DataAnswer, UsualAnswer, positionAfterWrite, problemAnswer, withReplay, writtenKind } from '../answer/data-answer.ts';
-import { rangeOf } from '../answer/json-value.ts';
+import { ByteWriter } from '../answer/byte-writer.ts';
 import { type DocumentShape, type JsonObject, checkFields, checkKey, checkValue, kindOf } from '../../base/json-document.ts';
 import { UNCONDITIONAL } from '../request/conditions.ts';
 import { COUNTING_PARAMETERS, countIn, lifetimeIn } from '../request/counting.ts';
+import { plainSetsIn } from '../request/plain-sets.ts';
 import { checkIdempotencyKey, repeatableRequest } from '../request/repeatable-request.ts';
 import type { DataCalls } from './data-calls.ts';
 import type { DataRequest } from './data-request.ts';
@@ -28,7 +29,7 @@ export function admitBatch({ head }: DataRequest): void {
 }
 
 function read(request: DataRequest, body: ByteRange | undefined): CarryOut {
-  const writes = batchIn(body!);
+  const writes = plainSetsIn(body!) ?? batchIn(body!);
   return (node, write) => {
     const repeatable = request.idempotencyKey === undefined ? undefined : repeatableRequest(request, body!.bytes.subarray(body!.start, body!.end));
     node.writeBatch(writes, request.head.writing.durability, { request: repeatable }).then(
@@ -38,28 +39,48 @@ function read(request: DataRequest, body: ByteRange | undefined): CarryOut {
   };
 }
 
-function answerTo(result: BatchResult, writes: readonly BatchWrite[], node: NodeApi): DataAnswer {
+function answerTo(result: BatchResult, writes: readonly BatchWrite[] | EncodedPuts, node: NodeApi): DataAnswer {
   const visible = node.visiblePosition();
   switch (result.outcome) {
-    case 'written': {
-      const { position, ack, results } = result;
-      return new UsualAnswer(writtenKind(ack, 'json'), positionAfterWrite(result, visible), undefined, rangeOf(`{"position":${shown(position)},"ack":${JSON.stringify(ack)},"results":[${results.map(shownOutcome).join(',')}]}\n`));
-    }
+    case 'written':
+      return new UsualAnswer(writtenKind(result.ack, 'json'), positionAfterWrite(result, visible), undefined, documentOf(result));
     case 'precondition-failed':
-      return problemAnswer(conditionFailed(result.index, result.current, writes), visible);
+      return problemAnswer(conditionFailed(result.index, result.current, writes as readonly BatchWrite[]), visible);
     default:
       return unreachable(result);
   }
 }
 
+const WRITTEN = Buffer.from('{"outcome":"written","position":');
+/** Of an outcome beside its position and its count, and of the document beside its outcomes. */
+const FIXED_BYTES_MAX = 52;
+
 /** As JSON: no position needs an escape, nor does a number. */
-function shown(position: Position | null): string {
-  return position === null ? 'null' : `"${formatPosition(position)}"`;
+function documentOf({ position, ack, results }: Extract<BatchResult, { readonly outcome: 'written' }>): ByteRange {
+  // No position is longer than the last one.
+  const bytesEach = FIXED_BYTES_MAX + (position === null ? 0 : formatPosition(position).length);
+  const json = new ByteWriter(Buffer.allocUnsafe(results.reduce((bytes, result) => bytes + bytesEach + ('count' in result ? result.count.length : 0), bytesEach)));
+  json.addAscii('{"position":');
+  addPosition(json, position);
+  json.addAscii(`,"ack":${typeof ack === 'number' ? ack : `"${ack}"`},"results":[`);
+  for (const result of results) {
+    if (result.outcome === 'written') {
+      json.add(WRITTEN);
+      addPosition(json, result.position);
+    }
+    json.addAscii(result.outcome === 'absent' ? '{"outcome":"absent"},' : result.count === undefined ? '},' : `,"value":"${result.count}"},`);
+  }
+  // In place of the last comma.
+  json.end -= 1;
+  json.addAscii(']}\n');
+  return json;
 }
 
-function shownOutcome(outcome: BatchWriteOutcome): string {
-  if (outcome.outcome === 'absent') return '{"outcome":"absent"}';
-  return `{"outcome":"written","position":${shown(outcome.position)}${outcome.count === undefined ? '' : `,"value":"${outcome.count}"`}}`;
+function addPosition(json: ByteWriter, position: Position | null): void {
+  if (position === null) return json.addAscii('null');
+  json.addAscii('"');
+  json.addPosition(position);
+  json.addAscii('"');
 }
 
 function conditionFailed(index: number, current: Position | null, writes: readonly BatchWrite[]): ShiplogError {

@@ -7,7 +7,7 @@ import { CONSOLE_ROUTE, type RequestTarget, parseRequestTarget } from '../reques
 import { scopeOf } from '../access/route-scopes.ts';
 import type { WriteGuard } from '../access/write-guard.ts';
 
-export function admission({ access, certificates, lingering }: RouteOptions, writes: WriteGuard): HttpMiddleware {
+export function admission({ access, certificates }: RouteOptions, writes: WriteGuard): HttpMiddleware {
   return (ctx, next) => {
     const { req } = ctx;
     let target: RequestTarget;
@@ -19,8 +19,7 @@ export function admission({ access, certificates, lingering }: RouteOptions, wri
       checkFraming(req);
       checkExpectation(req);
     } catch (error) {
-      // Somebody before us may read such a request differently, and with it where the next one begins.
-      lingering.refuseFurther(req);
+      ctx.state.isAmbiguous = true;
       throw error;
     }
     // From here on only the route is a URL to Koa; what it would make of a key is nobody's business.

@@ -4,16 +4,14 @@ import type { NodeApi } from '../../node/node-api.ts';
 import { ETAG_HEADER, POSITION_HEADER, positionAfterProblem } from '../answer/data-answer.ts';
 import type { HttpContext, HttpMiddleware, RouteOptions } from '../http-context.ts';
 import { logIfInternal, problemOf } from '../answer/problem.ts';
+import { answerAndClose } from '../connection/lingering-close.ts';
 import { announcesBody } from '../request/request-body.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 import { type RequestTarget, isDataTarget } from '../request/request-target.ts';
 
-export function answers({ node, logger, lingering }: RouteOptions): HttpMiddleware {
+export function answers(options: RouteOptions): HttpMiddleware {
+  const { node, logger } = options;
   return async (ctx, next) => {
-    if (lingering.isTooLate(ctx.req)) {
-      ctx.respond = false;
-      return;
-    }
     try {
       await next();
     } catch (error) {
@@ -26,9 +24,9 @@ export function answers({ node, logger, lingering }: RouteOptions): HttpMiddlewa
       }
       showProblem(ctx, error, node);
     }
-    if (ctx.respond !== false && (lingering.isLast(ctx.req) || (!ctx.req.complete && announcesBody(ctx.req)))) {
+    if (ctx.respond !== false && (ctx.state.isAmbiguous === true || (!ctx.req.complete && announcesBody(ctx.req)))) {
       ctx.respond = false;
-      lingering.answer(ctx.req, ctx.res, (ctx.body as string | Buffer | null | undefined) ?? '');
+      answerAndClose(ctx.res, (ctx.body as string | Buffer | null | undefined) ?? '', options);
     }
   };
 }

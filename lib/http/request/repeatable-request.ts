@@ -2,7 +2,7 @@
  * `Idempotency-Key`: the client may send the request again, and it is carried out once. What tells it from another request under the same
  * key is all that decides on what is written; how durable that has to be may change from one attempt to the next.
  */
-import { hash } from 'node:crypto';
+import { createHash, hash } from 'node:crypto';
 import { ShiplogError } from '../../base/errors.ts';
 import type { RepeatableRequest } from '../../base/first-answer.ts';
 import type { DataRequest } from '../data/data-request.ts';
@@ -24,6 +24,6 @@ export function checkIdempotencyKey({ idempotencyKey: key }: RequestHead): void 
 export function repeatableRequest({ head, idempotencyKey }: DataRequest, content: string | Buffer): RepeatableRequest | undefined {
   if (idempotencyKey === undefined) return undefined;
   const terms = `["${head.method}",${head.terms}]`;
-  const request = typeof content === 'string' ? terms + content : Buffer.concat([Buffer.from(terms), content]);
-  return { requestId: hash('sha256', idempotencyKey).slice(0, ID_LENGTH), fingerprint: hash('sha256', request).slice(0, FINGERPRINT_LENGTH) };
+  const fingerprint = typeof content === 'string' ? hash('sha256', terms + content) : createHash('sha256').update(terms).update(content).digest('hex');
+  return { requestId: hash('sha256', idempotencyKey).slice(0, ID_LENGTH), fingerprint: fingerprint.slice(0, FINGERPRINT_LENGTH) };
 }

@@ -40,19 +40,25 @@ export type ForeignReason = (typeof FOREIGN_REASONS)[number];
 export const HEAD_BYTES_MAX = 8 * KIB;
 export const BODY_BYTES_MAX = 1 * MIB;
 
+/** Heads that any connection has brought lately, by their text: a program sends few different ones, though its bodies have many lengths. */
+export type KnownHeads = Map<string, Remembered>;
+const KNOWN_HEADS_MAX = 512;
+
 /** Of one connection: a client sends the same fields with every request, so the last ones are remembered. */
 export class RequestReader {
   readonly #headBytesMax: number;
   readonly #requester: Requester;
   /** The present one: there is another when the configuration changes. */
   readonly #guard: () => WriteGuard;
+  readonly #known: KnownHeads;
   /** By the beginning of their requests. */
   readonly #remembered: (Remembered | undefined)[] = [];
 
-  constructor(headBytesMax: number, requester: Requester, guard: () => WriteGuard) {
+  constructor(headBytesMax: number, requester: Requester, guard: () => WriteGuard, known: KnownHeads = new Map()) {
     this.#headBytesMax = Math.min(HEAD_BYTES_MAX, headBytesMax);
     this.#requester = requester;
     this.#guard = guard;
+    this.#known = known;
   }
 
   /**
@@ -89,20 +95,25 @@ export class RequestReader {
     if (bytes[searchEnd] !== SPACE) return 'target';
     const fieldsStart = searchEnd + VERSION.length;
     if (!standsAt(bytes, searchEnd, VERSION)) return fieldsStart > bytes.length ? this.#unfinished(bytes, index) : 'version';
-    const fields = this.#fieldsAt(bytes, fieldsStart, start);
-    if (fields === undefined) return this.#unfinished(bytes, index);
-    if (typeof fields === 'string') return fields;
-    const end = fieldsStart + fields.bytes.length;
-    return { ...partsOf(bytes.subarray(keyEnd, end)), head: new RequestHead(start.method, start.call, bytes.toString('latin1', keyEnd, searchEnd), fields.headers), fields };
-  }
-
-  /** Undefined where their end is not there yet. */
-  #fieldsAt(bytes: Buffer, index: number, start: Start): Fields | ForeignReason | undefined {
-    const before = this.#remembered[start.index]?.fields;
-    if (before !== undefined && standsAt(bytes, index, before.bytes)) return before;
     // The empty line may be all there is.
-    const end = standsAt(bytes, index, CRLF) ? index - CRLF.length : bytes.indexOf(EMPTY_LINE, index);
-    return end === -1 ? undefined : parseFields(bytes.subarray(index, end + EMPTY_LINE.length), start.takesBody);
+    const lastLineEnd = bytes.indexOf(EMPTY_LINE, fieldsStart - CRLF.length);
+    if (lastLineEnd === -1) return this.#unfinished(bytes, index);
+    const end = lastLineEnd + EMPTY_LINE.length;
+    if (end - index > this.#headBytesMax) return 'large-head';
+    const text = bytes.toString('latin1', keyEnd, end);
+    const [, rest = text, , behindName] = IDEMPOTENCY_KEY.exec(text) ?? [];
+    const name = `${start.text}\n${rest}\n${behindName ?? ''}`;
+    const known = this.#known.get(name);
+    if (known !== undefined) return known;
+
+    const before = this.#remembered[start.index]?.fields;
+    const fields = before !== undefined && standsAt(bytes, fieldsStart, before.bytes) ? before : parseFields(bytes.subarray(fieldsStart, end), start.takesBody);
+    if (typeof fields === 'string') return fields;
+    const head = new RequestHead(start.method, start.call, text.slice(0, searchEnd - keyEnd), fields.headers);
+    const read = { rest: Buffer.from(rest, 'latin1'), behindName: behindName === undefined ? undefined : Buffer.from(behindName, 'latin1'), head, fields };
+    if (this.#known.size >= KNOWN_HEADS_MAX) this.#known.clear();
+    this.#known.set(name, read);
+    return read;
   }
 
   /** Judged once for each guard, as long as the fields are the same. */
@@ -190,11 +201,6 @@ interface Remembered {
 }
 
 const IDEMPOTENCY_KEY = /^([^]*\r\nidempotency-key:[ \t]*)([\x21-\x7e]{1,255})(\r\n[^]*)$/i;
-
-function partsOf(rest: Buffer): Pick<Remembered, 'rest' | 'behindName'> {
-  const [, before, , behind] = IDEMPOTENCY_KEY.exec(rest.toString('latin1')) ?? [];
-  return before === undefined ? { rest: Buffer.from(rest), behindName: undefined } : { rest: Buffer.from(before, 'latin1'), behindName: Buffer.from(behind!, 'latin1') };
-}
 
 /** @returns where the body begins; -1 where the head is another one. */
 function endOfHead(bytes: Buffer, keyEnd: number, { rest, behindName }: Pick<Remembered, 'rest' | 'behindName'>): number {

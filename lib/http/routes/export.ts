@@ -6,14 +6,14 @@ import { exportChunks, exportLine } from '../../base/export-document.ts';
 import { formatPosition } from '../../base/position.ts';
 import type { TableExport } from '../../node/node-api.ts';
 import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
-import type { HttpContext, HttpState, StreamRouteOptions } from '../http-context.ts';
+import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { NDJSON_TYPE } from '../answer/progress-lines.ts';
 import { ResponseWriter } from '../answer/response-writer.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 import { untilShown } from '../data/until-shown.ts';
 import { requestOf } from './koa-request.ts';
 
-export function addExportRoute(router: Router<HttpState>, options: StreamRouteOptions): void {
+export function addExportRoute(router: Router<HttpState>, options: RouteOptions): void {
   const { node, streams } = options;
 
   router.get('/export', async (ctx: HttpContext): Promise<void> => {
@@ -43,7 +43,7 @@ export function addExportRoute(router: Router<HttpState>, options: StreamRouteOp
   });
 }
 
-interface SendOptions extends StreamRouteOptions {
+interface SendOptions extends RouteOptions {
   readonly prefix: string;
   readonly signal: AbortSignal;
 }

@@ -7,6 +7,7 @@ import type { Router } from '@koa/router';
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { formatPosition } from '../../base/position.ts';
 import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
+import { drainAfter } from '../connection/lingering-close.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { ProgressLines } from '../answer/progress-lines.ts';
 import { ClientGoneError, RequestChunks } from '../request/request-chunks.ts';
@@ -16,7 +17,7 @@ import { bodyKindOf } from '../request/value.ts';
 import { redirectsToPrimary, requestOf } from './koa-request.ts';
 
 export function addImportRoutes(router: Router<HttpState>, options: RouteOptions): void {
-  const { node, clock, streams, lingering, logger, requestBodies, bodyIdleMs } = options;
+  const { node, clock, streams, logger, requestBodies, bodyIdleMs } = options;
 
   router.post('/import', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
@@ -52,7 +53,7 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
     }
     if (!progress.hasBegun) throw failure;
     await progress.end({ ...failure.extra, type: 'failed', code: failure.code, message: failure.message });
-    if (!ctx.req.complete) lingering.drainAfter(ctx.req);
+    if (!ctx.req.complete) drainAfter(ctx.req, options);
   });
 
   router.get('/import', (ctx: HttpContext): void => {

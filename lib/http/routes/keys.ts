@@ -6,11 +6,11 @@ import { formatPosition } from '../../base/position.ts';
 import type { KeyRemoval } from '../../node/node-api.ts';
 import { DATA_HEADERS } from '../answer/data-answer.ts';
 import { ProgressLines } from '../answer/progress-lines.ts';
-import type { HttpContext, HttpState, StreamRouteOptions } from '../http-context.ts';
+import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { RANGE_PARAMETERS } from '../request/query.ts';
 import { redirectsToPrimary, requestOf } from './koa-request.ts';
 
-export function addKeysRoute(router: Router<HttpState>, { node, clock, streams, logger, stallMs }: StreamRouteOptions): void {
+export function addKeysRoute(router: Router<HttpState>, { node, clock, streams, logger, stallMs }: RouteOptions): void {
   router.delete('/keys', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
     const request = requestOf(ctx, [...RANGE_PARAMETERS, 'all']);

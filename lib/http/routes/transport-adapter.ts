@@ -9,6 +9,7 @@ import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { TransportHandler, TransportRequest, TransportResponse } from '../../env/transport.ts';
 import type { BodyReservation } from '../../base/body-budget.ts';
+import { drainAfter } from '../connection/lingering-close.ts';
 import type { HttpContext, RouteOptions } from '../http-context.ts';
 import { announcesBody, readRequestBody } from '../request/request-body.ts';
 import { ResponseWriter, UNBUFFERED } from '../answer/response-writer.ts';
@@ -20,7 +21,7 @@ export type NodeRoute = (ctx: HttpContext) => Promise<void>;
 
 /** Makes a route of what a node offers to others. */
 export function transportRoute(options: RouteOptions, handler: TransportHandler, bodyKind: RequestBodyKind = 'whole'): NodeRoute {
-  const { streams, lingering, logger, requestBodies } = options;
+  const { streams, logger, requestBodies } = options;
   return async (ctx) => {
     const signal = streams.open(ctx.res, { hasWrites: bodyKind === 'writes' });
     const reservation = requestBodies.open();
@@ -44,7 +45,7 @@ export function transportRoute(options: RouteOptions, handler: TransportHandler,
       ctx.res.destroy();
       return;
     }
-    if (!ctx.req.complete && announcesBody(ctx.req)) lingering.drainAfter(ctx.req);
+    if (!ctx.req.complete && announcesBody(ctx.req)) drainAfter(ctx.req, options);
   };
 }
 

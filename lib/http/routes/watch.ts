@@ -11,14 +11,14 @@ import { logIfInternal, problemOf } from '../answer/problem.ts';
 import { ResponseWriter, UNBUFFERED } from '../answer/response-writer.ts';
 import { type WatchFormat, watchFormatOf, watchLine } from '../answer/watch-lines.ts';
 import { untilShown } from '../data/until-shown.ts';
-import type { HttpContext, HttpState, StreamRouteOptions } from '../http-context.ts';
+import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { type WatchParameters, watchParametersOf } from '../request/watch-parameters.ts';
 import { requestOf } from './koa-request.ts';
 
 /** So much may wait for each client. Larger pieces share one budget. */
 const OWN_BYTES = 16 * KIB;
 
-export function addWatchRoute(router: Router<HttpState>, options: StreamRouteOptions): void {
+export function addWatchRoute(router: Router<HttpState>, options: RouteOptions): void {
   const { node, streams } = options;
   const largePieces = new BodyBudget(LIMITS.watchPiecesBytesMax);
 
@@ -36,7 +36,7 @@ export function addWatchRoute(router: Router<HttpState>, options: StreamRouteOpt
   });
 }
 
-interface WatchAnswerOptions extends StreamRouteOptions {
+interface WatchAnswerOptions extends RouteOptions {
   readonly asked: WatchParameters;
   readonly format: WatchFormat;
   readonly largePieces: BodyBudget;

@@ -1,4 +1,3 @@
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect } from 'chai';
 
 import { KIB } from '../../../lib/base/limits.ts';
@@ -8,7 +7,6 @@ import { AnswerBuffer, type Outlet } from '../../../lib/http/answer/answer-buffe
 import { type DataAnswer, FOUND, NOT_MODIFIED, NO_BODY, UsualAnswer, missingAnswer, putAnswer, withHeader, writtenAnswer } from '../../../lib/http/answer/data-answer.ts';
 import { rangeOf } from '../../../lib/http/answer/json-value.ts';
 import { headOf } from '../../../lib/http/answer/problem.ts';
-import { ManualClock } from '../test-clock.ts';
 
 const ENDING = '\r\nDate: Thu, 01 Jan 1970 00:00:00 GMT\r\nConnection: keep-alive\r\nKeep-Alive: timeout=75\r\n\r\n';
 
@@ -21,12 +19,11 @@ class Recorder implements Outlet {
 }
 
 describe('AnswerBuffer', () => {
-  let clock: ManualClock;
   let buffer: AnswerBuffer;
 
   beforeEach(() => {
-    clock = new ManualClock();
-    buffer = new AnswerBuffer(clock, 75_000);
+    buffer = new AnswerBuffer(75_000);
+    buffer.setDate(999);
   });
 
   it('writes the headers that an answer names, whatever its numbers and epochs', () => {
@@ -49,15 +46,15 @@ describe('AnswerBuffer', () => {
     }
   });
 
-  it('sends when the turn ends, with the date of that turn', async () => {
+  it('sends when it is told to, with the date that it was told', () => {
     const outlet = new Recorder();
     buffer.add(outlet, found('one'), true, false);
     expect(outlet.writes).to.deep.equal([]);
-    await nextTurn();
+    buffer.flush();
     expect(outlet.writes).to.deep.equal([textFor(found('one'))]);
-    clock.advance(1_000);
+    buffer.setDate(1_000);
     buffer.add(outlet, found('two'), false, true);
-    await nextTurn();
+    buffer.flush();
     expect(outlet.writes[1]).to.equal(`${headOf(found('two'))}\r\nDate: Thu, 01 Jan 1970 00:00:01 GMT\r\nConnection: close\r\n\r\n`);
   });
 
