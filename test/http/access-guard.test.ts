@@ -20,7 +20,7 @@ describe('AccessGuard', () => {
   it('grants all scopes of a token that stands there more than once', () => {
     const secret = 's'.repeat(40);
     const guard = new AccessGuard([{ scope: 'monitor', secret }, { scope: 'client-write', secret }]);
-    expect(guard.allows(`Bearer ${secret}`, 'client-write')).to.equal(true);
-    expect(guard.allows(`Bearer ${secret}`, 'admin')).to.equal(false);
+    expect(() => guard.check(`Bearer ${secret}`, 'client-write')).not.to.throw();
+    expect(() => guard.check(`Bearer ${secret}`, 'admin')).to.throw('expected one for admin');
   });
 });

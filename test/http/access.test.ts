@@ -131,7 +131,7 @@ for (const isFast of [false, true]) {
       const [kept, cut] = [await open(admin!), await open(replication!)];
       changing.useTokens([admin!]);
       expect(await cut.text().catch(() => 'cut')).to.equal('cut');
-      expect(changing.streams.count).to.equal(1);
+      expect(changing.streams.responses().length).to.equal(1);
       await kept.body!.cancel();
       await changing.stop();
     });

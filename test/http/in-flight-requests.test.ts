@@ -11,15 +11,13 @@ describe('requests in flight', () => {
     const [first, second, third] = [socket, other, socket].map((each) => new ServerResponse(new IncomingMessage(each))) as [ServerResponse, ServerResponse, ServerResponse];
     for (const res of [first, second, third]) requests.add(res);
     expect(requests.over(socket)).to.deep.equal([first, third]);
-    expect([...requests]).to.have.members([first, second, third]);
-    expect(requests.firstOfEach()).to.deep.equal([first, second]);
-    expect(requests.lastOfEach()).to.deep.equal([third, second]);
+    expect(requests.queues).to.deep.equal([[first, third], [second]]);
 
     first.emit('close');
     expect(requests.over(socket)).to.deep.equal([third]);
     third.emit('close');
     expect(requests.over(socket)).to.deep.equal([]);
     expect(requests.over(other)).to.deep.equal([second]);
-    expect(requests.size).to.equal(1);
+    expect(requests.queues).to.deep.equal([[second]]);
   });
 });

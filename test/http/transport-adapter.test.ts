@@ -109,7 +109,7 @@ describe('requests between nodes', () => {
       await new Promise((resolve) => setTimeout(resolve, 100));
     }
     expect(yielded * 64 * KIB).to.be.below(32 * MIB);
-    const pending = [...server.streams.responses()].map((res) => res.writableLength);
+    const pending = server.streams.responses().map((res) => res.writableLength);
     expect(pending).to.have.length(1);
     expect(pending[0]).to.be.at.most(64 * KIB + 100);
     client.close();
@@ -136,7 +136,7 @@ describe('requests between nodes', () => {
     expect((await client.answer({ bodiless: true }))!.status).to.equal(200);
     client.close();
     await left;
-    while (server.streams.count > 0) await new Promise((resolve) => setTimeout(resolve, 2));
+    while (server.streams.responses().length > 0) await new Promise((resolve) => setTimeout(resolve, 2));
   });
 
   it('end without a word in the log where the peer leaves while it waits, and are told where the node stops', async () => {
@@ -151,7 +151,7 @@ describe('requests between nodes', () => {
     await leaving.send(`GET /snapshot HTTP/1.1\r\n${HOST}\r\n`);
     await until(() => waiting === 1);
     leaving.close();
-    await until(() => server.streams.count === 0);
+    await until(() => server.streams.responses().length === 0);
 
     const staying = server.fetch('/snapshot');
     await until(() => waiting === 2);

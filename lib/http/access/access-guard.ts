@@ -29,18 +29,14 @@ export class AccessGuard {
     throw new ShiplogError('scope-required', `the access token is for ${held.map(({ scope }) => scope).join(' and ')}, expected one for ${needed}`);
   }
 
-  allows(authorization: string | undefined, needed: Scope | 'open'): boolean {
+  /** Of a request that the application has let in, after which only the route is left of its URL. */
+  allowsStill({ method, url, headers }: IncomingMessage): boolean {
     try {
-      this.check(authorization, needed);
+      this.check(headers.authorization, scopeOf(method!, url!) ?? 'open');
       return true;
     } catch {
       return false;
     }
-  }
-
-  /** Of a request that the application has let in, after which only the route is left of its URL. */
-  allowsStill({ method, url, headers }: IncomingMessage): boolean {
-    return this.allows(headers.authorization, scopeOf(method!, url!) ?? 'open');
   }
 }
 

@@ -35,16 +35,6 @@ export class WriteGuard {
     }
   }
 
-  /** Of a request whose target names no host. */
-  allows(headers: IncomingHttpHeaders): boolean {
-    try {
-      this.check(headers, undefined);
-      return true;
-    } catch {
-      return false;
-    }
-  }
-
   #checkHost(host: string): void {
     const parsed = parseHostName(host);
     if (parsed !== undefined) {

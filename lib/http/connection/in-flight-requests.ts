@@ -7,12 +7,9 @@ export class InFlightRequests {
   readonly #bySocket = new Map<Socket, ServerResponse[]>();
   readonly #givenUp = new WeakSet<Socket>();
 
-  get size(): number {
-    return [...this].length;
-  }
-
-  *[Symbol.iterator](): Iterator<ServerResponse> {
-    for (const responses of this.#bySocket.values()) yield* responses;
+  /** Of each connection. The first is worked at; the others wait for their turn. */
+  get queues(): readonly (readonly ServerResponse[])[] {
+    return [...this.#bySocket.values()];
   }
 
   /** What comes or goes later does not change the list. */
@@ -20,23 +17,8 @@ export class InFlightRequests {
     return [...(this.#bySocket.get(socket) ?? [])];
   }
 
-  isBusy(socket: Socket): boolean {
-    return this.#bySocket.has(socket);
-  }
-
-  /** Each has one request that is worked at; the others wait for their turn. */
   get connectionCount(): number {
     return this.#bySocket.size;
-  }
-
-  /** Of each connection the one that is worked at. */
-  firstOfEach(): readonly ServerResponse[] {
-    return [...this.#bySocket.values()].map(([first]) => first!);
-  }
-
-  /** Of each connection the last one so far. */
-  lastOfEach(): readonly ServerResponse[] {
-    return [...this.#bySocket.values()].map((responses) => responses.at(-1)!);
   }
 
   /** The last answer of this connection is decided: nothing may come of what it still sends. */

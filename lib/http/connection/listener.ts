@@ -10,23 +10,20 @@ import type { AddressInfo, Socket } from 'node:net';
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../env/clock.ts';
-import { readDescriptorLimit } from '../../env/descriptor-limit.ts';
 import { listenError } from '../../env/listen-error.ts';
 import { http } from '../../env/node-http.ts';
 import type { TlsCredentials } from '../../env/tls-credentials.ts';
 import type { Logger } from '../../observe/logger.ts';
 import type { RequestCounts } from '../../observe/metrics.ts';
-import { AddressCap } from './address-cap.ts';
 import type { CertificateGuard } from '../access/certificate-guard.ts';
 import { CompactRequest } from './compact-request.ts';
-import { isWithinDescriptorCap } from './descriptor-cap.ts';
+import { ConnectionCaps } from './connection-caps.ts';
 import { FastPath, type FastPathOptions } from './fast-path.ts';
 import { HeldRequests } from './held-requests.ts';
 import { InFlightRequests } from './in-flight-requests.ts';
 import type { OpenStreams } from './open-streams.ts';
 import { PacedClock } from '../../env/paced-clock.ts';
 import { problemOf } from '../answer/problem.ts';
-import { RefusedConnections } from './refused-connections.ts';
 import { announcesBody } from '../request/request-body.ts';
 import { createSecureServer, replaceCredentials } from '../../env/secure-server.ts';
 import { UnreadableRequests } from './unreadable-requests.ts';
@@ -49,20 +46,23 @@ export interface ListenerOptions {
   readonly fast?: FastPathOptions;
 }
 
-export interface ListenerLimits {
-  readonly connectionsMax: number;
-  /** From one address, or one IPv6 network; default: half of them all. */
-  readonly connectionsPerAddressMax: number | undefined;
+const DEFAULT_LIMITS = {
+  connectionsMax: LIMITS.connectionsMax,
   /** Requests that are worked at, streams included; and as many that came before their turn. */
-  readonly waitingRequestsMax: number;
+  waitingRequestsMax: LIMITS.waitingRequestsMax,
   /** Of requests that came before their turn, all together. */
-  readonly readAheadBytesMax: number;
-  readonly headBytesMax: number;
+  readAheadBytesMax: LIMITS.readAheadBytesMax,
+  headBytesMax: LIMITS.requestHeadBytesMax,
   /** Also for a new connection that says nothing. */
-  readonly headersTimeoutMs: number;
-  readonly keepAliveTimeoutMs: number;
+  headersTimeoutMs: LIMITS.headersTimeoutMs,
+  keepAliveTimeoutMs: LIMITS.keepAliveTimeoutMs,
   /** For a client that takes nothing of its answer. */
-  readonly answerIdleMs: number;
+  answerIdleMs: LIMITS.answerIdleMs,
+};
+
+export interface ListenerLimits extends Readonly<Record<keyof typeof DEFAULT_LIMITS, number>> {
+  /** From one address, or one IPv6 network; default: half of them all. */
+  readonly connectionsPerAddressMax?: number | undefined;
 }
 
 export interface CloseOptions {
@@ -89,8 +89,7 @@ export class HttpListener {
   readonly #held: HeldRequests;
   readonly #unreadable: UnreadableRequests;
   readonly #fast: FastPath | undefined;
-  readonly #addresses: AddressCap;
-  readonly #refused: RefusedConnections;
+  readonly #caps: ConnectionCaps;
   #handledCount = 0;
   #closing = false;
   #onProgress: () => void = () => {};
@@ -121,11 +120,10 @@ export class HttpListener {
       this.#rawSockets.add(socket);
       socket.once('close', () => this.#rawSockets.delete(socket));
     });
-    this.#addresses = new AddressCap(this.#limits.connectionsPerAddressMax ?? Math.ceil(this.#limits.connectionsMax / 2));
-    this.#refused = new RefusedConnections(options.clock, options.logger);
+    this.#caps = new ConnectionCaps(options, this.#limits.connectionsPerAddressMax ?? Math.ceil(this.#limits.connectionsMax / 2));
     this.#server.maxHeadersCount = LIMITS.requestHeadersMax;
     this.#server.maxConnections = this.#limits.connectionsMax;
-    this.#server.on('drop', () => this.#refused.note('total', { connectionsMax: this.#limits.connectionsMax }));
+    this.#server.on('drop', () => this.#caps.refuse('total', { connectionsMax: this.#limits.connectionsMax }));
     // Node would write `100 Continue` by itself; here it is written when the body is really wanted.
     for (const event of ['request', 'checkContinue', 'checkExpectation'] as const) {
       this.#server.on(event, (req: IncomingMessage, res: ServerResponse) => this.#handle(req, res));
@@ -138,7 +136,7 @@ export class HttpListener {
 
   /** Requests whose answer is not out yet. */
   get inFlightCount(): number {
-    return this.#inFlight.size + (this.#fast?.pendingCount ?? 0);
+    return this.#inFlight.queues.flat().length + (this.#fast?.pendingCount ?? 0);
   }
 
   get #isFull(): boolean {
@@ -147,7 +145,7 @@ export class HttpListener {
 
   /** Since the start. */
   get counts(): RequestCounts {
-    return { fastRequests: this.#fast?.requestCount ?? 0, koaRequests: this.#handledCount, handOvers: this.#fast?.handOvers ?? new Map(), refusedConnections: this.#refused.count };
+    return { fastRequests: this.#fast?.requestCount ?? 0, koaRequests: this.#handledCount, handOvers: this.#fast?.handOvers ?? new Map(), refusedConnections: this.#caps.refusedCount };
   }
 
   /** @throws ShiplogError `port-in-use`, `no-such-address`, or `bad-config` where the port is not for this user. */
@@ -168,7 +166,7 @@ export class HttpListener {
 
   /** Breaks off requests that are not allowed any more and have not arrived as a whole: a body may take as long as its client likes. */
   cutUnless(isAllowed: (request: IncomingMessage) => boolean): void {
-    for (const res of this.#inFlight) if (!res.req.complete && !isAllowed(res.req)) res.destroy();
+    for (const res of this.#inFlight.queues.flat()) if (!res.req.complete && !isAllowed(res.req)) res.destroy();
   }
 
   /**
@@ -181,7 +179,7 @@ export class HttpListener {
     const { clock, streams } = this.#options;
     const closed = new Promise<void>((resolve) => this.#server.close(() => resolve()));
     // Only there: it ends the connection, and with it whatever else was asked there.
-    for (const res of this.#inFlight.lastOfEach()) {
+    for (const res of this.#inFlight.queues.map((queue) => queue.at(-1)!)) {
       // Whose head is out already has not told its client: what that one still asks is answered, as the last.
       if (res.headersSent) continue;
       res.setHeader('Connection', 'close');
@@ -232,16 +230,10 @@ export class HttpListener {
 
   /** Before anybody else looks at a connection: also a handshake takes its time. */
   #capConnections(): void {
-    const descriptorLimit = readDescriptorLimit();
     const listeners = this.#server.listeners('connection') as ((this: Server, socket: Socket) => void)[];
     this.#server.removeAllListeners('connection').on('connection', (socket: Socket) => {
-      if (!isWithinDescriptorCap(socket, descriptorLimit)) this.#refused.note('descriptors', { descriptorLimit });
-      else if (!this.#addresses.admit(socket)) this.#refused.note('address', { address: socket.remoteAddress });
-      else {
-        for (const listener of listeners) listener.call(this.#server, socket);
-        return;
-      }
-      socket.destroy();
+      if (this.#caps.admit(socket)) for (const listener of listeners) listener.call(this.#server, socket);
+      else socket.destroy();
     });
   }
 
@@ -266,7 +258,7 @@ export class HttpListener {
     const { socket } = req;
     res.once('close', () => {
       this.#onProgress();
-      if (!this.#inFlight.isBusy(socket) && !this.#inFlight.isGivenUp(socket)) this.#fast?.takeBack(socket);
+      if (this.#inFlight.over(socket).length === 0 && !this.#inFlight.isGivenUp(socket)) this.#fast?.takeBack(socket);
     });
     // Node drops what comes in the same bytes as a request for another protocol, and would take up in the middle of the next one.
     if (this.#closing || req.headers.upgrade !== undefined) {
@@ -310,7 +302,7 @@ export class HttpListener {
   #hasOnlyStreams(): boolean {
     // Each of its connections has something to answer: the others end when the listener begins to close.
     if (this.#fast !== undefined && this.#fast.connectionCount > 0) return false;
-    return this.#inFlight.firstOfEach().every((res) => this.#options.streams.has(res) && !this.#options.streams.hasWrites(res));
+    return this.#inFlight.queues.every(([res]) => this.#options.streams.has(res!) && !this.#options.streams.hasWrites(res!));
   }
 
   #until(condition: () => boolean): Promise<void> {
@@ -322,17 +314,6 @@ export class HttpListener {
     });
   }
 }
-
-const DEFAULT_LIMITS: ListenerLimits = {
-  connectionsMax: LIMITS.connectionsMax,
-  connectionsPerAddressMax: undefined,
-  waitingRequestsMax: LIMITS.waitingRequestsMax,
-  readAheadBytesMax: LIMITS.readAheadBytesMax,
-  headBytesMax: LIMITS.requestHeadBytesMax,
-  headersTimeoutMs: LIMITS.headersTimeoutMs,
-  keepAliveTimeoutMs: LIMITS.keepAliveTimeoutMs,
-  answerIdleMs: LIMITS.answerIdleMs,
-};
 
 /** Connections that wait to be accepted; the kernel has a bound of its own. With Node's 511, a burst waits for seconds. */
 const BACKLOG = 4_096;

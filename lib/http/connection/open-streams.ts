@@ -11,9 +11,8 @@ import { ClientGoneError } from '../request/request-chunks.ts';
 export class OpenStreams {
   /** Told of each that is opened: whoever waits for all other answers need not wait for this one any more. */
   onOpened: () => void = () => {};
-  readonly #open = new Map<ServerResponse, AbortController>();
-  /** Those over which clients' writes come: they end with the requests, while the node still takes writes. */
-  readonly #ofWrites = new Set<ServerResponse>();
+  /** Those over which clients' writes come end with the requests, while the node still takes writes. */
+  readonly #open = new Map<ServerResponse, { readonly controller: AbortController; readonly hasWrites: boolean }>();
   #areWritesEnded = false;
   #ended = false;
   #isAllowed: (request: IncomingMessage) => boolean = () => true;
@@ -22,17 +21,13 @@ export class OpenStreams {
     return this.#open.has(res);
   }
 
-  get count(): number {
-    return this.#open.size;
-  }
-
-  responses(): Iterable<ServerResponse> {
-    return this.#open.keys();
+  responses(): readonly ServerResponse[] {
+    return [...this.#open.keys()];
   }
 
   /** True where it has work to finish before the node stops. */
   hasWrites(res: ServerResponse): boolean {
-    return this.#ofWrites.has(res);
+    return this.#open.get(res)?.hasWrites === true;
   }
 
   /** Counts `res` as a stream until its connection is done with it. */
@@ -45,11 +40,9 @@ export class OpenStreams {
       controller.abort(new ClientGoneError());
       return controller.signal;
     }
-    this.#open.set(res, controller);
-    if (hasWrites) this.#ofWrites.add(res);
+    this.#open.set(res, { controller, hasWrites });
     res.once('close', () => {
       this.#open.delete(res);
-      this.#ofWrites.delete(res);
       controller.abort(new ClientGoneError());
     });
     if (this.#ended || (hasWrites && this.#areWritesEnded)) controller.abort(stopping());
@@ -60,19 +53,19 @@ export class OpenStreams {
   /** Breaks off those whose requests are not allowed any more, also where they are opened later. */
   cutUnless(isAllowed: (request: IncomingMessage) => boolean): void {
     this.#isAllowed = isAllowed;
-    for (const res of this.#open.keys()) if (!isAllowed(res.req)) res.destroy();
+    for (const res of this.responses()) if (!isAllowed(res.req)) res.destroy();
   }
 
   /** Asks those over which writes come to take no more of them, and to end when all are answered. */
   endWrites(): void {
     this.#areWritesEnded = true;
-    for (const res of this.#ofWrites) this.#open.get(res)!.abort(stopping());
+    for (const { controller, hasWrites } of this.#open.values()) if (hasWrites) controller.abort(stopping());
   }
 
   /** Asks all streams to end, those that are opened later too. */
   end(): void {
     this.#ended = true;
-    for (const controller of this.#open.values()) controller.abort(stopping());
+    for (const { controller } of this.#open.values()) controller.abort(stopping());
   }
 }
 

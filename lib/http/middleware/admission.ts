@@ -36,12 +36,7 @@ export function admission({ access, certificates }: RouteOptions, writes: WriteG
 
 /** Node keeps the first of several Host headers; a proxy in front of it may have believed the last. */
 function checkHostCount(req: IncomingMessage): void {
-  const { rawHeaders } = req;
-  let count = 0;
-  for (let index = 0; index < rawHeaders.length; index += 2) {
-    const name = rawHeaders[index]!;
-    if (name.length === 4 && name.toLowerCase() === 'host') count += 1;
-  }
+  const count = req.headersDistinct['host']?.length ?? 0;
   if (count > 1) throw new ShiplogError('bad-request', `the request has ${count} Host headers, expected one`);
   if (count === 0 && req.httpVersion === '1.1') throw new ShiplogError('bad-request', 'the request has no Host header, which HTTP/1.1 requires');
 }

@@ -4,6 +4,7 @@ import { type Expiry, parseTtl } from '../../base/expiry.ts';
 import type { WriteCondition } from '../../node/node-api.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
 import { scopeOf } from '../access/route-scopes.ts';
+import type { WriteGuard } from '../access/write-guard.ts';
 import { passedHeadersOf } from '../data/forwarded-write.ts';
 import { writeConditionOf } from './conditions.ts';
 import { type ValueFormat, negotiateFormat } from './media-type.ts';
@@ -38,7 +39,9 @@ export class RequestHead {
   #bodyKind: BodyKind | undefined;
   #passedHeaders: Readonly<Record<string, string>> | undefined;
   #terms: string | undefined;
+  /** The last guards that let it in. */
   #admittedBy: AccessGuard | undefined;
+  #allowedBy: WriteGuard | undefined;
 
   constructor(method: string, { route, parameters = [] }: { readonly route: string; readonly parameters?: readonly string[] }, search: string, headers: IncomingHttpHeaders) {
     this.method = method;
@@ -54,6 +57,12 @@ export class RequestHead {
   checkAccess(guard: AccessGuard): void {
     if (guard !== this.#admittedBy) guard.check(this.headers.authorization, scopeOf(this.method, this.route)!);
     this.#admittedBy = guard;
+  }
+
+  /** Of a request whose target names no host. @throws ShiplogError `foreign-host` or `foreign-origin`. */
+  checkOrigin(guard: WriteGuard): void {
+    if (guard !== this.#allowedBy && this.method !== 'GET' && this.method !== 'HEAD') guard.check(this.headers, undefined);
+    this.#allowedBy = guard;
   }
 
   get query(): Query {

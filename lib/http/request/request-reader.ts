@@ -11,10 +11,8 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 
-import type { Scope } from '../../base/access-token.ts';
+import { isShiplogError } from '../../base/errors.ts';
 import { KIB, LIMITS, MIB } from '../../base/limits.ts';
-import type { AccessGuard } from '../access/access-guard.ts';
-import { scopeOf } from '../access/route-scopes.ts';
 import type { WriteGuard } from '../access/write-guard.ts';
 import { DATA_CALLS, type DataCall } from '../data/data-calls.ts';
 import { DataRequest, type Requester } from '../data/data-request.ts';
@@ -81,7 +79,7 @@ export class RequestReader {
     }
     if (bodyStart - index > this.#headBytesMax) return 'large-head';
     const { head, fields } = remembered;
-    const refusal = this.#refusal(fields, start);
+    const refusal = this.#refusal(head);
     if (refusal !== undefined) return refusal;
     const request = new DataRequest(start.call, head, this.#requester, bytes, keyStart, keyEnd, bodyStart, bodyStart + fields.bodyBytes);
     if (remembered.behindName !== undefined) request.idempotencyKey = bytes.toString('latin1', keyEnd + remembered.rest.length, bodyStart - remembered.behindName.length);
@@ -116,20 +114,14 @@ export class RequestReader {
     return read;
   }
 
-  /** Judged once for each guard, as long as the fields are the same. */
-  #refusal(fields: Fields, { method, scope }: Start): ForeignReason | undefined {
-    const access = this.#requester.access();
-    if (fields.admittedBy !== access) {
-      if (!access.allows(fields.headers.authorization, scope)) return 'token';
-      fields.admittedBy = access;
+  #refusal(head: RequestHead): ForeignReason | undefined {
+    try {
+      head.checkAccess(this.#requester.access());
+      head.checkOrigin(this.#guard());
+      return undefined;
+    } catch (error) {
+      return isShiplogError(error, 'token-required') || isShiplogError(error, 'scope-required') ? 'token' : 'host';
     }
-    if (method === 'GET' || method === 'HEAD') return undefined;
-    const guard = this.#guard();
-    if (fields.allowedBy !== guard) {
-      if (!guard.allows(fields.headers)) return 'host';
-      fields.allowedBy = guard;
-    }
-    return undefined;
   }
 
   /** The end of a head is not there. */
@@ -146,7 +138,6 @@ interface Start {
   readonly index: number;
   readonly call: DataCall;
   readonly method: string;
-  readonly scope: Scope | 'open';
   readonly takesKey: boolean;
   readonly takesBody: boolean;
   readonly text: string;
@@ -155,7 +146,7 @@ interface Start {
 
 const STARTS: readonly Start[] = DATA_CALLS.flatMap((call) => call.methods.flatMap((method) => (method === 'GET' ? ['GET', 'HEAD'] : [method])).map((method) => ({ call, method }))).map(({ call, method }, index) => {
   const text = `${method} ${call.route}`;
-  return { index, call, method, scope: scopeOf(method, call.route)!, takesKey: call.route.endsWith('/'), takesBody: call.bodies !== 'none', text, bytes: Buffer.from(text) };
+  return { index, call, method, takesKey: call.route.endsWith('/'), takesBody: call.bodies !== 'none', text, bytes: Buffer.from(text) };
 });
 const START_LENGTH_MAX = Math.max(...STARTS.map(({ text }) => text.length));
 
@@ -217,9 +208,6 @@ interface Fields {
   readonly bytes: Buffer;
   readonly headers: IncomingHttpHeaders;
   readonly bodyBytes: number;
-  /** The last guards that let them in. */
-  admittedBy: AccessGuard | undefined;
-  allowedBy: WriteGuard | undefined;
 }
 
 const FIELD = /^([!#$%&'*+.^_`|~0-9A-Za-z-]+):[ \t]*([\x21-\x7e\x80-\xff](?:[\t\x20-\x7e\x80-\xff]*[\x21-\x7e\x80-\xff])?)?[ \t]*$/;
@@ -254,5 +242,5 @@ function parseFields(bytes: Buffer, takesBody: boolean): Fields | ForeignReason 
   if (takesBody ? length === undefined || !LENGTH.test(length) : length !== undefined && length !== '0') return 'length';
   const bodyBytes = Number(length ?? 0);
   if (bodyBytes > BODY_BYTES_MAX) return 'large-body';
-  return { bytes: Buffer.from(bytes), headers, bodyBytes, admittedBy: undefined, allowedBy: undefined };
+  return { bytes: Buffer.from(bytes), headers, bodyBytes };
 }

@@ -3,7 +3,7 @@ import type { Router } from '@koa/router';
 
 import { ShiplogError } from '../../base/errors.ts';
 import { promoteOptionsIn } from '../../base/promotion-document.ts';
-import { type TransportRequest, type TransportResponse, readBody } from '../../env/transport.ts';
+import type { TransportRequest, TransportResponse } from '../../env/transport.ts';
 import type { NodeApi } from '../../node/node-api.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { Query } from '../request/query.ts';
@@ -11,7 +11,7 @@ import { transportRoute } from './transport-adapter.ts';
 
 export function addOperationRoutes(router: Router<HttpState>, options: RouteOptions): void {
   const { node } = options;
-  router.post('/promote', transportRoute(options, (request) => promote(node, request)));
+  router.post('/promote', transportRoute(options, async (request) => promote(node, request)));
 
   router.post('/forget', async (ctx: HttpContext) => {
     const parameters = new Query(ctx.state.target.search.slice(1));
@@ -27,13 +27,9 @@ export function addOperationRoutes(router: Router<HttpState>, options: RouteOpti
   });
 }
 
-const BODY_BYTES_MAX = 4_096;
-
 /** One event a line, each sent when it happens. The promotion runs on where nobody listens any more. */
-async function promote(node: NodeApi, request: TransportRequest): Promise<TransportResponse> {
-  const { body } = request;
-  const bytes = body === undefined ? Buffer.alloc(0) : body instanceof Uint8Array ? Buffer.from(body) : await readBody(body, BODY_BYTES_MAX);
-  const events = node.promote(promoteOptionsIn(bytes.toString('utf8')));
+function promote(node: NodeApi, { body }: TransportRequest): TransportResponse {
+  const events = node.promote(promoteOptionsIn(Buffer.from((body as Uint8Array | undefined) ?? []).toString('utf8')));
   return { status: 200, headers: { 'content-type': 'application/x-ndjson', 'cache-control': 'no-store' }, body: lines(events) };
 }
 

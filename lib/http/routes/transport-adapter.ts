@@ -50,10 +50,7 @@ export function transportRoute(options: RouteOptions, handler: TransportHandler,
 }
 
 function toTransportRequest({ req, method, state }: HttpContext, signal: AbortSignal, body: TransportRequest['body']): TransportRequest {
-  const headers: Record<string, string> = {};
-  for (const [name, value] of Object.entries(req.headers)) {
-    if (value !== undefined) headers[name] = Array.isArray(value) ? value.join(', ') : value;
-  }
+  const headers = Object.fromEntries(Object.entries(req.headers).map(([name, value]) => [name, [value].flat().join(', ')]));
   return { method, target: state.target.raw, headers, signal, ...(body !== undefined && { body }) };
 }
 

@@ -3,8 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { readDescriptorLimit } from '../../lib/env/descriptor-limit.ts';
-import { isWithinDescriptorCap } from '../../lib/http/connection/descriptor-cap.ts';
-import { RefusedConnections } from '../../lib/http/connection/refused-connections.ts';
+import { ConnectionCaps, isWithinDescriptorCap, originOf } from '../../lib/http/connection/connection-caps.ts';
 import { type LogFields, SILENT_LOGGER } from '../../lib/observe/logger.ts';
 import { FakeClock } from '../support/fake-clock.ts';
 import { requires } from '../support/requires.ts';
@@ -15,13 +14,13 @@ describe('refused connections', () => {
   it('are all counted, and logged now and then, each reason for itself', async () => {
     const clock = new FakeClock();
     const lines: { readonly message: string; readonly fields: LogFields | undefined }[] = [];
-    const refused = new RefusedConnections(clock, { ...SILENT_LOGGER, warn: (message, fields) => void lines.push({ message, fields }) });
+    const refused = new ConnectionCaps({ clock, logger: { ...SILENT_LOGGER, warn: (message, fields) => void lines.push({ message, fields }) } }, 1);
     for (let second = 0; second < 70; second += 1) {
-      refused.note('descriptors', { descriptorLimit: 128 });
+      refused.refuse('descriptors', { descriptorLimit: 128 });
       await clock.advance(1_000);
     }
-    refused.note('address', { address: '10.0.0.1' });
-    expect(refused.count).to.equal(71);
+    refused.refuse('address', { address: '10.0.0.1' });
+    expect(refused.refusedCount).to.equal(71);
     expect(lines.map(({ fields }) => fields)).to.deep.equal([
       { descriptorLimit: 128, refusedSinceStart: 1 },
       { descriptorLimit: 128, refusedSinceStart: 61 },
@@ -72,4 +71,21 @@ describe('isWithinDescriptorCap', () => {
     expect(isWithinDescriptorCap(numbered(100_000), undefined)).to.equal(true);
     expect(isWithinDescriptorCap({ _handle: null } as unknown as Socket, 128)).to.equal(true);
   });
+});
+
+describe('the origin of a connection', () => {
+  const origins: readonly (readonly [address: string, origin: string])[] = [
+    ['10.0.0.1', '10.0.0.1'],
+    ['::ffff:10.0.0.1', '10.0.0.1'],
+    ['2001:db8:1:2:3:4:5:6', '2001:db8:1:2'],
+    ['2001:db8:1:2::6', '2001:db8:1:2'],
+    ['2001:db8::6', '2001:db8:0:0'],
+    ['2001:db8::3:4:5:6', '2001:db8:0:0'],
+    ['::1', '0:0:0:0'],
+    ['fe80::1%eth0', 'fe80:0:0:0'],
+    ['1::2:3:4:5:6:7', '1:0:2:3'],
+  ];
+  for (const [address, origin] of origins) {
+    it(`is ${origin} for ${address}`, () => expect(originOf(address)).to.equal(origin));
+  }
 });
