@@ -123,7 +123,7 @@ describe('RequestReader', () => {
     ['host', `${GET}\r\n`],
     ['host', `${SET}Host: elsewhere.example\r\n${LENGTH}\r\nhello`],
     ['host', `${GET}Host:\r\n\r\n`],
-    ['connection', `${GET}${HOST}Connection: close\r\n\r\n`],
+    ['connection', `${GET}${HOST}Connection: close\r\n\r\n${GET}`],
     ['connection', `${GET}${HOST}Connection: upgrade\r\n\r\n`],
     ['length', `${SET}${HOST}\r\n`],
     ['length', `${SET}${HOST}Content-Length: 05\r\n\r\nhello`],

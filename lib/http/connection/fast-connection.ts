@@ -52,7 +52,9 @@ export class FastConnection implements Requester {
   #leaving: HandOverReason | undefined;
   /** Reads no more, and ends when all that came is answered. */
   #isClosing = false;
-  /** Has sent its last answer; what the client still sends is dropped. */
+  /** Has taken its last request; what the client still sends is dropped. */
+  #isDeaf = false;
+  /** Has sent its last answer. */
   #isEnding = false;
   /** The client sends nothing more. */
   #hasEnded = false;
@@ -142,7 +144,7 @@ export class FastConnection implements Requester {
 
   /** Carries out at once what came: the bytes of `chunk` are valid until this returns. The answers leave at the end of the turn. */
   readonly #onData = (chunk: Buffer): void => {
-    if (this.#isEnding) return;
+    if (this.#isDeaf) return;
     this.#hasSpoken = true;
     this.#wantedBytes = undefined;
     this.#restPieces += 1;
@@ -262,7 +264,7 @@ export class FastConnection implements Requester {
       this.#socket.destroySoon();
       return;
     }
-    this.#isEnding = true;
+    this.#isDeaf = this.#isEnding = true;
     // Not before the last answer is out: a client that reads slowly has `answerIdleMs` for that.
     this.#socket.end(() => destroyAfter(this.#socket, this.#host.pacedClock, LINGER_MS));
     this.#socket.resume();
@@ -310,6 +312,7 @@ export class FastConnection implements Requester {
       this.#wantedBytes = request.end - index;
       return undefined;
     }
+    if (request.head.isLast) this.#isDeaf = this.#isClosing = true;
     this.#reservedFor = undefined;
     this.#pending.push(request);
     this.#path.noteRequest();
@@ -337,7 +340,7 @@ export class FastConnection implements Requester {
     if (answer === undefined) return void this.#socket.destroy();
     request.answer = answer;
     while (this.#isBusy && this.#pending[0]!.answer !== undefined) this.#send(this.#pending.length === 1 ? this.#pending.pop()! : this.#pending.shift()!);
-    if (this.#socket.isPaused()) this.#planTurn();
+    if (this.#isClosing || this.#socket.isPaused()) this.#planTurn();
   }
 
   #planTurn(): void {
@@ -353,7 +356,7 @@ export class FastConnection implements Requester {
 
   #send({ answer, head }: DataRequest): void {
     this.#path.noteAnswer();
-    this.#path.answers.add(this.#outlet, answer!, head.method !== 'HEAD', this.#isClosing && !this.#isBusy && this.#rest.length === 0);
+    this.#path.answers.add(this.#outlet, answer!, head.method !== 'HEAD', head.isLast || (this.#isClosing && !this.#isBusy && this.#rest.length === 0));
     if (answer!.memory === undefined) return;
     this.#largeAnswers.push(answer!.memory);
     if (!this.#outlet.isBusy) this.#releaseLargeAnswers();

@@ -26,6 +26,8 @@ export class RequestHead {
   /** Names in lower case. */
   readonly headers: IncomingHttpHeaders;
   readonly isConditional: boolean;
+  /** Its connection ends with its answer. */
+  readonly isLast: boolean;
   readonly idempotencyKey: string | undefined;
   /** Parameters that only this call has. */
   readonly #ownParameters: readonly string[];
@@ -50,6 +52,7 @@ export class RequestHead {
     this.search = search;
     this.headers = headers;
     this.isConditional = headers['if-match'] !== undefined || headers['if-none-match'] !== undefined;
+    this.isLast = headers.connection?.toLowerCase() === 'close';
     this.idempotencyKey = headers[IDEMPOTENCY_HEADER] as string | undefined;
   }
 

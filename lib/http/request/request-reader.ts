@@ -79,6 +79,7 @@ export class RequestReader {
     }
     if (bodyStart - index > this.#headBytesMax) return 'large-head';
     const { head, fields } = remembered;
+    if (head.isLast && bodyStart + fields.bodyBytes < bytes.length) return 'connection';
     const refusal = this.#refusal(head);
     if (refusal !== undefined) return refusal;
     const request = new DataRequest(start.call, head, this.#requester, bytes, keyStart, keyEnd, bodyStart, bodyStart + fields.bodyBytes);
@@ -238,7 +239,7 @@ function parseFields(bytes: Buffer, takesBody: boolean): Fields | ForeignReason 
 
   const { host, connection = 'keep-alive', 'content-length': length } = headers;
   if (host === undefined || host === '') return 'host';
-  if (connection.toLowerCase() !== 'keep-alive') return 'connection';
+  if (!/^(?:keep-alive|close)$/i.test(connection)) return 'connection';
   if (takesBody ? length === undefined || !LENGTH.test(length) : length !== undefined && length !== '0') return 'length';
   const bodyBytes = Number(length ?? 0);
   if (bodyBytes > BODY_BYTES_MAX) return 'large-body';

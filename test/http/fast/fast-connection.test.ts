@@ -50,6 +50,21 @@ describe('a connection on the fast path', () => {
       });
     }
 
+    it('also where a request says that it is the last', async () => {
+      await start();
+      const release = holdWrites();
+      await client.send(SET + SET.replace(HOST, `${HOST}Connection: Close\r\n`));
+      await until(() => server.listener.inFlightCount === 2);
+      await client.send(SET.replace('/k', '/late'));
+      await turns(3);
+      release();
+      expect([await client.answer(), await client.answer()].map((answer) => answer!.headers['connection'])).to.deep.equal(['keep-alive', 'close']);
+      expect(await client.ended()).to.equal('');
+      expect(server.node.rows.has('late')).to.equal(false);
+      expect((await server.raw(GET.replace(HOST, `${HOST}Connection: close\r\n`)))!.headers['connection']).to.equal('close');
+      expect(server.listener.counts).to.include({ fastRequests: 3, koaRequests: 0 });
+    });
+
     it('but for an odd request, with which it leaves, and comes back when that is answered', async () => {
       await start();
       for (let round = 1; round <= 3; round += 1) {
