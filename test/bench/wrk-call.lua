@@ -1,5 +1,5 @@
 -- wrk -s wrk-call.lua URL -- KEYS METHOD PATH BODY [NAME VALUE]…: any call; {} in the path stands for a random key, {escaped}
--- for one with an escape. One line of JSON at the end.
+-- for one with an escape; the body {value} for 1 to 64 bytes. One line of JSON at the end.
 local keys, method, path, body, headers = 0, "GET", "/", nil, {}
 
 function init(args)
@@ -13,7 +13,7 @@ end
 function request()
   local number = string.format("%08d", math.random(0, keys - 1))
   local target = string.gsub(string.gsub(path, "{}", "bench:" .. number), "{escaped}", "bench%%3A" .. number)
-  return wrk.format(method, target, headers, body)
+  return wrk.format(method, target, headers, body == "{value}" and string.rep("v", math.random(1, 64)) or body)
 end
 
 -- A status says what the call found, which may be nothing.

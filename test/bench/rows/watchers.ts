@@ -5,7 +5,7 @@ import { keyAt } from '../../../lib/bench/protocol.ts';
 import { generateLoad } from '../generated-load.ts';
 import { table, whole } from '../markdown.ts';
 import { median } from '../statistics.ts';
-import { CALLS, loadByWrk } from './calls.ts';
+import { SET, loadByWrk } from './calls.ts';
 import { memoryOf } from './process-figures.ts';
 import { type Rig, until } from './rig.ts';
 import { type Row, type RowReport, type RowsOptions, ratioFinding } from './row.ts';
@@ -13,11 +13,12 @@ import { type Row, type RowReport, type RowsOptions, ratioFinding } from './row.
 /** Of `clients`. */
 const WATCHERS = 10;
 const ROOM = ['--connections-max', '40000', '--waiting-requests-max', '20000'];
-const UNWATCHED_SET = { ...CALLS[1]!, path: '/set/other-{}' };
+const UNWATCHED_SET = { ...SET, path: '/set/other-{}' };
 const KINDS = ['alone', 'stalled', 'watched'] as const;
 /** No other part of an answer's body has this letter. */
 const OF_KEY = 'k'.charCodeAt(0);
 const MIB = 1024 * 1024;
+const BUFFERS_MIB_MAX = 12;
 
 type ByKind = Readonly<Record<(typeof KINDS)[number], number>>;
 
@@ -48,6 +49,7 @@ export async function measureWatchers(rig: Rig): Promise<WatchersResult> {
       for (const { kind, url } of count % 2 === 0 ? nodes.toReversed() : nodes) {
         onStep(kind);
         if (kind === 'stalled') sockets.push((await openWatch(url, '', () => {})).pause());
+        await fillBuffers(url);
         const plan = { connections, pipeline: 4, durationMs: seconds * 1_000, requestsPerS: writesPerS };
         const [{ load }, rest] = await Promise.all([generateLoad({ url, protocol: 'http', what: 'set', keys: WATCHERS * clients, valueBytes, plan, spinMs: 0 }), loadByWrk(url, UNWATCHED_SET, rig.options)]);
         if (kind === 'watched') writeCount += load.answered;
@@ -60,6 +62,12 @@ export async function measureWatchers(rig: Rig): Promise<WatchersResult> {
   } finally {
     for (const socket of sockets) socket.destroy();
   }
+}
+
+/** Until the system's buffers are full, a node can't tell that a watcher reads nothing. All nodes get these writes. */
+async function fillBuffers(url: string): Promise<void> {
+  const body = 'v'.repeat(MIB);
+  for (let count = 0; count < BUFFERS_MIB_MAX; count += 1) await (await fetch(`${url}/set/filler`, { method: 'POST', body })).text();
 }
 
 const RECEIVED = Buffer.alloc(64 * 1024);
@@ -81,7 +89,7 @@ async function openWatch(url: string, prefix: string, onBytes: (bytes: Buffer) =
 export function renderWatchers({ rounds, peakBytes, eventCount }: WatchersResult, { clients, connections, writesPerS }: RowsOptions): RowReport {
   const names = { alone: 'no watcher', stalled: 'a watcher that reads nothing', watched: `${whole(WATCHERS * clients)} watchers` };
   const findings = (['watched', 'stalled'] as const).map((kind) => ratioFinding(`SET beside ${names[kind]}`, rounds.map((round) => round[kind] / round.alone), '× without', { atLeast: 0.7, aim: 0.95 }));
-  const method = `Each watcher has a prefix of its own, and ${whole(writesPerS)} SETs a second go to these prefixes at random. Beside them, ${connections} connections of wrk set other keys as fast as they can; the figure counts both. The watchers got all ${whole(eventCount)} changes, and share the two cores with the node and both generators.`;
+  const method = `Each watcher has a prefix of its own, and ${whole(writesPerS)} SETs a second go to these prefixes at random. Beside them, ${connections} connections of wrk set other keys as fast as they can; the figure counts both. The watchers got all ${whole(eventCount)} changes, and share the two cores with the node and both generators. The watcher that reads nothing watches all keys, and its buffers are full before the load.`;
   const rows = KINDS.map((kind, index) => [names[kind], whole(median(rounds.map((round) => round[kind]))), `${whole(peakBytes[index]! / MIB)} MiB`]);
   return { findings, text: [method, '', ...table(['', 'SETs/s', 'peak of resident memory'], rows)].join('\n') };
 }
