@@ -125,11 +125,6 @@ export function writtenKind(ack: ReachedAck, format: ValueFormat): AnswerKind {
   return WRITTEN[format].get(ack)!;
 }
 
-/** Whether the body of a write's answer says no more than that it is written. */
-export function isOk(body: Uint8Array): boolean {
-  return OK.bytes.equals(body);
-}
-
 /** Of a `putAnswer`; else undefined. */
 export function positionOfPut(answer: DataAnswer): Position | undefined {
   return answer instanceof UsualAnswer && answer.body === OK && answer.kind === PUT && answer.position === answer.keyPosition ? answer.position : undefined;
@@ -180,7 +175,7 @@ export function missingAnswer(key: ByteRange, visible: Position): DataAnswer {
 }
 
 export const NO_BODY = rangeOf('');
-const OK = rangeOf('OK');
+export const OK = rangeOf('OK');
 const PUT = writtenKind('local', 'text');
 
 function kindOf(status: number, format: ValueFormat, contentType?: string, ack?: ReachedAck): AnswerKind {

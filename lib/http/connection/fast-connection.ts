@@ -9,15 +9,19 @@
 import type { Socket } from 'node:net';
 
 import type { BodyReservation } from '../../base/body-budget.ts';
+import { KIB } from '../../base/limits.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
 import type { DataAnswer } from '../answer/data-answer.ts';
 import type { DataRequest, Requester } from '../data/data-request.ts';
-import { RequestReader } from '../request/request-reader.ts';
+import { RequestReader, standsAt } from '../request/request-reader.ts';
 import type { FastPath, FastPathHost, HandOverReason } from './fast-path.ts';
 import { destroyAfter } from './lingering-close.ts';
 import { SocketOutlet } from './node-insides.ts';
 
 export const PENDING_MAX = 256;
+/** So much may wait for the end of the turn. */
+const WAITING_BYTES_MAX = 2 * KIB;
+const GET = Buffer.from('GET /get/');
 /** A head in more pieces than this is not worth being put together here. */
 const PIECES_MAX = 16;
 /** Beyond what clients are told, as in node:http: the last request may be on its way. */
@@ -142,12 +146,19 @@ export class FastConnection implements Requester {
     return this.#hasSpoken ? keepAliveTimeoutMs + KEEP_ALIVE_EXTRA_MS : headersTimeoutMs;
   }
 
-  /** Carries out at once what came: the bytes of `chunk` are valid until this returns. The answers leave at the end of the turn. */
+  /** The bytes of `chunk` are valid until this returns. The answers leave at the end of the turn. */
   readonly #onData = (chunk: Buffer): void => {
     if (this.#isDeaf) return;
     this.#hasSpoken = true;
     this.#wantedBytes = undefined;
     this.#restPieces += 1;
+    // Reads cost less one after another than each between two calls of the system. Writes begin at once: their group may close in this turn.
+    if (this.#rest.length === 0 && chunk.length <= WAITING_BYTES_MAX && standsAt(chunk, 0, GET)) {
+      this.#rest = Buffer.allocUnsafe(chunk.length);
+      this.#rest.set(chunk);
+      this.#wasActive = true;
+      return this.#planTurn();
+    }
     const bytes = this.#rest.length === 0 ? chunk : this.#joined(chunk);
     const rest = this.#mayTake() ? this.#takeRequests(bytes) : bytes;
     this.#keep(rest, bytes !== chunk);
@@ -175,10 +186,7 @@ export class FastConnection implements Requester {
   }
 
   readonly #onEnd = (): void => {
-    if (this.#isEnding) {
-      this.#socket.destroySoon();
-      return;
-    }
+    if (this.#isEnding) return this.#socket.destroySoon();
     this.#proceed();
     this.#hasEnded = true;
     this.#tellGone();
@@ -260,10 +268,7 @@ export class FastConnection implements Requester {
    * There may be such bytes where it was paused, while the last answers were made.
    */
   #end(): void {
-    if (!this.#socket.isPaused() || this.#hasEnded) {
-      this.#socket.destroySoon();
-      return;
-    }
+    if (!this.#socket.isPaused() || this.#hasEnded) return this.#socket.destroySoon();
     this.#isDeaf = this.#isEnding = true;
     // Not before the last answer is out: a client that reads slowly has `answerIdleMs` for that.
     this.#socket.end(() => destroyAfter(this.#socket, this.#host.pacedClock, LINGER_MS));
@@ -369,6 +374,7 @@ export class FastConnection implements Requester {
   #handOver(reason: HandOverReason): void {
     this.#isGone = true;
     this.#giveBack(this.#reservedFor);
+    this.#releaseLargeAnswers();
     this.#limitReading(false);
     this.#endInput();
     for (const [event, listener] of this.#listeners()) this.#socket.off(event, listener);

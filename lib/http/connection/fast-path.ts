@@ -96,10 +96,7 @@ export class FastPath {
   }
 
   take(socket: Socket, hasSpoken = false): void {
-    if (this.#isClosing) {
-      this.host.accept(socket);
-      return;
-    }
+    if (this.#isClosing) return this.host.accept(socket);
     this.#connections.add(new FastConnection(socket, this, this.host.clock.monotonicMs(), hasSpoken));
     if (!this.#isTicking) this.#planTick();
   }
@@ -117,6 +114,8 @@ export class FastPath {
   noteRequest(): void {
     this.#requestCount += 1;
     this.#pendingCount += 1;
+    // Before whatever this request defers, which may take long.
+    this.#planEndOfTurn();
   }
 
   noteAnswer(): void {

@@ -181,9 +181,7 @@ export class HttpListener {
     // Only there: it ends the connection, and with it whatever else was asked there.
     for (const res of this.#inFlight.queues.map((queue) => queue.at(-1)!)) {
       // Whose head is out already has not told its client: what that one still asks is answered, as the last.
-      if (res.headersSent) continue;
-      res.setHeader('Connection', 'close');
-      this.#inFlight.giveUp(res.req.socket);
+      if (!res.headersSent) this.#makeLast(res);
     }
 
     this.#fast?.close();
@@ -261,21 +259,17 @@ export class HttpListener {
       if (this.#inFlight.over(socket).length === 0 && !this.#inFlight.isGivenUp(socket)) this.#fast?.takeBack(socket);
     });
     // Node drops what comes in the same bytes as a request for another protocol, and would take up in the middle of the next one.
-    if (this.#closing || req.headers.upgrade !== undefined) {
-      res.setHeader('Connection', 'close');
-      this.#inFlight.giveUp(req.socket);
-    }
-    if (before !== undefined) {
-      this.#handleAfter(before, req, res);
-      return;
-    }
-    if (isFull) {
-      this.#inFlight.giveUp(req.socket);
-      const problem = problemOf(new ShiplogError('overloaded', 'too many requests are waiting already; try again shortly'));
-      res.writeHead(problem.status, { ...problem.headers, 'Content-Length': Buffer.byteLength(problem.body), 'Connection': 'close' }).end(problem.body);
-      return;
-    }
-    void this.#options.handler(req, res);
+    if (this.#closing || req.headers.upgrade !== undefined) this.#makeLast(res);
+    if (before !== undefined) return this.#handleAfter(before, req, res);
+    if (!isFull) return void this.#options.handler(req, res);
+    this.#makeLast(res);
+    const problem = problemOf(new ShiplogError('overloaded', 'too many requests are waiting already; try again shortly'));
+    res.writeHead(problem.status, { ...problem.headers, 'Content-Length': Buffer.byteLength(problem.body) }).end(problem.body);
+  }
+
+  #makeLast(res: ServerResponse): void {
+    res.setHeader('Connection', 'close');
+    this.#inFlight.giveUp(res.req.socket);
   }
 
   /** Requests of one connection happen one after another (RFC 9112, 9.3.2): what was pipelined behind a write has to see it. */

@@ -4,7 +4,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { ByteRange } from '../../base/operation-codec.ts';
 import { type Position, formatPosition, parsePosition } from '../../base/position.ts';
 import type { ForwardedResponse, PassedWrite } from '../../node/node-api.ts';
-import { ACK_HEADER, DATA_HEADERS, type DataAnswer, ETAG_HEADER, POSITION_HEADER, REPLAYED_HEADER, STEP_HEADER, isOk, writtenAnswer } from '../answer/data-answer.ts';
+import { ACK_HEADER, DATA_HEADERS, type DataAnswer, ETAG_HEADER, OK, POSITION_HEADER, REPLAYED_HEADER, STEP_HEADER, writtenAnswer } from '../answer/data-answer.ts';
 import { rangeOf } from '../answer/json-value.ts';
 import { IDEMPOTENCY_HEADER } from '../request/repeatable-request.ts';
 import type { DataRequest } from './data-request.ts';
@@ -29,7 +29,7 @@ export function relayedAnswer({ status, headers, body }: ForwardedResponse, visi
   const position = parsePosition(headers['shiplog-position'] ?? '');
   const ack = headers['shiplog-ack'] ?? '';
   // Nearly all are as this node would say it of its own. Another node may say anything: what it reached is remembered, so it is bounded.
-  if (status === 200 && position !== undefined && headers['etag'] !== undefined && headers['shiplog-replayed'] === undefined && headers['shiplog-step'] === undefined && isOk(body) && /^(?:local|\d{1,4})$/.test(ack)) {
+  if (status === 200 && position !== undefined && headers['etag'] !== undefined && headers['shiplog-replayed'] === undefined && headers['shiplog-step'] === undefined && OK.bytes.equals(body) && /^(?:local|\d{1,4})$/.test(ack)) {
     return writtenAnswer({ position, ack: ack === 'local' ? ack : Number(ack) }, true, position);
   }
   const named = (headers['connection'] ?? '').toLowerCase().split(',').map((name) => name.trim());

@@ -39,8 +39,8 @@ export async function readRequestBody(req: IncomingMessage, res: ServerResponse,
     if (announcedBytes > bytesMax) throw tooLarge(`${announcedBytes} bytes`);
     if (!reservation.growTo(announcedBytes)) throw outOfBudget();
   }
-  if (awaitsContinue(req)) res.writeContinue();
-  if (announcedBytes === 0) return Buffer.alloc(0);
+  if (req.headers.expect !== undefined && req.httpVersionMinor === 1) res.writeContinue();
+  if (announcedBytes === 0) return EMPTY;
   return await collect(req, announcedBytes, options);
 }
 
@@ -50,10 +50,6 @@ function announcedLength(req: IncomingMessage): number | undefined {
   if (length !== undefined) return Number(length);
   if (req.headers['transfer-encoding'] !== undefined) return undefined;
   throw new ShiplogError('length-required', `the request has neither Content-Length nor a chunked body, expected the value as its body (with curl: -d value, or -d '' for an empty one)`);
-}
-
-function awaitsContinue(req: IncomingMessage): boolean {
-  return req.headers.expect !== undefined && req.httpVersionMinor === 1;
 }
 
 function outOfBudget(): ShiplogError {

@@ -43,12 +43,7 @@ export function addExportRoute(router: Router<HttpState>, options: RouteOptions)
   });
 }
 
-interface SendOptions extends RouteOptions {
-  readonly prefix: string;
-  readonly signal: AbortSignal;
-}
-
-async function send(ctx: HttpContext, table: TableExport, { prefix, signal, clock, stallMs, logger }: SendOptions): Promise<void> {
+async function send(ctx: HttpContext, table: TableExport, { prefix, signal, clock, stallMs, logger }: RouteOptions & { readonly prefix: string; readonly signal: AbortSignal }): Promise<void> {
   const { res } = ctx;
   const writer = new ResponseWriter(res, { clock, stallMs });
   const header = { clusterId: table.clusterId, position: formatPosition(table.position), keys: table.rowCount, ...(prefix !== '' && { prefix }) };

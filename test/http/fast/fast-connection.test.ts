@@ -129,7 +129,7 @@ describe('a connection on the fast path', () => {
     expect(server.listener.counts).to.include({ fastRequests: 2_000, koaRequests: 0 });
   });
 
-  it('carries out requests as soon as they come, so that no turn gathers megabytes', async () => {
+  it('lets one short read wait for the end of the turn, and no more, so that no turn gathers megabytes', async () => {
     const accepted = new Promise<Socket>((resolve) => {
       const onSocket = (message: unknown): void => {
         unsubscribe('net.server.socket', onSocket);
@@ -143,10 +143,12 @@ describe('a connection on the fast path', () => {
     // What the system does where a socket has more than one buffer full: one chunk after another, within one turn.
     for (let count = 1; count <= 5; count += 1) {
       socket.push(Buffer.from(GET));
-      expect(server.listener.counts.fastRequests).to.equal(count);
-      if (count === 1) expect(socket.bytesWritten, 'the answer leaves at the end of the turn').to.equal(0);
+      expect(server.listener.counts.fastRequests).to.equal(count - (count % 2));
     }
-    for (let count = 0; count < 5; count += 1) expect((await client.answer())!.body).to.equal('v');
+    socket.push(Buffer.from(GET));
+    socket.push(Buffer.from(GET.repeat(100)));
+    expect(server.listener.counts.fastRequests).to.equal(106);
+    for (let count = 0; count < 106; count += 1) expect((await client.answer())!.body).to.equal('v');
   });
 
   it('takes nothing more from a client that does not read its answers', async () => {
