@@ -126,6 +126,12 @@ describe('a write that comes over the lasting connection of a replica', () => {
     expect(server.node.rows.size).to.equal(0);
   });
 
+  it('is not carried out where the replica has given it up while it waited for a position', async () => {
+    server.node.whenMissing = () => new Promise((resolve) => setTimeout(resolve, 50));
+    const answer = await new Promise<ForwardedResponse>((resolve, reject) => void channel.send(set('a?min=1.c04d-9999'), 1, { onPut: (position) => resolve(answerToPut(position)), onAnswer: resolve, onLost: reject }));
+    expect([answer.status, server.node.rows.size]).to.deep.equal([504, 0]);
+  });
+
   it('is judged by the tokens that there are when it comes', async () => {
     expect((await pass(set('a'))).status).to.equal(200);
     server.useTokens(TOKENS.filter(({ scope }) => scope !== 'client-write'));

@@ -8,9 +8,10 @@ import { SCOPES, covers } from '../../lib/base/access-token.ts';
 import { NO_TLS, type TlsCredentials } from '../../lib/env/tls-credentials.ts';
 import { ROUTE_SCOPES } from '../../lib/http/access/route-scopes.ts';
 import { requires } from '../support/requires.ts';
+import { until } from '../support/until.ts';
 import { type IssueOptions, TestCa, identityIn } from '../support/test-ca.ts';
 import { type RawAnswer, RawClient } from './raw-client.ts';
-import { RunningClock } from './test-clock.ts';
+import { ManualClock, RunningClock } from './test-clock.ts';
 import { TestServer, rawProblemOf } from './test-server.ts';
 
 const HOST = 'Host: localhost\r\n';
@@ -42,6 +43,22 @@ describe('a node that speaks HTTPS', () => {
     client.close();
     return answer;
   }
+
+  it('does not take a connection for idle whose last answer is still on its way', async () => {
+    const clock = new ManualClock();
+    server = await TestServer.start({ tls, clock });
+    const value = 'v'.repeat(16_000_000);
+    server.node.rows.set('k', { value, position: server.node.visiblePosition() });
+    const client = await open();
+    client.socket.pause();
+    await client.send(GET.replace(HOST, `${HOST}Connection: close\r\n`));
+    await until(() => server.listener.counts.fastRequests === 1);
+    await new Promise((resolve) => setImmediate(resolve));
+    for (let second = 0; second < 100; second += 1) clock.advance(1_000);
+    client.socket.resume();
+    expect((await client.answer())?.body.length).to.equal(value.length);
+    client.close();
+  });
 
   /** For a client. */
   function shownBy(name: string, options: IssueOptions, issuer = ca): ConnectionOptions {

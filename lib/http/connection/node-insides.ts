@@ -110,9 +110,9 @@ export class SocketOutlet implements Outlet {
     this.#onWritten = this.#isEncrypted ? undefined : () => this.isBusy || onDrain();
   }
 
-  /** The client has to read first. TLS takes no write at once, so there the stream's own bound counts. */
+  /** The client has to read first. TLS takes no write at once, so there the stream's own bound counts, until it ends. */
   get isBusy(): boolean {
-    return this.#isEncrypted ? this.#socket.writableNeedDrain : this.#socket.writableLength > 0;
+    return this.#isEncrypted && !this.#socket.writableEnded ? this.#socket.writableNeedDrain : this.#socket.writableLength > 0;
   }
 
   write(bytes: Buffer, start: number, end: number): void {

@@ -24,7 +24,8 @@ export function routeAtOnce(node: NodeApi): WriteRoute | undefined {
 export async function routeOfWrite({ head, requester }: WaitingRequest, node: NodeApi): Promise<WriteRoute> {
   const known = routeAtOnce(node);
   const route = known ?? (await node.writeRoute());
-  if (known?.kind !== 'local' && requester.isGone) throw new ClientGoneError();
+  // A client that has only ended its side is answered. A replica that has given up has told its client so.
+  if (requester.isGone && (known?.kind !== 'local' || head.headers[FORWARDED_HEADER] !== undefined)) throw new ClientGoneError();
   checkForwarded(head, route, node);
   return route;
 }
