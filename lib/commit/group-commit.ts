@@ -10,6 +10,7 @@ import type { RepeatableRequest } from '../base/first-answer.ts';
 import { KIB, LIMITS } from '../base/limits.ts';
 import { type DataOperation, NO_REQUEST, type PutOperation } from '../base/operation.ts';
 import { type ByteRange, type EncodedPuts, decodeOperations, encodedPutSize } from '../base/operation-codec.ts';
+import { SpareMemory } from '../base/spare-memory.ts';
 import { type DerivedOperation, type WantedOperation, derive, isDerived } from '../base/wanted-operation.ts';
 import { type Clock, nextTurn } from '../env/clock.ts';
 import type { Logger } from '../observe/logger.ts';
@@ -125,6 +126,8 @@ class EarlierWrites {
 
 export class GroupCommit {
   readonly #options: GroupCommitOptions;
+  /** For the group that syncs, and the one that gathers. */
+  readonly #spare = new SpareMemory(3 * LIMITS.batchBytesMax);
   #queue: QueueEntry[] = [];
   #queueBytes = 0;
   #queueOperations = 0;
@@ -180,7 +183,7 @@ export class GroupCommit {
     }
     let puts = this.#queue.at(-1);
     if (puts?.kind !== 'puts' || !puts.hasRoomFor(bytes)) {
-      puts = new QueuedPuts(this.#options.committer);
+      puts = new QueuedPuts(this.#options.committer, this.#spare);
       this.#enqueue(puts);
     }
     puts.add(key, value, expiresAtMs, bytes, listener);

@@ -7,6 +7,7 @@ import { KIB, LIMITS } from '../base/limits.ts';
 import { type AnswerOutcome, type RepeatableRequest, answerOf } from '../base/first-answer.ts';
 import type { DataOperation, DeleteOperation, Operation, PutOperation } from '../base/operation.ts';
 import { type ByteRange, type EncodedPuts, encodeOperations, encodedSize, encodePut } from '../base/operation-codec.ts';
+import type { SpareMemory } from '../base/spare-memory.ts';
 import { type WantedOperation, standInFor } from '../base/wanted-operation.ts';
 import { type DecidedOperations, writtenOutcome } from './batch-decision.ts';
 import type { Committer } from './committer.ts';
@@ -138,11 +139,14 @@ export class QueuedPuts implements SharedWrites {
   readonly kind = 'puts';
   readonly #committer: Committer;
   readonly #listeners: PutListener[] = [];
-  #bytes = Buffer.allocUnsafe(PUTS_BYTES_AT_FIRST);
+  readonly #spare: SpareMemory;
+  #bytes: Buffer;
   #length = 0;
 
-  constructor(committer: Committer) {
+  constructor(committer: Committer, spare: SpareMemory) {
     this.#committer = committer;
+    this.#spare = spare;
+    this.#bytes = spare.take(PUTS_BYTES_AT_FIRST);
   }
 
   get payload(): Buffer {
@@ -159,8 +163,9 @@ export class QueuedPuts implements SharedWrites {
 
   add(key: ByteRange, value: ByteRange, expiresAtMs: number | undefined, bytes: number, listener: PutListener): void {
     if (this.#length + bytes > this.#bytes.length) {
-      const larger = Buffer.allocUnsafe(Math.max(this.#length + bytes, 2 * this.#bytes.length));
+      const larger = this.#spare.take(Math.max(this.#length + bytes, Math.min(4 * this.#bytes.length, LIMITS.batchBytesMax)));
       this.#bytes.copy(larger, 0, 0, this.#length);
+      this.#spare.give(this.#bytes);
       this.#bytes = larger;
     }
     this.#length = encodePut(key, value, expiresAtMs, this.#bytes, this.#length);
@@ -168,6 +173,8 @@ export class QueuedPuts implements SharedWrites {
   }
 
   onWritten(firstLsn: number): void {
+    // The log has a copy.
+    this.#spare.give(this.#bytes);
     const { history } = this.#committer;
     let lsn = firstLsn;
     for (const listener of this.#listeners) {

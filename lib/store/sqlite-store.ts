@@ -69,6 +69,9 @@ export interface SqliteStoreOptions {
 /** With less room on the disk, the WAL keeps its own: if others take the rest, deletes need it. */
 const WAL_KEPT_BELOW_BYTES = 256 * MIB;
 
+/** More than a transaction has, unless its values are very large. */
+const SHARED_BYTES_KEPT = 13 * MIB;
+
 export class SqliteStore implements Store {
   readonly #path: string;
   readonly #clock: Pick<Clock, 'defer'>;
@@ -92,6 +95,7 @@ export class SqliteStore implements Store {
   #applied: AppliedState;
   #rollingDigest: DigestPoint | undefined;
   #isApplying = false;
+  #shared = new SharedArrayBuffer(0);
   /** Shared with the threads that make digests: those of an earlier round end. */
   readonly #digestRound = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
   #closed: Promise<void> | undefined;
@@ -183,10 +187,10 @@ export class SqliteStore implements Store {
   async apply(batches: readonly Batch[]): Promise<void> {
     if (batches.length === 0) return;
     assert(!this.#isApplying, 'apply is called again before it returned');
-    const { request, next } = joined(this.#applied, batches);
+    const { request, next } = joined(this.#applied, batches, (bytes) => this.#sharedBytes(bytes));
     this.#isApplying = true;
     try {
-      const { digest, freeBytes } = await this.#writer.call('apply', request, [request.payload.buffer]);
+      const { digest, freeBytes } = await this.#writer.call('apply', request);
       this.#reader.noteApplied();
       this.#applied = next;
       this.#freeBytes = freeBytes;
@@ -196,6 +200,12 @@ export class SqliteStore implements Store {
     } finally {
       this.#isApplying = false;
     }
+  }
+
+  /** The writer reads its transaction from here. To hand it a new buffer each time would make V8 check every access to any buffer. */
+  #sharedBytes(bytes: number): Uint8Array {
+    if (bytes > this.#shared.byteLength || this.#shared.byteLength > Math.max(bytes, SHARED_BYTES_KEPT)) this.#shared = new SharedArrayBuffer(Math.max(bytes, Math.min(2 * bytes, SHARED_BYTES_KEPT)));
+    return new Uint8Array(this.#shared, 0, bytes);
   }
 
   async checkRows(): Promise<RowsCheck | undefined> {
@@ -469,8 +479,8 @@ async function* rowsOfCopy(thread: StoreThread, prefix: string): AsyncGenerator<
 }
 
 /** One transaction's worth of batches in one piece, and the state after it. */
-function joined(applied: AppliedState, batches: readonly Batch[]): { readonly request: ApplyRequest; readonly next: AppliedState } {
-  const payload = new Uint8Array(batches.reduce((size, batch) => size + batch.payload.length, 0));
+function joined(applied: AppliedState, batches: readonly Batch[], memoryFor: (bytes: number) => Uint8Array): { readonly request: ApplyRequest; readonly next: AppliedState } {
+  const payload = memoryFor(batches.reduce((size, batch) => size + batch.payload.length, 0));
   let offset = 0;
   let { lsn, chain, history } = applied;
   for (const batch of batches) {

@@ -81,8 +81,8 @@ export interface ApplyRequest {
   /** What must be applied already, exactly. */
   readonly after: LogPoint;
   readonly end: LogPoint;
-  /** All operations from LSN `after.lsn + 1` on, as operation-codec.ts writes them. Whoever sends it has it no more. */
-  readonly payload: Uint8Array<ArrayBuffer>;
+  /** All operations from LSN `after.lsn + 1` on, as operation-codec.ts writes them. They do not change until the answer. */
+  readonly payload: Uint8Array;
   /** Of the last operation, by the clock of the primary. */
   readonly wallMs: number;
   /** The new history, or null where it stays. */

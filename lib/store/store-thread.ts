@@ -45,11 +45,8 @@ export class StoreThread {
     });
   }
 
-  /**
-   * @param given memory that goes to the thread with the request instead of being copied.
-   * @throws ShiplogError, or DiskFullError after which the same call may be made again.
-   */
-  call<Name extends StoreCallName>(name: Name, request: StoreCalls[Name]['request'], given: readonly ArrayBuffer[] = []): Promise<StoreCalls[Name]['result']> {
+  /** @throws ShiplogError, or DiskFullError after which the same call may be made again. */
+  call<Name extends StoreCallName>(name: Name, request: StoreCalls[Name]['request']): Promise<StoreCalls[Name]['result']> {
     return new Promise((resolve, reject) => {
       if (this.#ended !== undefined) {
         reject(this.#ended);
@@ -57,7 +54,7 @@ export class StoreThread {
       }
       this.#lastId += 1;
       this.#pending.set(this.#lastId, { resolve, reject });
-      this.#worker.postMessage({ id: this.#lastId, name, request } satisfies StoreCallMessage, given);
+      this.#worker.postMessage({ id: this.#lastId, name, request } satisfies StoreCallMessage);
     });
   }
 

@@ -46,7 +46,7 @@ interface DigestRequest {
 const TRANSACTION_OPERATIONS_MAX = 65_536;
 const TRANSACTION_BYTES_MAX = 8 * MIB;
 /** A value as large as it may be leaves more behind than is worth keeping. */
-const SPARE_BYTES_MAX = 2 * TRANSACTION_BYTES_MAX;
+const SPARE_BYTES_MAX = 3 * TRANSACTION_BYTES_MAX;
 /** A character has at most so many bytes. */
 const CHARACTER_BYTES_MAX = 3;
 /** A stop does not wait longer before it begins another transaction. */

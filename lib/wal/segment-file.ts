@@ -5,12 +5,14 @@
  * file longer, for then the file system writes its journal too. What it costs is that the bytes of the log
  * are written twice. Zeros behind the last record are the end of the log, as the end of the file is.
  */
-import { MIB } from '../base/limits.ts';
+import { KIB, MIB } from '../base/limits.ts';
 import { type DiskFile, DiskFullError, writeFully } from '../env/disk.ts';
 
 const ZEROS = Buffer.alloc(1 * MIB);
 /** Of a segment: small ones get fewer. */
 const ZEROS_SHARE = 1 / 16;
+/** To write a larger group twice would take longer than the journal does. */
+const SMALL_GROUP_BYTES_MAX = 128 * KIB;
 
 export class SegmentFile {
   readonly #file: DiskFile;
@@ -25,10 +27,10 @@ export class SegmentFile {
     this.#zeroBytes = Math.min(ZEROS.length, Math.floor(segmentBytes * ZEROS_SHARE));
   }
 
-  /** Writes at the end of the log, and more zeros behind where there are none left. @throws DiskFullError: then `cut`. */
+  /** Writes at the end of the log, and more zeros behind a small group where there are none left. @throws DiskFullError: then `cut`. */
   async append(offset: number, bytes: Uint8Array): Promise<void> {
     const end = offset + bytes.length;
-    if (end > this.#sizeBytes && this.#zeroBytes > 0) return this.#appendWithZeros(offset, bytes);
+    if (end > this.#sizeBytes && this.#zeroBytes > 0 && bytes.length <= SMALL_GROUP_BYTES_MAX) return this.#appendWithZeros(offset, bytes);
     await writeFully(this.#file, offset, bytes);
     this.#sizeBytes = Math.max(this.#sizeBytes, end);
   }

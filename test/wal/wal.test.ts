@@ -246,6 +246,15 @@ describe('the log', () => {
   });
 
   describe('writes zeros ahead', () => {
+    it('but not behind a large group', async () => {
+      const wal = await openWal(disk, { segmentBytes: 1 << 20 });
+      await wal.append([FIRST_EPOCH]);
+      await wal.append([frame([put('k', 'v'.repeat(200_000))])]);
+      expect(contentOf(wal.segments[0]!)).to.have.lengthOf(wal.segments[0]!.sizeBytes);
+      await wal.append([frame([put('k', 'v')])]);
+      expect(contentOf(wal.segments[0]!).length).to.be.above(wal.segments[0]!.sizeBytes);
+    });
+
     it('once for many groups, each of which then leaves the size of the file as it is', async () => {
       const wal = await openWal(disk, { segmentBytes: 1 << 16 });
       await wal.append([FIRST_EPOCH]);

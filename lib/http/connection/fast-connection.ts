@@ -123,7 +123,7 @@ export class FastConnection implements Requester {
     this.#isClosing = true;
     this.#socket.pause();
     // The client has been told that it may go on.
-    if (this.#outlet.isBusy) this.#leave('closing');
+    if (this.#outlet.isBusy && !this.#isDeaf) this.#leave('closing');
     else this.#proceed();
   }
 
@@ -180,7 +180,8 @@ export class FastConnection implements Requester {
       this.#rest = rest;
       return;
     }
-    this.#memory = wantedBytes > rest.length ? Buffer.allocUnsafeSlow(wantedBytes) : undefined;
+    if (this.#memory !== undefined && rest.length === 0) this.#path.spare.give(this.#memory);
+    this.#memory = wantedBytes > rest.length ? this.#path.spare.take(wantedBytes) : undefined;
     if (this.#memory !== undefined) rest.copy(this.#memory);
     this.#rest = this.#memory?.subarray(0, rest.length) ?? (isOwn || rest.length === 0 ? rest : Buffer.from(rest));
   }

@@ -4,6 +4,8 @@
  */
 import type { Socket } from 'node:net';
 
+import { MIB } from '../../base/limits.ts';
+import { SpareMemory } from '../../base/spare-memory.ts';
 import type { Clock } from '../../env/clock.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
 import type { WriteGuard } from '../access/write-guard.ts';
@@ -59,6 +61,8 @@ export class FastPath {
   /** All connections receive into one buffer, and answer through another. */
   readonly input = new InputBuffer();
   readonly answers: AnswerBuffer;
+  /** For requests that come in pieces. */
+  readonly spare = new SpareMemory(8 * MIB);
   readonly heads: KnownHeads = new Map();
   readonly #connections = new Set<FastConnection>();
   readonly #handOvers = new Map<HandOverReason, number>(HAND_OVER_REASONS.map((reason) => [reason, 0]));

@@ -396,6 +396,20 @@ describe('a connection on the fast path', () => {
       for (const each of [busy, partial]) each.close();
     });
 
+    it('is not handed over behind a request that said it is the last', async () => {
+      await start();
+      server.node.rows.set('k', { value: 'v'.repeat(16_000_000), position: server.node.visiblePosition() });
+      client.socket.pause();
+      await client.send(GET.replace(HOST, `${HOST}Connection: close\r\n`));
+      await until(() => server.listener.counts.fastRequests === 1);
+      await turns(3);
+      const closed = server.listener.close({ graceMs: 10_000 });
+      client.socket.resume();
+      expect((await client.answer())!.body).to.have.length(16_000_000);
+      await closed;
+      expect(handOvers('closing')).to.equal(0);
+    });
+
     it('is cut after the grace', async () => {
       await start();
       server.node.beforeWrite = () => new Promise(() => {});
