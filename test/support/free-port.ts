@@ -4,8 +4,8 @@ import { createServer } from 'node:net';
 /** Of a local cluster's three nodes, from its first one's port. */
 export const CLUSTER_PORTS: readonly number[] = [0, 11, 22];
 
-/** Below the range from which the system takes ports for outgoing connections: one of those could take it before a node does, or between two of its lives. */
-const PORT_MIN = 10_000;
+/** Below the range from which the system takes ports for outgoing connections: one of those could take it before a node does, or between two of its lives. Above 10080, which `fetch` refuses. */
+const PORT_MIN = 10_100;
 const PORT_COUNT = 22_000;
 /** Others in this process have them, though nobody may listen there yet. */
 const given = new Set<number>();
