@@ -11,8 +11,9 @@ import { type DiskFile, DiskFullError, writeFully } from '../env/disk.ts';
 const ZEROS = Buffer.alloc(1 * MIB);
 /** Of a segment: small ones get fewer. */
 const ZEROS_SHARE = 1 / 16;
-/** To write a larger group twice would take longer than the journal does. */
+/** To write a larger group twice would take longer than the journal does. It gets few zeros: on a full disk they are the room for deletes. */
 const SMALL_GROUP_BYTES_MAX = 128 * KIB;
+const FEW_ZEROS_BYTES = 64 * KIB;
 
 export class SegmentFile {
   readonly #file: DiskFile;
@@ -27,19 +28,20 @@ export class SegmentFile {
     this.#zeroBytes = Math.min(ZEROS.length, Math.floor(segmentBytes * ZEROS_SHARE));
   }
 
-  /** Writes at the end of the log, and more zeros behind a small group where there are none left. @throws DiskFullError: then `cut`. */
+  /** Writes at the end of the log, and more zeros behind where there are none left. @throws DiskFullError: then `cut`. */
   async append(offset: number, bytes: Uint8Array): Promise<void> {
     const end = offset + bytes.length;
-    if (end > this.#sizeBytes && this.#zeroBytes > 0 && bytes.length <= SMALL_GROUP_BYTES_MAX) return this.#appendWithZeros(offset, bytes);
+    if (end > this.#sizeBytes && this.#zeroBytes > 0) return this.#appendWithZeros(offset, bytes);
     await writeFully(this.#file, offset, bytes);
     this.#sizeBytes = Math.max(this.#sizeBytes, end);
   }
 
   async #appendWithZeros(offset: number, bytes: Uint8Array): Promise<void> {
     const end = offset + bytes.length;
+    const zeroBytes = bytes.length <= SMALL_GROUP_BYTES_MAX ? this.#zeroBytes : Math.min(this.#zeroBytes, FEW_ZEROS_BYTES);
     try {
-      await writeFully(this.#file, offset, bytes, ZEROS.subarray(0, this.#zeroBytes));
-      this.#sizeBytes = end + this.#zeroBytes;
+      await writeFully(this.#file, offset, bytes, ZEROS.subarray(0, zeroBytes));
+      this.#sizeBytes = end + zeroBytes;
     } catch (error) {
       if (!(error instanceof DiskFullError)) throw error;
       // The last space is not for zeros. This segment goes without.

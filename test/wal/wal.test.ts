@@ -246,13 +246,14 @@ describe('the log', () => {
   });
 
   describe('writes zeros ahead', () => {
-    it('but not behind a large group', async () => {
-      const wal = await openWal(disk, { segmentBytes: 1 << 20 });
+    it('but only few behind a large group', async () => {
+      const wal = await openWal(disk, { segmentBytes: 1 << 24 });
       await wal.append([FIRST_EPOCH]);
-      await wal.append([frame([put('k', 'v'.repeat(200_000))])]);
-      expect(contentOf(wal.segments[0]!)).to.have.lengthOf(wal.segments[0]!.sizeBytes);
-      await wal.append([frame([put('k', 'v')])]);
-      expect(contentOf(wal.segments[0]!).length).to.be.above(wal.segments[0]!.sizeBytes);
+      const zerosAfter = async (valueBytes: number): Promise<number> => {
+        await wal.append([frame([put('k', 'v'.repeat(valueBytes))])]);
+        return contentOf(wal.segments[0]!).length - wal.segments[0]!.sizeBytes;
+      };
+      expect([await zerosAfter(1 << 20), await zerosAfter(100_000)]).to.deep.equal([1 << 16, 1 << 20]);
     });
 
     it('once for many groups, each of which then leaves the size of the file as it is', async () => {
