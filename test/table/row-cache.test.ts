@@ -113,6 +113,13 @@ describe('RowCache', () => {
     expect(bytesFound).to.be.greaterThan(500);
   });
 
+  it('forgets next to none of its rows while it has room for all', () => {
+    const cache = new TextCache(16_000_000);
+    const keys = Array.from({ length: 10_000 }, (_, index) => `key${index}`);
+    for (const key of keys) cache.keep(key, row('v'));
+    expect(keys.filter((key) => cache.get(key) === undefined).length).to.be.below(50);
+  });
+
   it('holds about as much as it may, and keeps what is read', () => {
     const cache = new TextCache(20_000);
     cache.keep('hot', row('1'));
