@@ -14,7 +14,7 @@ import { plainSetsIn } from '../request/plain-sets.ts';
 import { checkIdempotencyKey, repeatableRequest } from '../request/repeatable-request.ts';
 import type { DataCalls } from './data-calls.ts';
 import type { DataRequest } from './data-request.ts';
-import { ENTRIES_PER_ITEM, boundsOf, listOf } from './many-keys.ts';
+import { ENTRIES_PER_ITEM, boundsOf, checkEach, listOf } from './many-keys.ts';
 import { type CarryOut, Write } from './write.ts';
 
 const BOUNDS = boundsOf(LIMITS.batchBodyBytesMax);
@@ -96,15 +96,7 @@ const EXAMPLE = '{"operations":[{"set":"key","value":"text"},{"del":"key"}]}';
 
 /** @throws ShiplogError saying which operation is wrong, and how. */
 function batchIn(body: ByteRange): readonly BatchWrite[] {
-  const operations = listOf(body, SHAPE, 'operations', LIMITS.batchOperationsMax, EXAMPLE);
-  return operations.map((each, index) => {
-    try {
-      return writeOf(each, '');
-    } catch {
-      // Only a message needs the place, and its text would cost more than the checks.
-      return writeOf(each, `operations[${index}]`);
-    }
-  });
+  return checkEach(listOf(body, SHAPE, 'operations', LIMITS.batchOperationsMax, EXAMPLE), 'operations', writeOf);
 }
 
 const CONDITION_FIELDS = ['ifMatch', 'ifAbsent'];

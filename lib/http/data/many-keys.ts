@@ -21,3 +21,12 @@ export function listOf({ bytes, start, end }: ByteRange, shape: DocumentShape, n
   if (list.length > countMax) throw new ShiplogError('batch-too-large', `${name} has ${list.length} entries, expected at most ${countMax}: send several requests`);
   return list as readonly unknown[];
 }
+
+/** Only a message needs the place of an item, and its text would cost more than the checks. @throws as `check`. */
+export function checkEach<Item>(list: readonly unknown[], name: string, check: (item: unknown, where: string) => Item): readonly Item[] {
+  try {
+    return list.map((item) => check(item, ''));
+  } catch {
+    return list.map((item, index) => check(item, `${name}[${index}]`));
+  }
+}

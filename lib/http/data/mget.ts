@@ -10,7 +10,7 @@ import { LARGE_ANSWER_BYTES, checkRoomForJson, untilTurn } from '../answer/large
 import { type DocumentShape, checkKey } from '../../base/json-document.ts';
 import type { DataCalls } from './data-calls.ts';
 import type { DataRequest } from './data-request.ts';
-import { ENTRIES_PER_ITEM, boundsOf, listOf } from './many-keys.ts';
+import { ENTRIES_PER_ITEM, boundsOf, checkEach, listOf } from './many-keys.ts';
 import { untilEverywhere, untilShown } from './until-shown.ts';
 
 export async function mget(request: DataRequest, calls: DataCalls): Promise<DataAnswer> {
@@ -30,7 +30,7 @@ function answerWith(keys: readonly string[], request: DataRequest, calls: DataCa
     checkRoomForJson(largeAnswers, length);
   }
   const position = node.visiblePosition();
-  const waiting = keys.flatMap((key, index) => untilEverywhere(node, request.head.reading, values[index]?.position.lsn, key) ?? []);
+  const waiting = keys.map((key, index) => untilEverywhere(node, request.head.reading, values[index]?.position.lsn, key)).filter((each) => each !== undefined);
   const answer = (): DataAnswer => documentAnswer('json', position, `{"position":"${formatPosition(position)}","values":[${values.map((found, index) => shownText(keys[index]!, found)).join(',')}]}\n`, largeAnswers);
   return waiting.length === 0 ? answer() : Promise.all(waiting).then(answer);
 }
@@ -61,5 +61,5 @@ const EXAMPLE = '{"keys":["one","two"]}';
 
 /** @throws ShiplogError saying which key is wrong, and how. */
 function keysIn(body: ByteRange): readonly string[] {
-  return listOf(body, SHAPE, 'keys', LIMITS.readKeysMax, EXAMPLE).map((key, index) => checkKey(key, `keys[${index}]`));
+  return checkEach(listOf(body, SHAPE, 'keys', LIMITS.readKeysMax, EXAMPLE), 'keys', checkKey);
 }
