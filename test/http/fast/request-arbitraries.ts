@@ -195,7 +195,9 @@ const CHANGES: readonly ((draft: Draft, number: number) => Draft | string)[] = [
   ),
   (of) => ({ ...of, fields: of.fields.filter((line) => !/^content-length:/i.test(line)) }),
   (of) => withLength(of, of.body.length.toString().padStart(4, '0')),
-  (of) => withLength(of, '20000000'),
+  ...['20000000', '200000000', '999999999'].map((length) => (of: Draft) => withLength(of, length)),
+  // Refused by their heads, before their bodies are there.
+  ...['Content-Encoding: gzip', 'Shiplog-Min-Position: none'].map((field) => (of: Draft) => withLength({ ...of, fields: [...of.fields, field], body: 'b'.repeat(70_000) }, '70000')),
   (of) => withLength({ ...of, body: 'b'.repeat(70_000) }, '70000'),
   (of) => ({ ...withLength(of, ''), fields: [...of.fields.filter((line) => !/^content-length:/i.test(line)), 'Transfer-Encoding: chunked'], body: '3\r\nabc\r\n0\r\n\r\n' }),
   (of) => `\r\n${bytesOf(of)}`,
