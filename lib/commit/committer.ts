@@ -23,7 +23,7 @@ export interface CommitterOptions {
 }
 
 export class Committer {
-  /** Hears of each group in the turn in which it becomes visible. */
+  /** Hears of each group in the turn in which it becomes visible. Whoever keeps a payload copies it. */
   onCommitted: (batches: readonly Batch[]) => void = () => {};
   readonly #options: CommitterOptions;
   #isCommitting = false;

@@ -2,9 +2,8 @@
  * The newest write groups in memory, as they stand in their segment: a cache of file bytes that
  * serves every follower at the tail without a read. Bounded in bytes, all followers together.
  *
- * The bytes are copied into one ring that is used over and over. A queue of the groups' own buffers
- * would be simpler, but each of them lives just long enough to be taken for long-lived: V8 then leaves
- * them lying about until a full collection, which comes after a gigabyte.
+ * Groups are made in one ring that is used over and over. A buffer for each would be simpler, but V8
+ * collects its whole heap for every ten megabytes of those: with large values, ten times a second.
  */
 import { KIB } from '../base/limits.ts';
 import type { Segment } from './segment.ts';
@@ -38,29 +37,30 @@ export class WalTail {
     return this.#totalBytes;
   }
 
-  /** Copies the group's bytes. */
-  add(segment: Segment, offset: number, bytes: Buffer): void {
-    if (bytes.length > this.#bytesMax) {
-      // What came before it would serve nobody who has to pass it.
-      this.#dropBefore(Infinity);
-      return;
-    }
+  /** Memory in which to make the next group, with anything in it. Groups that stood there are gone. */
+  roomFor(sizeBytes: number): Buffer {
+    if (sizeBytes > this.#bytesMax) return Buffer.allocUnsafe(sizeBytes);
     const room = this.#bytesMax - (this.#head % this.#bytesMax);
     // A group is never split: where it doesn't fit before the end of the ring, it goes to the beginning.
-    if (bytes.length > room) this.#head += room;
-    const at = this.#head;
-    this.#head += bytes.length;
-    this.#dropBefore(this.#head - this.#bytesMax);
-    const start = at % this.#bytesMax;
-    this.#grow(start + bytes.length);
-    bytes.copy(this.#ring, start);
-    this.#groups.push({ segment, offset, sizeBytes: bytes.length, at });
-    this.#totalBytes += bytes.length;
+    if (sizeBytes > room) this.#head += room;
+    this.#dropBefore(this.#head + sizeBytes - this.#bytesMax);
+    const start = this.#head % this.#bytesMax;
+    this.#grow(start + sizeBytes);
+    return this.#ring.subarray(start, start + sizeBytes);
+  }
+
+  /** What was made in the last room stands in the log now. */
+  add(segment: Segment, offset: number, sizeBytes: number): void {
+    // What came before it would serve nobody who has to pass it.
+    if (sizeBytes > this.#bytesMax) return this.#dropBefore(Infinity);
+    this.#groups.push({ segment, offset, sizeBytes, at: this.#head });
+    this.#head += sizeBytes;
+    this.#totalBytes += sizeBytes;
   }
 
   /**
    * The group's bytes from `offset` of `segment` on, or undefined where memory doesn't reach back.
-   * They may be overwritten at the next `add`: whoever keeps them copies them before it waits for anything.
+   * They may be overwritten at the next `roomFor`: whoever keeps them copies them before it waits for anything.
    */
   at(segment: Segment, offset: number): Buffer | undefined {
     let low = this.#first;

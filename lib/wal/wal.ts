@@ -2,7 +2,7 @@
  * The write-ahead log of one node: segments of frames, one group at a time appended and synced.
  * Both roles append here, a primary operations, a replica the frames that it received.
  *
- *   append(group) ─▶ rotate? ─▶ encode ─▶ one write ─▶ one sync ─▶ durable rises ─▶ tail, cursors
+ *   append(group) ─▶ rotate? ─▶ encode in the tail ─▶ one write ─▶ one sync ─▶ durable rises ─▶ cursors
  *
  * The first failed sync poisons the log for good (fsyncgate: the next sync would report success
  * for data that is gone). A full disk does not: the file is cut back to its last durable byte.
@@ -196,7 +196,7 @@ export class Wal {
 
   /**
    * Appends one group of frames and syncs it; calls don't overlap. Resolves, with the batches as
-   * they stand in the log, once they would survive a power cut.
+   * they stand in the log, once they would survive a power cut. Their payloads are valid until the next call.
    * @throws ShiplogError `disk-full`: nothing was written, a later call may succeed.
    * @throws ShiplogError `log-poisoned`: whether the group survives is not known, and nothing may be appended any more.
    * @throws ShiplogError `peer-protocol`, `history-diverged`: a received frame does not follow; nothing was written.
@@ -239,7 +239,7 @@ export class Wal {
     await this.#writeDurably(group.bytes);
     this.#options.metrics.syncSeconds.observe((this.#options.clock.monotonicMs() - startedMs) / 1000);
     this.#options.metrics.groupBytes.observe(group.bytes.length);
-    this.#tail.add(segment, segment.sizeBytes, group.bytes);
+    this.#tail.add(segment, segment.sizeBytes, group.bytes.length);
     segment.sizeBytes += group.bytes.length;
     segment.noteBoundary(group.end, segment.sizeBytes);
     this.#end = group.end;
@@ -252,7 +252,7 @@ export class Wal {
   #encodeGroup(sources: readonly FrameSource[], segment: Segment) {
     let size = MARK_BYTES;
     for (const source of sources) size += frameSize(source);
-    const bytes = Buffer.allocUnsafe(size);
+    const bytes = this.#tail.roomFor(size);
     let end = this.#end;
     let history = this.#history;
     let ended = this.#ended;
@@ -372,10 +372,10 @@ export class Wal {
   /** The file ends with it. */
   async #writeLastMark(kind: Exclude<MarkKind, 'sync'>): Promise<void> {
     const segment = this.#segments.at(-1)!;
-    const bytes = Buffer.alloc(MARK_BYTES);
+    const bytes = this.#tail.roomFor(MARK_BYTES);
     encodeMark({ kind, durable: this.#end }, bytes, 0, segment.sizeBytes, segment.markSeed);
     await this.#writeDurably(bytes, { isLast: true });
-    this.#tail.add(segment, segment.sizeBytes, bytes);
+    this.#tail.add(segment, segment.sizeBytes, MARK_BYTES);
     segment.sizeBytes += MARK_BYTES;
     this.#isActiveSealed = kind === 'seal';
   }

@@ -27,7 +27,7 @@ export class BatchReader {
 
   keep(batches: readonly Batch[]): void {
     for (const batch of batches) {
-      this.#recent.push(batch);
+      this.#recent.push({ ...batch, payload: Buffer.from(batch.payload) });
       this.#recentBytes += batch.payload.length + BATCH_EXTRA_BYTES;
     }
     while (this.#recentBytes > RECENT_BYTES_MAX && this.#recent.length > batches.length) this.#recentBytes -= this.#recent.shift()!.payload.length + BATCH_EXTRA_BYTES;

@@ -7,16 +7,19 @@ const segment = (firstLsn: number): Segment => ({ firstLsn }) as unknown as Segm
 
 describe('WalTail', () => {
   it('has the newest groups, each as it was added, however their sizes fall into the ring', () => {
-    const sizes = fc.array(fc.record({ size: fc.integer({ min: 1, max: 130 }), rotates: fc.boolean() }), { maxLength: 60 });
+    const sizes = fc.array(fc.record({ size: fc.integer({ min: 1, max: 130 }), failedSize: fc.nat(130), rotates: fc.boolean() }), { maxLength: 60 });
     fc.assert(
       fc.property(sizes, (groups) => {
         const tail = new WalTail(100);
         const added: { segment: Segment; offset: number; bytes: Buffer }[] = [];
         let [current, offset] = [segment(1), 64];
-        for (const [index, { size, rotates }] of groups.entries()) {
+        for (const [index, { size, failedSize, rotates }] of groups.entries()) {
           if (rotates) [current, offset] = [segment(index + 2), 64];
           const bytes = Buffer.alloc(size, index + 1);
-          tail.add(current, offset, bytes);
+          // A group that found no space on the disk leaves nothing behind.
+          tail.roomFor(failedSize).fill(0xff);
+          bytes.copy(tail.roomFor(size));
+          tail.add(current, offset, size);
           added.push({ segment: current, offset, bytes });
           offset += size;
 
@@ -36,19 +39,20 @@ describe('WalTail', () => {
     );
   });
 
-  it('keeps no group alive that was given to it', () => {
+  it('shows no group before it is added', () => {
     const tail = new WalTail(100);
     const one = segment(1);
-    const bytes = Buffer.from('group');
-    tail.add(one, 0, bytes);
-    bytes.fill(0);
+    tail.roomFor(5).write('group');
+    expect(tail.at(one, 0)).to.equal(undefined);
+    tail.add(one, 0, 5);
     expect(tail.at(one, 0)?.toString()).to.equal('group');
   });
 
   it('holds nothing where it may hold nothing', () => {
     const tail = new WalTail(0);
     const one = segment(1);
-    tail.add(one, 0, Buffer.from('x'));
+    tail.roomFor(1).write('x');
+    tail.add(one, 0, 1);
     expect([tail.totalBytes, tail.at(one, 0)]).to.deep.equal([0, undefined]);
   });
 });
