@@ -25,6 +25,9 @@ export interface KeyedRow extends StoredRow {
   readonly key: string;
 }
 
+/** On its way into the table, where a long value stays UTF-8: see `mixText`. */
+export type WrittenRow = Omit<KeyedRow, 'value'> & { readonly value: string | Uint8Array };
+
 /** The row that a put leaves behind. */
 export function rowOf({ key, value, expiresAtMs }: PutOperation, lsn: number): KeyedRow {
   return { key, value, lsn, expiresAtMs: expiresAtMs ?? null };
@@ -38,12 +41,12 @@ export const KEYED_ROW_FIELDS = `key, ${ROW_FIELDS}`;
 /** For an INSERT, in the order of `columnsOf`. */
 export const ROW_COLUMNS = ['key', 'value', 'lsn', 'expires_at_ms'] as const;
 
-export function columnsOf({ key, value, lsn, expiresAtMs }: KeyedRow): readonly [key: string, value: string, lsn: number, expiresAtMs: number | null] {
+export function columnsOf({ key, value, lsn, expiresAtMs }: WrittenRow): readonly [key: string, value: WrittenRow['value'], lsn: number, expiresAtMs: number | null] {
   return [key, value, lsn, expiresAtMs];
 }
 
 /** A number that is hardly ever the same for two rows, and never 0. Nodes of different releases compare sums of it. */
-export function digestOfRow({ key, value, lsn, expiresAtMs }: KeyedRow): number {
+export function digestOfRow({ key, value, lsn, expiresAtMs }: WrittenRow): number {
   const ofLsn = mixNumber(lsn, lsn / 2 ** 32);
   const ofKey = mixNumber(mixText(ofLsn, key), key.length);
   const ofValue = mixText(ofKey, value);

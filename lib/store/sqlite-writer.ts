@@ -2,8 +2,9 @@
 import type { Database, Statement } from 'better-sqlite3';
 import type { LogPoint } from '../base/epoch-history.ts';
 import { assert } from '../base/errors.ts';
-import { OperationCursor } from '../base/operation-codec.ts';
+import { OperationCursor, isText } from '../base/operation-codec.ts';
 import { KEYED_ROW_FIELDS, type KeyedRow, ROW_COLUMNS, columnsOf, digestOfRow } from '../base/row.ts';
+import { SHORT_TEXT_BYTES_MAX } from '../base/text-hash.ts';
 import { RollingDigest } from '../table/rolling-digest.ts';
 import type { RowHints } from '../table/row-hints.ts';
 import type { RowsCheck } from '../table/store.ts';
@@ -235,7 +236,7 @@ export class SqliteWriter {
       }
       if (isNew) newRowId += 1;
       const rowId = isNew ? newRowId : rowIds[place]!;
-      const row = { key, value: bytes.toString('utf8', operation.valueStart, operation.end), lsn: after.lsn + 1 + index, expiresAtMs: operation.expiresAtMs };
+      const row = { key, value: valueOf(bytes, operation), lsn: after.lsn + 1 + index, expiresAtMs: operation.expiresAtMs };
       this.#digest.note(rowId, digestOfRow(row), isNew);
       rows.push(rowId, ...columnsOf(row));
       hasDeadline ||= row.expiresAtMs !== null;
@@ -268,6 +269,11 @@ export class SqliteWriter {
 type RowValues = readonly [rowId: number, ...ReturnType<typeof columnsOf>];
 const VALUES_PER_ROW = 1 + ROW_COLUMNS.length;
 
+/** To make a string of a long one, and UTF-8 of that for the digest and again for SQLite, would be a quarter of what its row costs. */
+function valueOf(bytes: Buffer, { valueStart, end }: OperationCursor): string | Buffer {
+  return end - valueStart > SHORT_TEXT_BYTES_MAX && isText(bytes, valueStart, end) ? bytes.subarray(valueStart, end) : bytes.toString('utf8', valueStart, end);
+}
+
 /** Places in the order of their row ids: rows that share a page are written together. */
 function inOrderOf(rowIds: Float64Array, idMax: number): Float64Array {
   const count = rowIds.length;
@@ -280,7 +286,7 @@ function inOrderOf(rowIds: Float64Array, idMax: number): Float64Array {
 
 /** Writes so many rows, each of another key. Whoever knows the row spares SQLite the search for its key. */
 function upsertOf(rows: number): string {
-  const places = `(${Array.from({ length: VALUES_PER_ROW }, () => '?').join(', ')})`;
+  const places = `(?, ${ROW_COLUMNS.map((column) => (column === 'value' ? 'CAST(? AS TEXT)' : '?')).join(', ')})`;
   const changes = ROW_COLUMNS.filter((column) => column !== 'key').map((column) => `${column} = excluded.${column}`);
   return `INSERT INTO kv(rowid, ${ROW_COLUMNS.join(', ')}) VALUES ${Array.from({ length: rows }, () => places).join(', ')} ON CONFLICT(rowid) DO UPDATE SET ${changes.join(', ')}`;
 }

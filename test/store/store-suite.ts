@@ -104,6 +104,15 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
       expect(await store.countRows()).to.equal(keys.length + 1);
     });
 
+    it('keeps long values as text, with the digest of text, wherever short ones end', async () => {
+      const values = ['x', 'é', '€', '😀', '\0', '\uFEFF'].flatMap((character) => [32, 33, 48, 49, 64, 65, 96, 97, 192, 193, 5_000].map((count) => character.repeat(count)));
+      await store.apply([log.beginEpoch(1)]);
+      await checked(store);
+      await store.apply([log.write(...values.map((value, index) => put(`key ${index}`, value)))]);
+      expect(values.map((_, index) => store.get(`key ${index}`)?.value)).to.deep.equal(values);
+      expect(await checked(store)).to.include({ isSound: true, digest: rollingDigestOf(log.fold()) });
+    });
+
     it('takes a value of 16 MiB', async () => {
       const value = 'v€'.repeat(4 * 1024 * 1024);
       expect(Buffer.byteLength(value)).to.equal(16 * 1024 * 1024);
