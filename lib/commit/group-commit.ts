@@ -66,6 +66,8 @@ interface SubmitOptions {
 
 /** Some tenths of a millisecond, where every turn is busy. */
 const GATHER_TURNS_MAX = 8;
+/** The time of a larger group goes with its bytes: it gains nothing by waiting, and the disk would stand still. */
+const GATHER_BYTES_MAX = 256 * KIB;
 const WARNING_INTERVAL_MS = 60_000;
 /** Of values that share a frame with others, though nobody has counted them. */
 const TOUCHED_LENGTH_MAX = 16 * KIB;
@@ -266,7 +268,7 @@ export class GroupCommit {
    * meanwhile, as long as each turn of the event loop brings more: fewer syncs, and fewer groups to see through.
    */
   async #gather(): Promise<void> {
-    for (let turn = 0; turn < GATHER_TURNS_MAX && this.#queue.length > 0 && this.#queueBytes < LIMITS.batchBytesMax; turn += 1) {
+    for (let turn = 0; turn < GATHER_TURNS_MAX && this.#queue.length > 0 && this.#queueBytes < GATHER_BYTES_MAX; turn += 1) {
       const before = this.#queueOperations;
       await nextTurn(this.#options.clock);
       // With the first turn the answers leave.

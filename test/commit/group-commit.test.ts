@@ -26,7 +26,8 @@ describe('group commit', () => {
     expect([test.groupCommit.queueOperations, test.groupCommit.queueBytes]).to.deep.equal([0, 0]);
   });
 
-  it('lets whoever was just answered, and writes again, join those who have waited meanwhile', async () => {
+  /** Two clients write twice, and two others once, during the first sync. */
+  async function syncsWhereOthersWrite(value: string): Promise<number> {
     const syncs = new Gate();
     const test = await CommitUnderTest.create({ delay: (call) => (call.name === 'sync' ? syncs.pass() : Promise.resolve()) });
     const twice = async (key: string): Promise<void> => {
@@ -37,11 +38,19 @@ describe('group commit', () => {
     };
     const first = Promise.all(['a', 'b'].map(twice));
     await test.clock.settle();
-    const meanwhile = Promise.all(['c', 'd'].map((key) => test.put(key, 'v')));
+    const meanwhile = Promise.all(['c', 'd'].map((key) => test.put(key, value)));
     await test.clock.settle();
     syncs.open();
     await test.clock.until(Promise.all([first, meanwhile]));
-    expect(test.count('sync'), 'one for the first two, one for all others').to.equal(2);
+    return test.count('sync');
+  }
+
+  it('lets whoever was just answered, and writes again, join those who have waited meanwhile', async () => {
+    expect(await syncsWhereOthersWrite('v'), 'one for the first two, one for all others').to.equal(2);
+  });
+
+  it('waits for nobody with a group that is large already', async () => {
+    expect(await syncsWhereOthersWrite('v'.repeat(150_000))).to.equal(3);
   });
 
   it('shows nothing before the sync', async () => {
