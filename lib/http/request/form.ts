@@ -21,7 +21,7 @@ export function textInForm(body: Buffer): Buffer {
   if (LINE_ENDS.includes(field.at(-1))) throw badForm('the body begins with value= as a form does, but ends with a line end as a file does (curl -T FILE stores a file as it is)');
   const ampersand = field.indexOf('&');
   if (ampersand !== -1) throw badForm(`the form has a second field after the & at position ${FIELD.length + ampersand}, expected value= alone`);
-  if (!(field.includes('%') || field.includes('+')) || !hasOnly(field, LEFT_BY_ENCODERS)) return field;
+  if (!(field.includes('%') || field.includes('+')) || NOT_OF_ENCODERS.test(field.toString('latin1'))) return field;
 
   const decoded = percentDecode(field, { plusIsSpace: true });
   if (!decoded.ok) throw badForm(`the form has ${JSON.stringify(decoded.escape)} at position ${FIELD.length + decoded.index}, expected % and two hex digits`);
@@ -30,23 +30,13 @@ export function textInForm(body: Buffer): Buffer {
 
 const FIELD = 'value=';
 const LINE_ENDS: readonly (number | undefined)[] = [0x0a, 0x0d];
-const LETTERS_AND_DIGITS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789';
-/** What encoders write: all of them letters, digits and escapes, some of them a few signs more. */
-const LEFT_BY_ENCODERS = setOf(`${LETTERS_AND_DIGITS}-._~*!'()%+`);
-const IN_FORMS = setOf(`${LETTERS_AND_DIGITS}-._~*!'()%+&=`);
-
-function setOf(characters: string): Uint8Array {
-  return Uint8Array.from({ length: 256 }, (_, byte) => (characters.includes(String.fromCharCode(byte)) ? 1 : 0));
-}
-
-function hasOnly(bytes: Buffer, allowed: Uint8Array): boolean {
-  for (let index = 0; index < bytes.length; index += 1) if (allowed[bytes[index]!] === 0) return false;
-  return true;
-}
+/** Encoders write letters, digits and escapes, some of them a few signs more. */
+const NOT_OF_ENCODERS = /[^\w.~*!'()%+-]/;
+const NOT_IN_FORMS = /[^\w.~*!'()%+&=-]/;
 
 /** Somebody has encoded it: there are escapes, all of them right, and nothing that would have needed one. */
 function isEncodedForm(body: Buffer): boolean {
-  return body.includes('%') && hasOnly(body, IN_FORMS) && percentDecode(body, { plusIsSpace: true }).ok;
+  return body.includes('%') && !NOT_IN_FORMS.test(body.toString('latin1')) && percentDecode(body, { plusIsSpace: true }).ok;
 }
 
 function badForm(what: string): ShiplogError {

@@ -16,7 +16,7 @@ export function parseJsonString(text: string): string {
   }
   if (typeof parsed !== 'string') throw noString(kindOf(parsed));
   if (!parsed.isWellFormed()) {
-    const index = loneSurrogateIndex(parsed);
+    const index = parsed.search(/\p{Surrogate}/u);
     const escape = `\\u${parsed.charCodeAt(index).toString(16)}`;
     throw new ShiplogError('bad-utf8', `the string holds the lone surrogate ${escape} as character ${index}, which no UTF-8 text can hold`);
   }
@@ -81,11 +81,5 @@ function endOfString(text: string, start: number): number | string {
 }
 
 function skipSpace(text: string, from: number): number {
-  let index = from;
-  while (index < text.length && ' \t\r\n'.includes(text[index]!)) index += 1;
-  return index;
-}
-
-function loneSurrogateIndex(text: string): number {
-  return text.search(/[\ud800-\udbff](?![\udc00-\udfff])|(?<![\ud800-\udbff])[\udc00-\udfff]/);
+  return from + text.slice(from).search(/[^ \t\r\n]|$/);
 }
