@@ -40,6 +40,8 @@ const INDEX_SHARE = 1 / 4;
 /** To read and encode a row of a hundred kilobytes takes as long as to send it. A larger one would take the place of too many others. */
 const ENTRY_BYTES_MAX = 1 * MIB;
 
+const CACHE_LINE_WORDS = 16;
+
 const ABSENT: StoredRow = { value: '', lsn: 0, expiresAtMs: null };
 
 type RowNumbers = Pick<StoredRow, 'lsn' | 'expiresAtMs'>;
@@ -56,6 +58,8 @@ export class RowCache {
   #usedSlots = 0;
   readonly #entryBytesMax: number;
   #readCount = 0;
+  /** For `prefetch`. */
+  #fetched = new Uint32Array(0);
   /** Where the next entry goes. */
   #head = 0;
   /** The oldest entry of the last lap; all before it and behind the head is free. */
@@ -103,6 +107,35 @@ export class RowCache {
     const place = this.#placeOf(source, start, end, hashOfKey(source, start, end));
     if (place === undefined || this.#hasExpired(place)) return undefined;
     return this.#used(place);
+  }
+
+  /**
+   * To find a row is to wait for memory twice, for its bucket and for its entry. The processor waits for many places at once where
+   * little else lies between them, so they are all looked at here in short loops, and are in its caches afterwards.
+   * @param ends of `count` keys that stand one behind another, after the place where the first begins.
+   */
+  prefetch(keys: Uint8Array, ends: Uint32Array, count: number): void {
+    if (this.#usedSlots === 0 || count < 2) return;
+    const slots = this.#slots;
+    const words = this.#words;
+    if (this.#fetched.length <= count) this.#fetched = new Uint32Array(2 * count);
+    const fetched = this.#fetched;
+    let seen = 0;
+    for (let index = 0; index < count; index += 1) fetched[index] = hashOfKey(keys, ends[index]!, ends[index + 1]!);
+    for (let index = 0; index < count; index += 1) seen ^= slots[this.#bucketOf(fetched[index]!)]!;
+    for (let index = 0; index < count; index += 1) fetched[index] = this.#firstWordOf(fetched[index]!);
+    for (let index = 0; index < count; index += 1) seen ^= words[fetched[index]!]! ^ words[Math.min(fetched[index]! + CACHE_LINE_WORDS, words.length - 1)]!;
+    // What nobody uses, the compiler would not read.
+    fetched[count] = seen;
+  }
+
+  /** Of an entry with this hash, or of any. */
+  #firstWordOf(hash: number): number {
+    for (let slot = this.#bucketOf(hash), left = BUCKET_SLOTS; left > 0; slot += SLOT_WORDS, left -= 1) {
+      const place = this.#placeIn(slot, hash);
+      if (place !== undefined) return place / 4;
+    }
+    return 0;
   }
 
   /** Most rows never expire: then nobody asks for the time. */

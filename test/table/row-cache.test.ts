@@ -113,6 +113,19 @@ describe('RowCache', () => {
     expect(bytesFound).to.be.greaterThan(500);
   });
 
+  it('finds the same after keys were fetched ahead, whether it has them or not, and counts no read for that', () => {
+    for (const bytesMax of [0, 1_024, 100_000]) {
+      const cache = new RowCache(bytesMax, () => 0);
+      const keys = Buffer.from('abcdefghijklmnopqrstuvwxyz');
+      const ends = Uint32Array.from({ length: keys.length + 1 }, (_, index) => index);
+      for (let index = 0; index < keys.length; index += 2) cache.keep(keys, index, index + 1, hashOfKey(keys, index, index + 1), row('v'.repeat(index)));
+      const memory = Buffer.from(cache.bytes);
+      cache.prefetch(keys, ends, keys.length);
+      expect([cache.readCount, cache.bytes.equals(memory)]).to.deep.equal([0, true]);
+      expect(cache.get(keys, 24, 25, hashOfKey(keys, 24, 25))).to.deep.equal(bytesMax === 0 ? undefined : row('v'.repeat(24)));
+    }
+  });
+
   it('forgets next to none of its rows while it has room for all', () => {
     const cache = new TextCache(16_000_000);
     const keys = Array.from({ length: 10_000 }, (_, index) => `key${index}`);

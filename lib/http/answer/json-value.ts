@@ -1,4 +1,4 @@
-import { type ByteRange, textOf } from '../../base/operation-codec.ts';
+import { type ByteRange, copyBytes, textOf } from '../../base/operation-codec.ts';
 
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
@@ -14,11 +14,11 @@ export function rangeOf(source: string | Buffer): ByteRange {
 /** A value as a JSON string. Most are short, and need no escape: of those no string is made. */
 export function jsonOf(value: ByteRange | string): ByteRange {
   if (typeof value === 'string') return rangeOf(JSON.stringify(value));
-  const { bytes, start, end } = value;
+  const { start, end } = value;
   if (end - start > SHORT_BYTES_MAX || needsEscape(value)) return rangeOf(JSON.stringify(textOf(value)));
   const json = Buffer.allocUnsafe(end - start + 2);
   json[0] = QUOTE;
-  for (let from = start, to = 1; from < end; from += 1, to += 1) json[to] = bytes[from]!;
+  copyBytes(value, json, 1);
   json[json.length - 1] = QUOTE;
   return rangeOf(json);
 }

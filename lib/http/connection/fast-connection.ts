@@ -9,19 +9,15 @@
 import type { Socket } from 'node:net';
 
 import type { BodyReservation } from '../../base/body-budget.ts';
-import { KIB } from '../../base/limits.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
 import type { DataAnswer } from '../answer/data-answer.ts';
 import type { DataRequest, Requester } from '../data/data-request.ts';
-import { RequestReader, standsAt } from '../request/request-reader.ts';
+import { RequestReader } from '../request/request-reader.ts';
 import type { FastPath, FastPathHost, HandOverReason } from './fast-path.ts';
 import { destroyAfter } from './lingering-close.ts';
 import { SocketOutlet } from './node-insides.ts';
 
 export const PENDING_MAX = 256;
-/** So much may wait for the end of the turn. */
-const WAITING_BYTES_MAX = 2 * KIB;
-const GET = Buffer.from('GET /get/');
 /** A head in more pieces than this is not worth being put together here. */
 const PIECES_MAX = 16;
 /** Beyond what clients are told, as in node:http: the last request may be on its way. */
@@ -51,7 +47,7 @@ export class FastConnection implements Requester {
   readonly #pending: DataRequest[] = [];
   /** Of large answers that the system has not taken yet. */
   readonly #largeAnswers: BodyReservation[] = [];
-  #isTurnPlanned = false;
+  #isProceedPlanned = false;
   /** Why it is handed over once everything before is answered. */
   #leaving: HandOverReason | undefined;
   /** Reads no more, and ends when all that came is answered. */
@@ -103,7 +99,7 @@ export class FastConnection implements Requester {
     const isStuck = isPartial && this.#wasPartial && !this.#wasActive;
     this.#wasPartial = isPartial;
     this.#limitReading(this.#outlet.isBusy);
-    if (this.#wasActive || this.#isBusy || this.#outlet.isBusy) {
+    if (this.#wasActive || this.#isBusy() || this.#outlet.isBusy) {
       this.#wasActive = false;
       this.#idleSinceMs = nowMs;
       return false;
@@ -131,12 +127,12 @@ export class FastConnection implements Requester {
     this.#socket.destroy();
   }
 
-  get #isBusy(): boolean {
+  #isBusy(): boolean {
     return this.#pending.length > 0;
   }
 
   /** Something has come that can't be taken yet. */
-  get #isHeldUp(): boolean {
+  #isHeldUp(): boolean {
     return this.#rest.length > 0 && this.#wantedBytes === undefined;
   }
 
@@ -152,17 +148,10 @@ export class FastConnection implements Requester {
     this.#hasSpoken = true;
     this.#wantedBytes = undefined;
     this.#restPieces += 1;
-    // Reads cost less one after another than each between two calls of the system. Writes begin at once: their group may close in this turn.
-    if (this.#rest.length === 0 && chunk.length <= WAITING_BYTES_MAX && standsAt(chunk, 0, GET)) {
-      this.#rest = Buffer.allocUnsafe(chunk.length);
-      this.#rest.set(chunk);
-      this.#wasActive = true;
-      return this.#planTurn();
-    }
     const bytes = this.#rest.length === 0 ? chunk : this.#joined(chunk);
     const rest = this.#mayTake() ? this.#takeRequests(bytes) : bytes;
     this.#keep(rest, bytes !== chunk);
-    if (this.#isHeldUp || this.#leaving !== undefined) this.#proceed();
+    if (this.#isHeldUp() || this.#leaving !== undefined) this.#proceed();
   };
 
   /** `#rest` and what follows it. Of a long body each piece is copied once. */
@@ -249,15 +238,16 @@ export class FastConnection implements Requester {
   /** Does what can be done now: takes requests; then reads on, waits, leaves or ends. */
   #proceed(): void {
     if (this.#isGone || this.#isEnding || this.#socket.destroyed) return;
-    if (this.#isHeldUp && this.#mayTake()) this.#keep(this.#takeRequests(this.#rest), true);
+    this.#path.reads.carryOut();
+    if (this.#isHeldUp() && this.#mayTake()) this.#keep(this.#takeRequests(this.#rest), true);
     if (this.#isClosing || this.#leaving !== undefined) this.#path.answers.flush();
-    if (this.#isClosing && !this.#isBusy && this.#rest.length > 0) this.#leaving ??= 'closing';
+    if (this.#isClosing && !this.#isBusy() && this.#rest.length > 0) this.#leaving ??= 'closing';
     if (this.#leaving !== undefined) {
-      if (this.#isBusy || this.#outlet.isBusy) this.#socket.pause();
+      if (this.#isBusy() || this.#outlet.isBusy) this.#socket.pause();
       else this.#handOver(this.#leaving);
     } else if (this.#isClosing) {
-      if (!this.#isBusy) this.#end();
-    } else if (this.#outlet.isBusy || this.#isHeldUp) {
+      if (!this.#isBusy()) this.#end();
+    } else if (this.#outlet.isBusy || this.#isHeldUp()) {
       this.#socket.pause();
     } else if (this.#socket.isPaused()) {
       this.#socket.resume();
@@ -308,7 +298,7 @@ export class FastConnection implements Requester {
     }
     const { calls, isFull } = this.#host;
     // It has to show what those before it do, which the client will know as done by then.
-    if (this.#isBusy && !(this.#pending.at(-1)!.isQueued && calls.mayQueue(request))) return undefined;
+    if (this.#isBusy() && !(this.#pending.at(-1)!.isQueued && calls.mayQueue(request))) return undefined;
     const isWhole = request.end <= bytes.length;
     this.#leaving = isFull() ? 'overload' : this.#reserve(request) ? undefined : 'memory';
     // Whoever refuses by the head does so before the body is there.
@@ -322,7 +312,9 @@ export class FastConnection implements Requester {
     this.#reservedFor = undefined;
     this.#pending.push(request);
     this.#path.noteRequest();
-    calls.carryOut(request);
+    // Only a read that has just come alone waits for others. Writes begin at once: their group may close in this turn.
+    if (request.head.route === '/get/' && this.#rest.length === 0 && index === 0 && request.end === bytes.length) this.#path.reads.add(request);
+    else calls.carryOut(request);
     return request.end;
   }
 
@@ -345,24 +337,18 @@ export class FastConnection implements Requester {
     // Its client has left while it waited.
     if (answer === undefined) return void this.#socket.destroy();
     request.answer = answer;
-    while (this.#isBusy && this.#pending[0]!.answer !== undefined) this.#send(this.#pending.length === 1 ? this.#pending.pop()! : this.#pending.shift()!);
-    if (this.#isClosing || this.#socket.isPaused()) this.#planTurn();
-  }
-
-  #planTurn(): void {
-    if (!this.#isTurnPlanned) this.#path.planTurn(this);
-    this.#isTurnPlanned = true;
-  }
-
-  /** What was planned: does all that can be done now. */
-  takeTurn(): void {
-    this.#isTurnPlanned = false;
-    this.#proceed();
+    while (this.#isBusy() && this.#pending[0]!.answer !== undefined) this.#send(this.#pending.length === 1 ? this.#pending.pop()! : this.#pending.shift()!);
+    if (this.#isProceedPlanned || !(this.#isClosing || this.#socket.isPaused())) return;
+    this.#isProceedPlanned = true;
+    this.#host.clock.defer(() => {
+      this.#isProceedPlanned = false;
+      this.#proceed();
+    });
   }
 
   #send({ answer, head }: DataRequest): void {
     this.#path.noteAnswer();
-    this.#path.answers.add(this.#outlet, answer!, head.method !== 'HEAD', head.isLast || (this.#isClosing && !this.#isBusy && this.#rest.length === 0));
+    this.#path.answers.add(this.#outlet, answer!, head.method !== 'HEAD', head.isLast || (this.#isClosing && !this.#isBusy() && this.#rest.length === 0));
     if (answer!.memory === undefined) return;
     this.#largeAnswers.push(answer!.memory);
     if (!this.#outlet.isBusy) this.#releaseLargeAnswers();

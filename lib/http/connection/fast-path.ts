@@ -11,6 +11,7 @@ import type { AccessGuard } from '../access/access-guard.ts';
 import type { WriteGuard } from '../access/write-guard.ts';
 import { AnswerBuffer } from '../answer/answer-buffer.ts';
 import type { DataCalls } from '../data/data-calls.ts';
+import { GatheredReads } from '../data/gathered-reads.ts';
 import { FOREIGN_REASONS, type ForeignReason, type KnownHeads } from '../request/request-reader.ts';
 import { FastConnection } from './fast-connection.ts';
 import type { ListenerLimits } from './listener.ts';
@@ -61,15 +62,14 @@ export class FastPath {
   /** All connections receive into one buffer, and answer through another. */
   readonly input = new InputBuffer();
   readonly answers: AnswerBuffer;
+  readonly reads: GatheredReads;
   /** For requests that come in pieces. */
   readonly spare = new SpareMemory(8 * MIB);
   readonly heads: KnownHeads = new Map();
   readonly #connections = new Set<FastConnection>();
-  readonly #handOvers = new Map<HandOverReason, number>(HAND_OVER_REASONS.map((reason) => [reason, 0]));
+  readonly handOvers = new Map<HandOverReason, number>(HAND_OVER_REASONS.map((reason) => [reason, 0]));
   /** What takes a connection back that was handed over. */
   readonly #lent = new WeakMap<Socket, () => boolean>();
-  /** Connections that have something to do when the turn ends. */
-  #turns: FastConnection[] = [];
   #isTurnPlanned = false;
   #requestCount = 0;
   #pendingCount = 0;
@@ -79,6 +79,7 @@ export class FastPath {
   constructor(host: FastPathHost) {
     this.host = host;
     this.answers = new AnswerBuffer(host.limits.keepAliveTimeoutMs);
+    this.reads = new GatheredReads(host.calls);
   }
 
   /** Requests that it has answered or will. */
@@ -93,10 +94,6 @@ export class FastPath {
 
   get connectionCount(): number {
     return this.#connections.size;
-  }
-
-  get handOvers(): ReadonlyMap<HandOverReason, number> {
-    return this.#handOvers;
   }
 
   take(socket: Socket, hasSpoken = false): void {
@@ -127,19 +124,13 @@ export class FastPath {
     this.#planEndOfTurn();
   }
 
-  planTurn(connection: FastConnection): void {
-    this.#turns.push(connection);
-    this.#planEndOfTurn();
-  }
-
   /** When the system has said all that it has to say now. Answers then leave close together: a client with many connections is woken once. */
   #planEndOfTurn(): void {
     if (this.#isTurnPlanned) return;
     this.#isTurnPlanned = true;
     this.answers.setDate(this.host.clock.wallMs());
     this.host.clock.defer(() => {
-      for (const connection of this.#turns) connection.takeTurn();
-      this.#turns = [];
+      this.reads.carryOut();
       this.#isTurnPlanned = false;
       this.answers.flush();
     });
@@ -153,7 +144,7 @@ export class FastPath {
 
   /** Gives a connection away; `rest` is what was received and not taken. */
   handOver(connection: FastConnection, socket: Socket, { reason, rest, hasEnded }: { reason: HandOverReason; rest: Buffer; hasEnded: boolean }): void {
-    this.#handOvers.set(reason, this.#handOvers.get(reason)! + 1);
+    this.handOvers.set(reason, this.handOvers.get(reason)! + 1);
     socket.pause();
     if (!hasEnded && rest.length > 0) socket.unshift(rest);
     this.#lent.set(socket, lend(socket, this.host.accept));

@@ -139,7 +139,7 @@ export class HttpListener {
     return this.#inFlight.queues.flat().length + (this.#fast?.pendingCount ?? 0);
   }
 
-  get #isFull(): boolean {
+  #isFull(): boolean {
     return this.#inFlight.connectionCount + (this.#fast?.pendingCount ?? 0) >= this.#limits.waitingRequestsMax;
   }
 
@@ -214,7 +214,7 @@ export class HttpListener {
       pacedClock: this.#pacedClock,
       limits: this.#limits,
       accept: (socket) => accept!.call(this.#server, socket),
-      isFull: () => this.#isFull,
+      isFull: () => this.#isFull(),
       onProgress: () => this.#onProgress(),
     });
     const { certificates } = this.#options;
@@ -245,7 +245,7 @@ export class HttpListener {
     }
     this.#handledCount += 1;
     this.#unreadable.noteHead(req.socket);
-    const isFull = this.#isFull;
+    const isFull = this.#isFull();
     const before = this.#inFlight.add(res);
     // Called when nothing has moved for so long. Streams have rules of their own; an answer may take its time to come.
     res.setTimeout(this.#limits.answerIdleMs, () => {

@@ -107,8 +107,8 @@ export class DataCalls {
   }
 
   /** Whatever happens, the requester hears of it once: at once, or later. */
-  carryOut(request: DataRequest): void {
-    request.beganMs = this.clock.monotonicMs();
+  carryOut(request: DataRequest, beganMs = this.clock.monotonicMs()): void {
+    request.beganMs = beganMs;
     let answering;
     try {
       request.call.admit?.(request);

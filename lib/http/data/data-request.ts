@@ -1,5 +1,5 @@
 import type { ShiplogError } from '../../base/errors.ts';
-import type { ByteRange } from '../../base/operation-codec.ts';
+import { type ByteRange, copyBytes } from '../../base/operation-codec.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
 import type { DataAnswer } from '../answer/data-answer.ts';
 import { decodeKey } from '../request/key.ts';
@@ -52,8 +52,9 @@ export class DataRequest implements WaitingRequest {
   /** While it waits for the answers before it. */
   answer: DataAnswer | undefined;
   #bytes: Buffer;
-  /** Where `#bytes` began among those that came; undefined until they are a copy. */
-  #copiedFrom: number | undefined;
+  /** Where `#bytes` would begin among those that came. */
+  #offset = 0;
+  #isKept = false;
   readonly #keyStart: number;
   readonly #keyEnd: number;
   readonly #bodyStart: number;
@@ -90,19 +91,29 @@ export class DataRequest implements WaitingRequest {
 
   /** A promise only where the requester has to read it. */
   body(bounds: BodyBounds): ByteRange | Promise<ByteRange> {
-    return this.requester.readBody?.(bounds) ?? this.#range(this.#bodyStart, this.end);
+    return this.requester.readBody?.(bounds) ?? this.#range(this.#neededEnd() - this.bodyBytes, this.#neededEnd());
   }
 
   /** To be called before anything is waited for: the next request may come into the same bytes. */
   keep(): void {
-    if (this.#copiedFrom !== undefined) return;
-    this.#bytes = Buffer.from(this.#bytes.subarray(this.#keyStart, this.end));
-    this.#copiedFrom = this.#keyStart;
+    if (!this.#isKept) this.moveTo(Buffer.allocUnsafe(this.#neededEnd() - this.#keyStart), 0);
+    this.#isKept = true;
+  }
+
+  /** Copies what it needs of its bytes. @returns where that ends in `memory`. */
+  moveTo(memory: Buffer, at: number): number {
+    copyBytes(this.#range(this.#keyStart, this.#neededEnd()), memory, at);
+    this.#bytes = memory;
+    this.#offset = this.#keyStart - at;
     this.#key = undefined;
+    return this.#neededEnd() - this.#offset;
+  }
+
+  #neededEnd(): number {
+    return this.bodyBytes === 0 ? this.#keyEnd : this.end;
   }
 
   #range(start: number, end: number): ByteRange {
-    const offset = this.#copiedFrom ?? 0;
-    return { bytes: this.#bytes, start: start - offset, end: end - offset };
+    return { bytes: this.#bytes, start: start - this.#offset, end: end - this.#offset };
   }
 }

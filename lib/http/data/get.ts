@@ -30,10 +30,14 @@ async function readAfter(waiting: Promise<void>, request: DataRequest, calls: Da
 /** Whoever comes later may find another row here, and what it finds is to be shown by all nodes, too. */
 function whenEverywhere(row: Row | undefined, request: DataRequest, calls: DataCalls, hasTurn: boolean): Answering {
   const waiting = untilEverywhere(calls.node, request.head.reading, row?.position.lsn, request.key);
-  if (waiting === undefined) return answerWith(row, request, calls, hasTurn);
+  return waiting === undefined ? answerWith(row, request, calls, hasTurn) : answerAfter(waiting, row, request, calls, hasTurn);
+}
+
+async function answerAfter(waiting: Promise<void>, row: Row | undefined, request: DataRequest, calls: DataCalls, hasTurn: boolean): Promise<DataAnswer> {
   request.keep();
   const kept = row === undefined || typeof row.value === 'string' ? row : { ...row, value: textOf(row.value) };
-  return waiting.then(() => answerWith(kept, request, calls, hasTurn));
+  await waiting;
+  return answerWith(kept, request, calls, hasTurn);
 }
 
 function answerWith(row: Row | undefined, request: DataRequest, calls: DataCalls, hasTurn: boolean): Answering {

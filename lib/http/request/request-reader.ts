@@ -170,7 +170,7 @@ function startAt(bytes: Buffer, index: number): Start | undefined {
   return undefined;
 }
 
-export function standsAt(bytes: Buffer, index: number, expected: Buffer): boolean {
+function standsAt(bytes: Buffer, index: number, expected: Buffer): boolean {
   if (index + expected.length > bytes.length) return false;
   for (let at = 0; at < expected.length; at += 1) if (bytes[index + at] !== expected[at]) return false;
   return true;

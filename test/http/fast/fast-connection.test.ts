@@ -129,26 +129,48 @@ describe('a connection on the fast path', () => {
     expect(server.listener.counts).to.include({ fastRequests: 2_000, koaRequests: 0 });
   });
 
-  it('lets one short read wait for the end of the turn, and no more, so that no turn gathers megabytes', async () => {
-    const accepted = new Promise<Socket>((resolve) => {
-      const onSocket = (message: unknown): void => {
-        unsubscribe('net.server.socket', onSocket);
-        resolve((message as { readonly socket: Socket }).socket);
-      };
+  describe('lets reads wait for the end of the turn', () => {
+    const accepted: Socket[] = [];
+    const onSocket = (message: unknown): void => void accepted.push((message as { readonly socket: Socket }).socket);
+
+    beforeEach(() => {
+      accepted.length = 0;
       subscribe('net.server.socket', onSocket);
     });
-    await start();
-    const socket = await accepted;
-    await turns(3);
-    // What the system does where a socket has more than one buffer full: one chunk after another, within one turn.
-    for (let count = 1; count <= 5; count += 1) {
+
+    afterEach(() => unsubscribe('net.server.socket', onSocket));
+
+    it('but only one of a connection, so that no turn gathers megabytes', async () => {
+      await start();
+      await turns(3);
+      const [socket] = accepted as [Socket];
       socket.push(Buffer.from(GET));
-      expect(server.listener.counts.fastRequests).to.equal(count - (count % 2));
+      expect(server.listener.inFlightCount).to.equal(1);
+      // What the system does where a socket has more than one buffer full: one chunk after another, within one turn.
+      for (const count of [1, 1, 1, 100, 1]) {
+        socket.push(Buffer.from(GET.repeat(count)));
+        expect(server.listener.inFlightCount).to.be.at.most(1);
+      }
+      for (let count = 0; count < 105; count += 1) expect((await client.answer())!.body).to.equal('v');
+    });
+
+    for (const keyOf of [(index: number) => `k${index}`, (index: number) => `${index}${'é'.repeat(400)}`]) {
+      it(`and gives each the value of its own key of ${keyOf(0).length} characters, though all came in the same memory`, async () => {
+        await start();
+        const clients = [client];
+        while (clients.length < 150) clients.push(await server.open());
+        await until(() => accepted.length === clients.length);
+        const memory = Buffer.alloc(4 * KIB);
+        for (const [index, socket] of accepted.entries()) {
+          server.node.rows.set(keyOf(index), { value: `of ${index}`, position: server.node.visiblePosition() });
+          socket.push(memory.subarray(0, memory.write(GET.replace('/k', `/${encodeURIComponent(keyOf(index))}`))));
+        }
+        memory.fill(0);
+        expect(server.listener.inFlightCount).to.be.within(1, 64);
+        for (const [index, each] of clients.entries()) expect((await each.answer())!.body).to.equal(`of ${index}`);
+        for (const each of clients) each.close();
+      });
     }
-    socket.push(Buffer.from(GET));
-    socket.push(Buffer.from(GET.repeat(100)));
-    expect(server.listener.counts.fastRequests).to.equal(106);
-    for (let count = 0; count < 106; count += 1) expect((await client.answer())!.body).to.equal('v');
   });
 
   it('takes nothing more from a client that does not read its answers', async () => {

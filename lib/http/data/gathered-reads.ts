@@ -1,0 +1,33 @@
+/** Reads of one key wait for those that come in the same turn: memory then fetches their rows side by side, instead of each in its time. */
+import { LIMITS } from '../../base/limits.ts';
+import type { DataCalls } from './data-calls.ts';
+import type { DataRequest } from './data-request.ts';
+
+const READS_MAX = 64;
+
+export class GatheredReads {
+  readonly #calls: DataCalls;
+  readonly #requests: DataRequest[] = [];
+  /** Their keys, one behind another. */
+  readonly #keys = Buffer.allocUnsafeSlow(2 * LIMITS.requestHeadBytesMax);
+  readonly #keyEnds = new Uint32Array(1 + READS_MAX);
+
+  constructor(calls: DataCalls) {
+    this.#calls = calls;
+  }
+
+  /** The bytes that it came in may change when this returns. */
+  add(request: DataRequest): void {
+    const count = this.#requests.push(request);
+    this.#keyEnds[count] = request.moveTo(this.#keys, this.#keyEnds[count - 1]!);
+    if (count === READS_MAX || this.#keyEnds[count] > LIMITS.requestHeadBytesMax) this.carryOut();
+  }
+
+  carryOut(): void {
+    if (this.#requests.length === 0) return;
+    const requests = this.#requests.splice(0);
+    this.#calls.node.hotReads()?.rows.prefetch(this.#keys, this.#keyEnds, requests.length);
+    const beganMs = this.#calls.clock.monotonicMs();
+    for (const request of requests) this.#calls.carryOut(request, beganMs);
+  }
+}
