@@ -159,6 +159,18 @@ export async function serveCommand(dataDirectory: string): Promise<readonly stri
   return [LAUNCHER, 'serve', '--data-dir', dataDirectory, '--port', String(await freePort())];
 }
 
+/** Starts and stops a node, which leaves its compiled code behind. One that had to strip types itself stays slower as long as it runs. */
+export async function compileOnce(parent: string): Promise<void> {
+  const directory = mkdtempSync(join(parent, 'first-'));
+  const node = new BenchProcess(await serveCommand(join(directory, 'node')), undefined);
+  try {
+    await untilReady(await node.readyUrl());
+  } finally {
+    await node.stop();
+    rmSync(directory, { recursive: true, force: true });
+  }
+}
+
 async function untilReady(url: string): Promise<void> {
   while ((await fetch(`${url}/readyz`)).status !== 200) await wait(50);
 }

@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { messageOf } from '../../lib/base/errors.ts';
-import { runBench } from './bench.ts';
+import { compileOnce, runBench } from './bench.ts';
 import { type GeneratorName, chooseGenerator } from './load.ts';
 import { sectionOf, withSection } from './markdown.ts';
 import { missingPeer, renderPeers, runPeers } from './peers.ts';
@@ -64,6 +64,7 @@ async function main(): Promise<void> {
     directory,
     onStep: (step: string) => console.error(`· ${step}`),
   };
+  await compileOnce(directory);
   if (values.peers) return publish('Beside Redis', renderPeers(await runPeers({ ...common, warmUp: true })));
   if (values.plots) {
     const result = await runPlots({ ...common, connectionCounts: CONNECTION_COUNTS, percents: PERCENTS });
