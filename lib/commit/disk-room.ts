@@ -8,7 +8,7 @@ import type { Store } from '../table/store.ts';
 import type { VisibleTable } from '../table/visible-table.ts';
 
 export interface DiskRoomOptions {
-  readonly store: Pick<Store, 'freeBytes' | 'sizeBytes'>;
+  readonly store: Pick<Store, 'freeBytes' | 'sizeBytes' | 'growthBytes'>;
   readonly table: Pick<VisibleTable, 'unappliedBytes'>;
   /** As the disk says now. */
   readonly freeBytes: () => Promise<number>;
@@ -36,7 +36,9 @@ export class DiskRoom {
     const { store, freeBytes, onShort } = this.#options;
     // A table of less needs less.
     const keptBytes = Math.min(DELETES_BYTES, store.sizeBytes());
-    if (this.#leftOf(await freeBytes()) >= keptBytes) return undefined;
+    // Without room for the next checkpoint nothing frees the disk: the log stays until then, and so does SQLite's WAL.
+    const growthBytes = store.growthBytes();
+    if (this.#leftOf((await freeBytes()) - growthBytes) >= keptBytes) return undefined;
     onShort();
     return new ShiplogError('disk-full', `the last ${Math.ceil(keptBytes / MIB)} MiB of the disk are left for deletes, which free it`, { retryAfterS: 5 });
   }

@@ -22,6 +22,7 @@ import { checkOperations, operationCount } from '../base/operation-codec.ts';
 import type { KeyedRow, StoredRow } from '../base/row.ts';
 import type { Clock } from '../env/clock.ts';
 import { DiskFullError } from '../env/disk.ts';
+import { bytesLacking } from '../env/free-bytes.ts';
 import { makeInPlaceFile } from '../env/in-place-file.ts';
 import { RealClock } from '../env/real-clock.ts';
 import { PointReader } from '../table/point-reader.ts';
@@ -247,6 +248,10 @@ export class SqliteStore implements Store {
 
   unusedBytes(): number {
     return this.#size().unusedBytes;
+  }
+
+  growthBytes(): number {
+    return bytesLacking(this.#path, this.#size().fileBytes);
   }
 
   #size(): ReturnType<PointReader['size']> {

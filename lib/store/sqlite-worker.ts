@@ -8,7 +8,7 @@ import { constants, getPriority, setPriority } from 'node:os';
 import { parentPort, workerData } from 'node:worker_threads';
 import { ShiplogError, assert, messageOf } from '../base/errors.ts';
 import { KEYED_ROW_FIELDS, type KeyedRow } from '../base/row.ts';
-import { freeBytesBeside } from '../env/free-bytes.ts';
+import { bytesLacking, freeBytesBeside } from '../env/free-bytes.ts';
 import { RowHints } from '../table/row-hints.ts';
 import { TableDigester } from '../table/table-digest.ts';
 import { USUAL_ANSWER_BOUNDS } from './answer-table.ts';
@@ -99,13 +99,13 @@ class SqliteWorker {
       this.#answerBounds = answerBounds;
       this.#writer = new SqliteWriter(this.#database, this.#hints, { answerBounds });
     }
-    return { ...readAppliedRecord(this.#database), writeLevel: formatOf(this.#database), givesSpaceBack: givesSpaceBack(this.#database), freeBytes: freeBytesBeside(path) };
+    return { ...readAppliedRecord(this.#database), writeLevel: formatOf(this.#database), givesSpaceBack: givesSpaceBack(this.#database), freeBytes: freeBytesAfterCheckpoint(this.#database) };
   }
 
   #apply(request: ApplyRequest): ApplyResult {
     const digest = this.#writerOrThrow().apply(request);
     this.#renewal?.apply(request);
-    return { digest, freeBytes: freeBytesBeside(this.#databaseOrThrow().name) };
+    return { digest, freeBytes: freeBytesAfterCheckpoint(this.#databaseOrThrow()) };
   }
 
   #renew(): boolean {
@@ -244,4 +244,11 @@ function replyTo({ id, name, request }: StoreCallMessage): StoreReplyMessage {
   } catch (error) {
     return { id, outcome: 'failed', code: sqliteCodeOf(error, worker.pathOf(request)), message: messageOf(error) };
   }
+}
+
+function freeBytesAfterCheckpoint(database: Database): number {
+  const tableBytes = (database.pragma('page_count', { simple: true }) as number) * (database.pragma('page_size', { simple: true }) as number);
+  // In this order, a checkpoint that runs meanwhile is counted twice instead of never.
+  const growthBytes = bytesLacking(database.name, tableBytes);
+  return freeBytesBeside(database.name) - growthBytes;
 }

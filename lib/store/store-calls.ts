@@ -97,7 +97,7 @@ export interface EmptyWalRequest {
 export interface ApplyResult {
   /** The rolling digest after it, where there is one. */
   readonly digest: string | null;
-  /** Room that the disk has left. */
+  /** Room that the disk will have left after the next checkpoint. */
   readonly freeBytes: number;
 }
 

@@ -164,7 +164,10 @@ export interface Store {
   /** Bytes of its file that deleted rows have left free. */
   unusedBytes(): number;
 
-  /** Room that the disk had after the last transaction. */
+  /** Bytes by which the next checkpoint makes its file longer. */
+  growthBytes(): number;
+
+  /** Room that the disk had after the last transaction, less `growthBytes`. */
   readonly freeBytes: number;
 
   /** False where what deletes free stays in the file, until `renew` has moved the table. */

@@ -145,6 +145,15 @@ describe('SqliteStore', () => {
     expect([statSync(path).size, statSync(`${path}-wal`).size]).to.deep.equal([emptyBytes, 0]);
   });
 
+  it('says by how much the next checkpoint makes its file longer', async () => {
+    createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
+    const store = await openStore();
+    await store.apply([log.beginEpoch(1), log.write(...range(1000).map((index) => put(`key ${index}`, 'x'.repeat(5_000))))]);
+    const expectedBytes = statSync(path).size + store.growthBytes();
+    await store.checkpoint();
+    expect([statSync(path).size, store.growthBytes()]).to.deep.equal([expectedBytes, 0]);
+  });
+
   it('gives up a digest where that is wanted, which lets a checkpoint pass, and makes the next one', async () => {
     createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
     const store = await openStore();

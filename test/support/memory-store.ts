@@ -189,6 +189,10 @@ export class MemoryStore implements Store {
   /** Its disk tells those who ask. */
   readonly freeBytes = Infinity;
 
+  growthBytes(): number {
+    return 0;
+  }
+
   unusedBytes(): number {
     return 0;
   }
