@@ -2,7 +2,7 @@ import { crc32 } from 'node:zlib';
 
 /** Above it, calling into the runtime costs less than going character by character. */
 const SHORT_LENGTH_MAX = 64;
-/** A text with more is long, whatever its characters. */
+/** UTF-8 of more bytes always has more than `SHORT_LENGTH_MAX` characters. */
 export const SHORT_TEXT_BYTES_MAX = 3 * SHORT_LENGTH_MAX;
 const MULTIPLIER = 0x9e3779b1;
 

@@ -66,7 +66,7 @@ interface SubmitOptions {
 
 /** Some tenths of a millisecond, where every turn is busy. */
 const GATHER_TURNS_MAX = 8;
-/** The time of a larger group goes with its bytes: it gains nothing by waiting, and the disk would stand still. */
+/** Beyond this a write takes time in proportion to its bytes, so waiting for more would only leave the disk idle. */
 const GATHER_BYTES_MAX = 256 * KIB;
 const WARNING_INTERVAL_MS = 60_000;
 /** Of values that share a frame with others, though nobody has counted them. */

@@ -30,7 +30,7 @@ export interface CachedRows {
   readonly bytes: Buffer;
   /** @returns the place of the row whose key is `source[start, end)`; undefined where it has to be read. */
   find(source: Uint8Array, start: number, end: number): number | undefined;
-  /** Makes it quicker to find so many keys, which stand one behind another: the first from `ends[0]` to `ends[1]`. */
+  /** Brings the rows of `count` keys into the processor's cache, for `find`. Key `i` is `keys[ends[i], ends[i + 1])`. */
   prefetch(keys: Uint8Array, ends: Uint32Array, count: number): void;
   /** There is no such key. */
   isAbsentAt(place: number): boolean;

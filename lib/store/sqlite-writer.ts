@@ -269,7 +269,7 @@ export class SqliteWriter {
 type RowValues = readonly [rowId: number, ...ReturnType<typeof columnsOf>];
 const VALUES_PER_ROW = 1 + ROW_COLUMNS.length;
 
-/** To make a string of a long one, and UTF-8 of that for the digest and again for SQLite, would be a quarter of what its row costs. */
+/** A long value stays UTF-8: as a string it would be decoded once and encoded twice, for the digest and for SQLite. */
 function valueOf(bytes: Buffer, { valueStart, end }: OperationCursor): string | Buffer {
   return end - valueStart > SHORT_TEXT_BYTES_MAX && isText(bytes, valueStart, end) ? bytes.subarray(valueStart, end) : bytes.toString('utf8', valueStart, end);
 }

@@ -112,7 +112,7 @@ export class RowCache {
   /**
    * To find a row is to wait for memory twice, for its bucket and for its entry. The processor waits for many places at once where
    * little else lies between them, so they are all looked at here in short loops, and are in its caches afterwards.
-   * @param ends of `count` keys that stand one behind another, after the place where the first begins.
+   * @param ends key `i` is `keys[ends[i], ends[i + 1])`.
    */
   prefetch(keys: Uint8Array, ends: Uint32Array, count: number): void {
     if (this.#usedSlots === 0 || count < 2) return;
@@ -125,11 +125,11 @@ export class RowCache {
     for (let index = 0; index < count; index += 1) seen ^= slots[this.#bucketOf(fetched[index]!)]!;
     for (let index = 0; index < count; index += 1) fetched[index] = this.#firstWordOf(fetched[index]!);
     for (let index = 0; index < count; index += 1) seen ^= words[fetched[index]!]! ^ words[Math.min(fetched[index]! + CACHE_LINE_WORDS, words.length - 1)]!;
-    // What nobody uses, the compiler would not read.
+    // Stored so that the compiler does not drop the reads above.
     fetched[count] = seen;
   }
 
-  /** Of an entry with this hash, or of any. */
+  /** Where the first entry with this hash begins, in words; 0 where there is none. */
   #firstWordOf(hash: number): number {
     for (let slot = this.#bucketOf(hash), left = BUCKET_SLOTS; left > 0; slot += SLOT_WORDS, left -= 1) {
       const place = this.#placeIn(slot, hash);

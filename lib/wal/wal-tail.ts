@@ -37,7 +37,7 @@ export class WalTail {
     return this.#totalBytes;
   }
 
-  /** Memory in which to make the next group, with anything in it. Groups that stood there are gone. */
+  /** Memory in which to encode the next group; it is not cleared. Groups that stood there are dropped. */
   roomFor(sizeBytes: number): Buffer {
     if (sizeBytes > this.#bytesMax) return Buffer.allocUnsafe(sizeBytes);
     const room = this.#bytesMax - (this.#head % this.#bytesMax);
@@ -49,7 +49,7 @@ export class WalTail {
     return this.#ring.subarray(start, start + sizeBytes);
   }
 
-  /** What was made in the last room stands in the log now. */
+  /** To be called when the bytes from the last `roomFor` are durable: from then on `at` finds them. */
   add(segment: Segment, offset: number, sizeBytes: number): void {
     // What came before it would serve nobody who has to pass it.
     if (sizeBytes > this.#bytesMax) return this.#dropBefore(Infinity);

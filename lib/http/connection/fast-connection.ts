@@ -312,7 +312,7 @@ export class FastConnection implements Requester {
     this.#reservedFor = undefined;
     this.#pending.push(request);
     this.#path.noteRequest();
-    // Only a read that has just come alone waits for others. Writes begin at once: their group may close in this turn.
+    // A read waits for those of other connections, unless it is pipelined. Writes begin at once: their group may close in this turn.
     if (request.head.route === '/get/' && this.#rest.length === 0 && index === 0 && request.end === bytes.length) this.#path.reads.add(request);
     else calls.carryOut(request);
     return request.end;

@@ -66,8 +66,8 @@ export class FastPath {
   /** For requests that come in pieces. */
   readonly spare = new SpareMemory(8 * MIB);
   readonly heads: KnownHeads = new Map();
-  readonly #connections = new Set<FastConnection>();
   readonly handOvers = new Map<HandOverReason, number>(HAND_OVER_REASONS.map((reason) => [reason, 0]));
+  readonly #connections = new Set<FastConnection>();
   /** What takes a connection back that was handed over. */
   readonly #lent = new WeakMap<Socket, () => boolean>();
   #isTurnPlanned = false;

@@ -52,7 +52,7 @@ export class DataRequest implements WaitingRequest {
   /** While it waits for the answers before it. */
   answer: DataAnswer | undefined;
   #bytes: Buffer;
-  /** Where `#bytes` would begin among those that came. */
+  /** What to subtract from a place in the received bytes to find it in `#bytes`. */
   #offset = 0;
   #isKept = false;
   readonly #keyStart: number;
@@ -100,7 +100,7 @@ export class DataRequest implements WaitingRequest {
     this.#isKept = true;
   }
 
-  /** Copies what it needs of its bytes. @returns where that ends in `memory`. */
+  /** Copies key and body to `memory`, and reads them from there. @returns where the copy ends. */
   moveTo(memory: Buffer, at: number): number {
     copyBytes(this.#range(this.#keyStart, this.#neededEnd()), memory, at);
     this.#bytes = memory;

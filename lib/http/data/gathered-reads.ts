@@ -1,4 +1,4 @@
-/** Reads of one key wait for those that come in the same turn: memory then fetches their rows side by side, instead of each in its time. */
+/** Holds `GET /get/KEY` requests until the turn of the event loop ends: their rows are found faster together (`RowCache.prefetch`). */
 import { LIMITS } from '../../base/limits.ts';
 import type { DataCalls } from './data-calls.ts';
 import type { DataRequest } from './data-request.ts';
@@ -16,7 +16,7 @@ export class GatheredReads {
     this.#calls = calls;
   }
 
-  /** The bytes that it came in may change when this returns. */
+  /** Copies the key, so the caller may use the request's bytes again. */
   add(request: DataRequest): void {
     const count = this.#requests.push(request);
     this.#keyEnds[count] = request.moveTo(this.#keys, this.#keyEnds[count - 1]!);
