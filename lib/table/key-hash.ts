@@ -1,9 +1,9 @@
-/** Of the bytes of a key: FNV-1a. Whoever chooses keys that collide gets no more than slower look-ups. */
+/** Of the bytes of a key: FNV-1a, cut to the 31 bits that V8 passes on without allocating. Keys that collide only make look-ups slower. */
 export function hashOfKey(bytes: Uint8Array, start: number, end: number): number {
-  let hash = 0x811c9dc5;
+  let hash = 0x811c9dc5 | 0;
   for (let index = start; index < end; index += 1) hash = Math.imul(hash ^ bytes[index]!, 0x01000193);
   // Tables look at the low bits first: let the high ones have a say.
-  return (hash ^ (hash >>> 15)) >>> 0;
+  return (hash ^ (hash >>> 15)) & 0x7fff_ffff;
 }
 
 /** Whether `bytes[at…]` is the key that stands at `source[start, end)`. */

@@ -4,11 +4,11 @@
  *
  *   ring    entry ▸ entry ▸ … ▸ head ▸ (free) ▸ tail ▸ entry ▸ … ▸ lapEnd
  *   entry   hash u32 | key bytes 11 bits | value bytes 21 bits | LSN u64 | 1 + deadline u64, 0 = never | key | value | to a multiple of 4
- *   index   buckets of 8 slots: hash u32 | 1 + (place of the entry) / 4, 0 = free
+ *   index   buckets of 8 slots: hash u32 | 1 + place of the entry, 0 = free
  *
- * New rows are written at the head and take the place of the oldest. A row that is read when its turn is
- * near is written anew, so what is read once in a while stays. A bucket that is full forgets one row: it
- * is only a cache. Keys are bytes here: whoever has those of a request finds the row without making a string of them.
+ * Places and sizes of entries count in words of 4 bytes. New rows are written at the head and take the place of the oldest. A row that is
+ * read when its turn is near is written anew, so what is read once in a while stays. A bucket that is full forgets one row: it
+ * is only a cache. Keys are bytes here, so a request finds its row without making a string.
  * That there is no row of a key is kept as one without a value whose LSN is 0.
  */
 import { KIB, MIB } from '../base/limits.ts';
@@ -56,7 +56,7 @@ export class RowCache {
   #bucketMask: number;
   readonly #bucketsMax: number;
   #usedSlots = 0;
-  readonly #entryBytesMax: number;
+  readonly #entryWordsMax: number;
   #readCount = 0;
   /** For `prefetch`. */
   #fetched = new Uint32Array(0);
@@ -83,7 +83,7 @@ export class RowCache {
     const firstBuckets = Math.min(buckets, BUCKETS_AT_FIRST);
     this.#slots = new Uint32Array(firstBuckets * BUCKET_WORDS);
     this.#bucketMask = firstBuckets - 1;
-    this.#entryBytesMax = Math.min(ENTRY_BYTES_MAX, ringBytes / 4);
+    this.#entryWordsMax = Math.min(ENTRY_BYTES_MAX, ringBytes / 4) / 4;
   }
 
   /** Rows that were asked for, in all. */
@@ -123,24 +123,24 @@ export class RowCache {
     let seen = 0;
     for (let index = 0; index < count; index += 1) fetched[index] = hashOfKey(keys, ends[index]!, ends[index + 1]!);
     for (let index = 0; index < count; index += 1) seen ^= slots[this.#bucketOf(fetched[index]!)]!;
-    for (let index = 0; index < count; index += 1) fetched[index] = this.#firstWordOf(fetched[index]!);
+    for (let index = 0; index < count; index += 1) fetched[index] = this.#firstPlaceOf(fetched[index]!);
     for (let index = 0; index < count; index += 1) seen ^= words[fetched[index]!]! ^ words[Math.min(fetched[index]! + CACHE_LINE_WORDS, words.length - 1)]!;
     // Stored so that the compiler does not drop the reads above.
     fetched[count] = seen;
   }
 
-  /** Where the first entry with this hash begins, in words; 0 where there is none. */
-  #firstWordOf(hash: number): number {
+  /** Where the first entry with this hash begins; 0 where there is none. */
+  #firstPlaceOf(hash: number): number {
     for (let slot = this.#bucketOf(hash), left = BUCKET_SLOTS; left > 0; slot += SLOT_WORDS, left -= 1) {
       const place = this.#placeIn(slot, hash);
-      if (place !== undefined) return place / 4;
+      if (place !== undefined) return place;
     }
     return 0;
   }
 
   /** Most rows never expire: then nobody asks for the time. */
   #hasExpired(place: number): boolean {
-    const word = place / 4 + DEADLINE;
+    const word = place + DEADLINE;
     return (this.#words[word]! | this.#words[word + 1]!) !== 0 && this.#numberAt(word) - 1 <= this.#nowMs();
   }
 
@@ -150,17 +150,17 @@ export class RowCache {
   }
 
   lsnAt(place: number): number {
-    return this.#numberAt(place / 4 + LSN);
+    return this.#numberAt(place + LSN);
   }
 
   /** Null where the row never expires. */
   expiresAtMsAt(place: number): number | null {
-    const deadline = this.#numberAt(place / 4 + DEADLINE);
+    const deadline = this.#numberAt(place + DEADLINE);
     return deadline === 0 ? null : deadline - 1;
   }
 
   valueStartAt(place: number): number {
-    return place + ENTRY_HEADER_BYTES + this.#keyBytesAt(place);
+    return 4 * place + ENTRY_HEADER_BYTES + this.#keyBytesAt(place);
   }
 
   valueEndAt(place: number): number {
@@ -168,11 +168,11 @@ export class RowCache {
   }
 
   #keyBytesAt(place: number): number {
-    return this.#words[place / 4 + SIZES]! & KEY_SIZE_MASK;
+    return this.#words[place + SIZES]! & KEY_SIZE_MASK;
   }
 
   #valueBytesAt(place: number): number {
-    return this.#words[place / 4 + SIZES]! >>> KEY_SIZE_BITS;
+    return this.#words[place + SIZES]! >>> KEY_SIZE_BITS;
   }
 
   #entrySizeAt(place: number): number {
@@ -202,21 +202,19 @@ export class RowCache {
   #add(source: Buffer, start: number, end: number, hash: number, valueBytes: number, numbers: RowNumbers): number | undefined {
     const keyBytes = end - start;
     const size = entrySize(keyBytes, valueBytes);
-    if (size > this.#entryBytesMax) return undefined;
+    if (size > this.#entryWordsMax) return undefined;
     const place = this.#makeRoom(size);
-    const word = place / 4;
-    this.#words[word + HASH] = hash;
-    this.#words[word + SIZES] = valueBytes * KEY_SIZE_FACTOR + keyBytes;
+    this.#words[place + HASH] = hash;
+    this.#words[place + SIZES] = valueBytes * KEY_SIZE_FACTOR + keyBytes;
     this.#setNumbers(place, numbers);
-    source.copy(this.bytes, place + ENTRY_HEADER_BYTES, start, end);
+    source.copy(this.bytes, 4 * place + ENTRY_HEADER_BYTES, start, end);
     this.#setSlot(hash, place);
     return place;
   }
 
   #setNumbers(place: number, { lsn, expiresAtMs }: RowNumbers): void {
-    const word = place / 4;
-    this.#setNumber(word + LSN, lsn);
-    this.#setNumber(word + DEADLINE, expiresAtMs === null ? 0 : expiresAtMs + 1);
+    this.#setNumber(place + LSN, lsn);
+    this.#setNumber(place + DEADLINE, expiresAtMs === null ? 0 : expiresAtMs + 1);
   }
 
   #setNumber(word: number, value: number): void {
@@ -233,7 +231,7 @@ export class RowCache {
     for (let slot = this.#bucketOf(hash), left = BUCKET_SLOTS; left > 0; slot += SLOT_WORDS, left -= 1) {
       const place = this.#placeIn(slot, hash);
       if (place === undefined || this.#keyBytesAt(place) !== end - start) continue;
-      if (isSameKey(this.bytes, place + ENTRY_HEADER_BYTES, source, start, end)) return place;
+      if (isSameKey(this.bytes, 4 * place + ENTRY_HEADER_BYTES, source, start, end)) return place;
     }
     return undefined;
   }
@@ -246,14 +244,14 @@ export class RowCache {
   #placeIn(slot: number, hash: number): number | undefined {
     if (this.#slots[slot] !== hash) return undefined;
     const reference = this.#slots[slot + 1]!;
-    return reference === 0 ? undefined : (reference - 1) * 4;
+    return reference === 0 ? undefined : reference - 1;
   }
 
   #setSlot(hash: number, place: number): void {
     if (this.#usedSlots > USED_SLOTS_MAX * BUCKET_SLOTS * (this.#bucketMask + 1)) this.#growIndex();
     const bucket = this.#bucketOf(hash);
     // Of a full bucket any will do.
-    let slot = bucket + ((hash >>> 29) & (BUCKET_SLOTS - 1)) * SLOT_WORDS;
+    let slot = bucket + ((hash >>> 28) & (BUCKET_SLOTS - 1)) * SLOT_WORDS;
     for (let index = 0; index < BUCKET_SLOTS; index += 1) {
       if (this.#slots[bucket + index * SLOT_WORDS + 1] !== 0) continue;
       slot = bucket + index * SLOT_WORDS;
@@ -261,7 +259,7 @@ export class RowCache {
       break;
     }
     this.#slots[slot] = hash;
-    this.#slots[slot + 1] = place / 4 + 1;
+    this.#slots[slot + 1] = place + 1;
   }
 
   #growIndex(): void {
@@ -271,16 +269,16 @@ export class RowCache {
     this.#bucketMask = 2 * this.#bucketMask + 1;
     this.#usedSlots = 0;
     for (let slot = 0; slot < before.length; slot += SLOT_WORDS) {
-      if (before[slot + 1] !== 0) this.#setSlot(before[slot]!, (before[slot + 1]! - 1) * 4);
+      if (before[slot + 1] !== 0) this.#setSlot(before[slot]!, before[slot + 1]! - 1);
     }
   }
 
   /** An entry without a slot is not found any more; its bytes are used again when their turn comes. */
   #clearSlot(place: number): void {
-    const bucket = this.#bucketOf(this.#words[place / 4 + HASH]!);
+    const bucket = this.#bucketOf(this.#words[place + HASH]!);
     for (let index = 0; index < BUCKET_SLOTS; index += 1) {
       const slot = bucket + index * SLOT_WORDS;
-      if (this.#slots[slot + 1] !== place / 4 + 1) continue;
+      if (this.#slots[slot + 1] !== place + 1) continue;
       this.#slots[slot + 1] = 0;
       this.#usedSlots -= 1;
     }
@@ -288,22 +286,21 @@ export class RowCache {
 
   /** A row that would soon be overwritten is written at the head again. @returns its place now. */
   #used(place: number): number {
-    const ahead = place >= this.#head ? place - this.#head : place - this.#head + this.bytes.length;
-    if (ahead >= this.bytes.length / 4) return place;
-    const word = place / 4;
-    const hash = this.#words[word + HASH]!;
+    const ahead = place >= this.#head ? place - this.#head : place - this.#head + this.#words.length;
+    if (4 * ahead >= this.#words.length) return place;
+    const hash = this.#words[place + HASH]!;
     const size = this.#entrySizeAt(place);
     this.#clearSlot(place);
     // Room may be made of its own bytes, but nothing is written yet: they are still there.
     const newPlace = this.#makeRoom(size);
-    this.bytes.copyWithin(newPlace, place, place + size);
+    this.#words.copyWithin(newPlace, place, place + size);
     this.#setSlot(hash, newPlace);
     return newPlace;
   }
 
-  /** @returns where the next `size` bytes are free; the head is behind them. */
+  /** @returns where the next `size` words are free; the head is behind them. */
   #makeRoom(size: number): number {
-    if (this.#head + size > this.bytes.length) {
+    if (this.#head + size > this.#words.length) {
       // An entry is never split.
       this.#forgetBefore(this.#lapEnd);
       this.#lapEnd = this.#head;
@@ -329,5 +326,5 @@ export class RowCache {
 }
 
 function entrySize(keyBytes: number, valueBytes: number): number {
-  return (ENTRY_HEADER_BYTES + keyBytes + valueBytes + 3) & ~3;
+  return (ENTRY_HEADER_BYTES + keyBytes + valueBytes + 3) >> 2;
 }
