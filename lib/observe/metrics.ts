@@ -11,6 +11,11 @@ export interface Histogram {
   observe(value: number): void;
 }
 
+/** A histogram that takes a value `count` times at once. */
+export interface BulkHistogram extends Histogram {
+  observe(value: number, count?: number): void;
+}
+
 export interface Metrics {
   /** Put and delete operations that became durable here, on either role. */
   readonly operationsCommitted: ReadableCounter;
@@ -18,7 +23,7 @@ export interface Metrics {
   readonly keysExpired: Counter;
   readonly rowsEvicted: Counter;
   /** Makes the histogram of one kind of data call: from its start until its answer is ready. */
-  callSeconds(call: string): Histogram;
+  callSeconds(call: string): BulkHistogram;
   /** Writes answered 503 because a bound was reached. */
   readonly writesRefused: Counter;
   readonly batchOperations: Histogram;

@@ -1,11 +1,11 @@
 /** Histograms that count in plain numbers. Those of prom-client look their labels up for each value, which is too slow for every request. */
 import type { Metric, Registry } from 'prom-client';
-import type { Histogram } from './metrics.ts';
+import type { BulkHistogram } from './metrics.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
 /** @returns the function that adds a series to the metric. */
-export function registerHistograms(registry: Registry, name: string, help: string, bounds: readonly number[]): (labels: Labels) => Histogram {
+export function registerHistograms(registry: Registry, name: string, help: string, bounds: readonly number[]): (labels: Labels) => BulkHistogram {
   const series = new Map<Labels, PlainHistogram>();
   const get = () => ({ name, help, type: 'histogram', values: [...series].flatMap(([labels, histogram]) => histogram.samples(name, labels)) });
   // A registry asks its metrics for no more than this.
@@ -13,7 +13,7 @@ export function registerHistograms(registry: Registry, name: string, help: strin
   return (labels) => series.set(labels, new PlainHistogram(bounds)).get(labels)!;
 }
 
-class PlainHistogram implements Histogram {
+class PlainHistogram implements BulkHistogram {
   readonly #bounds: Float64Array;
   readonly #counts: Float64Array;
   #sum = 0;
@@ -23,11 +23,11 @@ class PlainHistogram implements Histogram {
     this.#counts = new Float64Array(this.#bounds.length);
   }
 
-  observe(value: number): void {
+  observe(value: number, count = 1): void {
     let index = 0;
     while (value > this.#bounds[index]!) index += 1;
-    this.#counts[index]! += 1;
-    this.#sum += value;
+    this.#counts[index]! += count;
+    this.#sum += count * value;
   }
 
   samples(name: string, labels: Labels): readonly object[] {

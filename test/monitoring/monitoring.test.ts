@@ -33,6 +33,13 @@ describe('monitoring', () => {
     expect(await valueOf('table_bytes')).to.be.above(99_000);
   });
 
+  it('counts each of many reads that come at once', async () => {
+    const name = 'request_duration_seconds_count{call="get"}';
+    const before = await valueOf(name);
+    for (let round = 0; round < 5; round += 1) await Promise.all(Array.from({ length: 40 }, (_, index) => primary.get(`key${index + 1}`)));
+    expect(await valueOf(name)).to.equal(before + 200);
+  });
+
   it('has metrics in which promtool finds nothing', async function () {
     requires(this, 'promtool');
     expect(spawnSync('promtool', ['check', 'metrics'], { input: await metrics(), encoding: 'utf8' })).to.include({ stderr: '', stdout: '', status: 0 });

@@ -11,7 +11,7 @@ import type { Clock } from '../../env/clock.ts';
 import { PacedClock } from '../../env/paced-clock.ts';
 import type { NodeApi, StepDoubt } from '../../node/node-api.ts';
 import type { Logger } from '../../observe/logger.ts';
-import type { Histogram, Metrics } from '../../observe/metrics.ts';
+import type { BulkHistogram, Metrics } from '../../observe/metrics.ts';
 import { type DataAnswer, STEP_HEADER, problemAnswer, withHeader } from '../answer/data-answer.ts';
 import { logIfInternal } from '../answer/problem.ts';
 import { COUNTING_PARAMETERS } from '../request/counting.ts';
@@ -73,9 +73,11 @@ export class DataCalls {
   readonly clock: PacedClock;
   readonly largeAnswers: BodyBudget;
   readonly #logger: Logger;
-  readonly #seconds: ReadonlyMap<DataCall, Histogram | undefined>;
+  readonly #seconds: ReadonlyMap<DataCall, BulkHistogram | undefined>;
   readonly #writeBodies: BodyBudget;
   readonly #readBodies = new BodyBudget(LIMITS.readRequestBodiesBytesMax);
+  /** Requests that `carryOutAll` has answered so far; undefined outside of it. */
+  #answeredTogether: number | undefined;
 
   constructor(options: DataCallsOptions) {
     this.node = options.node;
@@ -121,6 +123,15 @@ export class DataCalls {
     answering.then((answer) => this.tell(request, answer, doubt), (error: unknown) => this.fail(request, error));
   }
 
+  /** Carries out requests of one call. The clock is read once for all that are answered at once: each counts with the time that all took. */
+  carryOutAll(requests: readonly DataRequest[]): void {
+    const beganMs = this.clock.monotonicMs();
+    this.#answeredTogether = 0;
+    for (const request of requests) this.carryOut(request, beganMs);
+    this.#observe(requests[0]!, this.#answeredTogether);
+    this.#answeredTogether = undefined;
+  }
+
   /** Says also where others may have more, or may not hear of it. Of a write, only a primary can doubt whether it will stay. */
   tell(request: DataRequest, answer: DataAnswer, doubt: StepDoubt | undefined = this.node.step.doubt): void {
     const isCertain = doubt === undefined || (doubt === 'behind' && request.call.isRead !== true);
@@ -134,7 +145,12 @@ export class DataCalls {
   }
 
   #end(request: DataRequest, answer: DataAnswer | undefined): void {
-    this.#seconds.get(request.call)?.observe((this.clock.monotonicMs() - request.beganMs) / 1_000);
+    if (this.#answeredTogether === undefined) this.#observe(request, 1);
+    else this.#answeredTogether += 1;
     request.requester.onAnswer(request, answer);
+  }
+
+  #observe({ call, beganMs }: DataRequest, count: number): void {
+    this.#seconds.get(call)?.observe((this.clock.monotonicMs() - beganMs) / 1_000, count);
   }
 }

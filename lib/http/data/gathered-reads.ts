@@ -27,7 +27,6 @@ export class GatheredReads {
     if (this.#requests.length === 0) return;
     const requests = this.#requests.splice(0);
     this.#calls.node.hotReads()?.rows.prefetch(this.#keys, this.#keyEnds, requests.length);
-    const beganMs = this.#calls.clock.monotonicMs();
-    for (const request of requests) this.#calls.carryOut(request, beganMs);
+    this.#calls.carryOutAll(requests);
   }
 }
