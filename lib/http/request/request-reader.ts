@@ -100,7 +100,9 @@ export class RequestReader {
     const end = lastLineEnd + EMPTY_LINE.length;
     if (end - index > this.#headBytesMax) return 'large-head';
     const text = bytes.toString('latin1', keyEnd, end);
-    const [, rest = text, , behindName] = IDEMPOTENCY_KEY.exec(text) ?? [];
+    const named = IDEMPOTENCY_KEY.exec(text);
+    const rest = named === null ? text : text.slice(0, named.index + named[1]!.length);
+    const behindName = named === null ? undefined : text.slice(named.index + named[0].length);
     const name = `${start.text}\n${rest}\n${behindName ?? ''}`;
     const known = this.#known.get(name);
     if (known !== undefined) return known;
@@ -192,7 +194,7 @@ interface Remembered {
   readonly fields: Fields;
 }
 
-const IDEMPOTENCY_KEY = /^([^]*\r\nidempotency-key:[ \t]*)([\x21-\x7e]{1,255})(\r\n[^]*)$/i;
+const IDEMPOTENCY_KEY = /(\r\nidempotency-key:[ \t]*)[\x21-\x7e]{1,255}(?=\r\n)/i;
 
 /** @returns where the body begins; -1 where the head is another one. */
 function endOfHead(bytes: Buffer, keyEnd: number, { rest, behindName }: Pick<Remembered, 'rest' | 'behindName'>): number {
