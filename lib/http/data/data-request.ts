@@ -44,6 +44,8 @@ export class DataRequest implements WaitingRequest {
   readonly requester: Requester;
   /** Where the next request begins; beyond the bytes where the body is not all there yet. */
   readonly end: number;
+  /** Of a body that came with the head. */
+  readonly bodyBytes: number;
   /** It stands beside the head, which many requests share. */
   idempotencyKey: string | undefined;
   /** Others like it may begin before it is answered, and happen behind it all the same. */
@@ -52,12 +54,10 @@ export class DataRequest implements WaitingRequest {
   /** While it waits for the answers before it. */
   answer: DataAnswer | undefined;
   #bytes: Buffer;
-  /** What to subtract from a place in the received bytes to find it in `#bytes`. */
-  #offset = 0;
   #isKept = false;
-  readonly #keyStart: number;
-  readonly #keyEnd: number;
-  readonly #bodyStart: number;
+  #keyStart: number;
+  #keyEnd: number;
+  #bodyStart: number;
   #key: ByteRange | undefined;
 
   /** The places are those in `bytes`. The key is still percent-encoded, and empty where the route takes none. */
@@ -70,50 +70,40 @@ export class DataRequest implements WaitingRequest {
     this.#keyEnd = keyEnd;
     this.#bodyStart = bodyStart;
     this.end = end;
+    this.bodyBytes = end - bodyStart;
     this.idempotencyKey = head.idempotencyKey;
   }
 
   /** As UTF-8. @throws ShiplogError `bad-key`. */
   get key(): ByteRange {
-    return (this.#key ??= decodeKey(this.#range(this.#keyStart, this.#keyEnd)));
+    return (this.#key ??= decodeKey({ bytes: this.#bytes, start: this.#keyStart, end: this.#keyEnd }));
   }
 
   /** Path and query, still encoded: fit to be sent on. */
   get target(): string {
-    const { bytes, start, end } = this.#range(this.#keyStart, this.#keyEnd);
-    return this.head.route + bytes.toString('latin1', start, end) + this.head.search;
-  }
-
-  /** Of a body that came with the head. */
-  get bodyBytes(): number {
-    return this.end - this.#bodyStart;
+    return this.head.route + this.#bytes.toString('latin1', this.#keyStart, this.#keyEnd) + this.head.search;
   }
 
   /** A promise only where the requester has to read it. */
   body(bounds: BodyBounds): ByteRange | Promise<ByteRange> {
-    return this.requester.readBody?.(bounds) ?? this.#range(this.#neededEnd() - this.bodyBytes, this.#neededEnd());
+    return this.requester.readBody?.(bounds) ?? { bytes: this.#bytes, start: this.#bodyStart, end: this.#bodyStart + this.bodyBytes };
   }
 
   /** To be called before anything is waited for: the next request may come into the same bytes. */
   keep(): void {
-    if (!this.#isKept) this.moveTo(Buffer.allocUnsafe(this.#neededEnd() - this.#keyStart), 0);
+    if (!this.#isKept) this.moveTo(Buffer.allocUnsafe(this.#keyEnd - this.#keyStart + this.bodyBytes), 0);
     this.#isKept = true;
   }
 
   /** Copies key and body to `memory`, and reads them from there. @returns where the copy ends. */
   moveTo(memory: Buffer, at: number): number {
-    copyBytes(this.#range(this.#keyStart, this.#neededEnd()), memory, at);
+    const keyEnd = at + this.#keyEnd - this.#keyStart;
+    copyBytes({ bytes: this.#bytes, start: this.#keyStart, end: this.#keyEnd }, memory, at);
+    if (this.bodyBytes > 0) copyBytes({ bytes: this.#bytes, start: this.#bodyStart, end: this.#bodyStart + this.bodyBytes }, memory, keyEnd);
     this.#bytes = memory;
-    this.#offset = this.#keyStart - at;
+    this.#keyStart = at;
+    this.#keyEnd = this.#bodyStart = keyEnd;
     this.#key = undefined;
-    return this.#neededEnd() - this.#offset;
-  }
-
-  #neededEnd(): number {
-    return this.bodyBytes === 0 ? this.#keyEnd : this.end;
-  }
-
-  #range(start: number, end: number): ByteRange {
-    return { bytes: this.#bytes, start: start - this.#offset, end: end - this.#offset };
+    return keyEnd + this.bodyBytes;
   }
 }
