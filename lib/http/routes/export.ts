@@ -9,7 +9,6 @@ import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { NDJSON_TYPE } from '../answer/progress-lines.ts';
 import { ResponseWriter } from '../answer/response-writer.ts';
-import { ClientGoneError } from '../request/request-chunks.ts';
 import { untilShown } from '../data/until-shown.ts';
 import { requestOf } from './koa-request.ts';
 
@@ -29,10 +28,10 @@ export function addExportRoute(router: Router<HttpState>, options: RouteOptions)
     }
 
     const signal = streams.open(ctx.res);
-    if (ctx.res.destroyed) throw new ClientGoneError();
+    signal.throwIfAborted();
     const table = await node.exportTable();
     try {
-      if (signal.aborted) throw ctx.res.destroyed ? new ClientGoneError() : new ShiplogError('stopping', 'this node is stopping; ask another one');
+      signal.throwIfAborted();
       ctx.set(POSITION_HEADER, formatPosition(table.position));
       ctx.status = 200;
       ctx.respond = false;

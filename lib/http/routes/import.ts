@@ -43,10 +43,7 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
 
     const { durableLines: lines, position } = run;
     logger.info(failure === undefined ? 'an import is done' : 'an import broke off', { lines, position: formatPosition(position), ...(failure !== undefined && { reason: messageOf(failure.cause) }) });
-    if (ctx.res.destroyed) {
-      ctx.respond = false;
-      return;
-    }
+    if (ctx.res.destroyed) throw new ClientGoneError();
     if (failure === undefined) {
       await progress.end({ type: 'done', lines, position: formatPosition(position) });
       return;

@@ -8,6 +8,7 @@ import { DATA_HEADERS } from '../answer/data-answer.ts';
 import { ProgressLines } from '../answer/progress-lines.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { RANGE_PARAMETERS } from '../request/query.ts';
+import { ClientGoneError } from '../request/request-chunks.ts';
 import { redirectsToPrimary, requestOf } from './koa-request.ts';
 
 export function addKeysRoute(router: Router<HttpState>, { node, clock, streams, logger, stallMs }: RouteOptions): void {
@@ -32,10 +33,7 @@ export function addKeysRoute(router: Router<HttpState>, { node, clock, streams, 
         progress.show(document);
       }
     } catch (error) {
-      if (ctx.res.destroyed) {
-        ctx.respond = false;
-        return;
-      }
+      if (ctx.res.destroyed) throw new ClientGoneError();
       const known = isShiplogError(error) && error.status !== 500 ? error : new ShiplogError('internal', 'the node failed; its log says why', { cause: error });
       logger.info('a deletion of many keys broke off', { deleted: removal.deleted, reason: messageOf(error) });
       if (!progress.hasBegun) throw new ShiplogError(known.code, known.message, { cause: error, extra: { ...known.extra, ...document() }, ...(known.retryAfterS !== undefined && { retryAfterS: known.retryAfterS }) });
