@@ -44,7 +44,8 @@ export function incremented({ key, by, max, ttlMs }: Increment, present: RowCont
   }
   if (!isInRange(after)) return { code: 'out-of-range', message: `${shownKey(key)} is ${before}, and with ${by} it would not be ${COUNT_EXPECTED}` };
   const expiresAtMs = present === undefined ? ttlMs && nowMs + ttlMs : (present.expiresAtMs ?? undefined);
-  return { kind: 'put', key, value: String(after), ...(expiresAtMs !== undefined && { expiresAtMs }) };
+  const value = String(after);
+  return expiresAtMs === undefined ? { kind: 'put', key, value } : { kind: 'put', key, value, expiresAtMs };
 }
 
 const NUMBER = /^(?:0|-?[1-9]\d*)$/;

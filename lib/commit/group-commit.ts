@@ -165,7 +165,7 @@ export class GroupCommit {
   tell(wanted: ConstructorParameters<typeof QueuedWrite>[0]): void {
     const write = new QueuedWrite(wanted);
     try {
-      this.#admit(write.payload.length, write.operationCount);
+      this.#admit(write.queuedBytes, write.operationCount);
     } catch (error) {
       write.reject(error);
       return;
@@ -284,7 +284,7 @@ export class GroupCommit {
     let taken = 0;
     for (const entry of this.#queue) {
       const { operationCount } = entry;
-      const bytes = entry.payload.length;
+      const bytes = entry.kind === 'write' ? entry.queuedBytes : entry.payload.length;
       if (groupBytes > 0 && groupBytes + bytes > LIMITS.batchBytesMax) break;
       const framed = this.#judge(entry, group);
       // Its condition names a position that does not exist yet: decide it against the durable state.
@@ -406,7 +406,7 @@ export class GroupCommit {
   #present(key: string, last: DataOperation | undefined): PresentRow | undefined {
     if (last !== undefined) return last.kind === 'put' ? last : undefined;
     const row = this.#options.table.get(key);
-    return row && { key, ...row };
+    return row && { key, value: row.value, lsn: row.lsn, expiresAtMs: row.expiresAtMs };
   }
 
   /** What of a batch goes into the log: all but deletes of what does not exist, or nothing. */

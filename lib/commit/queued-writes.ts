@@ -8,7 +8,7 @@ import { type AnswerOutcome, type RepeatableRequest, answerOf } from '../base/fi
 import type { DataOperation, DeleteOperation, Operation, PutOperation } from '../base/operation.ts';
 import { type ByteRange, type EncodedPuts, encodeOperations, encodedSize, encodePut } from '../base/operation-codec.ts';
 import type { SpareMemory } from '../base/spare-memory.ts';
-import { type WantedOperation, standInFor } from '../base/wanted-operation.ts';
+import { type WantedOperation, isDerived, standInFor } from '../base/wanted-operation.ts';
 import { type DecidedOperations, writtenOutcome } from './batch-decision.ts';
 import type { Committer } from './committer.ts';
 
@@ -71,6 +71,9 @@ export interface SharedWrites extends Encoded {
 export class QueuedWrite implements SharedWrites {
   readonly kind = 'write';
   readonly operationCount: number;
+  /** What it counts for in the queue. */
+  readonly queuedBytes: number;
+  /** Empty until `become` where the operation has to be worked out. */
   payload: Buffer;
   readonly operation: WantedOperation;
   readonly condition: CommitCondition | undefined;
@@ -82,7 +85,9 @@ export class QueuedWrite implements SharedWrites {
 
   constructor(write: Pick<QueuedWrite, 'operation' | 'condition' | 'awaitsSync' | 'request' | 'resolve' | 'reject'>) {
     this.operation = write.operation;
-    this.payload = encodeWanted([write], write.request);
+    const operations = withAnswer([standInFor(write.operation)], write.request, {});
+    this.payload = isDerived(write.operation) ? NOT_ENCODED : encodeOperations(operations);
+    this.queuedBytes = this.payload.length || operations.reduce((bytes, operation) => bytes + encodedSize(operation), 0);
     this.operationCount = write.request === undefined ? 1 : 2;
     this.request = write.request;
     this.condition = write.condition;
@@ -105,6 +110,8 @@ export class QueuedWrite implements SharedWrites {
     this.resolve(this.#count === undefined ? { outcome: 'written', lsn } : { outcome: 'written', lsn, count: this.#count });
   }
 }
+
+const NOT_ENCODED = Buffer.alloc(0);
 
 function countOf(count: string | undefined): { readonly count?: string } {
   return count === undefined ? {} : { count };

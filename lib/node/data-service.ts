@@ -383,9 +383,10 @@ function resultOf(result: Exclude<CommitOutcome, { readonly outcome: 'not-counte
     case 'taken':
       return { outcome: 'written', position: null, ack, ...countOf(result) };
     case 'written':
-      // Nearly all: an object that is spread together takes several times as long.
-      if (result.count === undefined && result.isReplayed === undefined) return { outcome: 'written', position: history.positionOf(result.lsn), ack };
-      return { outcome: 'written', position: history.positionOf(result.lsn), ack, ...countOf(result), ...replayOf(result) };
+      if (result.isReplayed !== undefined) return { outcome: 'written', position: history.positionOf(result.lsn), ack, ...countOf(result), ...replayOf(result) };
+      // An object that is spread together takes several times as long.
+      if (result.count === undefined) return { outcome: 'written', position: history.positionOf(result.lsn), ack };
+      return { outcome: 'written', position: history.positionOf(result.lsn), ack, count: result.count };
     case 'absent':
       return { outcome: 'absent', ...replayOf(result) };
     case 'precondition-failed':

@@ -6,7 +6,8 @@ import { admitWrite, carryingOut, refuseBody } from './one-key.ts';
 import { Write } from './write.ts';
 
 export function incr(request: DataRequest, calls: DataCalls): void {
-  new Write(request, calls).begin(() => carryingOut(request, { kind: 'increment', key: textOf(request.key), ...request.head.counting }));
+  const { by, max, ttlMs } = request.head.counting;
+  new Write(request, calls).begin(() => carryingOut(request, { kind: 'increment', key: textOf(request.key), by, max, ttlMs }));
 }
 
 /** As `admitWrite`. */
