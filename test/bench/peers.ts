@@ -7,7 +7,6 @@
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { loadavg } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as wait } from 'node:timers/promises';
 import { freePort } from '../support/free-port.ts';
 import { serveCommand } from './bench.ts';
 import { BenchProcess, CAN_PIN, SERVER_CORE, isOnPath } from './bench-process.ts';
@@ -15,7 +14,7 @@ import { type GeneratedFigures, type GeneratedLoad, generateLoad } from './gener
 import { type LogCounters, countersBetween, readLogCounters } from './log-counters.ts';
 import { type Machine, assertRealDisk, describeMachine } from './machine.ts';
 import { type Row, ms, ratio, table, whole, withRange } from './markdown.ts';
-import { eachRound } from './rounds.ts';
+import { eachRound, restAfterWrites } from './rounds.ts';
 import { median } from './statistics.ts';
 
 export interface PeersOptions {
@@ -96,8 +95,7 @@ async function runRound(urls: Readonly<Record<PeerName, string>>, order: readonl
     const before = peer === 'shiplog' ? await readLogCounters(urls.shiplog) : undefined;
     const figures = await generateLoad(loadOn(urls, peer, what, options));
     if (before !== undefined && what === 'set') log = countersBetween(before, await readLogCounters(urls.shiplog));
-    // What a load leaves to be done must not fall into the next one.
-    await wait(300);
+    if (what === 'set') await restAfterWrites(options.seconds);
     return figures;
   };
   const both = async (what: 'get' | 'set'): Promise<Record<PeerName, GeneratedFigures>> => {

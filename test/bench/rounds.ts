@@ -1,4 +1,7 @@
 /** Rounds in which everything that is compared takes its turn. */
+import { setTimeout as wait } from 'node:timers/promises';
+import { LIMITS } from '../../lib/base/limits.ts';
+
 export interface RoundOptions {
   /** Rounds that count. */
   readonly runs: number;
@@ -18,3 +21,10 @@ export async function eachRound<Result>({ runs, warmUp, onStep }: RoundOptions, 
   }
   return results;
 }
+
+/** A node brings its last writes into SQLite when a load of so many seconds is over. That work must not fall into the next load. */
+export async function restAfterWrites(seconds: number): Promise<void> {
+  await wait(Math.min(LIMITS.applyDelayMs + APPLYING_MS, 500 * seconds));
+}
+
+const APPLYING_MS = 500;

@@ -1,12 +1,11 @@
 /** Every data call beside the plain read or write of the same round, by requests and by the processor time that the node takes for each. */
 import { join } from 'node:path';
-import { setTimeout as wait } from 'node:timers/promises';
-import { LIMITS } from '../../../lib/base/limits.ts';
 import { keyAt } from '../../../lib/bench/protocol.ts';
 import { BenchProcess, GENERATOR_CORE } from '../bench-process.ts';
 import { fill } from '../generated-load.ts';
 import { wrkFor } from '../load.ts';
 import { table, whole } from '../markdown.ts';
+import { restAfterWrites } from '../rounds.ts';
 import { median } from '../statistics.ts';
 import { cpuSeconds } from './process-figures.ts';
 import type { Rig, RunningNode } from './rig.ts';
@@ -105,8 +104,8 @@ async function checkStatus(url: string, { name, method, path, body, headers = {}
 async function load({ url, process }: RunningNode, call: Call, options: RowsOptions): Promise<CallFigures> {
   const before = cpuSeconds(process.pid);
   const { requests, seconds } = await loadByWrk(url, call, options);
-  // What writes leave to SQLite counts for them, and must not fall into the next load.
-  if (call.method !== 'GET' && call.path !== '/mget') await wait(Math.min(LIMITS.applyDelayMs, 500 * options.seconds));
+  // What writes leave to SQLite counts for them.
+  if (call.method !== 'GET' && call.path !== '/mget') await restAfterWrites(options.seconds);
   return { requestsPerS: requests / seconds, cpuUs: ((cpuSeconds(process.pid) - before) / requests) * 1e6 };
 }
 

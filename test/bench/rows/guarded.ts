@@ -6,6 +6,7 @@ import { TestCa } from '../../support/test-ca.ts';
 import { SERVER_CORE } from '../bench-process.ts';
 import { fill } from '../generated-load.ts';
 import { table, whole, withRange } from '../markdown.ts';
+import { restAfterWrites } from '../rounds.ts';
 import { median } from '../statistics.ts';
 import { type Call, loadByWrk } from './calls.ts';
 import { type Rig, until, untilReady } from './rig.ts';
@@ -54,6 +55,7 @@ export async function measureGuarded(rig: Rig): Promise<readonly GuardedRound[]>
         onStep(`${what}, ${server}`);
         const { requests, seconds } = await loadByWrk(urls[server], CALLS[what], optionsOf(rig));
         figures[server] = requests / seconds;
+        if (what === 'SET' && !server.startsWith('bare')) await restAfterWrites(rig.options.seconds);
       }
       return figures as GuardedRound['GET'];
     };

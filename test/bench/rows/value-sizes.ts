@@ -3,6 +3,7 @@ import { freePort } from '../../support/free-port.ts';
 import { type GeneratedFigures, type GeneratedLoad, generateLoad } from '../generated-load.ts';
 import { table, whole } from '../markdown.ts';
 import { PEERS, type PeerName, redisCommand } from '../peers.ts';
+import { restAfterWrites } from '../rounds.ts';
 import { median } from '../statistics.ts';
 import type { Rig } from './rig.ts';
 import { type Row, type RowReport, type RowsOptions, ratioFinding } from './row.ts';
@@ -46,6 +47,7 @@ export async function measureValueSizes(rig: Rig): Promise<readonly SizeResult[]
         for (const peer of count % 2 === 0 ? PEERS.toReversed() : PEERS) {
           onStep(`${what} of ${bytes} bytes on ${peer}`);
           figures[peer] = await generateLoad(loadOn(peer, what));
+          if (what === 'set') await restAfterWrites(rig.options.seconds);
         }
         return figures as Record<PeerName, GeneratedFigures>;
       };
