@@ -71,9 +71,9 @@ export interface SharedWrites extends Encoded {
 export class QueuedWrite implements SharedWrites {
   readonly kind = 'write';
   readonly operationCount: number;
-  /** What it counts for in the queue. */
+  /** Bytes that count against the bound of the queue: of the payload, or an estimate of it. */
   readonly queuedBytes: number;
-  /** Empty until `become` where the operation has to be worked out. */
+  /** The payload of a derived operation is empty until `become`. */
   payload: Buffer;
   readonly operation: WantedOperation;
   readonly condition: CommitCondition | undefined;
@@ -85,9 +85,13 @@ export class QueuedWrite implements SharedWrites {
 
   constructor(write: Pick<QueuedWrite, 'operation' | 'condition' | 'awaitsSync' | 'request' | 'resolve' | 'reject'>) {
     this.operation = write.operation;
-    const operations = withAnswer([standInFor(write.operation)], write.request, {});
-    this.payload = isDerived(write.operation) ? NOT_ENCODED : encodeOperations(operations);
-    this.queuedBytes = this.payload.length || operations.reduce((bytes, operation) => bytes + encodedSize(operation), 0);
+    if (isDerived(write.operation)) {
+      this.payload = NOT_ENCODED;
+      this.queuedBytes = standInsFor([write], write.request).reduce((bytes, operation) => bytes + encodedSize(operation), 0);
+    } else {
+      this.payload = encodeWanted([write], write.request);
+      this.queuedBytes = this.payload.length;
+    }
     this.operationCount = write.request === undefined ? 1 : 2;
     this.request = write.request;
     this.condition = write.condition;
@@ -119,7 +123,11 @@ function countOf(count: string | undefined): { readonly count?: string } {
 
 /** As long as the operations wait, what is to be worked out takes as much room as what can become of it. */
 export function encodeWanted(wanted: readonly Pick<BatchedOperation, 'operation'>[], request: RepeatableRequest | undefined): Buffer {
-  return encodeOperations(withAnswer(wanted.map(({ operation }) => standInFor(operation)), request, {}));
+  return encodeOperations(standInsFor(wanted, request));
+}
+
+function standInsFor(wanted: readonly Pick<BatchedOperation, 'operation'>[], request: RepeatableRequest | undefined): readonly Operation[] {
+  return withAnswer(wanted.map(({ operation }) => standInFor(operation)), request, {});
 }
 
 /** What the log gets of a request: one that may come again leaves its answer behind what it has written. */

@@ -176,6 +176,14 @@ describe('group commit', () => {
     expect(test.table.get('c')).to.not.equal(undefined);
   });
 
+  it('counts a derived write against the bound of the queue before it is encoded', async () => {
+    const test = await CommitUnderTest.create();
+    const writing = test.groupCommit.submit({ kind: 'timed-put', key: 'a', value: 'x'.repeat(500), expiry: 'keep' });
+    expect(test.groupCommit.queueBytes).to.be.within(500, 550);
+    await test.clock.until(writing);
+    expect(test.groupCommit.queueBytes).to.equal(0);
+  });
+
   it('answers disk-full where nothing was written, and the same write succeeds when there is room', async () => {
     const test = await CommitUnderTest.create();
     test.disk.setCapacity(0);
