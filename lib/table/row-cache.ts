@@ -33,7 +33,7 @@ const BUCKET_WORDS = SLOT_WORDS * BUCKET_SLOTS;
 const BUCKET_BYTES = 4 * BUCKET_WORDS;
 /** The index grows with the rows: one that is no larger than it has to be stays in the caches of the processor. */
 const BUCKETS_AT_FIRST = 1024;
-/** The rows of a full bucket are read from the store again and again. At this share, about one read in 7,000 is. */
+/** The index doubles beyond this share. In a fuller one more buckets overflow, and their rows are read from the store again and again. */
 const USED_SLOTS_MAX = 2 / 8;
 /** At most; at least half of that. An entry has 28 bytes and more, mostly about 80, and a slot has 8. */
 const INDEX_SHARE = 1 / 4;

@@ -22,7 +22,10 @@ export async function eachRound<Result>({ runs, warmUp, onStep }: RoundOptions, 
   return results;
 }
 
-/** A node brings its last writes into SQLite when a load of so many seconds is over. That work must not fall into the next load. */
+/**
+ * Waits until a node has applied its last writes to SQLite, so that this work does not slow down the next load.
+ * @param seconds how long the load took; the wait is at most half as long.
+ */
 export async function restAfterWrites(seconds: number): Promise<void> {
   await wait(Math.min(LIMITS.applyDelayMs + APPLYING_MS, 500 * seconds));
 }

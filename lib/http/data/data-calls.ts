@@ -123,7 +123,7 @@ export class DataCalls {
     answering.then((answer) => this.tell(request, answer, doubt), (error: unknown) => this.fail(request, error));
   }
 
-  /** Carries out requests of one call. The clock is read once for all that are answered at once: each counts with the time that all took. */
+  /** Carries out a group of requests of one call. The metrics record the duration of the group for each request that did not have to wait. */
   carryOutAll(requests: readonly DataRequest[]): void {
     const beganMs = this.clock.monotonicMs();
     this.#answeredTogether = 0;
