@@ -38,9 +38,10 @@ export async function* watch(session: Session, options: WatchOptions): AsyncGene
     const changes: Change[] = [];
     let isFirst = true;
     for await (const line of untilBroken(await session.lines<Line>({ method: 'GET', target }, options, SILENT_MS, after ? undefined : session.position))) {
-      const { position, status, step } = line;
+      const { step, ...change } = line;
+      const { position, status } = line;
       if (status && (status < 500 || (status === 500 && (failures += 1) > FAILURES_MAX))) throw refusalOf(status, JSON.stringify(line));
-      if (line.key !== undefined) changes.push(line as Change);
+      if (line.key !== undefined) changes.push(change as Change);
       if (position === undefined) continue;
       if (position !== after) failures = 0;
       session.note((after = position));
@@ -50,8 +51,8 @@ export async function* watch(session: Session, options: WatchOptions): AsyncGene
         signal?.throwIfAborted();
         yield change;
       }
-      // This node may be cut off from the others.
-      if (step !== undefined && !isFirst) break;
+      // A node that is out of step and has no changes to send may be cut off from the others.
+      if (step !== undefined && line.key === undefined && !isFirst) break;
       isFirst = false;
     }
     signal?.throwIfAborted();

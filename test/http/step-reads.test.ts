@@ -1,4 +1,6 @@
+import { Readable } from 'node:stream';
 import { expect } from 'chai';
+import { ShiplogError } from '../../lib/base/errors.ts';
 import { TestServer, problemOf } from './test-server.ts';
 
 /** A node that is in step, or not, as a test says. */
@@ -64,6 +66,83 @@ describe('data calls on a node', () => {
         server.node.rows.delete('key');
         resolve();
         expect(await reading, 'what was found').to.equal('value');
+      });
+
+      it('name the position at which they read, though later writes came while they waited', async () => {
+        const untilEverywhere = async (): Promise<void> => {
+          await Promise.resolve();
+          server.node.lsn += 1;
+        };
+        server.node.step = { ...server.node.step, untilEverywhere };
+        for (const path of ['/get/key', '/get/none', '/keys', '/export']) {
+          const readAt = `1.c04d-${server.node.lsn}`;
+          const answer = await server.fetch(path);
+          expect(answer.headers.get('shiplog-position'), path).to.equal(readAt);
+          expect(`1.c04d-${server.node.lsn}`, `${path} has waited`).not.to.equal(readAt);
+        }
+      });
+
+      it('that is alone say so when they refuse an increment', async () => {
+        await server.post('/set/count', '1');
+        server.node.step = { ...server.node.step, doubt: 'alone', isSure: false };
+        server.node.beforeWrite = () => Promise.reject(new ShiplogError('not-a-number', 'no number'));
+        const noNumber = await server.fetch('/incr/key', { method: 'POST' });
+        server.node.beforeWrite = () => Promise.reject(new ShiplogError('limit-reached', 'too many'));
+        const tooMany = await server.fetch('/incr/count?max=1', { method: 'POST' });
+        expect([noNumber.status, stepOf(noNumber)]).to.deep.equal([409, 'alone']);
+        expect([tooMany.status, stepOf(tooMany)]).to.deep.equal([429, 'alone']);
+      });
+
+      it('that is alone say so in head and last line of an import and of a deletion of many keys', async () => {
+        server.node.step = { ...server.node.step, doubt: 'alone', isSure: false };
+        const imported = await server.post('/import', '{"key":"a","value":"1"}\n');
+        const deleted = await server.fetch('/keys?prefix=a', { method: 'DELETE' });
+        for (const answer of [imported, deleted]) {
+          const last = JSON.parse(await answer.text()) as Record<string, unknown>;
+          expect(stepOf(answer)).to.equal('alone');
+          expect(last).to.include({ type: 'done', step: 'alone' });
+          expect(answer.headers.get('shiplog-position')).to.equal(last['position']);
+        }
+      });
+
+      it('that is behind say so with an export and a snapshot', async () => {
+        server.node.step = { ...server.node.step, doubt: 'behind', isSure: false };
+        server.node.serve = () => Promise.resolve({ status: 200, headers: {}, body: Readable.from([]) });
+        for (const path of ['/export', '/snapshot']) {
+          const answer = await server.fetch(path);
+          expect([answer.status, stepOf(answer)], path).to.deep.equal([200, 'behind']);
+        }
+      });
+
+      it('say nothing of a doubt that ended while read=step waited', async () => {
+        const { step } = server.node;
+        const untilSure = async (): Promise<void> => {
+          await Promise.resolve();
+          server.node.step = step;
+        };
+        for (const path of ['/get/key', '/keys', '/export']) {
+          server.node.step = { ...step, doubt: 'behind', isSure: false, untilSure };
+          const answer = await server.fetch(`${path}?read=step`);
+          expect([answer.status, stepOf(answer)], path).to.deep.equal([200, null]);
+        }
+      });
+
+      it('say so if the node fell out of step while they waited for the others', async () => {
+        const { step } = server.node;
+        const untilEverywhere = async (): Promise<void> => {
+          await Promise.resolve();
+          server.node.step = { ...step, doubt: 'alone', isSure: false };
+        };
+        server.node.step = { ...step, untilEverywhere };
+        expect(stepOf(await server.fetch('/get/key'))).to.equal('alone');
+        server.node.step = { ...step, untilEverywhere };
+        await problemOf(await server.fetch('/get/key?read=step'), 503, 'not-in-step');
+      });
+
+      it('get a snapshot of the present position with read=step, though min names an earlier one', async () => {
+        server.node.serve = () => Promise.resolve({ status: 200, headers: {}, body: Readable.from([]) });
+        await server.fetch('/snapshot?read=step&min=1.c04d-1');
+        expect(server.node.askedMin).to.deep.equal(server.node.visiblePosition());
       });
 
       it('know no other way to read', async () => {

@@ -1,50 +1,72 @@
 /** An answer that grows while work goes on. Its head goes out with its first line: what fails before that has a status of its own. */
+import { type Position, formatPosition } from '../../base/position.ts';
 import type { Clock } from '../../env/clock.ts';
+import type { NodeApi } from '../../node/node-api.ts';
 import type { HttpContext } from '../http-context.ts';
+import { POSITION_HEADER } from './data-answer.ts';
 import { ResponseWriter } from './response-writer.ts';
+import { type StampedRequest, noteDoubt, stepStamp } from './step-stamp.ts';
 
 export const NDJSON_TYPE = 'application/x-ndjson';
 
 /** Between two lines of progress. */
 const INTERVAL_MS = 1_000;
 
+/** A line's own fields. The position is that of the last write so far. */
+export type Progress = { readonly position: Position } & Readonly<Record<string, unknown>>;
+
+export interface ProgressLinesOptions {
+  readonly node: NodeApi;
+  readonly request: StampedRequest;
+  readonly clock: Clock;
+  readonly stallMs: number;
+}
+
 export class ProgressLines {
   readonly #ctx: HttpContext;
-  readonly #clock: Clock;
+  readonly #options: ProgressLinesOptions;
   readonly #writer: ResponseWriter;
   #shownMs: number;
   #writing: Promise<unknown> | undefined;
 
-  constructor(ctx: HttpContext, clock: Clock, stallMs: number) {
+  constructor(ctx: HttpContext, options: ProgressLinesOptions) {
     this.#ctx = ctx;
-    this.#clock = clock;
-    this.#writer = new ResponseWriter(ctx.res, { clock, stallMs });
-    this.#shownMs = clock.monotonicMs();
+    this.#options = options;
+    this.#writer = new ResponseWriter(ctx.res, options);
+    this.#shownMs = options.clock.monotonicMs();
   }
 
   get hasBegun(): boolean {
     return this.#ctx.respond === false;
   }
 
-  /** A line now and then: `document` may not be asked for. */
-  show(document: () => object): void {
-    const nowMs = this.#clock.monotonicMs();
+  /** Call this after each acknowledged batch. It sends at most one line a second. */
+  show(progress: Progress): void {
+    const { node, request, clock } = this.#options;
+    noteDoubt(request, node.step);
+    const nowMs = clock.monotonicMs();
     // A client that does not read yet gets the next one.
     if (this.#writing !== undefined || nowMs - this.#shownMs < INTERVAL_MS) return;
     this.#shownMs = nowMs;
-    this.#writing = this.#write({ type: 'progress', ...document() }).finally(() => {
+    this.#writing = this.#write({ type: 'progress', ...progress }).finally(() => {
       this.#writing = undefined;
     });
   }
 
-  async end(document: object): Promise<void> {
+  async end(last: Progress): Promise<void> {
     await this.#writing;
-    await this.#write(document);
+    await this.#write(last);
     this.#ctx.res.end();
   }
 
-  #write(document: object): Promise<unknown> {
+  /** Each line has a stamp of its own: the primary may be cut off long after the head has left. */
+  #write(progress: Progress): Promise<unknown> {
+    const { node, request } = this.#options;
+    const position = formatPosition(progress.position);
+    const document = { ...progress, position, step: stepStamp(request, node.step) };
     if (!this.hasBegun) {
+      // Only a head that leaves with the last line can name the position of the last write.
+      if (progress['type'] !== 'progress') this.#ctx.set(POSITION_HEADER, position);
       this.#ctx.set('Content-Type', NDJSON_TYPE);
       this.#ctx.status = 200;
       this.#ctx.respond = false;

@@ -2,6 +2,7 @@
 import { formatPosition } from '../../base/position.ts';
 import { formatDeadline } from '../../base/row.ts';
 import type { StepDoubt, WatchEvent } from '../../node/node-api.ts';
+import type { Problem } from './problem.ts';
 import { NDJSON_TYPE } from './progress-lines.ts';
 
 export interface WatchFormat {
@@ -22,7 +23,21 @@ export function watchFormatOf(accept = ''): WatchFormat {
   return accept.toLowerCase().includes(EVENTS.contentType) ? EVENTS : LINES;
 }
 
-/** @param doubt is told with a position alone: a node that is cut off must not look like a cluster in which nothing happens. */
+/**
+ * Returns the body of a 200 that stands in for a 503 on an event stream, or undefined for any other answer.
+ * An EventSource gives up for good at any other status, but reconnects when a stream ends.
+ */
+export function problemAsEvent(problem: Problem, accept: string | undefined): Problem | undefined {
+  if (problem.status !== 503 || watchFormatOf(accept) !== EVENTS) return undefined;
+  const { 'Retry-After': retryAfterS = '1', ...headers } = problem.headers;
+  return {
+    status: 200,
+    headers: { ...headers, 'Content-Type': EVENTS.contentType },
+    body: `retry: ${Number(retryAfterS) * 1_000}\n${EVENTS.problem(problem.body)}`,
+  };
+}
+
+/** @param doubt goes into the line: a node that is cut off must not look like one that has every change. */
 export function watchLine(format: WatchFormat, { key, value, expiresAtMs, deleted, position }: WatchEvent, doubt: StepDoubt | undefined): string {
   const shown = position && formatPosition(position);
   const expires = expiresAtMs == null ? undefined : formatDeadline(expiresAtMs);

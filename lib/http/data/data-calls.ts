@@ -9,11 +9,12 @@ import { BodyBudget } from '../../base/body-budget.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../env/clock.ts';
 import { PacedClock } from '../../env/paced-clock.ts';
-import type { NodeApi, StepDoubt } from '../../node/node-api.ts';
+import type { NodeApi } from '../../node/node-api.ts';
 import type { Logger } from '../../observe/logger.ts';
 import type { BulkHistogram, Metrics } from '../../observe/metrics.ts';
 import { type DataAnswer, STEP_HEADER, problemAnswer, withHeader } from '../answer/data-answer.ts';
 import { logIfInternal } from '../answer/problem.ts';
+import { stepStamp } from '../answer/step-stamp.ts';
 import { COUNTING_PARAMETERS } from '../request/counting.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 import type { RequestHead } from '../request/request-head.ts';
@@ -119,8 +120,7 @@ export class DataCalls {
       return this.fail(request, error);
     }
     if (!(answering instanceof Promise)) return answering && this.tell(request, answering);
-    const { doubt } = this.node.step;
-    answering.then((answer) => this.tell(request, answer, doubt), (error: unknown) => this.fail(request, error));
+    answering.then((answer) => this.tell(request, answer), (error: unknown) => this.fail(request, error));
   }
 
   /** Carries out a group of requests of one call. The metrics record the duration of the group for each request that did not have to wait. */
@@ -132,16 +132,17 @@ export class DataCalls {
     this.#answeredTogether = undefined;
   }
 
-  /** Says also where others may have more, or may not hear of it. Of a write, only a primary can doubt whether it will stay. */
-  tell(request: DataRequest, answer: DataAnswer, doubt: StepDoubt | undefined = this.node.step.doubt): void {
-    const isCertain = doubt === undefined || (doubt === 'behind' && request.call.isRead !== true);
-    this.#end(request, isCertain ? answer : withHeader(answer, STEP_HEADER, doubt));
+  /** Sends an answer, stamped with `Shiplog-Step` where that applies. Refusals leave through here, too. */
+  tell(request: DataRequest, answer: DataAnswer): void {
+    const stamp = stepStamp(request, this.node.step);
+    this.#end(request, stamp === undefined ? answer : withHeader(answer, STEP_HEADER, stamp));
   }
 
   fail(request: DataRequest, error: unknown): void {
     if (error instanceof ClientGoneError) return this.#end(request, undefined);
     logIfInternal(this.#logger, request.head, error);
-    this.#end(request, problemAnswer(error, this.node.visiblePosition()));
+    request.isVerified = false;
+    this.tell(request, problemAnswer(error, this.node.visiblePosition()));
   }
 
   #end(request: DataRequest, answer: DataAnswer | undefined): void {

@@ -1,7 +1,9 @@
 import type { ShiplogError } from '../../base/errors.ts';
 import { type ByteRange, copyBytes } from '../../base/operation-codec.ts';
+import type { StepDoubt } from '../../node/node-api.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
 import type { DataAnswer } from '../answer/data-answer.ts';
+import type { StampedRequest } from '../answer/step-stamp.ts';
 import { decodeKey } from '../request/key.ts';
 import type { RequestHead } from '../request/request-head.ts';
 import type { DataCall } from './data-calls.ts';
@@ -32,7 +34,7 @@ export interface BodyBounds {
 }
 
 /** Any request that may have to wait. */
-export interface WaitingRequest {
+export interface WaitingRequest extends StampedRequest {
   readonly head: RequestHead;
   readonly requester: Client;
 }
@@ -50,6 +52,8 @@ export class DataRequest implements WaitingRequest {
   idempotencyKey: string | undefined;
   /** Others like it may begin before it is answered, and happen behind it all the same. */
   isQueued = false;
+  isVerified = false;
+  earlierDoubt: StepDoubt | undefined;
   beganMs = 0;
   /** While it waits for the answers before it. */
   answer: DataAnswer | undefined;
@@ -72,6 +76,10 @@ export class DataRequest implements WaitingRequest {
     this.end = end;
     this.bodyBytes = end - bodyStart;
     this.idempotencyKey = head.idempotencyKey;
+  }
+
+  get isRead(): boolean {
+    return this.call.isRead === true;
   }
 
   /** As UTF-8. @throws ShiplogError `bad-key`. */

@@ -29,20 +29,17 @@ async function readAfter(waiting: Promise<void>, request: DataRequest, calls: Da
 
 /** Whoever comes later may find another row here, and what it finds is to be shown by all nodes, too. */
 function whenEverywhere(row: Row | undefined, request: DataRequest, calls: DataCalls, hasTurn: boolean): Answering {
-  const waiting = untilEverywhere(calls.node, request.head.reading, row?.position.lsn, request.key);
-  return waiting === undefined ? answerWith(row, request, calls, hasTurn) : answerAfter(waiting, row, request, calls, hasTurn);
-}
-
-async function answerAfter(waiting: Promise<void>, row: Row | undefined, request: DataRequest, calls: DataCalls, hasTurn: boolean): Promise<DataAnswer> {
+  // The position is taken with the row: a client that watches from a later one would miss a change.
+  const visible = calls.node.visiblePosition();
+  const waiting = untilEverywhere(request, calls.node, row?.position.lsn, request.key);
+  if (waiting === undefined) return answerWith(row, visible, request, calls, hasTurn);
   request.keep();
   const kept = row === undefined || typeof row.value === 'string' ? row : { ...row, value: textOf(row.value) };
-  await waiting;
-  return answerWith(kept, request, calls, hasTurn);
+  return waiting.then(() => answerWith(kept, visible, request, calls, hasTurn));
 }
 
-function answerWith(row: Row | undefined, request: DataRequest, calls: DataCalls, hasTurn: boolean): Answering {
+function answerWith(row: Row | undefined, visible: Position, request: DataRequest, calls: DataCalls, hasTurn: boolean): Answering {
   const { method, headers, format, isConditional } = request.head;
-  const visible = calls.node.visiblePosition();
   if (row === undefined) return missingAnswer(request.key, visible);
   const { value, position, expiresAtMs = null } = row;
   const verdict = isConditional ? judgeRead(headers, position, format) : 'send';

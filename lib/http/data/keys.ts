@@ -26,11 +26,11 @@ export async function keys(request: DataRequest, { node, largeAnswers }: DataCal
     documentAnswer(format, position, format === 'json' ? `${JSON.stringify({ position: formatPosition(position), ...document() })}\n` : lines(), largeAnswers);
   if (isCount) {
     const { position, count } = await node.countKeys(wanted);
-    await untilEverywhere(node, reading, position.lsn, '');
+    await untilEverywhere(request, node, position.lsn, '');
     return answer(position, () => `${count}`, () => ({ count }));
   }
   const page = await node.listKeys(wanted);
-  await untilEverywhere(node, reading, page.position.lsn, '');
+  await untilEverywhere(request, node, page.position.lsn, '');
   const next = page.isLast ? undefined : page.entries.at(-1)!.key;
   const listed = answer(page.position, () => page.entries.map(({ key }) => `${encodeKey(key)}\n`).join(''), () => documentOf(page, wanted, next));
   return next === undefined ? listed : withHeader(listed, 'Link', `<${nextTarget(asked, next)}>; rel="next"`);

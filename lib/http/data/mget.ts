@@ -30,7 +30,7 @@ function answerWith(keys: readonly string[], request: DataRequest, calls: DataCa
     checkRoomForJson(largeAnswers, length);
   }
   const position = node.visiblePosition();
-  const waiting = keys.map((key, index) => untilEverywhere(node, request.head.reading, values[index]?.position.lsn, key)).filter((each) => each !== undefined);
+  const waiting = keys.map((key, index) => untilEverywhere(request, node, values[index]?.position.lsn, key)).filter((each) => each !== undefined);
   const answer = (): DataAnswer => documentAnswer('json', position, `{"position":"${formatPosition(position)}","values":[${values.map((found, index) => shownText(keys[index]!, found)).join(',')}]}\n`, largeAnswers);
   return waiting.length === 0 ? answer() : Promise.all(waiting).then(answer);
 }

@@ -1,6 +1,7 @@
 import type { ByteRange } from '../../base/operation-codec.ts';
 import type { Position } from '../../base/position.ts';
 import type { NodeApi } from '../../node/node-api.ts';
+import { noteDoubt } from '../answer/step-stamp.ts';
 import type { Freshness } from '../request/parameters.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 import type { WaitingRequest } from './data-request.ts';
@@ -21,8 +22,13 @@ export function isFresh(node: NodeApi, { min, isSure }: Freshness): boolean {
  * nothing comes of the request: a client that gave up has looked what became of its write, and must not find it minutes later.
  * @throws ClientGoneError; ShiplogError as `NodeApi.waitFor`, `StepReadsApi.untilSure` and `RequestHead.checkAccess`.
  */
-export async function untilShown({ head, requester }: WaitingRequest, node: NodeApi, freshness: Freshness): Promise<void> {
-  if (isFresh(node, freshness)) return;
+export async function untilShown(request: WaitingRequest, node: NodeApi, freshness: Freshness): Promise<void> {
+  if (!isFresh(node, freshness)) await waitUntilFresh(request, node, freshness);
+  // A read that begins out of step may be old, even if the node is back in step when the answer leaves.
+  if (request.isRead) noteDoubt(request, node.step);
+}
+
+async function waitUntilFresh({ head, requester }: WaitingRequest, node: NodeApi, freshness: Freshness): Promise<void> {
   const { min, waitMs, isSure } = freshness;
   const leaving = new AbortController();
   const stay = requester.onGone(() => leaving.abort(new ClientGoneError()));
@@ -41,13 +47,16 @@ export async function untilShown({ head, requester }: WaitingRequest, node: Node
  * @param lsn undefined for a key that has no row
  * @throws ShiplogError `not-in-step` where the request wants to be sure, and this node has fallen out of step meanwhile.
  */
-export function untilEverywhere(node: NodeApi, { isSure }: Freshness, lsn: number | undefined, key: string | ByteRange): Promise<void> | undefined {
+export function untilEverywhere(request: WaitingRequest, node: NodeApi, lsn: number | undefined, key: string | ByteRange): Promise<void> | undefined {
   const waiting = node.step.untilEverywhere(lsn, key);
-  if (!isSure) return waiting;
-  const check = (): void => {
-    if (!node.step.isSure) throw node.step.notSure();
-  };
-  if (waiting !== undefined) return waiting.then(check);
-  check();
+  if (waiting !== undefined) return waiting.then(() => verifyStep(request, node));
+  verifyStep(request, node);
   return undefined;
+}
+
+/** Call this once the data is read. @throws ShiplogError `not-in-step` if `read=step` can't be honoured. */
+export function verifyStep(request: WaitingRequest, node: NodeApi): void {
+  if (!request.head.reading.isSure) return;
+  request.isVerified = node.step.isSure;
+  if (!request.isVerified) throw node.step.notSure();
 }

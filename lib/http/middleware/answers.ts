@@ -4,6 +4,7 @@ import type { NodeApi } from '../../node/node-api.ts';
 import { ETAG_HEADER, POSITION_HEADER, positionAfterProblem } from '../answer/data-answer.ts';
 import type { HttpContext, HttpMiddleware, RouteOptions } from '../http-context.ts';
 import { logIfInternal, problemOf } from '../answer/problem.ts';
+import { problemAsEvent } from '../answer/watch-lines.ts';
 import { answerAndClose } from '../connection/lingering-close.ts';
 import { announcesBody } from '../request/request-body.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
@@ -32,14 +33,15 @@ export function answers(options: RouteOptions): HttpMiddleware {
 }
 
 function showProblem(ctx: HttpContext, error: unknown, node: NodeApi): void {
-  const problem = problemOf(error);
+  // The target is undefined if the request was refused before it was understood.
+  const target = ctx.state.target as RequestTarget | undefined;
+  const plain = problemOf(error);
+  const problem = (target?.route === '/watch' ? problemAsEvent(plain, ctx.req.headers.accept) : undefined) ?? plain;
   ctx.respond = true;
   ctx.status = problem.status;
   ctx.set(problem.headers);
   // It was that of a representation which is not sent after all. A failed condition does name the current one.
   if (problem.status !== 412) ctx.remove(ETAG_HEADER);
   ctx.body = problem.body;
-  // Undefined where the request was refused before its target was understood.
-  const target = ctx.state.target as RequestTarget | undefined;
   if (target !== undefined && isDataTarget(target)) ctx.set(POSITION_HEADER, formatPosition(positionAfterProblem(error, node.visiblePosition())));
 }

@@ -9,19 +9,20 @@ import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { NDJSON_TYPE } from '../answer/progress-lines.ts';
 import { ResponseWriter } from '../answer/response-writer.ts';
-import { untilShown } from '../data/until-shown.ts';
-import { requestOf } from './koa-request.ts';
+import { untilEverywhere, untilShown, verifyStep } from '../data/until-shown.ts';
+import { stampedRequestOf } from './koa-request.ts';
 
 export function addExportRoute(router: Router<HttpState>, options: RouteOptions): void {
   const { node, streams } = options;
 
   router.get('/export', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
-    const request = requestOf(ctx, ['prefix']);
+    const request = stampedRequestOf(ctx, node, ['prefix']);
     const prefix = request.head.query.get('prefix') ?? '';
     await untilShown(request, node, request.head.reading);
     ctx.set('Content-Type', NDJSON_TYPE);
     if (ctx.method === 'HEAD') {
+      verifyStep(request, node);
       ctx.status = 200;
       ctx.set(POSITION_HEADER, formatPosition(node.visiblePosition()));
       return;
@@ -31,6 +32,7 @@ export function addExportRoute(router: Router<HttpState>, options: RouteOptions)
     signal.throwIfAborted();
     const table = await node.exportTable();
     try {
+      await untilEverywhere(request, node, table.position.lsn, '');
       signal.throwIfAborted();
       ctx.set(POSITION_HEADER, formatPosition(table.position));
       ctx.status = 200;

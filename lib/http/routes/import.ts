@@ -12,16 +12,16 @@ import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { ProgressLines } from '../answer/progress-lines.ts';
 import { ClientGoneError, RequestChunks } from '../request/request-chunks.ts';
 import { announcesBody } from '../request/request-body.ts';
-import { Query } from '../request/query.ts';
+import type { Query } from '../request/query.ts';
 import { bodyKindOf } from '../request/value.ts';
-import { redirectsToPrimary, requestOf } from './koa-request.ts';
+import { redirectsToPrimary, stampedRequestOf } from './koa-request.ts';
 
 export function addImportRoutes(router: Router<HttpState>, options: RouteOptions): void {
   const { node, clock, streams, logger, requestBodies, bodyIdleMs } = options;
 
   router.post('/import', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
-    const request = requestOf(ctx, ['skip', 'id']);
+    const request = stampedRequestOf(ctx, node, ['skip', 'id']);
     const { writing: { durability }, query } = request.head;
     const skip = Number(query.matching('skip', /^\d{1,15}$/, 'a number of lines') ?? 0);
     const id = idIn(query);
@@ -33,9 +33,9 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
 
     const signal = streams.open(ctx.res);
     if (ctx.req.headers.expect !== undefined) ctx.res.writeContinue();
-    const progress = new ProgressLines(ctx, clock, bodyIdleMs);
+    const progress = new ProgressLines(ctx, { node, request, clock, stallMs: bodyIdleMs });
     const body = new RequestChunks(ctx.req, { clock, idleMs: bodyIdleMs });
-    const run = node.imports.begin({ id, durability, skip, body, budget: requestBodies, onProgress: ({ durableLines, position }) => progress.show(() => ({ lines: durableLines, position: formatPosition(position) })) });
+    const run = node.imports.begin({ id, durability, skip, body, budget: requestBodies, onProgress: ({ durableLines, position }) => progress.show({ lines: durableLines, position }) });
     signal.addEventListener('abort', () => run.stop(ctx.res.destroyed ? new ClientGoneError() : new ShiplogError('stopping', 'this node is stopping; go on at another one')));
     if (signal.aborted) run.stop(new ShiplogError('stopping', 'this node is stopping; ask another one'));
     const failure = await run.ended;
@@ -45,17 +45,17 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
     logger.info(failure === undefined ? 'an import is done' : 'an import broke off', { lines, position: formatPosition(position), ...(failure !== undefined && { reason: messageOf(failure.cause) }) });
     if (ctx.res.destroyed) throw new ClientGoneError();
     if (failure === undefined) {
-      await progress.end({ type: 'done', lines, position: formatPosition(position) });
+      await progress.end({ type: 'done', lines, position });
       return;
     }
     if (!progress.hasBegun) throw failure;
-    await progress.end({ ...failure.extra, type: 'failed', code: failure.code, message: failure.message });
+    await progress.end({ ...failure.extra, position, type: 'failed', code: failure.code, message: failure.message });
     if (!ctx.req.complete) drainAfter(ctx.req, options);
   });
 
   router.get('/import', (ctx: HttpContext): void => {
     ctx.set(DATA_HEADERS);
-    const parameters = new Query(ctx.state.target.search.slice(1));
+    const parameters = stampedRequestOf(ctx, node).head.query;
     const id = idIn(parameters);
     if (id === undefined || parameters.size !== 1) throw new ShiplogError('bad-request', 'name the import: /import?id=ID');
     const account = node.imports.account(id);

@@ -5,16 +5,16 @@ import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import { formatPosition } from '../../base/position.ts';
 import type { KeyRemoval } from '../../node/node-api.ts';
 import { DATA_HEADERS } from '../answer/data-answer.ts';
-import { ProgressLines } from '../answer/progress-lines.ts';
+import { type Progress, ProgressLines } from '../answer/progress-lines.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { RANGE_PARAMETERS } from '../request/query.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
-import { redirectsToPrimary, requestOf } from './koa-request.ts';
+import { redirectsToPrimary, stampedRequestOf } from './koa-request.ts';
 
 export function addKeysRoute(router: Router<HttpState>, { node, clock, streams, logger, stallMs }: RouteOptions): void {
   router.delete('/keys', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
-    const request = requestOf(ctx, [...RANGE_PARAMETERS, 'all']);
+    const request = stampedRequestOf(ctx, node, [...RANGE_PARAMETERS, 'all']);
     const { writing: { durability }, query: asked } = request.head;
     const range = asked.keyTexts(RANGE_PARAMETERS);
     const isNarrow = Object.values(range).some((text) => text !== '');
@@ -24,19 +24,20 @@ export function addKeysRoute(router: Router<HttpState>, { node, clock, streams, 
     if (await redirectsToPrimary(ctx, request, node)) return;
 
     const signal = streams.open(ctx.res, { hasWrites: true });
-    const progress = new ProgressLines(ctx, clock, stallMs);
+    const progress = new ProgressLines(ctx, { node, request, clock, stallMs });
     let removal: KeyRemoval = { deleted: 0, position: null };
-    const document = (): object => ({ deleted: removal.deleted, position: formatPosition(removal.position ?? node.visiblePosition()) });
+    const document = (): Progress => ({ deleted: removal.deleted, position: removal.position ?? node.visiblePosition() });
     try {
       for await (removal of node.deleteKeys(range, durability)) {
         signal.throwIfAborted();
-        progress.show(document);
+        progress.show(document());
       }
     } catch (error) {
       if (ctx.res.destroyed) throw new ClientGoneError();
       const known = isShiplogError(error) && error.status !== 500 ? error : new ShiplogError('internal', 'the node failed; its log says why', { cause: error });
       logger.info('a deletion of many keys broke off', { deleted: removal.deleted, reason: messageOf(error) });
-      if (!progress.hasBegun) throw new ShiplogError(known.code, known.message, { cause: error, extra: { ...known.extra, ...document() }, ...(known.retryAfterS !== undefined && { retryAfterS: known.retryAfterS }) });
+      const extra = { ...known.extra, deleted: removal.deleted, position: formatPosition(document().position) };
+      if (!progress.hasBegun) throw new ShiplogError(known.code, known.message, { cause: error, extra, ...(known.retryAfterS !== undefined && { retryAfterS: known.retryAfterS }) });
       await progress.end({ ...known.extra, type: 'failed', ...document(), code: known.code, message: known.message });
       return;
     }

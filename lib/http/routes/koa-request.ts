@@ -1,6 +1,7 @@
 /** Requests of node:http as those know them that say what they mean. */
 import type { NodeApi } from '../../node/node-api.ts';
-import type { DataAnswer } from '../answer/data-answer.ts';
+import { type DataAnswer, STEP_HEADER } from '../answer/data-answer.ts';
+import { stepStamp } from '../answer/step-stamp.ts';
 import type { Client, WaitingRequest } from '../data/data-request.ts';
 import { untilShown } from '../data/until-shown.ts';
 import { redirectTo, routeOfWrite } from '../data/write-route.ts';
@@ -19,7 +20,26 @@ export function requestOf({ method, req, res, state: { target, access } }: HttpC
     },
     access,
   };
-  return { head: new RequestHead(method, { route: target.route, parameters }, target.search, req.headers), requester };
+  const head = new RequestHead(method, { route: target.route, parameters }, target.search, req.headers);
+  const isRead = method === 'GET' || method === 'HEAD';
+  return { head, requester, isRead, isVerified: false, earlierDoubt: undefined };
+}
+
+/**
+ * Like `requestOf`, for a route that sends its answer itself. Whichever code sends the head of that answer,
+ * be it a success or a problem, the head is stamped with `Shiplog-Step` at that moment.
+ */
+export function stampedRequestOf(ctx: HttpContext, node: NodeApi, parameters?: readonly string[]): WaitingRequest {
+  const request = requestOf(ctx, parameters);
+  const { res } = ctx;
+  // node:http has no event for a head that is about to leave, but sends every head through this method.
+  const writeHead = res.writeHead.bind(res);
+  res.writeHead = ((...given: Parameters<typeof writeHead>) => {
+    const stamp = stepStamp(request, node.step);
+    if (stamp !== undefined) res.setHeader(STEP_HEADER, stamp);
+    return writeHead(...given);
+  }) as typeof res.writeHead;
+  return request;
 }
 
 /** For a write that may take any time, which a replica does not pass on. @returns true where it is answered: the client is sent to the primary. */

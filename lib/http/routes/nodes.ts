@@ -1,9 +1,9 @@
 /** What nodes ask of each other; the log and the snapshot are open to people too. */
 import type { Router } from '@koa/router';
 
-import { untilShown } from '../data/until-shown.ts';
+import { untilShown, verifyStep } from '../data/until-shown.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
-import { requestOf } from './koa-request.ts';
+import { stampedRequestOf } from './koa-request.ts';
 import { PassedWrites } from './passed-writes.ts';
 import { type NodeRoute, transportRoute } from './transport-adapter.ts';
 
@@ -12,10 +12,13 @@ export function addNodeRoutes(router: Router<HttpState>, options: RouteOptions):
   const passedWrites = new PassedWrites(options);
   router.get('/wal', transportRoute(options, (request) => node.serveLog(request)));
   router.get('/snapshot', async (ctx: HttpContext) => {
-    const request = requestOf(ctx);
+    const request = stampedRequestOf(ctx, node);
     const freshness = request.head.reading;
     await untilShown(request, node, freshness);
-    await transportRoute(options, (request) => node.serveSnapshot(request, freshness.min))(ctx);
+    verifyStep(request, node);
+    // With `min` alone, the node may serve a file that it made before the last acknowledged writes.
+    const min = freshness.isSure ? node.visiblePosition() : freshness.min;
+    await transportRoute(options, (request) => node.serveSnapshot(request, min))(ctx);
   });
   const routes: Readonly<Record<string, NodeRoute>> = {
     'POST /peer/confirm': transportRoute(options, (request) => node.servePeer(request), 'endless'),

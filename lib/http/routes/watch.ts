@@ -13,7 +13,7 @@ import { type WatchFormat, watchFormatOf, watchLine } from '../answer/watch-line
 import { untilShown } from '../data/until-shown.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { type WatchParameters, watchParametersOf } from '../request/watch-parameters.ts';
-import { requestOf } from './koa-request.ts';
+import { stampedRequestOf } from './koa-request.ts';
 
 /** So much may wait for each client. Larger pieces share one budget. */
 const OWN_BYTES = 16 * KIB;
@@ -26,7 +26,9 @@ export function addWatchRoute(router: Router<HttpState>, options: RouteOptions):
     const { req, res } = ctx;
     ctx.set(DATA_HEADERS);
     const asked = watchParametersOf(ctx.state.target.search.slice(1), req.headers);
-    await untilShown(requestOf(ctx), node, asked.freshness);
+    const request = stampedRequestOf(ctx, node);
+    await untilShown(request, node, asked.freshness);
+    request.isVerified = asked.freshness.isSure;
     const watch = await node.watch(asked, streams.open(res));
     const format = watchFormatOf(req.headers.accept);
     ctx.respond = false;
@@ -94,9 +96,10 @@ class WatchAnswer {
     const hasChanges = events[0]!.key !== undefined;
     const isQuiet = !hasChanges && this.#quietLeftMs <= 0;
     if (hasChanges || this.#activeMs === undefined) this.#activeMs = clock.monotonicMs();
+    const { doubt } = node.step;
     let text = '';
     for (const event of events) {
-      text += watchLine(format, event, hasChanges ? undefined : node.step.doubt);
+      text += watchLine(format, event, doubt);
       if (hasChanges) this.#changeCount += 1;
       this.#isOver = event.position !== undefined && (isQuiet || this.#changeCount >= asked.limit);
       if (this.#isOver) break;

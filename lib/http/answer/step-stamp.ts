@@ -1,0 +1,27 @@
+/**
+ * Decides what an answer says in `Shiplog-Step`: that its data may be old, or that a failover may lose its
+ * write. Every answer to a call for data is stamped by this rule at the moment it leaves.
+ */
+import type { StepDoubt, StepReadsApi } from '../../node/node-api.ts';
+
+/** What the stamp depends on, apart from the node's present state. */
+export interface StampedRequest {
+  readonly isRead: boolean;
+  /** The read asked for `read=step`, and the node was still in step after it had read. */
+  isVerified: boolean;
+  /** The node's doubt when it last read or wrote for this request. It may have recovered since. */
+  earlierDoubt: StepDoubt | undefined;
+}
+
+/** Returns the value of `Shiplog-Step` for an answer that leaves now, or undefined for no header. */
+export function stepStamp(request: StampedRequest, step: StepReadsApi): StepDoubt | undefined {
+  if (request.isVerified) return undefined;
+  const doubt = request.earlierDoubt ?? step.doubt;
+  // The primary decides a write, so it does not matter that the replica which forwards it is behind.
+  return doubt === 'behind' && !request.isRead ? undefined : doubt;
+}
+
+/** Records the node's doubt at the moment at which it reads or writes for the request. */
+export function noteDoubt(request: StampedRequest, step: StepReadsApi): void {
+  request.earlierDoubt = step.doubt;
+}
