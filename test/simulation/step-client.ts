@@ -1,17 +1,21 @@
 /**
- * A client that writes a key of its own through the primary, and after each answer reads it on other nodes at once: whoever says that it is
- * in step has to show what was answered, and what was read before on another one. Meanwhile somebody else reads, too. What a primary answers that
- * hears of no replica may get lost with it, and it says so. Runs in worlds without other clients.
+ * A client that writes growing numbers to a key of its own through the primary, and reads the key on any
+ * node during and after each write. It uses every kind of call. An answer without `Shiplog-Step` has to show
+ * all that was acknowledged or read without that stamp before. Runs in worlds without other clients.
  */
-import type { Node } from '../../lib/node/node.ts';
-import type { StepDoubt } from '../../lib/node/node-api.ts';
+import { formatPosition } from '../../lib/base/position.ts';
 import { LEASE_MS } from '../../lib/replication/step-lease.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { Connection } from './connection.ts';
+import type { SimulatedMachine } from './simulated-machine.ts';
+import { READ_CALLS, type StampedAnswer, StampedCalls, WRITE_CALLS } from './stamped-calls.ts';
 import type { World } from './world.ts';
 
 const READS_MAX = 4;
-const PATIENCE_MS = 3_000;
+const TIMEOUT_MS = 3_000;
+/** Most calls are plain gets and sets: they are quick enough to fall into the gaps between two nodes. */
+const OTHER_CALLS_SHARE = 0.2;
+const DELETIONS_SHARE = 0.05;
 
 export class StepClient {
   readonly #world: World;
@@ -19,8 +23,12 @@ export class StepClient {
   readonly #connection: Connection;
   readonly #key: string;
   #writeCount = 0;
-  /** Of the last write that was answered, or read; what came later may be there or not. */
+  /** The highest value that was acknowledged or read without a stamp. */
   #known = 0;
+  /** A key that was written, and that the next deletion of a range removes. */
+  #keyToDelete: string | undefined;
+  /** The last key whose deletion was acknowledged without a stamp. */
+  #deletedKey: string | undefined;
 
   constructor(world: World, name: string) {
     this.#world = world;
@@ -35,52 +43,101 @@ export class StepClient {
       const writing = this.#write().finally(() => {
         isWriting = false;
       });
-      while (isWriting) await this.#read();
-      await writing;
-      for (let left = this.#random.below(READS_MAX + 1); left > 0; left -= 1) await this.#read();
+      const reads = [];
+      while (isWriting) reads.push(await this.#read());
+      for (let left = this.#random.below(READS_MAX + 1); left > 0; left -= 1) reads.push(await this.#read());
+      const written = await writing;
+      for (const read of reads) if (read && written) this.#judgePosition(read, written);
+      if (this.#random.chance(DELETIONS_SHARE)) await this.#deleteRange();
       this.#world.counters.operations += 1;
       await this.#world.sleep(this.#world.plan.thinkMs * this.#random.uniform());
     }
   }
 
-  async #write(): Promise<void> {
-    const { machines, trace } = this.#world;
-    const primaries = machines.filter(({ node }) => node?.status().state === 'primary');
-    const machine = this.#random.pick(primaries.length > 0 ? primaries : machines);
+  async #write(): Promise<StampedAnswer | undefined> {
+    const { clock, counters, trace } = this.#world;
+    const machine = this.#pickPrimary();
+    const name = this.#random.chance(OTHER_CALLS_SHARE) ? this.#random.pick(WRITE_CALLS) : 'set';
     const value = (this.#writeCount += 1);
-    const outcome = await this.#connection.call(machine, (node) => this.#writeAt(node, value), PATIENCE_MS);
-    trace.event(this.#key, `put ${value} at ${machine.name}: ${outcome.kind === 'answered' ? (outcome.value ?? 'sure') : outcome.kind}`);
-    if (outcome.kind === 'answered' && outcome.value === undefined) this.#known = Math.max(this.#known, value);
+    const answer = await this.#call(machine, async (calls) => {
+      const startMs = clock.monotonicMs();
+      const written = await calls[name](this.#key, value);
+      if (clock.monotonicMs() - startMs > LEASE_MS / 2) counters.heldWrites += 1;
+      return written;
+    });
+    trace.event(this.#key, `${name} ${value} at ${machine.name}: ${answer ? (answer.stamp ?? 'sure') : 'failed'}`);
+    if (answer && answer.stamp === undefined) this.#known = Math.max(this.#known, value);
+    return answer;
   }
 
-  /** @returns why it may get lost with this node, if it may. */
-  async #writeAt(node: Node, value: number): Promise<StepDoubt | undefined> {
-    const { clock, counters } = this.#world;
-    const startMs = clock.monotonicMs();
-    await node.write({ kind: 'put', key: this.#key, value: String(value) }, {});
-    if (clock.monotonicMs() - startMs > LEASE_MS / 2) counters.heldWrites += 1;
-    return node.step.doubt;
-  }
-
-  async #read(): Promise<void> {
+  async #read(): Promise<StampedAnswer | undefined> {
     const world = this.#world;
     const machine = this.#random.pick(world.machines);
+    const name = this.#random.chance(OTHER_CALLS_SHARE) ? this.#random.pick(READ_CALLS) : 'get';
     const known = this.#known;
-    const outcome = await this.#connection.call(machine, (node) => this.#readAt(node), PATIENCE_MS);
-    if (outcome.kind !== 'answered' || !outcome.value.isInStep) return;
+    const answer = await this.#call(machine, async (calls) => {
+      const startMs = world.clock.monotonicMs();
+      const read = await calls[name](this.#key);
+      if (name === 'get' && world.clock.monotonicMs() > startMs) world.counters.heldReads += 1;
+      return read;
+    });
+    if (answer === undefined) return undefined;
+    // A refusal names the node's present position, not that of the value which it rests on.
+    const judged = name === 'refusedIncrement' ? undefined : answer;
+    const what = `${name} of ${this.#key} at ${machine.name}`;
+    if (answer.stamp !== undefined) {
+      world.counters.doubtfulReads += 1;
+      if (name === 'getInStep') world.violate('stamped-in-step', `${what} is stamped ${answer.stamp}`);
+      return judged;
+    }
     world.counters.calmOperations += 1;
-    if (outcome.value.value < known) world.violate('stale-in-step', `${machine.name} says that it is in step, and shows ${outcome.value.value} of ${this.#key}, of which ${known} was answered or read before`);
-    this.#known = Math.max(this.#known, outcome.value.value);
+    if (answer.value < known) {
+      world.violate('stale-in-step', `${what} shows ${answer.value} without a stamp, after ${known} was known`);
+    }
+    this.#known = Math.max(this.#known, answer.value);
+    return judged;
   }
 
-  async #readAt(node: Node): Promise<{ readonly isInStep: boolean; readonly value: number }> {
-    const { isSure } = node.step;
-    const row = node.read(this.#key);
-    const waiting = node.step.untilEverywhere(row?.position.lsn, this.#key);
-    if (waiting !== undefined) this.#world.counters.heldReads += 1;
-    await waiting;
-    const isInStep = isSure && node.step.isSure;
-    if (!isInStep) this.#world.counters.doubtfulReads += 1;
-    return { isInStep, value: Number(row?.value ?? 0) };
+  /** A read that names the position of a write, or a later one of its epoch, has to show that write. */
+  #judgePosition(read: StampedAnswer, written: StampedAnswer): void {
+    const { epochNumber, epochTag, lsn } = written.position;
+    const isSameEpoch = read.position.epochNumber === epochNumber && read.position.epochTag === epochTag;
+    if (!isSameEpoch || read.position.lsn < lsn || read.value >= written.value) return;
+    this.#world.violate(
+      'position-after-value',
+      `${this.#key} is ${read.value} at ${formatPosition(read.position)}, ` +
+        `but ${written.value} was written at ${formatPosition(written.position)}`,
+    );
+  }
+
+  /** Checks the last deletion, deletes the key that was written for it, and writes the next one. */
+  async #deleteRange(): Promise<void> {
+    const [deleted, toDelete] = [this.#deletedKey, this.#keyToDelete];
+    if (deleted !== undefined) {
+      const found = await this.#call(this.#random.pick(this.#world.machines), (calls) => calls.get(deleted));
+      if (found && found.stamp === undefined && found.value !== 0) {
+        this.#world.violate('stale-in-step', `${deleted} is back, though its deletion had no stamp`);
+      }
+    }
+    if (toDelete !== undefined) {
+      const isSafe = await this.#call(this.#pickPrimary(), async (calls) => (await calls.deleteKeys(toDelete)) === undefined);
+      if (isSafe === true) this.#deletedKey = toDelete;
+    }
+    const next = `deleted-${this.#key}-${this.#writeCount}.`;
+    const written = await this.#call(this.#pickPrimary(), (calls) => calls.set(next, 1));
+    this.#keyToDelete = written && written.stamp === undefined ? next : undefined;
+  }
+
+  #pickPrimary(): SimulatedMachine {
+    const { machines } = this.#world;
+    const primaries = machines.filter(({ node }) => node?.status().state === 'primary');
+    return this.#random.pick(primaries.length > 0 ? primaries : machines);
+  }
+
+  /** Returns undefined if the call was refused or got no answer. */
+  async #call<Value>(machine: SimulatedMachine, work: (calls: StampedCalls) => Promise<Value>): Promise<Value | undefined> {
+    const { clock } = this.#world;
+    const outcome = await this.#connection.call(machine, (node) => work(new StampedCalls(node, clock)), TIMEOUT_MS);
+    return outcome.kind === 'answered' ? outcome.value : undefined;
   }
 }
