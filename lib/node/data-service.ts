@@ -49,6 +49,7 @@ export class DataService {
       ownUrl: advertiseUrl,
       awaited: this.#awaited,
       epochId: () => core.engine?.history.current?.id,
+      forwardsTo: (url) => this.#forwardsTo(url),
       routeAfter: (formerUrl, epochId, sentMs) => this.#routeAfter(formerUrl, epochId, sentMs),
     });
     // The service of the snapshots empties the directory at start.
@@ -227,6 +228,18 @@ export class DataService {
     const { clock } = this.#core.options.environment;
     const send = (url: string, timeoutMs: number, heard: ForwardListener): void => this.#forwarding.forward(url, write, timeoutMs, heard);
     send(primaryUrl, totalMs, new RepeatedForward({ clock, deadlineMs: clock.monotonicMs() + totalMs, route: () => this.writeRoute(), send, listener }));
+  }
+
+  #forwardsTo(url: string): boolean {
+    if (this.#isPrimaryChanging) return false;
+    try {
+      const route = this.#writeRoute();
+      return route.kind === 'forward' && route.primaryUrl === url;
+    } catch (error) {
+      // This node refuses writes at the moment.
+      if (isShiplogError(error)) return false;
+      throw error;
+    }
   }
 
   async #routeAfter(formerUrl: string, epochId: string | undefined, sentMs: number): Promise<WriteRoute | undefined> {

@@ -5,6 +5,7 @@
  *                        └─▶ a request of its own: where the channel is not open, and for large bodies
  *
  * It is sent at most once, unless it is certain that nobody carries it out. Its answer comes when reads on this node show it.
+ * It stops waiting for a primary that is silent and has been replaced: see former-primaries.
  */
 import { ERROR_KINDS, ShiplogError, isShiplogError, messageOf } from '../base/errors.ts';
 import { COMMANDS } from '../base/installation.ts';
@@ -15,6 +16,7 @@ import type { Clock } from '../env/clock.ts';
 import { type Transport, TransportError, readBody } from '../env/transport.ts';
 import { SharedTimer } from '../env/shared-timer.ts';
 import type { AwaitedPositions, PositionWaiter } from './awaited-positions.ts';
+import { FormerPrimaries } from './former-primaries.ts';
 import type { ForwardListener, ForwardedResponse, PassedWrite, WriteRoute } from './node-api.ts';
 import { type PassedWriteListener, WriteChannel } from './write-channel.ts';
 
@@ -32,6 +34,8 @@ export interface ForwardingOptions {
   readonly awaited: Pick<AwaitedPositions, 'add' | 'delete'>;
   /** Of the present epoch. */
   readonly epochId: () => string | undefined;
+  /** Tells whether a new write would be forwarded to this URL. */
+  readonly forwardsTo: (url: string) => boolean;
   /** Where writes go once `formerUrl` is known not to be the primary of that epoch any more, to which one was sent at `sentMs`; undefined where that is not heard in time. */
   readonly routeAfter: (formerUrl: string, epochId: string | undefined, sentMs: number) => Promise<WriteRoute | undefined>;
 }
@@ -49,16 +53,27 @@ export class Forwarding {
   /** Not answered yet. */
   readonly #underWay = new Set<ForwardedWrite>();
   readonly #timer: SharedTimer<ForwardedWrite>;
+  readonly #formerPrimaries: FormerPrimaries;
 
   constructor(options: ForwardingOptions) {
     this.options = options;
     this.#timer = new SharedTimer(options.clock, () => this.#underWay, (late) => late.forEach((write) => write.onLate()));
+    this.#formerPrimaries = new FormerPrimaries({
+      clock: options.clock,
+      transport: options.peerTransport,
+      awaitedUrls: () => new Set(this.#unanswered().map((write) => write.primaryUrl)),
+      forwardsTo: options.forwardsTo,
+      onSilent: (url) => {
+        for (const write of this.#unanswered()) if (write.primaryUrl === url) write.abandon();
+      },
+    });
   }
 
   forward(primaryUrl: string, write: PassedWrite, timeoutMs: number, listener: ForwardListener): void {
     const forwarded = new ForwardedWrite(this, primaryUrl, write, timeoutMs, listener);
     this.#underWay.add(forwarded);
     this.#timer.watch(forwarded.deadlineMs);
+    this.#formerPrimaries.watch();
     const channel = this.#channelTo(primaryUrl);
     if (channel?.takes(write) === true) forwarded.sendOver(channel);
     else forwarded.sendAlone();
@@ -67,6 +82,10 @@ export class Forwarding {
   /** @returns false where it had ended before. */
   end(write: ForwardedWrite): boolean {
     return this.#underWay.delete(write);
+  }
+
+  #unanswered(): readonly ForwardedWrite[] {
+    return [...this.#underWay].filter((write) => !write.isAnswered);
   }
 
   /** Opens one where there is none; this write does not wait for it. */
@@ -88,6 +107,7 @@ export class Forwarding {
   }
 
   async close(): Promise<void> {
+    this.#formerPrimaries.close();
     for (const channel of this.#channels) channel.close(new Error('this node is stopping'));
     await Promise.all([...this.#channels].map((channel) => channel.ended));
   }
@@ -95,10 +115,10 @@ export class Forwarding {
 
 /** One write, until its client can be answered. */
 class ForwardedWrite implements PassedWriteListener, PositionWaiter {
+  readonly primaryUrl: string;
   readonly deadlineMs: number;
   awaited!: Position;
   readonly #forwarding: Forwarding;
-  readonly #primaryUrl: string;
   readonly #write: PassedWrite;
   readonly #timeoutMs: number;
   readonly #listener: ForwardListener;
@@ -110,16 +130,22 @@ class ForwardedWrite implements PassedWriteListener, PositionWaiter {
   #channel: WriteChannel | undefined;
   /** In the channel. */
   #number = 0;
+  #isAbandoned = false;
 
   constructor(forwarding: Forwarding, primaryUrl: string, write: PassedWrite, timeoutMs: number, listener: ForwardListener) {
     this.#forwarding = forwarding;
-    this.#primaryUrl = primaryUrl;
+    this.primaryUrl = primaryUrl;
     this.#write = write;
     this.#timeoutMs = timeoutMs;
     this.#listener = listener;
     this.#sentMs = forwarding.options.clock.monotonicMs();
     this.#epochId = forwarding.options.epochId();
     this.deadlineMs = this.#sentMs + timeoutMs;
+  }
+
+  /** An answered write may still wait until this node shows it. */
+  get isAnswered(): boolean {
+    return this.#answer !== undefined;
   }
 
   sendOver(channel: WriteChannel): void {
@@ -134,7 +160,7 @@ class ForwardedWrite implements PassedWriteListener, PositionWaiter {
     this.#connection = new AbortController();
     const cluster = clusterId();
     transport
-      .request(this.#primaryUrl, {
+      .request(this.primaryUrl, {
         method,
         target,
         ...(body !== undefined && { body }),
@@ -143,7 +169,7 @@ class ForwardedWrite implements PassedWriteListener, PositionWaiter {
       })
       // The largest true answer is that to a full batch: 4,096 positions.
       .then(async (response) => ({ status: response.status, headers: response.headers, body: await readBody(response.body, LIMITS.controlPayloadBytesMax) }))
-      .then((response) => this.onAnswer(response), (error: unknown) => this.#fail(error));
+      .then((response) => this.onAnswer(response), (error: unknown) => this.#onNoAnswer(error));
   }
 
   onLost(error: TransportError): void {
@@ -158,11 +184,11 @@ class ForwardedWrite implements PassedWriteListener, PositionWaiter {
 
   onAnswer(response: ForwardedResponse): void {
     if (response.status === ERROR_KINDS['other-cluster'].status) {
-      this.#fail(new ShiplogError('no-primary', `nothing was written: a node of another cluster answers at ${this.#primaryUrl}, where the primary was`));
+      this.#fail(new ShiplogError('no-primary', `nothing was written: a node of another cluster answers at ${this.primaryUrl}, where the primary was`));
       return;
     }
     if (response.status === ERROR_KINDS['not-primary'].status && isShiplogError(errorFromProblem(response.status, response.body), 'not-primary')) {
-      if (this.#forwarding.end(this)) void this.#sendToNext(response);
+      if (this.#forwarding.end(this)) void this.#sendToNext(() => this.#listener.onAnswer(response));
       return;
     }
     this.#answer = response;
@@ -172,12 +198,34 @@ class ForwardedWrite implements PassedWriteListener, PositionWaiter {
     else this.#awaitShown(position);
   }
 
-  /** Nothing was written, and the next primary is about to be known here, too: a client that writes there waits likewise. */
-  async #sendToNext(refusal: ForwardedResponse): Promise<void> {
+  /** Stops waiting for a silent node that is not the primary any more. */
+  abandon(): void {
+    const reason = new Error('it is silent, and this node has stopped following it');
+    this.#isAbandoned = true;
+    if (this.#channel === undefined) return this.#connection!.abort(reason);
+    const mayHaveArrived = this.#channel.giveUp(this.#number);
+    this.#onNoAnswer(new TransportError(reason.message, { mayHaveArrived }));
+  }
+
+  /** An abandoned write goes to the next primary only if it is certain that it never arrived. */
+  #onNoAnswer(error: unknown): void {
+    const mayResend = this.#isAbandoned && error instanceof TransportError && !error.mayHaveArrived;
+    if (!mayResend) return this.#fail(error);
+    const refuse = (): void => this.#listener.onFailed(this.#describe(error));
+    if (this.#forwarding.end(this)) void this.#sendToNext(refuse);
+  }
+
+  /**
+   * Nothing was written, and this node is about to know the next primary.
+   * @param refuse answers the client if no next primary is known in time.
+   */
+  async #sendToNext(refuse: () => void): Promise<void> {
+    const forwarding = this.#forwarding;
     const listener = this.#listener;
-    const route = await this.#forwarding.options.routeAfter(this.#primaryUrl, this.#epochId, this.#sentMs);
-    if (route?.kind === 'forward') this.#forwarding.forward(route.primaryUrl, this.#write, this.#timeoutMs, listener);
-    else listener.onAnswer(route?.kind === 'local' ? 'local' : refusal);
+    const route = await forwarding.options.routeAfter(this.primaryUrl, this.#epochId, this.#sentMs);
+    if (route?.kind === 'local') return listener.onAnswer('local');
+    if (route?.kind !== 'forward') return refuse();
+    forwarding.forward(route.primaryUrl, this.#write, this.#timeoutMs, listener);
   }
 
   #awaitShown(position: Position): void {
@@ -217,8 +265,8 @@ class ForwardedWrite implements PassedWriteListener, PositionWaiter {
   }
 
   #describe(error: TransportError): ShiplogError {
-    if (error.mayHaveArrived) return new ShiplogError('outcome-unknown', `the write was sent to ${this.#primaryUrl}, but the answer did not come: ${messageOf(error)}; read the key to see`, { cause: error });
-    return new ShiplogError('no-primary', `nothing was written: the primary ${this.#primaryUrl} can't be reached (${error.message}); try again, or if the primary is gone for good, promote this replica: ${COMMANDS.promote} ${this.#forwarding.options.ownUrl}`, { cause: error, retryAfterS: 1 });
+    if (error.mayHaveArrived) return new ShiplogError('outcome-unknown', `the write was sent to ${this.primaryUrl}, but the answer did not come: ${messageOf(error)}; read the key to see`, { cause: error });
+    return new ShiplogError('no-primary', `nothing was written: the primary ${this.primaryUrl} can't be reached (${error.message}); try again, or if the primary is gone for good, promote this replica: ${COMMANDS.promote} ${this.#forwarding.options.ownUrl}`, { cause: error, retryAfterS: 1 });
   }
 }
 
