@@ -54,7 +54,18 @@ function parseConfirmation(line: string): Confirmation {
     const isComplete = typeof epoch === 'string' && Number.isSafeInteger(durable) && Number.isSafeInteger(applied) && typeof ready === 'boolean' && typeof members === 'string' && (table === undefined || isFinding(table));
     if (isComplete && [lists, ask, granted].every((each) => each === undefined || Number.isSafeInteger(each)) && checksum === hex32(crc32(text))) {
       const [listCount, asked, taken] = [lists, ask, granted] as readonly (number | undefined)[];
-      return { epochId: epoch, durableLsn: durable as number, appliedLsn: applied as number, isReady: ready, membersDigest: members, listCount, ask: asked, granted: taken, table };
+      const finding = table && { isSound: table.isSound, lsn: table.lsn };
+      return {
+        epochId: epoch,
+        durableLsn: durable as number,
+        appliedLsn: applied as number,
+        isReady: ready,
+        membersDigest: members,
+        listCount,
+        ask: asked,
+        granted: taken,
+        table: finding,
+      };
     }
   } catch {
     // Said below, together with what parsed but doesn't fit.

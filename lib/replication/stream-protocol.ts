@@ -6,7 +6,7 @@
 import { crc32 } from 'node:zlib';
 import type { DigestPoint } from '../base/digest-point.ts';
 import { type EpochRef, isEpochRef } from '../base/epoch-history.ts';
-import { ShiplogError, assert, isShiplogError } from '../base/errors.ts';
+import { ShiplogError, assert, unreachable } from '../base/errors.ts';
 import { isId } from '../base/id.ts';
 import { LIMITS } from '../base/limits.ts';
 import { type Member, parseMembers } from './member-list.ts';
@@ -17,6 +17,11 @@ const CONTROL_MAGIC = 0x4c525443; // "CTRL"
 const CONTROL_HEADER_BYTES = 16;
 const CONTROL_KINDS = ['salt', 'hello', 'heartbeat', 'end', 'members', 'lease', 'everywhere'] as const;
 type ControlKind = (typeof CONTROL_KINDS)[number];
+/** A replica sends the digests of a heartbeat on, so they must stay far below the size of a frame. */
+const DIGEST_COUNT_MAX = 256;
+const DIGEST_LENGTH_MAX = 128;
+
+type Fields = Readonly<Record<string, unknown>>;
 
 export interface HelloFrame {
   readonly kind: 'hello';
@@ -173,42 +178,108 @@ export class StreamDecoder {
 }
 
 function parseControl(kind: ControlKind, payload: Buffer): ControlFrame {
+  let content: unknown;
   try {
-    const content = JSON.parse(payload.toString('utf8')) as Record<string, unknown>;
-    const members = parseMembers(content['members']);
-    const isValid = {
-      salt: () => typeof content['salt'] === 'string' && /^[0-9a-f]{16}$/.test(content['salt']),
-      hello: () => isId(content['streamId']) && isId(content['clusterId']) && isId(content['nodeId']) && typeof content['nodeName'] === 'string' && members !== undefined,
-      heartbeat: () => Number.isSafeInteger(content['lsn']) && Number.isSafeInteger(content['wallMs']) && isEpochRef(content['epoch']) && isPath(content['path']) && (content['digests'] === undefined || isDigestList(content['digests'])) && isOptionalBoolean(content['isAwaited']) && isOptionalBoolean(content['keepsStep']) && isOptionalInteger(content['neededAfterLsn']) && isOptionalInteger(content['timeMs']),
-      end: () => typeof content['reason'] === 'string',
-      lease: () => Number.isSafeInteger(content['ask']) && Number.isSafeInteger(content['lsn']),
-      everywhere: () => Number.isSafeInteger(content['lsn']),
-      members: () => members !== undefined && isOptionalInteger(content['listCount']),
-    }[kind]();
-    if (!isValid) throw protocolError(`a ${kind} control frame with missing or wrong members`);
-    // The kind last: the payload must not say it is another one than the one that was checked.
-    return { ...content, ...(members !== undefined && { members }), kind } as unknown as ControlFrame;
+    content = JSON.parse(payload.toString('utf8'));
   } catch (error) {
-    if (isShiplogError(error)) throw error;
     throw protocolError(`a ${kind} control frame that is not JSON`, error);
+  }
+  if (content === null) throw protocolError(`a ${kind} control frame that is not JSON with members`);
+  const control = copyKnownFields(kind, content as Fields);
+  if (control === undefined) throw protocolError(`a ${kind} control frame with missing or wrong members`);
+  return control;
+}
+
+/** Leaves out what a later release has added. @returns undefined if a known field is missing or wrong. */
+function copyKnownFields(kind: ControlKind, fields: Fields): ControlFrame | undefined {
+  switch (kind) {
+    case 'salt': {
+      const { salt } = fields;
+      return typeof salt === 'string' && /^[0-9a-f]{16}$/.test(salt) ? { kind, salt } : undefined;
+    }
+    case 'hello':
+      return copyHello(fields);
+    case 'heartbeat':
+      return copyHeartbeat(fields);
+    case 'end': {
+      const { reason } = fields;
+      return typeof reason === 'string' ? { kind, reason } : undefined;
+    }
+    case 'lease': {
+      const { ask, lsn } = fields;
+      return isInteger(ask) && isInteger(lsn) ? { kind, ask, lsn } : undefined;
+    }
+    case 'everywhere': {
+      const { lsn } = fields;
+      return isInteger(lsn) ? { kind, lsn } : undefined;
+    }
+    case 'members': {
+      const { listCount } = fields;
+      const members = parseMembers(fields['members']);
+      if (members === undefined || !isOptionalInteger(listCount)) return undefined;
+      return { kind, members, ...(listCount !== undefined && { listCount }) };
+    }
+    default:
+      return unreachable(kind);
   }
 }
 
-function isOptionalBoolean(value: unknown): boolean {
+function copyHello(fields: Fields): HelloFrame | undefined {
+  const { streamId, clusterId, nodeId, nodeName } = fields;
+  const members = parseMembers(fields['members']);
+  if (!isId(streamId) || !isId(clusterId) || !isId(nodeId)) return undefined;
+  if (typeof nodeName !== 'string' || members === undefined) return undefined;
+  return { kind: 'hello', streamId, clusterId, nodeId, nodeName, members };
+}
+
+function copyHeartbeat(fields: Fields): HeartbeatFrame | undefined {
+  const { lsn, epoch, wallMs, timeMs, path, digests, isAwaited, keepsStep, neededAfterLsn } = fields;
+  if (!isInteger(lsn) || !isEpochRef(epoch) || !isInteger(wallMs) || !isPath(path)) return undefined;
+  if (!isOptionalInteger(timeMs) || !isOptionalInteger(neededAfterLsn)) return undefined;
+  if (!isOptionalBoolean(isAwaited) || !isOptionalBoolean(keepsStep)) return undefined;
+  if (digests !== undefined && !isDigestList(digests)) return undefined;
+  return {
+    kind: 'heartbeat',
+    lsn,
+    epoch: { number: epoch.number, id: epoch.id },
+    wallMs,
+    path,
+    ...(timeMs !== undefined && { timeMs }),
+    ...(digests !== undefined && { digests: copyDigests(digests) }),
+    ...(isAwaited !== undefined && { isAwaited }),
+    ...(keepsStep !== undefined && { keepsStep }),
+    ...(neededAfterLsn !== undefined && { neededAfterLsn }),
+  };
+}
+
+function copyDigests(points: readonly DigestPoint[]): readonly DigestPoint[] {
+  return points
+    .filter(({ digest }) => digest.length <= DIGEST_LENGTH_MAX)
+    .slice(-DIGEST_COUNT_MAX)
+    .map(({ lsn, digest }) => ({ lsn, digest }));
+}
+
+function isInteger(value: unknown): value is number {
+  return Number.isSafeInteger(value);
+}
+
+function isOptionalInteger(value: unknown): value is number | undefined {
+  return value === undefined || isInteger(value);
+}
+
+function isOptionalBoolean(value: unknown): value is boolean | undefined {
   return value === undefined || typeof value === 'boolean';
 }
 
-function isOptionalInteger(value: unknown): boolean {
-  return value === undefined || Number.isSafeInteger(value);
-}
-
 /** Each node adds itself before it sends it on. */
-function isPath(value: unknown): boolean {
+function isPath(value: unknown): value is readonly string[] {
   return Array.isArray(value) && value.length <= LIMITS.membersMax && value.every(isId);
 }
 
-function isDigestList(value: unknown): boolean {
-  return Array.isArray(value) && value.every((each: Partial<DigestPoint> | null) => Number.isSafeInteger(each?.lsn) && typeof each?.digest === 'string');
+function isDigestList(value: unknown): value is readonly DigestPoint[] {
+  const isPoint = (each: Partial<DigestPoint> | null): boolean =>
+    isInteger(each?.lsn) && typeof each.digest === 'string';
+  return Array.isArray(value) && value.every(isPoint);
 }
 
 function protocolError(what: string, cause?: unknown): ShiplogError {

@@ -17,6 +17,8 @@ const controls: readonly ControlFrame[] = [
   { kind: 'members', members: [] },
   { kind: 'end', reason: 'the node is stopping' },
 ];
+const point = { lsn: 4, digest: '0123456789ab' };
+const heartbeat = controls.find((control) => control.kind === 'heartbeat')!;
 
 function frame(firstLsn: number, values: readonly string[], seed = SEED): Buffer {
   const operations = values.map((value, index) => ({ kind: 'put' as const, key: `key ${index}`, value }));
@@ -38,6 +40,30 @@ describe('StreamDecoder', () => {
     expect(whole.map((record) => (record.type === 'control' ? record.control.kind : record.header.firstLsn))).to.deep.equal(['hello', 'salt', 1, 2, 'heartbeat', 'members', 'end', 4]);
     expect(whole.flatMap((record) => (record.type === 'control' ? [record.control] : []))).to.deep.equal(controls);
     expect(Buffer.concat(whole.flatMap((record) => (record.type === 'frame' ? [record.bytes] : [])))).to.deep.equal(Buffer.concat([frame(1, ['a']), frame(2, ['b'.repeat(3_000), 'ü']), frame(4, ['c'])]));
+  });
+
+  it('keeps every known field of a control frame, and no other at any depth', () => {
+    const all: readonly ControlFrame[] = [
+      ...controls,
+      { ...heartbeat, timeMs: 2, isAwaited: false, keepsStep: true, neededAfterLsn: 0, digests: [point] },
+      { kind: 'members', members: [], listCount: 2 },
+      { kind: 'lease', ask: 1, lsn: 2 },
+      { kind: 'everywhere', lsn: 3 },
+    ];
+    const addField = (_key: string, value: unknown): unknown =>
+      typeof value === 'object' && !Array.isArray(value) ? { ...value, later: 'field' } : value;
+    for (const control of all) {
+      const sent = encodeControl(JSON.parse(JSON.stringify(control), addField) as ControlFrame);
+      expect(decode(new StreamDecoder(), [sent])).to.deep.equal([{ type: 'control', control }]);
+    }
+  });
+
+  it('keeps so little of a heartbeat that a replica can add its id and send it on', () => {
+    const many = Array.from({ length: 10_000 }, (_, lsn) => ({ ...point, lsn }));
+    const sent = encodeControl({ ...heartbeat, digests: [...many, { lsn: 1, digest: 'f'.repeat(500_000) }] });
+    const [record] = decode(new StreamDecoder(), [sent]);
+    const control = { ...heartbeat, digests: many.slice(-256) };
+    expect(record).to.deep.equal({ type: 'control', control });
   });
 
   it('yields the same byte by byte', () => {
