@@ -19,6 +19,7 @@ import { type FrameSource, Wal } from '../wal/wal.ts';
 import type { Current, DataDirectory, Generation } from './data-directory.ts';
 import type { TaskStatus } from './node-api.ts';
 import type { NodeOptions } from './node-options.ts';
+import { type SnapshotTrouble, snapshotTroubleOf } from './snapshot-trouble.ts';
 
 export interface BootstrapOptions {
   readonly node: NodeOptions;
@@ -50,7 +51,7 @@ export class Bootstrap {
   #download: SnapshotDownload | undefined;
   #stored: StoredStream | undefined;
   #running: Promise<unknown> = Promise.resolve();
-  #trouble: string | undefined;
+  #trouble: SnapshotTrouble | undefined;
   readonly #troubleInLog: Trouble;
 
   constructor(options: BootstrapOptions) {
@@ -64,7 +65,7 @@ export class Bootstrap {
   }
 
   /** Why no snapshot comes at the moment. */
-  get trouble(): string | undefined {
+  get trouble(): SnapshotTrouble | undefined {
     return this.#trouble;
   }
 
@@ -87,15 +88,15 @@ export class Bootstrap {
         if (this.#stopping.signal.aborted) return undefined;
         if (isShiplogError(error, 'other-cluster') || isShiplogError(error, 'history-diverged')) throw error;
         // A download that gave up has told why at each of its attempts.
-        if (!isShiplogError(error, 'timeout')) this.#noteTrouble(messageOf(error));
+        if (!isShiplogError(error, 'timeout')) this.#noteTrouble(messageOf(error), error);
         await sleep(environment.clock, RETRY_MS * (0.5 + environment.random.uniform()), this.#stopping.signal).catch(() => {});
       }
     }
     return undefined;
   }
 
-  #noteTrouble(reason: string | undefined): void {
-    this.#trouble = reason;
+  #noteTrouble(reason: string | undefined, cause: unknown): void {
+    this.#trouble = reason === undefined ? undefined : snapshotTroubleOf(reason, cause);
     if (reason !== undefined) this.#troubleInLog.note(reason, { upstream: this.#options.upstreamUrl() });
   }
 
@@ -115,7 +116,7 @@ export class Bootstrap {
       ...environment,
       logger,
       signal,
-      onTrouble: (reason) => this.#noteTrouble(reason),
+      onTrouble: (reason, refusal) => this.#noteTrouble(reason, refusal),
       onBegin: async (description) => {
         this.#refuseOtherCluster(description.clusterId, upstreamUrl);
         this.#refuseOlder(description, description.epoch, upstreamUrl);

@@ -12,6 +12,7 @@ import type { Current } from './data-directory.ts';
 import type { Engine } from './engine.ts';
 import type { TaskStatus } from './node-api.ts';
 import type { NodeCore } from './node-core.ts';
+import type { SnapshotTrouble } from './snapshot-trouble.ts';
 
 export class DataReplacement {
   readonly #core: NodeCore;
@@ -35,7 +36,7 @@ export class DataReplacement {
   }
 
   /** Why no snapshot comes at the moment. */
-  get trouble(): string | undefined {
+  get trouble(): SnapshotTrouble | undefined {
     return this.#bootstrap?.trouble;
   }
 

@@ -19,6 +19,7 @@ import type { DataDirectory, Fence } from './data-directory.ts';
 import type { Engine } from './engine.ts';
 import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
 import { OpenGeneration } from './open-generation.ts';
+import type { SnapshotTrouble } from './snapshot-trouble.ts';
 import { UpstreamLink, type UpstreamListener } from './upstream-link.ts';
 
 export interface NodeCoreOptions {
@@ -31,7 +32,7 @@ export interface NodeCoreOptions {
   /** This node's data has to be replaced by a snapshot. */
   readonly onBootstrap: () => void;
   /** Why none comes at the moment. */
-  readonly snapshotTrouble: () => string | undefined;
+  readonly snapshotTrouble: () => SnapshotTrouble | undefined;
   /** See `Failover.askBriefly`. */
   readonly askMembers: () => Promise<void>;
   /** See `EngineOptions`. */
@@ -354,14 +355,20 @@ export class NodeCore {
   notReady(): ShiplogError {
     // A fence stays until there is a snapshot.
     const trouble = this.#hooks.snapshotTrouble();
-    if (trouble !== undefined) {
-      const what = `gets no snapshot from ${this.#upstreamUrl}:`;
-      // Its upstream repeats what this node said. Saying that again would make the message longer each time.
-      const reason = trouble.includes(what) ? 'that node waits for this one; set follow so that it leads to the primary' : trouble;
-      return new ShiplogError('not-ready', `this node is ${this.#state}, and ${what} ${reason}`);
-    }
+    if (trouble !== undefined) return this.#noSnapshot(trouble);
     const { fence } = this.directory.identity;
     if (fence !== null) return new ShiplogError('not-ready', `this node is ${this.#state}: ${fence.reason}`);
     return new ShiplogError('not-ready', `this node is ${this.#state}; ask another one, or wait`);
+  }
+
+  #noSnapshot(trouble: SnapshotTrouble): ShiplogError {
+    // In a circle the upstream quotes this node. Quoting it back would make the message longer each time.
+    const isCircle = trouble.waitingNodeIds.includes(this.nodeId);
+    const reason = isCircle
+      ? 'that node waits for this one; set follow so that it leads to the primary'
+      : trouble.reason;
+    const waitingNodeIds = [this.nodeId, ...(isCircle ? [] : trouble.waitingNodeIds)];
+    const message = `this node is ${this.#state}, and gets no snapshot from ${this.#upstreamUrl}: ${reason}`;
+    return new ShiplogError('not-ready', message, { extra: { waitingNodeIds } });
   }
 }

@@ -163,7 +163,7 @@ export class NodeReport {
       primaryPosition: heartbeat === undefined ? null : formatPosition({ epochNumber: heartbeat.epoch.number, epochTag: epochTagOf(heartbeat.epoch.id), lsn: heartbeat.lsn }),
       lagOperations: heartbeat === undefined ? null : Math.max(0, heartbeat.lsn - (engine?.table.visible.lsn ?? 0)),
       lagMs: upstream.lagMs,
-      lastError: this.#replacement.trouble ?? directory.identity.fence?.reason ?? status?.lastError ?? (connected ? null : (this.#failover.trouble ?? null)),
+      lastError: this.#replacement.trouble?.reason ?? directory.identity.fence?.reason ?? status?.lastError ?? (connected ? null : (this.#failover.trouble ?? null)),
     };
   }
 

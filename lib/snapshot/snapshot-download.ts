@@ -45,7 +45,7 @@ export interface SnapshotDownloadOptions {
   /** Called before the first byte of a file is stored, and again for another file. What it throws ends the download. */
   readonly onBegin?: (description: SnapshotDescription) => void | Promise<void>;
   /** Hears why an attempt has brought nothing, and undefined when the peer answers as it should. */
-  readonly onTrouble?: (reason: string | undefined) => void;
+  readonly onTrouble?: (reason: string | undefined, refusal?: ShiplogError) => void;
   /** Attempts in a row that may bring no byte before it gives up. */
   readonly attemptsWithoutProgressMax?: number;
   /** Whenever so much has come, the disk begins to write it while the rest arrives: at the end little is left to wait for. */
@@ -125,7 +125,7 @@ export class SnapshotDownload {
       } else {
         const heldBytes = this.#partial?.heldBytes ?? 0;
         fruitless = heldBytes > before ? 0 : fruitless + 1;
-        if (fruitless > 0) onTrouble?.(outcome.reason);
+        if (fruitless > 0) onTrouble?.(outcome.reason, outcome.refusal);
         if (fruitless >= attemptsMax) {
           throw new ShiplogError('timeout', `no snapshot from ${baseUrl}: ${attemptsMax} attempts in a row brought nothing, the last: ${outcome.reason}`);
         }
@@ -199,7 +199,7 @@ export class SnapshotDownload {
     const error = errorFromProblem(response.status, body);
     // A proxy's 502 is no problem document, but passes too. What needs other bytes doesn't.
     const passes = response.status >= 500 && (error.code === 'peer-protocol' || ERROR_KINDS[error.code].retryable);
-    if (passes && error.code !== 'disk-full') return { kind: 'cut', reason: error.message };
+    if (passes && error.code !== 'disk-full') return { kind: 'cut', reason: error.message, refusal: error };
     throw error;
   }
 
@@ -308,7 +308,7 @@ type AttemptOutcome =
   | { readonly kind: 'complete'; readonly partial: PartialFile }
   /** The peer is still making the file. */
   | { readonly kind: 'wait' }
-  | { readonly kind: 'cut'; readonly reason: string };
+  | { readonly kind: 'cut'; readonly reason: string; readonly refusal?: ShiplogError };
 
 /** The exchange broke; what is held is good. */
 class Cut extends Error {}

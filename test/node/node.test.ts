@@ -597,6 +597,24 @@ describe('a replica', () => {
     await cluster.stopAll();
   });
 
+  it('finds that its upstream waits for it by node ids, whatever the words of the refusal', async () => {
+    const cluster = new MemoryCluster();
+    const one = cluster.machine('one', { follow: 'http://other' });
+    let waitingNodeIds: unknown = [];
+    cluster.network.listen('http://other', () => {
+      const message = 'a node gets no snapshot from http://other: so it says';
+      return Promise.reject(new ShiplogError('not-ready', message, { extra: { waitingNodeIds } }));
+    });
+    await one.start();
+    for (const ids of [['ab'.repeat(16)], 'no list', [one.node.status().nodeId]]) {
+      expect(JSON.stringify(one.node.health())).to.not.include('waits for this one');
+      waitingNodeIds = ids;
+      await cluster.clock.advance(60_000);
+    }
+    expect(JSON.stringify(one.node.health())).to.include('waits for this one');
+    await cluster.stopAll();
+  });
+
   it('takes a snapshot when its position is gone, and has everything again', async () => {
     const retention = { bytesMin: 0, msMin: 0, bytesMax: 8_192, msMax: 1_000 };
     const { cluster, primary, replica } = await MemoryCluster.pair({ retention });
