@@ -438,7 +438,11 @@ export class Failover {
 
   /** Is nothing left of an epoch that its target is no longer promised to? Its own word is enough, unless it has forgotten: then all others have to say so. */
   #isGivenUp(epoch: EpochRef, target: PeerState, asked: ReadonlyMap<string, PeerState>): boolean {
-    const knowsNothing = (peer: PeerState | undefined): boolean => peer !== undefined && peer.state !== 'starting' && peer.history.find(epoch.id) === undefined;
+    const knowsNothing = (peer: PeerState | undefined): boolean => {
+      // A peer that starts has not read its log yet, and the same may hold in an unknown state.
+      if (peer === undefined || peer.state === 'starting' || peer.state === 'unknown') return false;
+      return peer.history.find(epoch.id) === undefined;
+    };
     if (!knowsNothing(target)) return false;
     const { members, nodeId } = this.#host;
     return !hasForgotten(target, epoch) || members.all.every((member) => member.nodeId === nodeId || knowsNothing(asked.get(member.nodeId)));

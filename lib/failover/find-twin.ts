@@ -31,8 +31,8 @@ export function findTwin(own: PeerState, answers: readonly PeerState[], isStream
   const witnesses = answers.filter(({ nodeId, heard }) => nodeId !== own.nodeId && heard?.primaryNodeId === own.nodeId);
   const witness = witnesses.every(({ nodeId, isFollowing }) => isFollowing && !isStreamingTo(nodeId)) ? witnesses[0] : undefined;
   const isFollowed = witness !== undefined;
-  // Of two that start at the same moment one has to go first.
-  const first = primary ?? twins.find((twin) => comesBefore(twin, own));
+  // Of two that start at the same moment one has to go first. A twin in an unknown state may take writes.
+  const first = primary ?? twins.find((twin) => twin.state === 'unknown' || comesBefore(twin, own));
   if (first !== undefined) return { primary, isFollowed, reason: `${first.name} (${first.url}) runs with this node's id, and is ${first.state}` };
   if (witness === undefined) return undefined;
   return { primary, isFollowed, reason: `${witness.name} (${witness.url}) follows a primary with this node's id, which this node can't reach` };

@@ -3,14 +3,18 @@ import { EpochHistory, type Epoch, type EpochRef, type LogPoint, isEpochRef } fr
 import { ShiplogError } from '../base/errors.ts';
 import { isId } from '../base/id.ts';
 import { MEMBER_NAME, MEMBER_URL, type Member, parseMembers } from '../replication/member-list.ts';
-import type { RoleState } from '../role/role-machine.ts';
+import { type RoleState, isRoleState } from '../role/role-machine.ts';
 import type { EpochPromise, HeardPosition } from './promise-book.ts';
 
 export interface PeerState {
   readonly nodeId: string;
   readonly name: string;
   readonly url: string;
-  readonly state: RoleState;
+  /**
+   * A state that a later release has added is `unknown`. Such a peer is not followed, and may be taking
+   * writes. Its history and its promises count: ignoring the peer would hide a later epoch.
+   */
+  readonly state: RoleState | 'unknown';
   /** Null while it belongs to no cluster yet. */
   readonly clusterId: string | null;
   /** Epoch history up to `end`. */
@@ -81,10 +85,10 @@ export function parsePeerState(value: unknown): PeerState {
     nodeId,
     name,
     url,
-    state: state['state'] as RoleState,
+    state: isRoleState(state['state']) ? state['state'] : 'unknown',
     clusterId,
     history: parseHistory(history),
-    end,
+    end: { lsn: end.lsn, chain: end.chain },
     isEnded: state['isEnded'] === true,
     isReady: state['isReady'] === true,
     isFollowing: state['isFollowing'] === true,

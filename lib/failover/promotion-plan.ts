@@ -8,6 +8,7 @@ import { unreachable } from '../base/errors.ts';
 import { COMMANDS } from '../base/installation.ts';
 import { epochTagOf, formatPosition } from '../base/position.ts';
 import type { Member } from '../replication/member-list.ts';
+import { isPrimary } from './find-twin.ts';
 import { judgePeer } from './judge-peer.ts';
 import { type PeerState, forgetfulTargets } from './peer-state.ts';
 import type { EpochPromise } from './promise-book.ts';
@@ -59,6 +60,7 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
     case 'starting':
     case 'stopping':
     case 'failed':
+    case 'unknown':
     case 'bootstrapping':
       kind = 'failover';
       refusal = refuse('not-ready', `${own.name} is ${own.state}: it can't be promoted until it has a consistent state${own.state === 'bootstrapping' ? '. Where no snapshot will come, a restart opens the data that it had, if any' : ''}`);
@@ -177,7 +179,9 @@ function judgeFailover(facts: PromotionFacts, announcedLsn: number, warnings: st
 /** Undefined also where there are other reasons against a failover, which no waiting mends. */
 function stillStreaming(facts: PromotionFacts): PeerState | undefined {
   if (facts.havePromised || furthest(facts) !== undefined || whyUncounted(facts) !== null) return undefined;
-  return [...facts.answers.values()].find((peer) => peer.isFollowing && peer.state === 'following' && !isOwnFollower(facts, peer));
+  const mayConfirm = ({ state, isFollowing }: PeerState): boolean =>
+    isFollowing && (state === 'following' || state === 'unknown');
+  return [...facts.answers.values()].find((peer) => mayConfirm(peer) && !isOwnFollower(facts, peer));
 }
 
 /** Why there may be operations that nobody has told of, so that no number says how many are given up; null where there is no reason. */
@@ -334,9 +338,14 @@ function planned(peer: PeerState, { own }: PromotionFacts): PlannedMember {
     nodeId: peer.nodeId,
     name: peer.name,
     url: peer.url,
-    role: peer.state === 'primary' || peer.state === 'handing-over' ? 'primary' : 'replica',
+    role: roleOf(peer),
     state: peer.state,
     position: positionOf(peer, peer.end.lsn),
     behindTarget: isComparable ? own.end.lsn - peer.end.lsn : null,
   };
+}
+
+function roleOf(peer: PeerState): string {
+  if (peer.state === 'unknown') return 'unknown';
+  return isPrimary(peer) ? 'primary' : 'replica';
 }

@@ -177,6 +177,10 @@ export function transition(state: RoleState, event: RoleEvent): { readonly state
   return { state: found.to, effects: found.effects };
 }
 
+export function isRoleState(text: string): text is RoleState {
+  return Object.hasOwn(TRANSITIONS, text);
+}
+
 /** May data be read in this state? */
 export function servesReads(state: RoleState): boolean {
   switch (state) {
