@@ -20,6 +20,7 @@ import { randomId } from '../env/random.ts';
 import type { TransportRequest, TransportResponse } from '../env/transport.ts';
 import { Trouble } from '../observe/trouble.ts';
 import { commitsWrites } from '../role/role-machine.ts';
+import { ChangeLock, type RoleChange } from './change-lock.ts';
 import type { FailoverHost, FenceKind } from './failover-host.ts';
 import { isPrimary, isTwin, mayGiveWay } from './find-twin.ts';
 import { judgePeer, sharedWith } from './judge-peer.ts';
@@ -46,7 +47,7 @@ export class Failover {
   readonly #told = new Map<string, PeerState>();
   /** Who has told something and is in no list here, with the monotonic ms. */
   readonly #strangers = new Map<string, { readonly state: PeerState; readonly heardMs: number }>();
-  #change: string | undefined;
+  readonly #lock: ChangeLock;
   #timer: Timer | undefined;
   #isRound = false;
   #isWanted = false;
@@ -63,6 +64,7 @@ export class Failover {
   constructor(host: FailoverHost, book: PromiseBook) {
     this.#host = host;
     this.#book = book;
+    this.#lock = new ChangeLock(host.environment.clock, (holder) => this.busyWith(holder));
     this.peers = new PeerQuestions(host, book);
     this.peers.onOwnId = (answer) => this.#noteOwnId(answer);
     this.#trouble = new Trouble(host.logger, 'the change of role did not succeed; trying again');
@@ -133,14 +135,16 @@ export class Failover {
     const asked = await this.peers.askAround(this.#told, enough);
     const states = new Map([...this.#told, ...asked]);
     this.#told.clear();
-    if (this.#twin !== undefined && this.#change === undefined && !this.#isStopped) return this.#settleWithTwin(this.#twin);
+    if (this.#twin !== undefined && this.changeUnderWay === undefined && !this.#isStopped) {
+      return this.#settleWithTwin(this.#twin);
+    }
     if (this.#isStopped || (states.size === 0 && !this.#hasOwnPromise())) return;
     const peers = [...states.values()];
     this.#judgeAsPrimary(peers);
     await this.#noteMoved(peers);
-    if (this.#change !== undefined) return;
+    if (this.changeUnderWay !== undefined) return;
     await this.#dropReplaced(peers);
-    await this.exclusively('looking for the primary', async () => {
+    await this.exclusively({ kind: 'search', activity: 'looking for the primary' }, async () => {
       await this.#settleOwnPromise(peers, before);
       await this.#decide(peers, asked, before);
     });
@@ -249,7 +253,8 @@ export class Failover {
 
   async #settleWithTwin(twin: PeerState): Promise<void> {
     this.#twin = undefined;
-    await this.exclusively('finding out which of two primaries with its id stays', () => this.#host.giveWay(twin, false));
+    const activity = 'finding out which of two primaries with its id stays';
+    await this.exclusively({ kind: 'other', activity }, () => this.#host.giveWay(twin, false));
   }
 
   /** @returns true where this node, primary or about to be, was fenced. */
@@ -464,31 +469,25 @@ export class Failover {
 
   // ——— one change at a time ———
 
-  get changeUnderWay(): string | undefined {
-    return this.#change;
+  get changeUnderWay(): RoleChange | undefined {
+    return this.#lock.holder;
   }
 
   /** @throws ShiplogError `promotion-under-way` while another change runs. */
-  async exclusively<Value>(what: string, work: () => Promise<Value>): Promise<Value> {
-    if (this.#change !== undefined) throw this.busyWith(this.#change);
-    this.#change = what;
-    try {
-      return await work();
-    } finally {
-      this.#change = undefined;
-    }
+  exclusively<Value>(change: RoleChange, work: () => Promise<Value>): Promise<Value> {
+    return this.#lock.run(change, work);
   }
 
-  /** Names the node, since it is read elsewhere too: by whoever asked another one for a promise. */
-  busyWith(change: string): ShiplogError {
+  /** Like `exclusively`, but waits a few seconds if the search for the primary holds the lock. */
+  exclusivelySoon<Value>(change: RoleChange, work: () => Promise<Value>): Promise<Value> {
+    return this.#lock.runAfterSearch(change, work);
+  }
+
+  /** The message names this node, because the target of a promotion shows it, too. */
+  busyWith({ activity }: RoleChange): ShiplogError {
     const { name, url } = this.#host.peerState();
-    return new ShiplogError('promotion-under-way', `${name} (${url}) is busy ${change}; try again in a moment`, { retryAfterS: 1 });
-  }
-
-  /** Like `exclusively`, for what has to happen: waits for its turn, a few times. */
-  async exclusivelySoon<Value>(what: string, work: () => Promise<Value>): Promise<Value> {
-    while (this.#change === 'looking for the primary') await this.#round;
-    return this.exclusively(what, work);
+    const message = `${name} (${url}) is busy ${activity}; try again in a moment`;
+    return new ShiplogError('promotion-under-way', message, { retryAfterS: 1 });
   }
 
   // ——— what others ask ———
@@ -527,7 +526,8 @@ export class Failover {
     const { clusterId, promise: wanted, isForced } = content;
     const promise = parsePromise(wanted);
     if (promise.targetNodeId === this.#host.nodeId) throw new ShiplogError('duplicate-node', 'this node has asked itself: the member that it looks for is somewhere else');
-    return this.exclusivelySoon(`promising itself to ${promise.targetUrl}`, async () => {
+    const activity = `promising itself to ${promise.targetUrl}`;
+    return this.exclusivelySoon({ kind: 'other', activity }, async () => {
       const own = this.#host.peerState();
       if (clusterId !== own.clusterId) throw new ShiplogError('other-cluster', `this node belongs to cluster ${own.clusterId}, the promotion to ${isId(clusterId) ? clusterId : 'none'}`);
       if (!this.#book.promises.some(({ epoch }) => epoch.id === promise.epoch.id)) {
@@ -560,7 +560,7 @@ export class Failover {
   async #serveWithdraw(content: Readonly<Record<string, unknown>>): Promise<TransportResponse> {
     const { epoch, nodeId } = content;
     if (!isEpochRef(epoch) || !isId(nodeId)) throw new ShiplogError('bad-request', 'a withdrawal names an epoch and the target');
-    await this.exclusivelySoon('ending a promise', async () => {
+    await this.exclusivelySoon({ kind: 'other', activity: 'ending a promise' }, async () => {
       const promise = this.#book.promises.find((each) => each.epoch.id === epoch.id && each.targetNodeId === nodeId);
       if (promise !== undefined) await this.giveUp(promise);
     });
@@ -572,7 +572,8 @@ export class Failover {
     const state = parsePeerState(target);
     if (!isEpochRef(epoch)) throw new ShiplogError('bad-request', 'a handover names the next epoch');
     const nextEpoch = { number: epoch.number, id: epoch.id };
-    const end = await this.exclusivelySoon(`handing over to ${state.url}`, async () => {
+    const activity = `handing over to ${state.url}`;
+    const end = await this.exclusivelySoon({ kind: 'other', activity }, async () => {
       const own = this.#host.peerState();
       const refuse = (why: string): never => {
         throw new ShiplogError('promotion-refused', `${own.name} (${own.url}) ${why}`);

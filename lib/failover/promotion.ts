@@ -16,6 +16,7 @@ import { deadlineAfter, sleep } from '../env/clock.ts';
 import { DiskFullError } from '../env/disk.ts';
 import { randomId } from '../env/random.ts';
 import type { Member } from '../replication/member-list.ts';
+import type { RoleChange } from './change-lock.ts';
 import type { FailoverHost } from './failover-host.ts';
 import type { Failover } from './failover.ts';
 import { type PeerState, forgetfulTargets, parsePeerState } from './peer-state.ts';
@@ -31,7 +32,7 @@ type Asked = Pick<PromotionFacts, 'members' | 'answers' | 'newcomers'>;
 
 const ASK_AGAIN_MS = 100;
 
-const PROMOTING = 'promoting itself';
+const PROMOTING: RoleChange = { kind: 'promotion', activity: 'promoting itself' };
 
 const RISK: Readonly<Record<PromotionKind, number>> = { none: 0, switchover: 1, failover: 2, forced: 3 };
 const WORDS: Readonly<Record<PromotionKind, string>> = { none: 'no change', switchover: 'a switchover', failover: 'a failover', forced: 'a forced failover' };
@@ -70,7 +71,7 @@ export class Promotion {
 
   async #plan(): Promise<JudgedPromotion> {
     // What can be seen in the middle of another promotion of this node is no reason for anything: that one decides.
-    const isUnderWay = this.#failover.changeUnderWay === PROMOTING;
+    const isUnderWay = this.#failover.changeUnderWay?.kind === 'promotion';
     const judged = await this.#judgeAfterSilence();
     if (!isUnderWay || judged.plan.refusal === null) return judged;
     return { ...judged, plan: { ...judged.plan, refusal: this.#refusalFrom(this.#failover.busyWith(PROMOTING)) } };

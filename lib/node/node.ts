@@ -342,7 +342,10 @@ export class Node implements NodeApi {
 
   async rejoin(): Promise<void> {
     const { state, engine } = this.#core;
-    if (state === 'following' && engine?.tableWatch.finding?.isSound === false) return this.#failover.exclusivelySoon('replacing its table', () => this.#replacement.replaceTable());
+    if (state === 'following' && engine?.tableWatch.finding?.isSound === false) {
+      const change = { kind: 'other', activity: 'replacing its table' } as const;
+      return this.#failover.exclusivelySoon(change, () => this.#replacement.replaceTable());
+    }
     if (state !== 'diverged' || engine === undefined) throw new ShiplogError('bad-request', `this node is ${state}: it needs no rejoin`);
     this.#core.isRejoinAllowed = true;
     this.#core.apply('rejoin-allowed');

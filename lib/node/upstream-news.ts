@@ -120,7 +120,7 @@ export class UpstreamNews implements UpstreamListener {
     const mayChange = (): boolean => core.state === 'following' && core.upstreamUrl === url && this.#failover.changeUnderWay === undefined;
     // Else it asks again, and comes back here.
     if (isOwn || !mayChange()) return this.#failover.wake();
-    await this.#failover.exclusively('taking another id', async () => {
+    await this.#failover.exclusively({ kind: 'other', activity: 'taking another id' }, async () => {
       const { followsPrimary } = core.directory.identity;
       await core.becomeAnother(`${url} says: ${message}`);
       await core.setUpstream(url, followsPrimary);
