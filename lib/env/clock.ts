@@ -1,12 +1,15 @@
 /**
  * Time, as the rest of the program may see it. Time-outs use the monotonic side only; wall-clock
- * time is data (it is written down and shown), and the only sign that a machine was suspended.
+ * time is data (it is written down and shown). The monotonic clock stands still while the machine is
+ * suspended: see `SuspendDetector`.
  */
 export interface Clock {
   /** Milliseconds, fractional, since some fixed moment; never goes back. */
   monotonicMs(): number;
   /** Unix time in whole milliseconds; may jump. */
   wallMs(): number;
+  /** Milliseconds since the machine booted, suspends included. Slow to read, and may be a second coarse. */
+  sinceBootMs(): number;
   /** Calls back once, not before `delayMs` have passed. A timer never keeps a process alive. */
   setTimer(delayMs: number, callback: () => void): Timer;
   /** Calls back after the I/O that is ready now: the way to give up the event loop for one turn. */

@@ -20,6 +20,10 @@ export class PacedClock implements Clock {
     return this.#clock.wallMs();
   }
 
+  sinceBootMs(): number {
+    return this.#clock.sinceBootMs();
+  }
+
   setTimer(delayMs: number, callback: () => void): Timer {
     let isCancelled = false;
     const timer = this.#clock.setTimer(delayMs, () => {

@@ -1,3 +1,4 @@
+import { uptime } from 'node:os';
 import type { Clock, Timer } from './clock.ts';
 
 /** Node's timers overflow beyond this and would fire at once. */
@@ -13,6 +14,10 @@ export class RealClock implements Clock {
 
   wallMs(): number {
     return Date.now();
+  }
+
+  sinceBootMs(): number {
+    return uptime() * 1_000;
   }
 
   setTimer(delayMs: number, callback: () => void): Timer {

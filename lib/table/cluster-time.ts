@@ -4,11 +4,13 @@
  *
  * Where the primary's clock is set, or a new primary has another time, the difference is made up by a hundredth of what passes: keys live
  * a hundredth longer or shorter for a while, and none expire all at once.
+ *
+ * A suspend of the machine is time that has really passed, so it counts in full and at once.
  */
-import type { Clock } from '../env/clock.ts';
+import { type SuspendClock, SuspendDetector } from '../env/suspend-detector.ts';
 
 export interface ClusterTimeOptions {
-  readonly clock: Pick<Clock, 'monotonicMs' | 'wallMs'>;
+  readonly clock: SuspendClock;
   /** Is this node the primary? */
   readonly leads: () => boolean;
   /** So far was this node's clock ahead of the time of the cluster when the node ran last. Default: 0. */
@@ -24,6 +26,7 @@ const LATE_MS_MAX = 15_000;
 
 export class ClusterTime {
   readonly #options: ClusterTimeOptions;
+  readonly #suspends: SuspendDetector;
   #ms: number;
   /** Of this node's monotonic clock, when it was `#ms`. */
   #atMs: number;
@@ -31,11 +34,14 @@ export class ClusterTime {
   #aheadMs = 0;
   /** False while this node only has its own clock to go by. */
   #isKnown = false;
+  /** The monotonic time until which heartbeats from before the last suspend may still arrive. */
+  #wakingUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ClusterTimeOptions) {
     this.#options = options;
     this.#ms = options.clock.wallMs() - (options.clockAheadMs ?? 0);
     this.#atMs = options.clock.monotonicMs();
+    this.#suspends = new SuspendDetector(options.clock);
   }
 
   /** In whole milliseconds since 1970. */
@@ -58,6 +64,9 @@ export class ClusterTime {
   hear(primaryMs: number): void {
     this.#advance();
     const isOwnGuess = !this.#isKnown;
+    // A heartbeat that waited in a socket during a suspend would bring expired keys back.
+    const isWaking = this.#atMs < this.#wakingUntilMs;
+    if (!isOwnGuess && isWaking && primaryMs < this.#ms) return;
     this.#isKnown = true;
     this.#aheadMs = Math.max(0, this.#ms - primaryMs);
     // One that was long on its way says too little, and the next ones correct it. None is so late that it explains more than that.
@@ -75,6 +84,12 @@ export class ClusterTime {
   #advance(): void {
     const { clock, leads } = this.#options;
     const atMs = clock.monotonicMs();
+    const wallMs = clock.wallMs();
+    const suspendedMs = this.#suspends.takeSuspendedMs(atMs, wallMs);
+    if (suspendedMs > 0) {
+      this.#ms += suspendedMs;
+      this.#wakingUntilMs = atMs + LATE_MS_MAX;
+    }
     const passedMs = atMs - this.#atMs;
     if (passedMs <= 0) return;
     this.#atMs = atMs;
@@ -82,7 +97,7 @@ export class ClusterTime {
     if (leads()) {
       this.#isKnown = true;
       this.#aheadMs = 0;
-      const missingMs = clock.wallMs() - this.#ms;
+      const missingMs = wallMs - this.#ms;
       // A clock tells whole milliseconds: within one, it agrees.
       if (Math.abs(missingMs) > 1) this.#ms += Math.sign(missingMs) * Math.min(Math.abs(missingMs), PRIMARY_SHARE * passedMs);
     } else if (this.#aheadMs > 0) {

@@ -77,6 +77,7 @@ function withoutForcedEnd(environment: Environment): Environment {
     clock: {
       monotonicMs: () => clock.monotonicMs(),
       wallMs: () => clock.wallMs(),
+      sinceBootMs: () => clock.sinceBootMs(),
       setTimer: (delayMs, callback) => (delayMs === LIMITS.cleanStopMs ? { cancel: () => {} } : clock.setTimer(delayMs, callback)),
       defer: (callback) => clock.defer(callback),
     },

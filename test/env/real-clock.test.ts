@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { spawnSync } from 'node:child_process';
+import { uptime } from 'node:os';
 import { fake, spy, stub, useFakeTimers } from 'sinon';
 import { nextTurn, sleep } from '../../lib/env/clock.ts';
 import { RealClock } from '../../lib/env/real-clock.ts';
@@ -11,6 +12,11 @@ describe('RealClock', () => {
   it('tells Unix time in whole milliseconds', () => {
     expect(Number.isInteger(clock.wallMs())).to.equal(true);
     expect(Math.abs(clock.wallMs() - Date.now())).to.be.lessThan(1_000);
+  });
+
+  it('tells the time since boot in milliseconds', () => {
+    const beforeMs = uptime() * 1_000;
+    expect(clock.sinceBootMs()).to.be.within(beforeMs, uptime() * 1_000);
   });
 
   it('never goes back', () => {

@@ -283,6 +283,7 @@ for (const { of, asked } of WAYS) describe(of, () => {
         clock: {
           monotonicMs: () => clock.monotonicMs(),
           wallMs: () => clock.wallMs(),
+          sinceBootMs: () => clock.sinceBootMs(),
           defer: (callback) => clock.defer(callback),
           setTimer: (_delayMs, callback) => {
             fireConnectTimer = callback;

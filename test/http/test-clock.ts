@@ -10,6 +10,10 @@ export class RunningClock implements Clock {
     return Date.now();
   }
 
+  sinceBootMs(): number {
+    return this.monotonicMs();
+  }
+
   setTimer(delayMs: number, callback: () => void): Timer {
     const timeout = setTimeout(callback, delayMs).unref();
     return { cancel: () => clearTimeout(timeout) };
@@ -35,6 +39,10 @@ export class ManualClock implements Clock {
 
   wallMs(): number {
     return this.#nowMs;
+  }
+
+  sinceBootMs(): number {
+    return this.monotonicMs();
   }
 
   setTimer(delayMs: number, callback: () => void): Timer {

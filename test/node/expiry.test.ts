@@ -124,6 +124,24 @@ describe('a key that expires', () => {
     await cluster.stopAll();
   });
 
+  it('has expired after a suspend, and new deadlines lie ahead, also after a restart', async () => {
+    const { cluster, primary, replica } = await MemoryCluster.pair();
+    const { clock } = cluster;
+    await clock.until(setFor(primary, 'session', 30 * 60_000));
+    await clock.untilTrue(() => replica.get('session') === 'v');
+    clock.suspend(8 * HOUR_MS);
+    expect([primary.get('session'), replica.get('session')]).to.deep.equal([undefined, undefined]);
+    await clock.advance(5_000);
+    for (const machine of [replica, primary]) {
+      await machine.stop();
+      await machine.start();
+      expect(machine.get('session'), machine.name).to.equal(undefined);
+      await clock.until(setFor(primary, 'new', HOUR_MS));
+      expect(primary.node.read('new')!.expiresAtMs).to.be.closeTo(clock.wallMs() + HOUR_MS, 1_000);
+    }
+    await cluster.stopAll();
+  });
+
   it('has expired after a time in which no node ran', async () => {
     const cluster = new MemoryCluster();
     const primary = cluster.machine('primary');

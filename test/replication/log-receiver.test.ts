@@ -161,6 +161,7 @@ describe('LogReceiver', () => {
     const clock: Clock = {
       monotonicMs: () => turns / 4,
       wallMs: () => turns / 4,
+      sinceBootMs: () => turns / 4,
       setTimer: (delayMs, callback) => {
         if (delayMs > 100) return environment.clock.setTimer(delayMs, callback);
         return environment.clock.setTimer(0, () => {

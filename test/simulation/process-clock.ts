@@ -31,6 +31,10 @@ export class ProcessClock implements Clock {
     return this.#base.wallMs() + this.#wallOffsetMs();
   }
 
+  sinceBootMs(): number {
+    return this.#base.sinceBootMs() * this.#rate;
+  }
+
   setTimer(delayMs: number, callback: () => void): Timer {
     if (this.#isOver) return { cancel: () => {} };
     const due: Due = { callback, isCancelled: false };

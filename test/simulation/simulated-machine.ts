@@ -158,6 +158,7 @@ export class SimulatedMachine {
     const clock: NodeOptions['environment']['clock'] = {
       monotonicMs: () => this.#world.clock.monotonicMs(),
       wallMs: () => this.#world.clock.wallMs(),
+      sinceBootMs: () => this.#world.clock.sinceBootMs(),
       setTimer: (delayMs, callback) => this.#incarnation!.clock.setTimer(delayMs, callback),
       defer: (callback) => this.#incarnation?.clock.defer(callback),
     };

@@ -16,6 +16,7 @@ interface PendingTimer {
 export class FakeClock implements Clock {
   #nowMs = 0;
   #wallOffsetMs = 1_700_000_000_000;
+  #suspendedMs = 0;
   #order = 0;
   readonly #timers = new TimerHeap();
   #deferred: (() => void)[] = [];
@@ -26,6 +27,10 @@ export class FakeClock implements Clock {
 
   wallMs(): number {
     return Math.floor(this.#wallOffsetMs + this.#nowMs);
+  }
+
+  sinceBootMs(): number {
+    return this.#nowMs + this.#suspendedMs;
   }
 
   setTimer(delayMs: number, callback: () => void): Timer {
@@ -47,6 +52,12 @@ export class FakeClock implements Clock {
   /** Sets the wall clock forward or back, as an operator or a time server would. Timers don't notice. */
   jumpWall(byMs: number): void {
     this.#wallOffsetMs += byMs;
+  }
+
+  /** Suspends the machine: the wall clock and the time since boot go on, the monotonic clock does not. */
+  suspend(forMs: number): void {
+    this.#wallOffsetMs += forMs;
+    this.#suspendedMs += forMs;
   }
 
   /** Lets happen what needs no time: promises, and what was deferred. */
@@ -110,6 +121,7 @@ export class FakeClock implements Clock {
     return {
       monotonicMs: () => this.monotonicMs(),
       wallMs: () => this.wallMs(),
+      sinceBootMs: () => this.sinceBootMs(),
       setTimer: (delayMs, callback) => this.setTimer(delayMs, whileAlive(callback)),
       defer: (callback) => this.defer(whileAlive(callback)),
       end: () => {

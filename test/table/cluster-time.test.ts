@@ -74,6 +74,49 @@ describe('the time of the cluster', () => {
     }
   });
 
+  for (const role of ['primary', 'replica'] as const) {
+    it(`counts a suspend of a ${role} at once, and only once`, async () => {
+      const { clock, time } = timeOf(role);
+      time.hear(clock.wallMs());
+      clock.suspend(8 * HOUR_MS);
+      expect(time.nowMs()).to.equal(clock.wallMs());
+      await clock.advance(1_000);
+      expect(time.nowMs()).to.equal(clock.wallMs());
+      expect(time.clockAheadMs).to.equal(0);
+    });
+  }
+
+  it('counts only the suspend where the clock is also set forward', () => {
+    const { clock, time } = timeOf('primary');
+    const beganMs = time.nowMs();
+    clock.suspend(HOUR_MS);
+    clock.jumpWall(5 * HOUR_MS);
+    expect(time.nowMs()).to.equal(beganMs + HOUR_MS);
+    clock.jumpWall(HOUR_MS);
+    expect(time.nowMs()).to.equal(beganMs + HOUR_MS);
+  });
+
+  it('is not put back by a heartbeat from before a suspend', async () => {
+    const { clock, time } = timeOf('replica');
+    const beganMs = clock.wallMs();
+    time.hear(beganMs);
+    clock.suspend(8 * HOUR_MS);
+    time.hear(beganMs);
+    await clock.advance(HOUR_MS);
+    expect(time.nowMs()).to.equal(clock.wallMs());
+  });
+
+  it('returns to the time of a primary that has not counted the suspend', async () => {
+    const { clock, time } = timeOf('replica');
+    const beganMs = clock.wallMs();
+    time.hear(beganMs);
+    clock.suspend(8 * HOUR_MS);
+    time.hear(beganMs);
+    await clock.advance(20_000);
+    time.hear(beganMs + 20_000);
+    expect(time.nowMs()).to.equal(beganMs + 20_000);
+  });
+
   it('is never before what is in the log', () => {
     const { clock, time } = timeOf('primary');
     time.hasBeen(clock.wallMs() + 5_000);

@@ -97,6 +97,10 @@ export class StandingClock implements Clock {
     return this.wall;
   }
 
+  sinceBootMs(): number {
+    return this.monotonicMs();
+  }
+
   setTimer(): Timer {
     throw new Error('the log sets no timers');
   }
