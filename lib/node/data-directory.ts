@@ -229,6 +229,16 @@ export class DataDirectory {
     await this.#removeOtherGenerations('info');
   }
 
+  /**
+   * Leaves the directory without data; `newGeneration` removes the files. The role must be `replica` on the
+   * disk already, because a start refuses any other directory that lacks CURRENT.
+   */
+  async dropCurrent(): Promise<void> {
+    this.#current = undefined;
+    await this.#disk.remove(`${this.path}/${CURRENT_FILE}`);
+    await this.#disk.syncDirectory(this.path);
+  }
+
   async #removeOtherGenerations(logLevel: 'debug' | 'info'): Promise<void> {
     for (const name of await this.#generationNames()) {
       if (name === this.#current?.generation.name || this.#current?.kept.includes(name) === true) continue;

@@ -2,7 +2,8 @@
  * One node, put together:
  *
  *   what it is          node-core: its role, whom it follows, and the generation that is open (open-generation)
- *   what changes that   recovery (a start), upstream-news (who is followed), role-changes (failover), data-replacement (a snapshot)
+ *   what changes that   recovery (a start), upstream-news (who is followed), role-changes (failover), data-replacement (a snapshot),
+ *                       restored-primary (one backup on two machines)
  *   what clients ask    data-service: reads, writes, positions; watches
  *   what nodes ask      the log's sender, snapshots, failover
  *   what it says        node-report: status, health, metrics
@@ -41,6 +42,7 @@ import { NodeCore } from './node-core.ts';
 import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
 import { NodeReport } from './node-report.ts';
 import { Recovery } from './recovery.ts';
+import { RestoredPrimary } from './restored-primary.ts';
 import { RoleChanges } from './role-changes.ts';
 import { StepReads } from './step-reads.ts';
 import { UpstreamNews } from './upstream-news.ts';
@@ -60,6 +62,7 @@ export class Node implements NodeApi {
   readonly #roleChanges: RoleChanges;
   readonly #recovery: Recovery;
   readonly #failover: Failover;
+  readonly #restored: RestoredPrimary;
   readonly #news: UpstreamNews;
   readonly #report: NodeReport;
   readonly #writeProbe: WriteProbe;
@@ -106,6 +109,7 @@ export class Node implements NodeApi {
     this.#roleChanges = new RoleChanges(this.#core, this.#replacement);
     this.#recovery = new Recovery(this.#core, this.#roleChanges);
     this.#failover = new Failover(this.#roleChanges, book);
+    this.#restored = new RestoredPrimary(this.#core, this.#failover);
     this.#news = new UpstreamNews(this.#core, this.#failover);
     this.#report = new NodeReport(this.#core, this.step, this.#replacement, this.#failover, this.#snapshots);
     this.#writeProbe = new WriteProbe({ disk: environment.disk, clock: environment.clock, directory: directory.path });
@@ -155,6 +159,7 @@ export class Node implements NodeApi {
     const { fence } = directory.identity;
     if (this.#core.state !== 'starting' || this.#begin === undefined) return;
     if (this.#begin === 'recovered-without-data') this.#begin = await this.#recovery.beginWithoutData();
+    else if (fence === null && (await this.#restored.yieldAtStart())) this.#begin = 'recovered-without-data';
     if (this.#core.state !== 'starting') return;
     if (fence !== null) this.#core.apply(fence.kind === 'diverged' ? 'history-diverged' : 'superseded');
     else if (this.#begin !== 'recovered-as-primary') this.#core.apply(this.#begin);
@@ -163,6 +168,7 @@ export class Node implements NodeApi {
     // Whose copy it was is settled, as far as anybody can tell.
     await this.#core.ifThereIsRoom('note that this data directory is in use', () => directory.own(environment.clock.wallMs()));
     this.#failover.start();
+    this.#restored.start();
   }
 
   async #beginAsPrimary(): Promise<void> {
@@ -411,6 +417,7 @@ export class Node implements NodeApi {
     await endInTurn([
       // A commit that waits for room which may never come must not hold up the end.
       () => this.#core.engine?.beginClose(),
+      () => this.#restored.stop(),
       () => this.#failover.stop(),
       () => this.#replacement.stop(),
       () => this.#core.upstream.stop(),

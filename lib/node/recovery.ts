@@ -9,6 +9,7 @@ import type { RoleEvent } from '../role/role-machine.ts';
 import { LossMark } from './loss-mark.ts';
 import type { NodeCore } from './node-core.ts';
 import { findNodeId, findUpstream, findUpstreamOfFirst } from './peer-search.ts';
+import { isRestoredWithFollow } from './restored-primary.ts';
 import type { RoleChanges } from './role-changes.ts';
 import { type StartPlan, planStart } from './start-plan.ts';
 
@@ -39,9 +40,14 @@ export class Recovery {
     const damage = await this.#findCopyDamage();
     if (damage !== undefined) return this.#replaceCopy(plan, damage);
     switch (plan.kind) {
-      case 'open-primary':
-        if (plan.isFollowIgnored) logger.warn('this data directory is a primary\'s: follow in the configuration is ignored');
-        return this.#openAsPrimary();
+      case 'open-primary': {
+        const begin = await this.#openAsPrimary();
+        // A restored primary decides about `follow` when its port is open.
+        if (plan.isFollowIgnored && !isRestoredWithFollow(this.#core)) {
+          logger.warn('this data directory is a primary\'s: follow in the configuration is ignored');
+        }
+        return begin;
+      }
       case 'open-replica':
         return this.#openAsReplica(plan.upstreamUrl);
       case 'open-seeded':

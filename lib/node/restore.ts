@@ -15,7 +15,8 @@ export interface RestoredDirectory {
 
 /**
  * All rows and positions of the snapshot stay; the cluster id is new, so that no node of the old
- * cluster takes the new one for its own. The node that starts on the directory is a primary.
+ * cluster takes the new one for its own. The node that starts on the directory is a primary,
+ * unless `follow` names another node that was restored from the same snapshot: see `RestoredPrimary`.
  * @throws ShiplogError `data-directory-invalid` where the directory holds data, or the file is no sound snapshot.
  */
 export async function restoreDirectory(snapshotPath: string, path: string, env: { environment: Environment; logger: Logger }): Promise<RestoredDirectory> {
