@@ -503,7 +503,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a replica counts its lease from when it came, not from when it asked',
     edits: [{ file: 'replication/step-lease.ts', from: 'this.#coming = { start, lsn };', to: 'this.#coming = { start: startNow(this.#clock), lsn };' }],
     plan: { ...IN_STEP, operations: FEW, networkMs: 40, actions: [['rejoin', 1]] },
-    caughtAt: 1,
+    caughtAt: 4,
   },
   {
     name: 'lease-not-waited-for',
@@ -511,7 +511,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'writes wait for a replica that is silent until half of its lease is over',
     edits: [{ file: 'replication/step-lease.ts', from: 'const deadlineMs = this.#clock.monotonicMs() + LEASE_MS * (1 + DRIFT_MAX);', to: 'const deadlineMs = this.#clock.monotonicMs() + LEASE_MS / 2;' }],
     plan: { ...IN_STEP, operations: FEW },
-    caughtAt: 3,
+    caughtAt: 2,
   },
   {
     name: 'lease-without-its-position',
@@ -519,7 +519,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a replica is in step before it shows what was answered before its lease',
     edits: [{ file: 'replication/step-lease.ts', from: '|| shownLsn < this.#coming.lsn', to: '|| shownLsn < 0' }],
     plan: { ...IN_STEP, operations: FEW },
-    caughtAt: 12,
+    caughtAt: 1,
   },
   {
     name: 'cut-off-primary-is-sure',
