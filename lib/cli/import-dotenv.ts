@@ -5,8 +5,8 @@ import type { KeyValue } from './import-records.ts';
 /** An assignment, whose value may be quoted and then have several lines; or a line that has none. */
 const ENTRY = /[^\S\n]*(?:(?:export[^\S\n]+)?([\w.-]+)[^\S\n]*=([^\S\n]*(?:"[^"]*"|'[^']*'|`[^`]*`|(?!["'`])[^\n]*))[^\S\n]*(?:#[^\n]*)?|#[^\n]*|)(?:\n|$)/y;
 
-/** To some programs a comment begins there, to others it is a part of the value, such as of a password. */
-const AMBIGUOUS = /^\s*[^\s"'`#][^#]*(?<!\s)#/;
+/** A # with no space before it begins a comment for Node.js, and is a part of the value for a shell. */
+const AMBIGUOUS = /^(?:\s*(?:"[^"]*"|'[^']*'|`[^`]*`)|(?!\s*["'`])[^#]*(?<!\s))#/;
 
 /** Node.js reads the values, but passes over what it does not understand. @throws ShiplogError `bad-request` naming a line that is no assignment. */
 export function dotenvEntries(text: string): readonly KeyValue[] {
@@ -19,7 +19,14 @@ export function dotenvEntries(text: string): readonly KeyValue[] {
     if (match === null) throw new ShiplogError('bad-request', `line ${lineAt(index)} of the dotenv file is not like NAME=value, or has a quotation mark too few or too many`);
     const [, key, value] = match;
     if (key === undefined) continue;
-    if (AMBIGUOUS.test(value!)) throw new ShiplogError('bad-request', `line ${lineAt(index)} of the dotenv file has a # within its value: put the value in quotation marks, or a space before a comment`);
+    const afterEqualsSign = match[0].slice(match[0].indexOf('=') + 1);
+    if (AMBIGUOUS.test(afterEqualsSign)) {
+      throw new ShiplogError(
+        'bad-request',
+        `line ${lineAt(index)} of the dotenv file has a # within its value: ` +
+          'put the value in quotation marks, or a space before a comment',
+      );
+    }
     entries.push({ key, value: parseEnv(`VALUE=${value}`)['VALUE'] });
   }
   return entries;

@@ -40,7 +40,7 @@ const SIGNATURES: readonly (readonly [signature: string, hint: string])[] = [
   ['BZh91AY&SY', 'this is compressed with bzip2: bzcat FILE | shiplog import'],
   ['PK\x03\x04', 'this is a ZIP archive or a spreadsheet: unpack it, or save the sheet as CSV with the columns key and value'],
   ['SQLite format 3\0', 'this is a SQLite file. If it is a backup of Shiplog, make a new cluster of it: shiplog snapshot restore FILE DATA-DIRECTORY'],
-  ['REDIS00', `this is a Redis dump. Import the strings of the running Redis: redis-cli --scan | while IFS= read -r key; do jq -nc --arg key "$key" --argjson value "$(redis-cli --json get "$key")" '{$key, $value}'; done | shiplog import`],
+  ['REDIS00', "this is a Redis dump, which Shiplog can't import"],
   ['\xff\xfe', UTF16_HINT],
   ['\xfe\xff', UTF16_HINT],
 ];
@@ -49,7 +49,10 @@ const VALUES_AS_TEXT = 'value: (.value | if type == "string" then . else tojson 
 export const OBJECT_OF_OTHERS_HINT = `to store other values as JSON, use: jq -c 'to_entries[] | {key, ${VALUES_AS_TEXT}}' FILE | shiplog import`;
 const ETCD: ForeignFormat = { kind: 'foreign', hint: 'this is an export of etcd, with keys and values in base64: add --format etcd' };
 const CONSUL: ForeignFormat = { kind: 'foreign', hint: 'this is an export of Consul, with values in base64: add --format consul' };
-const REDIS_LINES: ForeignFormat = { kind: 'foreign', hint: `this is an export of redis-dump. To store its strings, and other types as JSON, use: jq -c '{key, ${VALUES_AS_TEXT}}' FILE | shiplog import` };
+const REDIS_LINES: ForeignFormat = {
+  kind: 'foreign',
+  hint: "this is an export of redis-dump, which Shiplog can't import",
+};
 const DOTENV: ImportFormat = { kind: 'foreign', hint: 'this looks like a dotenv file: add --format dotenv' };
 const YAML: ImportFormat = { kind: 'foreign', hint: `this looks like YAML: yq -o json FILE | jq -c 'to_entries[] | {key, ${VALUES_AS_TEXT}}' | shiplog import (Debian's yq has no "-o json": leave that out, and write \`yq .\`)` };
 const TABLE_WITHOUT_HEADER: ImportFormat = { kind: 'foreign', hint: 'this looks like a table: its first line has to name the columns key and value, and no others' };

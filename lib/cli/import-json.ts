@@ -1,11 +1,11 @@
 /** Cuts JSON into pieces that are small enough to be parsed, as it arrives. */
 import { ShiplogError } from '../base/errors.ts';
-import { LIMITS } from '../base/limits.ts';
+import { KIB, LIMITS } from '../base/limits.ts';
 
 /**
  * - `members`: the members of an object, each as `"name": value`
  * - `documents`: objects that follow one another, or are the elements of an array
- * - `one-array`: the elements of an array; what follows it is not read
+ * - `one-array`: the elements of an array; the text after it is returned
  */
 export type JsonContainer = 'members' | 'documents' | 'one-array';
 
@@ -13,15 +13,20 @@ export type JsonContainer = 'members' | 'documents' | 'one-array';
  * The text of each piece; for each chunk those that end in it.
  * @throws ShiplogError `bad-json` where the end is missing, or something follows it.
  */
-export async function* jsonPieces(text: AsyncIterable<string>, container: JsonContainer): AsyncGenerator<readonly string[], void> {
+export async function* jsonPieces(
+  text: AsyncIterable<string>,
+  container: JsonContainer,
+): AsyncGenerator<readonly string[], string> {
   const splitter = new JsonSplitter(container);
   for await (const chunk of text) yield splitter.split(chunk);
-  splitter.end();
+  return splitter.end();
 }
 
 /** What can change the state outside a string, and inside. */
 const OUTSIDE = /["{}[\],]/g;
 const INSIDE = /["\\]/g;
+
+const TAIL_LENGTH_MAX = 64 * KIB;
 
 class JsonSplitter {
   /** Of the brackets whose content is cut. */
@@ -35,6 +40,8 @@ class JsonSplitter {
   #rest = '';
   readonly #isOnlyOne: boolean;
   #isDone = false;
+  /** The start of the text after the array, for `one-array`. */
+  #tail = '';
   /** A comma came, so that another piece has to follow. */
   #isPieceDue = false;
 
@@ -45,7 +52,10 @@ class JsonSplitter {
 
   split(chunk: string): readonly string[] {
     const pieces: string[] = [];
-    if (this.#isDone) return pieces;
+    if (this.#isDone) {
+      if (this.#tail.length < TAIL_LENGTH_MAX) this.#tail += chunk;
+      return pieces;
+    }
     let from = 0;
     let index = 0;
     if (this.#isEscaped && chunk !== '') {
@@ -94,6 +104,7 @@ class JsonSplitter {
         this.#isPieceDue = false;
         if (!this.#isOnlyOne) continue;
         this.#isDone = true;
+        this.#tail = chunk.slice(index);
         return pieces;
       }
     }
@@ -102,9 +113,10 @@ class JsonSplitter {
     return pieces;
   }
 
-  end(): void {
+  end(): string {
     if (this.#depth > 0) throw new ShiplogError('bad-json', 'the JSON ends before its last bracket is closed: is the file complete?');
     if (this.#rest.trim() !== '') throw unexpected();
+    return this.#tail;
   }
 }
 

@@ -1,10 +1,12 @@
 /** Turns what a file holds into the records that `/import` takes, one a line. */
-import { isUtf8 } from 'node:buffer';
 import { ShiplogError, messageOf } from '../base/errors.ts';
 import { MIB } from '../base/limits.ts';
+import { ChoiceNeededError, type ReadContext } from './import-choices.ts';
 import { dotenvEntries } from './import-dotenv.ts';
-import { HEAD_BYTES_MAX, type ImportFormat, OBJECT_OF_OTHERS_HINT, foreignFormatOf } from './import-format.ts';
+import { type ForeignEntry, consulEntryOf, etcdEntryOf, etcdPieces, recordOf } from './import-foreign.ts';
+import { type ImportFormat, OBJECT_OF_OTHERS_HINT, foreignFormatOf } from './import-format.ts';
 import { jsonPieces } from './import-json.ts';
+import { withCsvQuoting } from './import-quotes.ts';
 import { tableRows } from './import-table.ts';
 
 export interface KeyValue {
@@ -21,18 +23,27 @@ export type RecordFormat = Exclude<ImportFormat, { kind: 'lines' | 'foreign' }> 
 const DOTENV_LENGTH_MAX = 16 * MIB;
 
 /** The lines of the records in `text`, in their order. @throws ShiplogError naming a record that can't be read, after all before it. */
-export async function* recordLines(text: AsyncIterable<string>, format: RecordFormat): AsyncGenerator<Uint8Array, void> {
+export async function* recordLines(
+  text: AsyncIterable<string>,
+  format: RecordFormat,
+  context: ReadContext,
+): AsyncGenerator<Uint8Array, void> {
   let count = 0;
-  for await (const batch of recordsOf(text, format)) {
+  for await (const batch of recordsOf(text, format, context)) {
     let lines = '';
     let failure: ShiplogError | undefined;
     try {
       for (const record of batch) {
-        lines += `${JSON.stringify(record)}\n`;
+        // A record that is left out becomes an empty line, so that the node still counts it.
+        lines += record === undefined ? '\n' : `${JSON.stringify(record)}\n`;
         count += 1;
       }
     } catch (error) {
-      failure = new ShiplogError('bad-request', `record ${count + 1}: ${messageOf(error)}`, { cause: error });
+      const message = `record ${count + 1}: ${messageOf(error)}`;
+      failure =
+        error instanceof ChoiceNeededError
+          ? new ChoiceNeededError(message, error.suggestion)
+          : new ShiplogError('bad-request', message, { cause: error });
     }
     if (lines !== '') yield Buffer.from(lines);
     if (failure !== undefined) throw failure;
@@ -40,18 +51,22 @@ export async function* recordLines(text: AsyncIterable<string>, format: RecordFo
 }
 
 /** In batches, as they arrive; a record is read when it is its turn, so that one that is wrong holds back none before it. */
-function recordsOf(text: AsyncIterable<string>, format: RecordFormat): AsyncIterable<Iterable<unknown>> {
+function recordsOf(
+  text: AsyncIterable<string>,
+  format: RecordFormat,
+  context: ReadContext,
+): AsyncIterable<Iterable<unknown>> {
   switch (format.kind) {
     case 'documents':
       return converted(jsonPieces(text, 'documents'), documentOf);
     case 'object':
       return converted(jsonPieces(text, 'members'), memberOf);
     case 'table':
-      return tableRows(text, format);
+      return tableRows(withCsvQuoting(text, format, context), format);
     case 'consul':
-      return converted(jsonPieces(text, 'documents'), consulRecordOf);
+      return converted(jsonPieces(text, 'documents'), foreignConverter(consulEntryOf, context));
     case 'etcd':
-      return converted(jsonPieces(fromEtcdEntries(text), 'one-array'), etcdRecordOf);
+      return converted(etcdPieces(text), foreignConverter(etcdEntryOf, context));
     case 'dotenv':
       return dotenvFile(text);
   }
@@ -81,43 +96,22 @@ function memberOf(piece: string): KeyValue {
   return { key, value };
 }
 
-/** Of `consul kv export`, or of Consul's HTTP API, which writes the names with capitals. */
-function consulRecordOf(piece: string): KeyValue {
-  const { key, Key = key, value, Value = value } = JSON.parse(piece) as Readonly<Record<string, unknown>>;
-  return { key: Key, value: textOfBase64(Value ?? '') };
-}
-
-/** etcd leaves out what is empty. */
-function etcdRecordOf(piece: string): KeyValue {
-  const { key, value = '' } = JSON.parse(piece) as Readonly<Record<string, unknown>>;
-  return { key: textOfBase64(key), value: textOfBase64(value) };
-}
-
-function textOfBase64(encoded: unknown): string {
-  if (typeof encoded !== 'string' || !/^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/.test(encoded)) throw new ShiplogError('bad-request', 'its key or value is not base64: is it an export of another program?');
-  const bytes = Buffer.from(encoded, 'base64');
-  if (!isUtf8(bytes)) throw new ShiplogError('bad-utf8', 'its key or value is not UTF-8 text, and Shiplog stores text only');
-  return bytes.toString('utf8');
-}
-
-/** `etcdctl get --prefix "" -w json` writes an object, in which the array `kvs` comes after a short header. */
-async function* fromEtcdEntries(text: AsyncIterable<string>): AsyncGenerator<string, void> {
-  let head: string | undefined = '';
-  for await (const chunk of text) {
-    if (head === undefined) {
-      yield chunk;
-      continue;
+function foreignConverter(
+  entryOf: (piece: string) => ForeignEntry,
+  context: ReadContext,
+): (piece: string) => unknown {
+  let count = 0;
+  return (piece) => {
+    count += 1;
+    const entry = entryOf(piece);
+    try {
+      return recordOf(entry, context);
+    } catch (error) {
+      if (!(error instanceof ChoiceNeededError) || count > context.skip) throw error;
+      context.notices.addLeftOut('by --skip', JSON.stringify(entry.key.toString()));
+      return undefined;
     }
-    head += chunk;
-    const start = /"kvs"\s*:\s*(?=\[)/.exec(head);
-    if (start !== null) {
-      yield head.slice(start.index + start[0].length);
-      head = undefined;
-    } else if (head.length > HEAD_BYTES_MAX) {
-      break;
-    }
-  }
-  if (head !== undefined) throw new ShiplogError('bad-request', 'the export of etcd has no array "kvs": make it with etcdctl get --prefix "" -w json');
+  };
 }
 
 /** Such files are small. */

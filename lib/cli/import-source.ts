@@ -1,5 +1,6 @@
 /** What `shiplog import` was given, as the lines that `/import` takes. */
 import { ShiplogError } from '../base/errors.ts';
+import { type ImportChoices, ImportNotices } from './import-choices.ts';
 import { type ImportFormat, recognizeFormat } from './import-format.ts';
 import { type NamedFormat, recordLines } from './import-records.ts';
 import { commandLine } from './next-command.ts';
@@ -10,12 +11,16 @@ export interface ImportSourceOptions {
   readonly file: string;
   /** Undefined where the content tells. */
   readonly format: NamedFormat | undefined;
+  readonly choices?: ImportChoices;
+  /** The number of records at the start that the node ignores. */
+  readonly skip?: number;
 }
 
 /** What the node counts as a line, by its name in the file. */
 export type ImportUnit = 'line' | 'record';
 
 export class ImportSource {
+  readonly notices = new ImportNotices();
   readonly #options: ImportSourceOptions;
   #unit: ImportUnit = 'line';
 
@@ -41,7 +46,8 @@ export class ImportSource {
         return;
       }
       this.#unit = 'record';
-      yield* recordLines(decoded(whole), format);
+      const { choices = {}, skip = 0 } = this.#options;
+      yield* recordLines(decoded(whole), format, { choices, skip, notices: this.notices });
     } finally {
       await source.return?.();
     }

@@ -37,7 +37,9 @@ export async function* tableRows(text: AsyncIterable<string>, { delimiter, heade
 }
 
 function tableError(error: Error): Error {
-  return error instanceof CsvError ? new ShiplogError('bad-request', `the table can't be read: ${error.message}`, { cause: error }) : error;
+  if (!(error instanceof CsvError)) return error;
+  const hint = error.code.includes('QUOTE') ? '; if quotation marks are text here, add --quotes literal' : '';
+  return new ShiplogError('bad-request', `the table can't be read: ${error.message}${hint}`, { cause: error });
 }
 
 interface Columns {

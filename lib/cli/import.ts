@@ -4,13 +4,14 @@ import { ShiplogError, isShiplogError, messageOf } from '../base/errors.ts';
 import { type ImportAccount, ImportUpload } from '../client/import-upload.ts';
 import type { Disk } from '../env/disk.ts';
 import { randomId } from '../env/random.ts';
-import { CA_OPTION, type CommandContext, JSON_OPTION, TOKEN_OPTION, URL_OPTION, defaultUrl, nodeTransport, parseSyncedAck } from './command-context.ts';
+import { CA_OPTION, type CommandContext, JSON_OPTION, TOKEN_OPTION, URL_OPTION, defaultUrl, nodeTransport, parseLifetime, parseSyncedAck } from './command-context.ts';
 import { exitCodeOf } from './exit-codes.ts';
+import { BINARY_CHOICES, ChoiceNeededError, type ImportChoices, QUOTE_CHOICES } from './import-choices.ts';
 import { NAMED_FORMATS, type NamedFormat } from './import-records.ts';
 import { ImportSource, type ImportUnit } from './import-source.ts';
 import { type ClientFiles, commandLine, flagsOf } from './next-command.ts';
 
-interface ImportOptions extends ClientFiles {
+interface ImportOptions extends ClientFiles, ImportChoices {
   readonly url?: string;
   readonly ack?: AckLevel;
   readonly skip: number;
@@ -32,6 +33,14 @@ export function addImportCommand(program: Command, context: CommandContext): voi
     .option('--ack <level>', `what each line has to reach before it counts: ${SYNCED_ACK_EXPECTED} (default: as the server is configured)`, parseSyncedAck)
     .option('--skip <lines>', 'leave out so many lines or records, which are in the cluster already', parseSkip, 0)
     .addOption(new Option('--format <format>', 'what the file is, where its content does not tell').choices(NAMED_FORMATS))
+    .option(
+      '--leased <ttl>',
+      'for keys with an etcd lease or a Consul session: skip, a time to live such as 30s, or never',
+      (text) => (text === 'skip' || text === 'never' ? text : parseLifetime(text)),
+    )
+    .addOption(new Option('--binary <action>', 'for values that are not text').choices(BINARY_CHOICES))
+    .addOption(new Option('--flags <action>', 'for Consul keys that have flags').choices(['drop']))
+    .addOption(new Option('--quotes <style>', 'what quotation marks mean in a table').choices(QUOTE_CHOICES))
     .option(...JSON_OPTION)
     .addHelpText(
       'after',
@@ -39,6 +48,7 @@ export function addImportCommand(program: Command, context: CommandContext): voi
 Lines are {"key":"…","value":"…"} or {"del":"…"}. An array holds the same objects; one object alone is {"KEY":"VALUE",…}. A table is
 CSV, or has tabs or semicolons; its first line names the columns key and value. Exports of Consul (\`consul kv export\`) and etcd
 (\`etcdctl get --prefix "" -w json\`) and dotenv files need --format.
+The import stops at a lease, a binary value or flags until --leased, --binary or --flags says what to do.
 
 If the import breaks off, the message says how many lines are in the cluster, always the first ones, and names the command that
 continues. Importing a line again does no harm, unless another client has written the key since.
@@ -58,7 +68,7 @@ Exit code 75: the import broke off, and the message says where. 6: later lines m
       const bar = terminal.progress('import');
       const bytes = file === '-' ? context.stdin : await openFile(disk, file, (done, total) => bar.show(done, total));
       const { ack, skip, format } = options;
-      const source = new ImportSource({ bytes, file, format });
+      const source = new ImportSource({ bytes, file, format, choices: options, skip });
       const leave = new AbortController();
       const { stop, stopNow } = context.takeSignals();
       void stop.then((signal) => leave.abort(new Error(`ended by ${signal}`)));
@@ -69,10 +79,14 @@ Exit code 75: the import broke off, and the message says where. 6: later lines m
         // A pipe that nobody reads any more must not hold the process.
         if (file === '-') context.stdin.destroy();
       });
+      for (const notice of source.notices.lines) terminal.warn(notice);
       if (error === undefined) {
         const { lines, position } = account;
-        if (options.json === true) terminal.json({ lines, position });
-        else terminal.success(`${lines === 1 ? `1 ${source.unit} is` : `${lines} ${source.unit}s are`} in the cluster, at ${position ?? 'an unknown position'}`);
+        const leftOut = source.notices.leftOutCount;
+        const count = lines - leftOut;
+        const subject = count === 1 ? `1 ${source.unit} is` : `${count} ${source.unit}s are`;
+        if (options.json === true) terminal.json({ lines, position, ...(leftOut > 0 && { leftOut }) });
+        else terminal.success(`${subject} in the cluster, at ${position ?? 'an unknown position'}`);
         return;
       }
       // What was said to be there already, the file does not even have: nothing is known of any line.
@@ -80,7 +94,8 @@ Exit code 75: the import broke off, and the message says where. 6: later lines m
       const { unit } = source;
       const message = messageOf(error).replace(/^line(?= \d+: )/, unit);
       if (options.json === true) terminal.json({ ...(isOtherFile ? {} : account), code: isShiplogError(error) ? error.code : 'unreachable', message });
-      terminal.fail(isOtherFile ? message : `${message}\n${describeAccount(account, unit)}\n${nextStep(error, account, unit, commandFor(file, options, account))}`);
+      const step = nextStep({ error, isOfSource: error === upload.sourceError, account, unit }, file, options);
+      terminal.fail(isOtherFile ? message : `${message}\n${describeAccount(account, unit)}\n${step}`);
       context.exitWith(exitOf(error, account));
     });
 }
@@ -102,16 +117,45 @@ function describeAccount({ lines, position, isExact, uncertainThroughLine }: Imp
   return `${sure}${uncertain}`;
 }
 
-function nextStep(error: Error, { lines, line }: ImportAccount, unit: ImportUnit, command: string): string {
-  // What is missing in the file can't be gone on with.
-  if (isShiplogError(error, 'export-incomplete')) return 'keys may be missing: make the export again, and import that one';
-  const isWrongLine = line !== undefined && line > lines;
-  return `${isWrongLine ? `correct ${unit} ${line}, then ` : ''}go on with: ${command}`;
+interface ImportFailure {
+  readonly error: Error;
+  /** True where reading the file failed, rather than the node or the connection. */
+  readonly isOfSource: boolean;
+  readonly account: ImportAccount;
+  readonly unit: ImportUnit;
 }
 
-function commandFor(file: string, options: ImportOptions, { lines }: ImportAccount): string {
-  const { url, ack, format } = options;
-  return commandLine(['shiplog', 'import', file], { format, skip: lines === 0 ? undefined : lines, ack, url, ...flagsOf(options) });
+/** Names a command that gets further than this one did, and what the user has to correct first. */
+function nextStep(failure: ImportFailure, file: string, options: ImportOptions): string {
+  const { error, isOfSource, account, unit } = failure;
+  const { lines, line } = account;
+  if (isShiplogError(error, 'export-incomplete')) return 'keys may be missing: make the export again, and import that one';
+  // The node may have refused a line before the one at which reading stopped.
+  if (line !== undefined && line > lines) {
+    return `correct ${unit} ${line}, then go on with: ${commandFor(file, options, lines)}`;
+  }
+  if (error instanceof ChoiceNeededError) {
+    // Another quote style also changes the rows that are imported already.
+    const skip = error.suggestion.quotes === undefined ? lines : options.skip;
+    return `go on with: ${commandFor(file, { ...options, ...error.suggestion }, skip)}`;
+  }
+  const correction = isOfSource && isShiplogError(error) ? 'correct the file, then ' : '';
+  return `${correction}go on with: ${commandFor(file, options, lines)}`;
+}
+
+function commandFor(file: string, options: ImportOptions, skip: number): string {
+  const { url, ack, format, leased, binary, flags, quotes } = options;
+  return commandLine(['shiplog', 'import', file], {
+    format,
+    leased,
+    binary,
+    flags,
+    quotes,
+    skip: skip === 0 ? undefined : skip,
+    ack,
+    url,
+    ...flagsOf(options),
+  });
 }
 
 async function openFile(disk: Disk, path: string, onProgress: (doneBytes: number, totalBytes: number) => void): Promise<AsyncIterable<Uint8Array>> {

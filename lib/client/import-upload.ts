@@ -64,6 +64,11 @@ export class ImportUpload {
     return this.#account;
   }
 
+  /** The error that reading the lines raised, if any. Sending the same lines again raises it again. */
+  get sourceError(): Error | undefined {
+    return this.#sourceError;
+  }
+
   /** @throws only before the first line is sent: ShiplogError as the node refused, TransportError, and what the lines throw. */
   async run(): Promise<ImportEnd> {
     await this.#findPrimary();

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { gzipSync } from 'node:zlib';
 import { messageOf } from '../../lib/base/errors.ts';
+import type { ImportChoices } from '../../lib/cli/import-choices.ts';
 import type { NamedFormat } from '../../lib/cli/import-records.ts';
 import { ImportSource } from '../../lib/cli/import-source.ts';
 
@@ -77,7 +78,7 @@ describe('ImportSource', () => {
   }
 
   it('reads the values of a dotenv file as Node.js does', async () => {
-    const content = 'A=b # c\nB = x y \nC="d#e\\nf"\nD=\'d#e\\nf\'\nE=a=b==\n__proto__=it\'s\nF=#\n  # G=1\nexport H=`"`';
+    const content = 'A=b # c\nB = x y \nC="d#e\\nf"\nD=\'d#e\\nf\'\nE=a=b==\n__proto__=it\'s\nF= #\n  # G=1\nexport H=`"`';
     const { text, failure } = await read([Buffer.from(content)], 'dotenv');
     expect(failure).to.equal(undefined);
     expect(text.trimEnd().split('\n').map((line) => Object.values(JSON.parse(line) as object))).to.deep.equal([['A', 'b'], ['B', 'x y'], ['C', 'd#e\nf'], ['D', 'd#e\\nf'], ['E', 'a=b=='], ['__proto__', "it's"], ['F', ''], ['H', '"']]);
@@ -118,8 +119,8 @@ describe('ImportSource', () => {
     ['UTF-16 without a mark', Buffer.from(LINES, 'utf16le'), /iconv -f UTF-16LE/],
     ['a spreadsheet', Buffer.from('PK\x03\x04 and so on'), /save the sheet as CSV/],
     ['a SQLite file', Buffer.from('SQLite format 3\0 and so on'), new RegExp(`shiplog snapshot restore ${file} DATA-DIRECTORY$`)],
-    ['a Redis dump', Buffer.from('REDIS0011\xfa\tredis-ver', 'latin1'), /a Redis dump.*redis-cli --scan/],
-    ['lines of redis-dump', '{"db":0,"key":"a","ttl":-1,"type":"string","value":"1","size":1}\n', /redis-dump.* jq -c/],
+    ['a Redis dump', Buffer.from('REDIS0011\xfa\tredis-ver', 'latin1'), /a Redis dump, which Shiplog can't import$/],
+    ['lines of redis-dump', '{"db":0,"key":"a","ttl":-1,"type":"string","value":"1","size":1}\n', /redis-dump, which Shiplog can't import$/],
     ['an export of Consul that nobody named', JSON.stringify([{ key: 'a', flags: 0, value: 'MQ==' }]), /Consul, with values in base64: add --format consul$/],
     ['an export of etcd that nobody named', JSON.stringify({ header: {}, kvs: [{ key: 'YQ==', value: 'MQ==' }] }), /etcd, .*: add --format etcd$/],
     ['entries of etcd', JSON.stringify([{ key: 'YQ==', mod_revision: 1, value: 'MQ==' }]), /add --format etcd$/],
@@ -134,6 +135,8 @@ describe('ImportSource', () => {
     ['text where base64 is expected', JSON.stringify([{ key: 'a', value: 'a b' }]), /record 1: .* not base64/, 'consul'],
     ['a dotenv file with a line that is no assignment', 'oops\nA=1\n', /line 1 of the dotenv file/, 'dotenv'],
     ['a dotenv file with a value that some programs cut', 'A=b # c\nPASSWORD=ab#12\n', /line 2 of the dotenv file has a # within/, 'dotenv'],
+    ['a dotenv value that begins with #', 'PASSWORD=#s3cret\n', /line 1 .* has a # within/, 'dotenv'],
+    ['a dotenv value with # after its quotation mark', 'A="b"#c\n', /line 1 .* has a # within/, 'dotenv'],
     ['a dotenv file whose quotation mark is not closed', '\nA="1\nB=2\n', /line 2 of the dotenv file/, 'dotenv'],
   ];
   for (const [title, content, message, format] of refused) {
@@ -156,4 +159,128 @@ describe('ImportSource', () => {
       expect(text).to.equal('{"key":"a","value":"1"}\n');
     });
   }
+});
+
+describe('ImportSource, with data that it could change', () => {
+  async function convert(content: string, format?: NamedFormat, choices: ImportChoices = {}, skip = 0) {
+    const bytes = (async function* () {
+      const whole = Buffer.from(content);
+      const step = whole.length < 1_000 ? 1 : 4_096;
+      for (let at = 0; at < whole.length; at += step) yield whole.subarray(at, at + step);
+    })();
+    const source = new ImportSource({ bytes, file: '-', format, choices, skip });
+    let text = '';
+    let failure: string | undefined;
+    try {
+      for await (const chunk of source.lines()) text += Buffer.from(chunk).toString();
+    } catch (error) {
+      failure = messageOf(error);
+    }
+    const lines = text.split('\n').slice(0, -1);
+    const records = lines.map((line) => (line === '' ? [] : Object.values(JSON.parse(line) as object)));
+    return { records, failure, notices: source.notices.lines };
+  }
+
+  describe('from etcd', () => {
+    const plain = { key: base64('a'), value: base64('1') };
+    const leased = JSON.stringify({ kvs: [plain, { key: base64('lock'), value: base64('ann'), lease: 7 }] });
+
+    it('stops at a key with a lease', async () => {
+      const { records, failure } = await convert(leased, 'etcd');
+      expect(records).to.deep.equal([['a', '1']]);
+      expect(failure).to.match(/^record 2: the key "lock" is held by a lease.*--leased skip/);
+    });
+
+    for (const [choice, record] of [
+      ['skip', []],
+      ['30s', ['lock', 'ann', '30s']],
+      ['never', ['lock', 'ann']],
+    ] as const) {
+      it(`obeys --leased ${choice}, and names the key`, async () => {
+        const { records, failure, notices } = await convert(leased, 'etcd', { leased: choice });
+        expect({ records, failure }).to.deep.equal({ records: [['a', '1'], record], failure: undefined });
+        expect(notices.join()).to.match(/a lease: "lock"$/);
+      });
+    }
+
+    it('asks for no choice about a record that --skip passes over', async () => {
+      expect((await convert(leased, 'etcd', {}, 2)).failure).to.equal(undefined);
+    });
+
+    for (const [title, content, message] of [
+      ['says "more" after its keys', JSON.stringify({ kvs: [plain], more: true, count: 9 }), /"more":true/],
+      ['says "more" before its keys', JSON.stringify({ more: true, kvs: [plain] }), /"more":true/],
+      ['is cut off after its keys', JSON.stringify({ kvs: [plain] }).slice(0, -1), /cut off/],
+      ['is followed by another one', JSON.stringify({ kvs: [plain] }).repeat(2), /other text follows/],
+    ] as const) {
+      it(`fails for an export that ${title}`, async () => {
+        const { records, failure } = await convert(content, 'etcd');
+        expect(records).to.deep.equal([['a', '1']]);
+        expect(failure).to.match(message);
+      });
+    }
+
+    it('can only skip a key that is not text', async () => {
+      const content = JSON.stringify({ kvs: [{ key: '/w==' }] });
+      expect((await convert(content, 'etcd', { binary: 'base64' })).failure).to.match(/--binary skip/);
+      expect((await convert(content, 'etcd', { binary: 'skip' })).records).to.deep.equal([[]]);
+    });
+  });
+
+  describe('from Consul', () => {
+    for (const [title, entry, message, choices, record] of [
+      ['flags', { key: 'a', flags: 42, value: 'MQ==' }, /"a" has flags/, { flags: 'drop' }, ['a', '1']],
+      ['a session', { Key: 'a', Session: 'x', Value: 'MQ==' }, /"a" .* session/, { leased: 'skip' }, []],
+      ['a binary value', { key: 'a', value: '/wA=' }, /"a" is not UTF-8/, { binary: 'base64' }, ['a', '/wA=']],
+    ] as const) {
+      it(`stops at a key with ${title} until the user chooses`, async () => {
+        const content = JSON.stringify([entry]);
+        expect((await convert(content, 'consul')).failure).to.match(message);
+        const { records, notices } = await convert(content, 'consul', choices);
+        expect(records).to.deep.equal([record]);
+        expect(notices).to.have.lengthOf(1);
+      });
+    }
+  });
+
+  describe('from a table', () => {
+    const table = (cells: readonly string[], delimiter = '\t'): string =>
+      `key${delimiter}value\r\n${cells.map((cell) => `k${delimiter}${cell}\r\n`).join('')}`;
+    const valuesOf = async (content: string, choices?: ImportChoices): Promise<unknown[]> => {
+      const { records, failure } = await convert(content, undefined, choices);
+      expect(failure).to.equal(undefined);
+      return records.map((record) => record[1] as unknown);
+    };
+
+    for (const delimiter of ['\t', '|']) {
+      it(`keeps quotation marks between ${JSON.stringify(delimiter)}`, async () => {
+        const values = ['"dark"', '3.5" disk', '{"theme":"dark"}', '"open', '""', '"say \\"hi\\""'];
+        expect(await valuesOf(table(values, delimiter))).to.deep.equal(values);
+        for (const value of values) expect(await valuesOf(table([value], delimiter))).to.deep.equal([value]);
+      });
+    }
+
+    it('says that it kept quotation marks which a spreadsheet may have added', async () => {
+      const content = table(['x', '"a, b"']);
+      expect((await convert(content)).notices.join()).to.match(/--quotes csv\): line 3$/);
+      expect(await valuesOf(content, { quotes: 'csv' })).to.deep.equal(['x', 'a, b']);
+    });
+
+    it('recognizes the quoting of a spreadsheet', async () => {
+      expect(await valuesOf(table(['"a, b"', '"3.5"" disk"']))).to.deep.equal(['a, b', '3.5" disk']);
+      expect(await valuesOf(table(['"two\nlines"']))).to.deep.equal(['two\nlines']);
+      expect(await valuesOf('"key"\t"value"\n"k"\t"dark"\n')).to.deep.equal(['dark']);
+    });
+
+    it('stops where two rows could be one cell', async () => {
+      const content = table(['x', '"open', '27"']);
+      expect((await convert(content)).failure).to.match(/in line 3 of the table can be read in two ways/);
+      expect(await valuesOf(content, { quotes: 'literal' })).to.deep.equal(['x', '"open', '27"']);
+    });
+
+    it("stops where a spreadsheet's quoting shows only after the sample", async () => {
+      const content = table(['"a, b"', ...Array.from({ length: 100 }, () => 'x'.repeat(1_000)), '"3"" disk"']);
+      expect((await convert(content)).failure).to.match(/in line 103 of the table can be read in two ways/);
+    });
+  });
 });

@@ -138,7 +138,7 @@ describe('shiplog export and import', () => {
       const expected = rows.map(([key, value]) => JSON.stringify({ key, value }));
       await write('row 2000,"half" a cell');
       const broken = await shiplog(['import', file, '--url', target.url]);
-      expect(broken.stderr).to.match(/^shiplog: the table can't be read: .*line 4003.*\nshiplog: the first 2000 records are in the cluster, .*\nshiplog: go on with: shiplog import \S+ --skip 2000 --url/);
+      expect(broken.stderr).to.match(/^shiplog: the table can't be read: .*line 4003.*\nshiplog: the first 2000 records are in the cluster, .*\nshiplog: correct the file, then go on with: shiplog import \S+ --skip 2000 --url/);
       expect(broken.code).to.equal(1);
       expect(await stored()).to.deep.equal(expected.slice(0, 2_000));
       await write(',empty');
@@ -147,6 +147,26 @@ describe('shiplog export and import', () => {
       const rest = await shiplog(['import', file, '--url', target.url, '--skip', '2000']);
       expect(rest.stderr).to.match(/^✓ 3000 records are in the cluster/);
       expect(await stored()).to.deep.equal(expected);
+    });
+
+    it('name a key that needs a choice, and a command that gets past it', async () => {
+      const file = path('etcd.json');
+      const entry = (key: string, value: string, lease = 0) => ({ key: btoa(`etcd/${key}`), value, lease });
+      const kvs = [entry('a', 'MQ=='), entry('logo', '/wA='), entry('lock', 'MQ==', 7), entry('z', 'Mg==')];
+      await writeFile(file, JSON.stringify({ kvs }));
+      const next = (stderr: string): string[] => /^shiplog: go on with: shiplog (.*)$/m.exec(stderr)![1]!.split(' ');
+      const first = await shiplog(['import', file, '--format', 'etcd', '--url', target.url]);
+      expect(first.stderr).to.include('record 2: the value of "etcd/logo" is not UTF-8');
+      const second = await shiplog(next(first.stderr));
+      expect(second.stderr).to.include('record 3: the key "etcd/lock" is held by a lease');
+      const last = await shiplog(next(second.stderr));
+      expect(last.stderr).to.match(/: "etcd\/logo"\n.*: "etcd\/lock"\n✓ 2 records are in the cluster/);
+      expect([first.code, second.code, last.code]).to.deep.equal([1, 1, 0]);
+      expect((await rowsOf(target)).filter((row) => row.includes('"etcd/'))).to.have.lengthOf(2);
+
+      const flags = ['--format', 'etcd', '--binary', 'skip', '--leased', '1h'];
+      expect((await shiplog(['import', file, ...flags, '--url', target.url])).code).to.equal(0);
+      expect((await rowsOf(target)).find((row) => row.includes('"etcd/lock"'))).to.include('"expires"');
     });
 
     it('name the format of what they can not read, before anything is sent', async () => {
