@@ -33,6 +33,8 @@ const PORT_CHECK_TIMEOUT_MS = 1_000;
 const PATIENCE_MS = 3_000;
 /** A change of the primary that was interrupted by the last stop comes to its end by then. */
 const PRIMARY_PATIENCE_MS = 3_000;
+/** A replica that has just started is in step with its primary by then, even on a busy machine. */
+const STEP_PATIENCE_MS = 10_000;
 const PRIMARY_INTERVAL_MS = 100;
 
 export function addClusterCommand(program: Command, context: CommandContext, options: ClusterCommandOptions): void {
@@ -171,7 +173,7 @@ class LocalCluster {
     this.#context.exitWith(error.exitCode);
   }
 
-  /** What each node is now, in the order of the plan; once there is a primary, if that doesn't take too long. */
+  /** What each node is now, in the order of the plan; waits a while for a primary and its replicas. */
   async #statuses(): Promise<readonly (StatusDocument | undefined)[]> {
     const { clock } = this.#environment;
     const nodes = this.#plans.map((plan) => this.#nodes.find((node) => node.plan.name === plan.name));
@@ -179,7 +181,10 @@ class LocalCluster {
     for (;;) {
       const statuses = await Promise.all(nodes.map(async (node) => node?.status()));
       const hasPrimary = statuses.some((status) => status !== undefined && takesWrites(status));
-      if (hasPrimary || clock.monotonicMs() - beganMs >= PRIMARY_PATIENCE_MS || this.#nodes.some((node) => node.hasExited)) return statuses;
+      if (hasPrimary && !isFallingIntoStep(statuses)) return statuses;
+      const patienceMs = hasPrimary ? STEP_PATIENCE_MS : PRIMARY_PATIENCE_MS;
+      if (clock.monotonicMs() - beganMs >= patienceMs) return statuses;
+      if (this.#isStopping() || this.#nodes.some((node) => node.hasExited)) return statuses;
       await sleep(clock, PRIMARY_INTERVAL_MS);
     }
   }
@@ -271,6 +276,13 @@ async function refuseAbsentPrimary(environment: Environment, replicas: number, d
     if ((await findData(environment, directory)).role !== 'primary') continue;
     throw new ShiplogError('data-directory-invalid', `${directory} holds the primary's data, but this command would not start that node: add --replicas ${number}, or more`);
   }
+}
+
+/** True while the primary reports that it is alone only because its replicas have just started. */
+function isFallingIntoStep(statuses: readonly (StatusDocument | undefined)[]): boolean {
+  const answers = statuses.filter((status) => status !== undefined);
+  const primary = answers.find(takesWrites);
+  return primary?.doubt === 'alone' && answers.some(({ role, fence }) => role === 'replica' && fence === null);
 }
 
 /** What it does, rather than what its directory is called. */

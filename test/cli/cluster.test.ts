@@ -161,6 +161,14 @@ describe('cluster', () => {
       expect(log).to.include(`"follow":"http://127.0.0.1:${port}"`).and.to.include('"message":"stopped"');
     });
 
+    it('waits until the primary hears of its replicas, and warns of no loss', async () => {
+      const running = run({ FAKE_ALONE: '3' });
+      await until(areReady);
+      context.signal();
+      await running;
+      expect(context.said.stderr).to.not.include('will be lost');
+    });
+
     it('shows warnings with the name of the node, but not the rest', async () => {
       const running = run();
       await until(areReady);

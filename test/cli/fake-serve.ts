@@ -1,6 +1,7 @@
 /**
  * Stands in for `shiplog serve` under a cluster: answers /healthz and /status until standard input ends.
  * FAKE_FAIL names a node that fails with an error instead, FAKE_DEAF one that takes no hint to stop.
+ * FAKE_ALONE is the number of status answers in which the primary says that it hears of no replica.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -31,9 +32,13 @@ function role(): string {
   return stored ?? (values.follow === undefined ? 'primary' : 'replica');
 }
 
+let aloneAnswersLeft = Number(process.env['FAKE_ALONE'] ?? 0);
+
 function status(): object {
+  const doubt = role() === 'primary' && aloneAnswersLeft > 0 ? 'alone' : null;
+  aloneAnswersLeft -= 1;
   const state = role() === 'primary' ? 'primary' : 'following';
-  return { name: values.name, nodeId: values.name, role: role(), state, url: `http://${values.host}:${values.port}`, upstream: null, members: [], followers: [], tasks: [] };
+  return { name: values.name, nodeId: values.name, role: role(), state, doubt, url: `http://${values.host}:${values.port}`, upstream: null, members: [], followers: [], tasks: [] };
 }
 
 log('info', 'starting', { follow: values.follow ?? null });
