@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { ShiplogError } from '../base/errors.ts';
-import { findPrimary } from '../client/find-primary.ts';
-import { CA_OPTION, type CommandContext, JSON_OPTION, TOKEN_OPTION, URL_OPTION, clientOf, parseText } from './command-context.ts';
+import { CA_OPTION, type CommandContext, JSON_OPTION, TOKEN_OPTION, URL_OPTION, parseText } from './command-context.ts';
+import { findPrimaryWithProgress } from './slow-nodes.ts';
 
 export function addForgetCommand(program: Command, context: CommandContext): void {
   program
@@ -26,7 +26,7 @@ Examples:
 Exit code 3: no member has that name. Exit code 75: there is no primary that could do it.`,
     )
     .action(async (node: string, options: { url?: string; json?: boolean }) => {
-      const { start, primary } = await findPrimary(clientOf(context, options.url), (url) => clientOf(context, url));
+      const { start, primary } = await findPrimaryWithProgress(context, { url: options.url });
       if (primary === undefined) {
         throw new ShiplogError('no-primary', `none of the nodes that ${start.name} knows is the primary, and only the primary can forget a node: start it again, or promote a replica first`);
       }

@@ -1,7 +1,8 @@
 /** `shiplog` without a command, on a terminal: how the cluster is, and what to try next. */
 import { COMMANDS, IS_CHECKOUT } from '../base/installation.ts';
 import { type CommandContext, defaultUrl } from './command-context.ts';
-import { quickSurvey, showTable } from './status.ts';
+import { quickSurvey } from './status.ts';
+import { StatusReport } from './status-report.ts';
 import { lacksAccess } from './status-survey.ts';
 
 const SHIPLOG = IS_CHECKOUT ? 'bin/shiplog' : 'shiplog';
@@ -14,13 +15,13 @@ export async function showOverview(context: CommandContext): Promise<void> {
     terminal.write(`\nTry:\n${[...steps, [`${SHIPLOG} --help`, 'all commands'] as const].map(([command, purpose]) => `  ${command.padEnd(34)} ${purpose}\n`).join('')}`);
   };
   if (answers.some(({ status }) => status !== null)) {
-    showTable(context, answers, true);
+    new StatusReport(context).show(answers, true);
     suggest([`${SHIPLOG} set greeting hello`, 'write a key'], [`${SHIPLOG} keys`, 'list keys'], [`${SHIPLOG} watch`, 'see changes as they happen'], [url, 'the console, in a browser']);
   } else if (answers.some(lacksAccess)) {
-    terminal.write(`${url}: ${answers[0]!.error}\n`);
+    terminal.prose(`${url}: ${answers[0]!.error}\n`);
     suggest(['export SHIPLOG_TOKEN_FILE=FILE', 'show an access token']);
   } else {
-    terminal.write(`Shiplog ${version}. No node answers at ${url}.\n`);
+    terminal.prose(`Shiplog ${version}. No node answers at ${url}.\n`);
     suggest([COMMANDS.startCluster, 'start a primary and a replica here'], ['export SHIPLOG_URL=URL', 'ask another node']);
   }
 }

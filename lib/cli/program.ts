@@ -27,7 +27,7 @@ export async function createProgram(context: CommandContext, options: ProgramOpt
     .exitOverride()
     .showSuggestionAfterError()
     .configureOutput({
-      writeOut: (text) => context.terminal.write(text),
+      writeOut: (text) => context.terminal.prose(text),
       writeErr: (text) => context.terminal.note(text.trimEnd().replace(/^error: /, 'shiplog: ')),
     })
     .addHelpText('after', `\n${exitCodeTable()}`)

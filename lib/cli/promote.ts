@@ -7,13 +7,13 @@ import { type Command, InvalidArgumentError } from 'commander';
 import { counted } from '../base/counted.ts';
 import { COMMANDS } from '../base/installation.ts';
 import { epochTagOf } from '../base/position.ts';
-import { findPrimary } from '../client/find-primary.ts';
 import type { PlannedMember, PromoteEvent, PromoteOptions, PromotionKind, PromotionOutcome, PromotionPlan, PromotionRefusal } from '../base/promotion-document.ts';
 import { TransportError } from '../env/transport.ts';
 import { printable } from '../observe/printable.ts';
 import { CA_OPTION, type CommandContext, TOKEN_OPTION, clientOf, defaultUrl, parseUrl } from './command-context.ts';
 import { type ClientFiles, commandLine, flagsOf } from './next-command.ts';
 import { canAsk, isConfirmed } from './question.ts';
+import { findPrimaryWithProgress } from './slow-nodes.ts';
 import type { StepBar } from './step-bar.ts';
 
 interface PromoteFlags extends ClientFiles {
@@ -23,6 +23,9 @@ interface PromoteFlags extends ClientFiles {
   readonly acceptLoss?: number | 'unknown';
   readonly json?: boolean;
 }
+
+/** How long the choice of a replica waits for a member, if the user sees the plan before anything changes. */
+const MEMBER_TIMEOUT_MS = 1_500;
 
 export function addPromoteCommand(program: Command, context: CommandContext): void {
   const promote: Command = program.command('promote');
@@ -57,7 +60,7 @@ Exit code 6: the node did not say how the promotion ended; run the command again
       if (flags.yes !== true && flags.dryRun !== true && !canAsk(context)) {
         promote.error('error: there is no terminal to ask at: add --yes to go on without being asked, or --dry-run to see the plan');
       }
-      const choice: Choice = url === undefined ? await onlyReplica(context) : { url, isSwitchover: false };
+      const choice: Choice = url === undefined ? await onlyReplica(context, flags) : { url, isSwitchover: false };
       if ('reason' in choice) promote.error(`error: ${choice.reason}`);
       // The second run of such a line would switch back.
       if (url === undefined && choice.isSwitchover && flags.yes === true) promote.error(`error: with --yes, name the node: ${commandFor(choice.url)} --yes`);
@@ -76,10 +79,14 @@ function parseAcceptLoss(text: string): number | 'unknown' {
 type Choice = { readonly url: string; readonly isSwitchover: boolean } | { readonly reason: string };
 
 /** The node that somebody means who names none: the one replica there is. */
-async function onlyReplica(context: CommandContext): Promise<Choice> {
-  const start = clientOf(context, undefined);
-  const found = await findPrimary(start, (url) => clientOf(context, url)).catch((error: unknown) => {
-    if (error instanceof TransportError) context.terminal.note(`${start.url} does not answer; to promote another node, name it: ${commandFor('URL')}`);
+async function onlyReplica(context: CommandContext, flags: PromoteFlags): Promise<Choice> {
+  const url = defaultUrl(context);
+  // With --yes nobody checks the choice, so a slow primary must not be taken for a dead one.
+  const memberTimeoutMs = flags.yes === true ? undefined : MEMBER_TIMEOUT_MS;
+  const found = await findPrimaryWithProgress(context, { url, memberTimeoutMs }).catch((error: unknown) => {
+    if (error instanceof TransportError) {
+      context.terminal.note(`${url} does not answer; to promote another node, name it: ${commandFor('URL')}`);
+    }
     throw error;
   });
   const { primary, answers } = found;

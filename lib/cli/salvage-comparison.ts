@@ -1,12 +1,12 @@
 /** A salvage file beside the cluster that it was set aside from: read whole, then compared key by key. */
 import { ShiplogError } from '../base/errors.ts';
 import { parsePosition } from '../base/position.ts';
-import { findPrimary } from '../client/find-primary.ts';
 import type { ShiplogClient } from '../client/shiplog-client.ts';
 import { SalvageReader } from '../failover/salvage-reader.ts';
 import { type CommandContext, clientOf } from './command-context.ts';
 import { type JudgedWrite, LastWrites, judgePortion } from './salvage-judgement.ts';
 import type { LocatedSalvage } from './salvage-location.ts';
+import { findPrimaryWithProgress } from './slow-nodes.ts';
 
 export interface ComparisonOptions {
   /** The node to ask for the primary. */
@@ -89,7 +89,7 @@ export class SalvageComparison {
 
 async function nodeToAsk(context: CommandContext, { path, header }: SalvageReader, { url, needsPrimary }: ComparisonOptions): Promise<{ client: ShiplogClient; name: string; isPrimary: boolean }> {
   const first = clientOf(context, url);
-  const { start, primary } = await findPrimary(first, (each) => clientOf(context, each));
+  const { start, primary } = await findPrimaryWithProgress(context, { url: first.url });
   if (start.clusterId !== header.clusterId) {
     throw new ShiplogError('other-cluster', `${path} is of cluster ${header.clusterId}, ${start.name} (${first.url}) belongs to ${start.clusterId ?? 'none yet'}: name a node of that cluster with --url`);
   }

@@ -28,6 +28,10 @@ export function lacksAccess({ code }: NodeAnswer): boolean {
   return code === 'token-required' || code === 'certificate-required';
 }
 
+export function failedAnswer(url: string, error: unknown): NodeAnswer {
+  return { url, status: null, error: messageOf(error), ...(isShiplogError(error) && { code: error.code }) };
+}
+
 /** A cluster has few members; a node that tells of more is not believed. */
 const NODES_MAX = 1_000;
 
@@ -74,7 +78,7 @@ export class StatusSurvey {
         } catch (error) {
           // Of this program, not of the node.
           if (isShiplogError(error, 'bad-config')) throw error;
-          return { url, status: null, error: messageOf(error), ...(isShiplogError(error) && { code: error.code }) };
+          return failedAnswer(url, error);
         }
       }),
     );

@@ -1,8 +1,9 @@
 import { type Command, InvalidArgumentError } from 'commander';
 import { ShiplogClient } from '../client/shiplog-client.ts';
-import { CA_OPTION, type CommandContext, JSON_OPTION, TOKEN_OPTION, URL_OPTION, clientOf, defaultUrl, nodeTransport, parseUrl } from './command-context.ts';
+import { CA_OPTION, type CommandContext, JSON_OPTION, TOKEN_OPTION, URL_OPTION, defaultUrl, nodeTransport, parseUrl } from './command-context.ts';
+import { SlowNodes } from './slow-nodes.ts';
+import { StatusReport } from './status-report.ts';
 import { type NodeAnswer, StatusSurvey, lacksAccess } from './status-survey.ts';
-import { STATUS_HEADING, STATUS_SPARE, remarksOn, statusRow } from './status-table.ts';
 import { StatusWatch } from './status-watch.ts';
 
 const WATCH_INTERVAL_MS = 1_000;
@@ -31,6 +32,7 @@ Examples:
   $ shiplog status http://10.0.0.1:4455 --watch 5 >> status.log
   $ shiplog status --json | jq '.[].status.positions.visible'
 
+If a node takes more than a second, the command shows the others and waits up to 15 s for it.
 With --watch, --json prints one document a line for each time: {"time", "nodes"}.
 Exit code 4: at least one node did not answer; 77: one refuses the access token, or requires a client certificate (neither with --watch).`,
     )
@@ -38,18 +40,26 @@ Exit code 4: at least one node did not answer; 77: one refuses the access token,
       const urls = [...new Set(url === undefined ? named : [url, ...named])];
       const asJson = json === true;
       if (watch !== undefined) return new StatusWatch(context, { survey: quickSurvey(context, urls), intervalMs: watch === true ? WATCH_INTERVAL_MS : watch, isWhole: urls.length <= 1, asJson }).run();
-      const answers = await survey(context, urls);
+      const report = new StatusReport(context);
+      const nodes = new SlowNodes(context, (known, slowUrls) => {
+        if (!asJson) report.showKnown(known, slowUrls);
+      });
+      const answers = await survey(context, urls, nodes);
       if (asJson) context.terminal.json(answers);
-      else showTable(context, answers, urls.length <= 1);
+      else report.show(answers, urls.length <= 1);
       if (answers.some(lacksAccess)) context.exitWith('noPermission');
       else if (answers.some(({ status }) => status === null)) context.exitWith('unreachable');
     });
 }
 
-async function survey(context: CommandContext, urls: readonly string[]): Promise<readonly NodeAnswer[]> {
+async function survey(
+  context: CommandContext,
+  urls: readonly string[],
+  nodes: SlowNodes,
+): Promise<readonly NodeAnswer[]> {
   // Where the default node is not there, nobody meant it: that is said as with any other command.
-  if (urls.length === 0) await clientOf(context, undefined).status();
-  return new StatusSurvey({ clientAt: (url) => clientOf(context, url), ...scopeOf(context, urls) }).ask();
+  if (urls.length === 0) await nodes.clientAt(defaultUrl(context)).status();
+  return new StatusSurvey({ clientAt: (url) => nodes.clientAt(url), ...scopeOf(context, urls) }).ask();
 }
 
 export function quickSurvey(context: CommandContext, urls: readonly string[]): StatusSurvey {
@@ -61,15 +71,6 @@ export function quickSurvey(context: CommandContext, urls: readonly string[]): S
 
 function scopeOf(context: CommandContext, urls: readonly string[]): { readonly urls: readonly string[]; readonly followsMembers: boolean } {
   return { urls: urls.length === 0 ? [defaultUrl(context)] : urls, followsMembers: urls.length <= 1 };
-}
-
-export function showTable({ terminal }: CommandContext, answers: readonly NodeAnswer[], isWhole: boolean): void {
-  terminal.table(
-    STATUS_HEADING,
-    answers.map((answer) => statusRow(answer, answers)),
-    STATUS_SPARE,
-  );
-  for (const remark of remarksOn(answers, isWhole)) terminal.warn(remark);
 }
 
 function parseInterval(text: string): number {

@@ -10,11 +10,12 @@ import { printable } from '../observe/printable.ts';
 import { newBar } from './drawing.ts';
 import { fittedTable } from './fitted-table.ts';
 import { StepBar } from './step-bar.ts';
+import { wrapLines, wrapParagraphs } from './word-wrap.ts';
 
 export interface TerminalOptions {
   /** `rows` and `columns` are 0 where a terminal does not tell. */
   readonly stdout: Writable & { readonly isTTY?: boolean; readonly rows?: number; readonly columns?: number };
-  readonly stderr: Writable & { readonly isTTY?: boolean };
+  readonly stderr: Writable & { readonly isTTY?: boolean; readonly columns?: number };
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly clock: Clock;
 }
@@ -51,6 +52,12 @@ export class Terminal {
     this.#options.stdout.write(text);
   }
 
+  /** Prints a result that is running text, such as help. On a terminal it wraps between words. */
+  prose(text: string): void {
+    const { columns = 0 } = this.#options.stdout;
+    this.write(this.isInteractive && columns > 0 ? wrapParagraphs(text, columns) : text);
+  }
+
   /** A result for programs: one JSON document and a newline. */
   json(value: unknown): void {
     this.write(`${JSON.stringify(value, null, this.isInteractive ? 2 : 0)}\n`);
@@ -59,6 +66,11 @@ export class Terminal {
   /** A result for both: a table on a terminal, else a line with tabs for the heading and for each row. */
   table(heading: readonly string[], rows: readonly (readonly string[])[], spare?: readonly string[]): void {
     this.write(this.tableText(heading, rows, spare));
+  }
+
+  /** Adds rows to a table that went into a pipe. */
+  appendRows(rows: readonly (readonly string[])[]): void {
+    this.write(rows.map((row) => `${row.map(printable).join('\t')}\n`).join(''));
   }
 
   /** @param spare the columns that a narrow terminal does without, the least important first. */
@@ -103,9 +115,11 @@ export class Terminal {
     for (const line of message.split('\n')) this.note(`${this.colors.red('shiplog:')} ${printable(line)}`);
   }
 
-  /** About the results, for people. */
+  /** Prints a message for people. On a terminal it wraps between words; elsewhere its lines stay whole. */
   note(text: string): void {
-    this.#options.stderr.write(`${text}\n`);
+    const { stderr } = this.#options;
+    const { isTTY = false, columns = 0 } = stderr;
+    stderr.write(`${isTTY && columns > 0 ? wrapLines(text, columns) : text}\n`);
   }
 
   /** A bar for work in steps that have names; lines where nobody looks. */

@@ -241,6 +241,35 @@ describe('promote', () => {
       expect(asked).to.deep.equal([{ force: false, acceptLoss: null, dryRun: false }]);
     });
 
+    it('says what it knows, and goes on to the plan, while the primary is frozen', async () => {
+      const asked: unknown[] = [];
+      const frozen = await start(() => {});
+      const own: string = await start((...exchange) => {
+        const status = { role: 'replica', state: 'following', url: own };
+        promotableRoute(EVENTS, { name: 'here', members: () => [frozen], status }, asked)(...exchange);
+      });
+      context = createTestContext({ SHIPLOG_URL: own });
+      expect(await promote('--dry-run')).to.equal(undefined);
+      expect(context.said.stderr).to.include(`${own}: here, following at `);
+      expect(context.said.stderr).to.include(`(${frozen}) has not answered yet`);
+      expect(asked).to.have.lengthOf(1);
+    });
+
+    it('waits for a slow primary with --yes, so that a script does not switch back', async () => {
+      const asked: unknown[] = [];
+      const own: string = await start((...exchange) => {
+        const status = { role: 'replica', state: 'following', url: own };
+        promotableRoute(EVENTS, { name: 'here', members: () => [slow], status }, asked)(...exchange);
+      });
+      const slow: string = await start((...exchange) => {
+        setTimeout(() => tableRoute({ name: 'p' })(...exchange), 2_000);
+      });
+      context = createTestContext({ SHIPLOG_URL: own });
+      expect(await promote('--yes')).to.be.instanceOf(CommanderError);
+      expect(context.said.stderr).to.include('has not answered yet');
+      expect(asked).to.deep.equal([]);
+    });
+
     it('asks for a name where the default node does not answer', async () => {
       const gone = await start(tableRoute());
       await nodes.pop()!.close();

@@ -43,6 +43,31 @@ describe('status', () => {
 
   const rows = (): string[][] => context.said.stdout.trimEnd().split('\n').map((line) => line.split('\t'));
 
+  it('shows the other nodes while one is frozen, and adds its row when it answers', async () => {
+    const thaw = Promise.withResolvers<void>();
+    const replica = tableRoute({ name: 'slow', status: FOLLOWING });
+    const slow = await start((...exchange) => void thaw.promise.then(() => replica(...exchange)));
+    const running = run(await start(tableRoute({ name: 'p', members: () => [slow] })));
+    await until(() => context.said.stderr.includes(slow));
+    expect(context.said.stderr).to.include(`member-0 (${slow}) has not answered yet\n`);
+    expect(rows().map(([name]) => name)).to.deep.equal(['node', 'p']);
+    thaw.resolve();
+    await running;
+    expect(rows().map(([name]) => name)).to.deep.equal(['node', 'p', 'slow']);
+    expect(context.exitCode).to.equal(undefined);
+  });
+
+  it('says that the default node is frozen, and keeps --json one document', async () => {
+    const thaw = Promise.withResolvers<void>();
+    const slow = await start((...exchange) => void thaw.promise.then(() => tableRoute()(...exchange)));
+    context = createTestContext({ SHIPLOG_URL: slow });
+    const running = run('--json');
+    await until(() => context.said.stderr.includes(`${slow} has not answered yet`));
+    thaw.resolve();
+    await running;
+    expect(JSON.parse(context.said.stdout)).to.have.lengthOf(1);
+  });
+
   it('shows the epoch, and the role that counts', async () => {
     await run(
       await start(tableRoute({ name: 'a', status: { epoch: { number: 12, id: `beef${'0'.repeat(28)}` } } })),

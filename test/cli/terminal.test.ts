@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { EventEmitter } from 'node:events';
 import { PassThrough } from 'node:stream';
+import { stripVTControlCharacters } from 'node:util';
 import { takeStopSignals } from '../../lib/cli/stop-signals.ts';
 import { Terminal, readableBytes, readableDuration } from '../../lib/cli/terminal.ts';
 import type { Clock } from '../../lib/env/clock.ts';
@@ -13,6 +14,38 @@ describe('Terminal', () => {
     const terminal = new Terminal({ stdout: stream('stdout'), stderr: stream('stderr'), environment: variables, clock: new RealClock() });
     return { terminal, said };
   }
+
+  describe('with 30 columns', () => {
+    function print(use: (terminal: Terminal) => void, isTTY = true): string {
+      let said = '';
+      const stream = Object.assign(new PassThrough(), { isTTY, columns: 30 });
+      stream.on('data', (chunk) => (said += String(chunk)));
+      use(new Terminal({ stdout: stream, stderr: stream, environment: {}, clock: new RealClock() }));
+      return stripVTControlCharacters(said);
+    }
+    const message = 'none of these nodes is the primary, so writes fail';
+
+    it('wraps a message between words, and counts no colour codes', () => {
+      const wrapped = print((terminal) => terminal.fail(message));
+      expect(wrapped).to.equal('shiplog: none of these nodes\nis the primary, so writes fail\n');
+    });
+
+    it('leaves a message whole in a pipe', () => {
+      expect(print((terminal) => terminal.warn(message), false)).to.equal(`${message}\n`);
+    });
+
+    it('keeps a command on one line', () => {
+      const command = 'shiplog import all.ndjson --skip 2499 --ack 1';
+      expect(print((terminal) => terminal.warn(`go on with: ${command}`))).to.equal(`go on with:\n${command}\n`);
+      expect(print((terminal) => terminal.note(`run \`${command}\` now`))).to.equal(`run\n\`${command}\`\nnow\n`);
+    });
+
+    it('fills the paragraphs of help, and leaves its examples', () => {
+      const example = 'Examples:\n  $ shiplog status http://10.0.0.1:4455\n';
+      const help = print((terminal) => terminal.prose(`A table is CSV, or has tabs or some\nsemicolons.\n${example}`));
+      expect(help).to.equal(`A table is CSV, or has tabs or\nsome semicolons.\n${example}`);
+    });
+  });
 
   it('draws a table with colours on a terminal', () => {
     const { terminal, said } = terminalOf(true);

@@ -1,0 +1,45 @@
+/** Wraps prose between words. A command stays on one line, so that the user can copy and run it. */
+import { stripVTControlCharacters } from 'node:util';
+
+/** The programs whose command lines appear in messages. */
+const PROGRAM = /(?:(?:bin\/)?shiplog|bin\/promote|npm|curl|[jy]q|iconv|etcdctl|[a-z]*cat) /;
+/** A command begins a line or follows a colon or "with". It may be coloured, and it runs to the line's end. */
+const COMMAND = new RegExp(`(?<=^ *|: |with )(?:\\$ |(?:\u001b\\[\\d+m)?${PROGRAM.source}).*`);
+/** Matches a word and the spaces before it. Text in backticks counts as one word. */
+const WORD = new RegExp(`( *)(${COMMAND.source}|(?:\`[^\`]*\`|[^ ])+)`, 'g');
+
+/** Wraps each line at `width` columns and keeps its indentation. A word that is too long stays whole. */
+export function wrapLines(text: string, width: number): string {
+  return text
+    .split('\n')
+    .map((line) => wrapLine(line, width))
+    .join('\n');
+}
+
+/** Like `wrapLines`, but first joins the unindented lines that continue a sentence. */
+export function wrapParagraphs(text: string, width: number): string {
+  return wrapLines(text.replaceAll(/(?<=^\S.*[^.:\n])\n(?=\S)/gm, ' '), width);
+}
+
+function wrapLine(line: string, width: number): string {
+  if (columnsOf(line) <= width) return line;
+  const indent = /^ */.exec(line)![0];
+  const lines: string[] = [];
+  let current = '';
+  for (const [, spaces = '', word = ''] of line.matchAll(WORD)) {
+    if (current === '' || columnsOf(current + spaces + word) <= width) {
+      current += spaces + word;
+    } else {
+      lines.push(current);
+      current = indent + word;
+    }
+  }
+  return [...lines, current].join('\n');
+}
+
+/** Colours take no room. East Asian characters and emoji take two columns. */
+function columnsOf(text: string): number {
+  let columns = 0;
+  for (const character of stripVTControlCharacters(text)) columns += character < '\u2e80' ? 1 : 2;
+  return columns;
+}
