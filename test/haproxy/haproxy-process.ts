@@ -71,6 +71,10 @@ export class HaproxyProcess {
     return haproxy;
   }
 
+  get pid(): number {
+    return this.#child.pid!;
+  }
+
   get output(): string {
     return this.#output;
   }

@@ -1,6 +1,8 @@
 import { expect } from 'chai';
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync } from 'node:fs';
+import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 
@@ -17,12 +19,15 @@ import { promoteFurthest, runPromote } from '../torture/promotion.ts';
 import { RovingWorkload } from '../torture/roving-workload.ts';
 import type { Load } from '../torture/workload.ts';
 import { CONFIG, HAPROXY_ENVIRONMENT, HaproxyProcess } from './haproxy-process.ts';
+import { WatchingPage } from './watching-page.ts';
 
 const ROUND = 1;
 const WRITES_BETWEEN = 300;
 const LOAD_TIMEOUT_MS = 60_000;
 /** As the shipped configurations of nodes have it. */
 const IN_STEP = { 'ack-default': 'step' };
+const ONE_ORDER = 'data: {"key":"order/1","value":"paid","position":"1.abcd-1"}\n\n';
+const EVENT_STREAM = { headers: { accept: 'text/event-stream' } };
 
 describe('HAProxy with config/haproxy.cfg', function () {
   let cluster: TestCluster;
@@ -162,6 +167,76 @@ describe('HAProxy with config/haproxy.cfg', function () {
     expect((await one.status()).state).to.equal('primary');
   });
 
+  it('answers an event stream with 200 and a problem event while no node is up', async () => {
+    await Promise.all([one.kill(), two.kill()]);
+    await allSeenDown();
+    const answer = await fetch(`${haproxy.url}/watch`, EVENT_STREAM);
+    expect(answer.status).to.equal(200);
+    expect(answer.headers.get('content-type')).to.equal('text/event-stream');
+    const [, problem] = /^retry: 1000\nevent: problem\ndata: (.*)\n\n$/.exec(await answer.text())!;
+    expect(JSON.parse(problem!)).to.include({ code: 'no-primary', status: 503 });
+
+    const others = [fetch(`${haproxy.url}/watch`), fetch(`${haproxy.url}/get/key`, EVENT_STREAM)];
+    expect((await Promise.all(others)).map(({ status }) => status)).to.deep.equal([503, 503]);
+  });
+
+  it('answers an event stream with 200 before its checks notice that the nodes are gone', async () => {
+    await Promise.all([one.kill(), two.kill()]);
+    const answer = await fetch(`${haproxy.url}/watch`, EVENT_STREAM);
+    await answer.text();
+    expect(answer.status).to.equal(200);
+    expect(answer.headers.get('content-type')).to.equal('text/event-stream');
+  });
+
+  it('keeps the status of an event stream that a node refuses with 4xx', async () => {
+    const answer = await fetch(`${haproxy.url}/watch?after=0.abcd-1`, EVENT_STREAM);
+    expect(answer.status).to.equal(410);
+    expect(await answer.json()).to.include({ code: 'position-lost' });
+  });
+
+  it("keeps the EventSource of the manual's page open through a restart of the cluster", async () => {
+    await one.set('order/1', 'paid');
+    await using page = new WatchingPage(haproxy.url);
+    await page.untilPrinted('[["order/1","paid"]]');
+
+    await Promise.all([one.stop(), two.stop()]);
+    await page.untilPrinted('no node is up behind the proxy');
+    await Promise.all([one.restart(), two.restart()]);
+    await eventually(async () => (await two.status()).inStep);
+    await one.set('order/2', 'new');
+
+    await page.untilPrinted('[["order/1","paid"],["order/2","new"]]');
+    expect(page.sourceCount).to.equal(1);
+  });
+
+  it('does not ask the kernel to hold back the changes of a watch', async function () {
+    requires(this, 'strace', 'root');
+    const strace = spawn('strace', ['-f', '-s', '4096', '-e', 'trace=sendto,sendmsg', '-p', String(haproxy.pid)]);
+    const ended = once(strace, 'exit');
+    let trace = '';
+    strace.stderr.on('data', (data: Buffer) => (trace += data.toString()));
+    const abort = new AbortController();
+    try {
+      await eventually(async () => trace.includes('attached'));
+      await fetch(`${haproxy.url}/watch`, { signal: abort.signal });
+      await one.set('key', 'at-once');
+      await eventually(async () => /at-once.*\n/.test(trace));
+      // Linux holds what is sent with MSG_MORE for 200 ms.
+      expect(/at-once.*/.exec(trace)![0]).to.include('MSG_NOSIGNAL').and.not.include('MSG_MORE');
+    } finally {
+      abort.abort();
+      strace.kill();
+      await ended;
+    }
+  });
+
+  async function allSeenDown(): Promise<void> {
+    await eventually(async () => {
+      const backends = await Promise.all(['primary', 'replicas', 'stale'].map((name) => haproxy.countsOf(name)));
+      return backends.flatMap((servers) => Object.values(servers)).every(({ isUp }) => !isUp);
+    });
+  }
+
   function moreWrites(load: Load): Promise<void> {
     return load.acknowledged(load.counts.acknowledged + WRITES_BETWEEN, LOAD_TIMEOUT_MS);
   }
@@ -184,6 +259,23 @@ describe('HAProxy with config/haproxy.cfg', function () {
       else expect(more, server).to.equal(0);
     }
   }
+});
+
+describe("the manual's page behind another proxy", () => {
+  it('opens a new EventSource after the proxy has answered 502', async () => {
+    let requestCount = 0;
+    await using proxy = createServer((_request, response) => {
+      requestCount += 1;
+      if (requestCount === 1) response.writeHead(502).end();
+      else response.writeHead(200, { 'Content-Type': 'text/event-stream' }).end(ONE_ORDER);
+    });
+    const port = await freePort();
+    await once(proxy.listen(port, '127.0.0.1'), 'listening');
+
+    await using page = new WatchingPage(`http://127.0.0.1:${port}`);
+    await page.untilPrinted('[["order/1","paid"]]');
+    expect(page.sourceCount).to.equal(2);
+  });
 });
 
 describe('HAProxy in front of nodes with certificates', () => {
