@@ -47,6 +47,15 @@ describe('the manual', () => {
     expect(README.lines.length).to.be.greaterThan(4);
   });
 
+  it('has the directory data/ in a fresh clone, since examples write into it', () => {
+    expect(existsSync(join(directory, 'data/.gitignore'))).to.equal(true);
+  });
+
+  it('writes git URLs as a placeholder that nobody takes for an address', () => {
+    const hosts = PAGES.flatMap(({ text }) => [...text.matchAll(/https:\/\/(\S+)\/shiplog\.git/g)]);
+    expect(new Set(hosts.map(([, host]) => host))).to.deep.equal(new Set(['YOUR-GIT-HOST']));
+  });
+
   it('quotes the apt line that CI runs', () => {
     const [, packages] = /^apt-get install -y --no-install-recommends (.+)$/m.exec(readFileSync(join(PROJECT, '.ci/run'), 'utf8'))!;
     expect(PAGES.some(({ text }) => text.includes(`apt-get install -y --no-install-recommends ${packages}`))).to.equal(true);

@@ -2,19 +2,19 @@
  * The package as users get it: packed, installed in an empty directory by npm, and at work there. No compiler is at hand, and what runs
  * knows nothing of this checkout but the Node.js that it brings.
  */
-import { execFile, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { chmod, copyFile, mkdir, mkdtemp, readFile, readdir, rm, symlink, writeFile } from 'node:fs/promises';
+import { execFile } from 'node:child_process';
+import { mkdir, mkdtemp, readFile, readdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { dirname, join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { publint } from 'publint';
 import { formatMessage } from 'publint/utils';
 import { CLUSTER_PORTS, freePort } from '../support/free-port.ts';
+import { withCluster } from './installed-cluster.ts';
+import { PROJECT, commitProjectTo, userEnvironment } from './user-machine.ts';
 
 const run = promisify(execFile);
-const PROJECT = resolve(import.meta.dirname, '../..');
 
 describe('the package', () => {
   let directory: string;
@@ -27,22 +27,9 @@ describe('the package', () => {
   before(async () => {
     directory = await mkdtemp(join(tmpdir(), 'shiplog-package-'));
     [clone, home] = [join(directory, 'clone'), join(directory, 'home')];
-    await Promise.all([clone, home, join(directory, 'no-compiler')].map((each) => mkdir(each)));
-    for (const name of ['make', 'gcc', 'g++', 'cc', 'c++']) {
-      await writeFile(join(directory, 'no-compiler', name), '#!/bin/sh\necho "there is no compiler here" >&2\nexit 127\n');
-      await chmod(join(directory, 'no-compiler', name), 0o755);
-    }
-    const own = Object.entries(process.env).filter(([name]) => !/^(SHIPLOG_|npm_|NODE_COMPILE_CACHE)/i.test(name));
-    environment = { ...Object.fromEntries(own), PATH: `${join(directory, 'no-compiler')}:${dirname(process.execPath)}:${process.env['PATH']}`, XDG_DATA_HOME: join(directory, 'share') };
-
-    const files = (await run('git', ['ls-files', '--cached', '--others', '--exclude-standard', '-z'], { cwd: PROJECT })).stdout.split('\0').filter((name) => name !== '');
-    for (const file of files.filter((name) => !name.startsWith('test/'))) {
-      await mkdir(dirname(join(clone, file)), { recursive: true });
-      await copyFile(join(PROJECT, file), join(clone, file));
-    }
-    await run('git', ['init', '-q'], { cwd: clone });
-    await run('git', ['add', '.'], { cwd: clone });
-    await run('git', ['-c', 'user.name=test', '-c', 'user.email=test@localhost', 'commit', '-qm', 'all'], { cwd: clone });
+    await mkdir(home);
+    environment = await userEnvironment(directory);
+    await commitProjectTo(clone);
     await symlink(join(PROJECT, 'node_modules'), join(clone, 'node_modules'));
     await npm(clone, 'pack', '--pack-destination', directory);
     await npm(home, 'init', '--yes');
@@ -63,7 +50,7 @@ describe('the package', () => {
   });
 
   it('does the main job: what is set on the primary is read on the replica', async () => {
-    await withCluster(async (primary, replica, said) => {
+    await withInstalledCluster(async (primary, replica, said) => {
       expect(said).to.contain(join(directory, 'share/shiplog/primary'));
       await run('curl', ['-sf', `${primary}/set/key?ack=1`, '-d', 'value=kept']);
       expect((await run('curl', ['-sf', `${replica}/get/key`])).stdout).to.equal('kept');
@@ -82,7 +69,7 @@ describe('the package', () => {
     `;
     await writeFile(join(home, 'program.mts'), program);
     await checkTypes('program.mts', 'es2024');
-    await withCluster(async (primary, replica) => {
+    await withInstalledCluster(async (primary, replica) => {
       await runManual(primary, replica);
       const { stdout } = await run('node', ['program.mts', primary], { cwd: home, env: environment });
       expect(stdout).to.equal('ö true\n');
@@ -91,10 +78,10 @@ describe('the package', () => {
 
   it('is installed from a git URL, too, and keeps the data through that upgrade', async () => {
     // npm clones it without node_modules, and compiles it there.
-    await npm(home, 'install', `git+file://${clone}`);
+    await npm(home, 'install', '--allow-git=root', `git+file://${clone}`);
     const { packages } = JSON.parse(await readFile(join(home, 'package-lock.json'), 'utf8')) as { readonly packages: Readonly<Record<string, { readonly resolved?: string }>> };
     expect(packages['node_modules/shiplog']?.resolved).to.match(/^git\+file:/);
-    await withCluster(async (primary, replica) => {
+    await withInstalledCluster(async (primary, replica) => {
       expect((await run('curl', ['-sf', `${replica}/get/key`])).stdout).to.equal('kept');
       await runManual(primary, replica);
     });
@@ -126,27 +113,9 @@ describe('the package', () => {
     expect(stdout.trimEnd().split('\n')).to.deep.equal([...program.matchAll(/\/\/ → (.*)/g)].map(([, line]) => line));
   }
 
-  /** `shiplog cluster`, started where there is nothing of it. */
-  async function withCluster(use: (primary: string, replica: string, said: string) => Promise<void>): Promise<void> {
-    const port = await freePort(CLUSTER_PORTS);
-    const cluster = spawn(installed('.bin/shiplog'), ['cluster', '--port', String(port)], { cwd: join(directory, 'no-compiler'), env: environment, stdio: ['ignore', 'pipe', 'pipe'] });
-    const exited = once(cluster, 'exit');
-    try {
-      let said = '';
-      const ready = new Promise<void>((resolve) => {
-        for (const stream of [cluster.stdout, cluster.stderr]) {
-          stream.on('data', (data: Buffer) => {
-            said += data.toString();
-            if (said.includes('are ready')) resolve();
-          });
-        }
-      });
-      await Promise.race([ready, exited]);
-      expect(cluster.exitCode, said).to.equal(null);
-      await use(`http://127.0.0.1:${port}`, `http://127.0.0.1:${port + CLUSTER_PORTS[1]!}`, said);
-    } finally {
-      cluster.kill('SIGTERM');
-      await exited;
-    }
+  /** Runs `shiplog cluster` in a directory that has nothing of the package. */
+  function withInstalledCluster(use: Parameters<typeof withCluster>[1]): Promise<void> {
+    const cwd = join(directory, 'no-compiler');
+    return withCluster({ launcher: installed('.bin/shiplog'), cwd, environment }, use);
   }
 });

@@ -1,0 +1,141 @@
+/**
+ * Runs every install command of the manual as it is written there. Only the placeholders and /opt/shiplog
+ * are replaced, and npm's global prefix is a temporary directory.
+ */
+import { execFile } from 'node:child_process';
+import { globSync, readFileSync } from 'node:fs';
+import { copyFile, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { expect } from 'chai';
+
+import { withCluster } from './installed-cluster.ts';
+import { PROJECT, commitProjectTo, userEnvironment } from './user-machine.ts';
+
+const run = promisify(execFile);
+const { version: VERSION } = JSON.parse(readFileSync(join(PROJECT, 'package.json'), 'utf8')) as {
+  readonly version: string;
+};
+const TARBALL = `shiplog-${VERSION}.tgz`;
+/** The first major version that refuses git URLs without --allow-git. */
+const NPM_12 = 'npm@12.2.3';
+
+const COMMANDS = commandsOfManual();
+const PACK = 'npm ci && npm pack';
+const INSTALLS = COMMANDS.filter((command) => command.includes('npm install '));
+const CLONE = COMMANDS.find((command) => command.startsWith('git clone '))!;
+/** These commands run in the checkout that CLONE makes. */
+const IN_CHECKOUT = COMMANDS.filter((command) => ![PACK, CLONE, ...INSTALLS].includes(command));
+
+describe('the install commands of the manual', () => {
+  let directory: string;
+  let repository: string;
+  let tarball: string;
+  let environment: NodeJS.ProcessEnv;
+
+  before(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'shiplog-install-'));
+    repository = join(directory, 'shiplog.git');
+    environment = { ...(await userEnvironment(directory)), npm_config_prefer_offline: 'true' };
+    await commitProjectTo(repository);
+
+    expect(COMMANDS).to.include(PACK);
+    const checkout = join(directory, 'checkout');
+    await run('git', ['clone', '-q', repository, checkout]);
+    await type(PACK, checkout);
+    tarball = join(checkout, TARBALL);
+  });
+
+  after(async () => {
+    if (directory !== undefined) await rm(directory, { recursive: true, force: true });
+  });
+
+  it('include a global installation from a git URL', () => {
+    expect(INSTALLS.some((command) => /^npm install -g .*git\+https:/.test(command))).to.equal(true);
+  });
+
+  for (const command of INSTALLS) {
+    it(`installs with: ${command}`, async () => {
+      const machine = await newMachine();
+      // The commands for servers are also those of an upgrade, so they find an installed package.
+      if (command.includes('--prefix')) await type(`npm install -g --prefix /opt/shiplog ./${TARBALL}`, machine);
+      await install(command, machine);
+    });
+  }
+
+  it(`installs and upgrades a checkout with: ${[CLONE, ...IN_CHECKOUT].join(' · ')}`, async () => {
+    const machine = await newMachine();
+    const checkout = join(machine, 'opt');
+    await type(CLONE, machine);
+    await expectWorkingCluster(join(checkout, 'bin/shiplog'));
+    for (const command of IN_CHECKOUT) {
+      await type(`cd /opt/shiplog && ${command}`, machine);
+      await expectWorkingCluster(join(checkout, 'bin/shiplog'));
+    }
+  });
+
+  describe(`with ${NPM_12}`, () => {
+    let pathBefore: string | undefined;
+
+    before(async () => {
+      const tools = await newMachine();
+      await type(`npm install ${NPM_12}`, tools);
+      pathBefore = environment['PATH'];
+      environment['PATH'] = `${join(tools, 'node_modules/.bin')}:${pathBefore}`;
+    });
+
+    after(() => {
+      environment['PATH'] = pathBefore;
+    });
+
+    for (const command of INSTALLS.filter((each) => each.includes('git+'))) {
+      it(`installs with: ${command}`, async () => {
+        await install(command, await newMachine());
+      });
+    }
+  });
+
+  /** Makes a directory with an empty project and the tarball. It also stands in for /opt and the prefix. */
+  async function newMachine(): Promise<string> {
+    const machine = await mkdtemp(join(directory, 'machine-'));
+    await writeFile(join(machine, 'package.json'), '{"private":true}');
+    await copyFile(tarball, join(machine, TARBALL));
+    return machine;
+  }
+
+  async function install(command: string, machine: string): Promise<void> {
+    await type(command, machine);
+    if (command.includes('--prefix')) await expectWorkingCluster(join(machine, 'opt/bin/shiplog'));
+    else if (command.includes(' -g ')) await expectWorkingCluster(join(machine, 'global/bin/shiplog'));
+    else await expectWorkingCluster(join(machine, 'node_modules/.bin/shiplog'));
+  }
+
+  async function type(command: string, machine: string): Promise<void> {
+    const line = command
+      .replaceAll('https://YOUR-GIT-HOST/shiplog.git', `file://${repository}`)
+      .replaceAll('PATH/TO', machine)
+      .replaceAll('VERSION', VERSION)
+      .replaceAll('COMMIT', 'HEAD')
+      .replaceAll('/opt/shiplog', join(machine, 'opt'));
+    const env = { ...environment, npm_config_prefix: join(machine, 'global') };
+    await run('sh', ['-c', line], { cwd: machine, env });
+  }
+
+  async function expectWorkingCluster(launcher: string): Promise<void> {
+    const dataDirectory = await mkdtemp(join(directory, 'data-'));
+    const options = { launcher, cwd: directory, environment, flags: ['--data-dir', dataDirectory] };
+    await withCluster(options, async (primary, replica) => {
+      await run('curl', ['-sf', `${primary}/set/key?ack=1`, '-d', 'value=installed']);
+      expect((await run('curl', ['-sf', `${replica}/get/key`])).stdout).to.equal('installed');
+    });
+  }
+});
+
+/** Finds the commands that call `npm install`, `npm ci` or `npm pack`: behind a prompt, or in backticks. */
+function commandsOfManual(): readonly string[] {
+  const pages = globSync(['README.md', 'docs/*.md'], { cwd: PROJECT }).toSorted();
+  const text = pages.map((page) => readFileSync(join(PROJECT, page), 'utf8')).join('\n');
+  const commands = [...text.matchAll(/^ *[$#] (.+)$|`([^`\n]+)`/gm)].map(([, typed, quoted]) => typed ?? quoted!);
+  return [...new Set(commands.filter((command) => /\bnpm (install \S|ci\b|pack\b)/.test(command)))];
+}
