@@ -115,10 +115,9 @@ describe('the value in a body', () => {
       for (const body of ['hello', 'a=b&c=d', '100%+x', '', 'one\ntwo\n', 'c++', 'https://x.example/caf%C3%A9', 'name=a%20b\n']) expect(decode('form', body)).to.equal(body);
     });
 
-    it('is refused where it was encoded without a name, or under another one', () => {
-      for (const body of ['Gr%C3%BC%C3%9Fe+%26+mehr', 'text=a%20b', 'a=1&b=%3F']) {
-        expect(failure('bad-form', () => decode('form', body))).to.match(/encoded as a form, but does not begin with value=.*--data-urlencode "value=/);
-      }
+    it('is the body itself also where that looks encoded', () => {
+      const bodies = ['a%20b', 'a=b&c+d%20', 'Gr%C3%BC%C3%9Fe+%26+mehr', 'text=a%20b', 'a=1&b=%3F'];
+      for (const body of bodies) expect(decode('form', body)).to.equal(body);
     });
 
     it('is refused where it may be a file that begins with value=', () => {

@@ -4,18 +4,15 @@
  *   value=a+b%26c              encoded: the one field of a form
  *   value=10:00+01:00          typed after `value=`: encoders leave no colon, so the plus is a plus
  *   hello                      typed
- *   Gr%C3%BC%C3%9Fe            encoded, but the name of the field is missing: refused, since either reading may be wrong
- *   value=10\nname=x\n         a file that happens to begin like our field: refused, likewise
+ *   a%20b                      no `value=`: stored as it is, even if it looks encoded
+ *   value=10\nname=x\n         a file that happens to begin like our field: refused, since either reading may be wrong
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { percentDecode } from './percent.ts';
 
 /** The bytes of the text. @throws ShiplogError `bad-form` saying what is wrong, and what to do. */
 export function textInForm(body: Buffer): Buffer {
-  if (body.toString('latin1', 0, FIELD.length) !== FIELD) {
-    if (isEncodedForm(body)) throw badForm('the body is encoded as a form, but does not begin with value=');
-    return body;
-  }
+  if (body.toString('latin1', 0, FIELD.length) !== FIELD) return body;
   const field = body.subarray(FIELD.length);
   // A shell takes the last line end from $(…), and `curl -d @FILE` takes all: what ends with one was sent as it is.
   if (LINE_ENDS.includes(field.at(-1))) throw badForm('the body begins with value= as a form does, but ends with a line end as a file does (curl -T FILE stores a file as it is)');
@@ -32,12 +29,6 @@ const FIELD = 'value=';
 const LINE_ENDS: readonly (number | undefined)[] = [0x0a, 0x0d];
 /** Encoders write letters, digits and escapes, some of them a few signs more. */
 const NOT_OF_ENCODERS = /[^\w.~*!'()%+-]/;
-const NOT_IN_FORMS = /[^\w.~*!'()%+&=-]/;
-
-/** Somebody has encoded it: there are escapes, all of them right, and nothing that would have needed one. */
-function isEncodedForm(body: Buffer): boolean {
-  return body.includes('%') && !NOT_IN_FORMS.test(body.toString('latin1')) && percentDecode(body, { plusIsSpace: true }).ok;
-}
 
 function badForm(what: string): ShiplogError {
   return new ShiplogError('bad-form', `${what}; with curl, --data-urlencode "value=…" writes any text as one field, and -H "Content-Type: text/plain" sends a body as it is`);
