@@ -29,6 +29,20 @@ describe('the list of keys', () => {
     expect(await lines('/keys?prefix=none')).to.deep.equal([]);
   });
 
+  it('lists a key with dot segments so that no client takes it for another key', async () => {
+    const keys = ['../del/use', './use', 'tmp/.', 'tmp/..', 'tmp/../use', 'tmp/..a/.b'];
+    const operations = [...keys, '.', '..'].map((key) => ({ set: key, value: `of ${key}` }));
+    await server.post('/batch', JSON.stringify({ operations }));
+
+    const [dot, dots, ...listed] = await lines('/keys?before=u');
+    expect([dot, dots, listed.at(-1)]).to.deep.equal(['%2E', '%2E%2E', 'tmp/..a/.b']);
+    const values = await Promise.all(listed.map(async (line) => (await server.fetch(`/get/${line}`)).text()));
+    expect(values).to.deep.equal(keys.map((key) => `of ${key}`));
+
+    const link = (await server.fetch('/keys?prefix=tmp/..&limit=2')).headers.get('link')!;
+    expect(await lines(/<(.*)>/.exec(link)![1]!)).to.deep.equal(['tmp/..a/.b']);
+  });
+
   // deno#19798
   it('never leaves its prefix and its range, whatever the direction', async () => {
     expect(await lines('/keys?prefix=user/&from=a')).to.deep.equal(['user/ann', 'user/bob/1', 'user/bob/2', 'user/%C3%A7a%20va']);

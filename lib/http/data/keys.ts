@@ -5,6 +5,7 @@ import { type Position, formatPosition } from '../../base/position.ts';
 import { formatDeadline } from '../../base/row.ts';
 import type { KeyList, KeyListRequest } from '../../node/node-api.ts';
 import { type DataAnswer, documentAnswer, withHeader } from '../answer/data-answer.ts';
+import { encodeKeepingSlashes, encodeKey } from '../request/key.ts';
 import type { ValueFormat } from '../request/media-type.ts';
 import { type Query, RANGE_PARAMETERS } from '../request/query.ts';
 import type { DataCalls } from './data-calls.ts';
@@ -42,15 +43,10 @@ function documentOf({ entries }: KeyList, { delimiter }: KeyListRequest, next: s
   return { keys: found, ...(delimiter !== undefined && { prefixes }), ...(next !== undefined && { next }) };
 }
 
-/** As it can stand behind `/get/`: slashes stay readable. */
-function encodeKey(key: string): string {
-  return encodeURIComponent(key).replaceAll('%2F', '/');
-}
-
 function nextTarget(asked: Query, after: string): string {
   // What was waited for is shown by then.
   const kept = [...asked].filter(([name]) => name !== 'after' && name !== 'min' && name !== 'wait');
-  return `/keys?${[...kept, ['after', after] as const].map(([name, value]) => `${name}=${encodeKey(value)}`).join('&')}`;
+  return `/keys?${[...kept, ['after', after] as const].map(([name, value]) => `${name}=${encodeKeepingSlashes(value)}`).join('&')}`;
 }
 
 /** @throws ShiplogError `bad-request`, `bad-key`. */

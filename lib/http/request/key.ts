@@ -37,6 +37,28 @@ export function decodeKey(raw: ByteRange): ByteRange {
   return { bytes, start: 0, end: bytes.length };
 }
 
+/** Encodes a key so that it can stand behind `/get/`. Slashes stay readable where that is safe. */
+export function encodeKey(key: string): string {
+  return escapeDotSegments(encodeKeepingSlashes(key));
+}
+
+export function encodeKeepingSlashes(text: string): string {
+  return encodeURIComponent(text).replaceAll('%2F', '/');
+}
+
+/**
+ * Spells an encoded key so that no client takes it for another key. Clients remove the segments `.` and `..`
+ * from a path (RFC 3986, 5.2.4), and browsers do so even if the dots are escaped. With its slashes escaped,
+ * the key is a single segment. No spelling of the keys `.` and `..` gets through a browser, but what is left
+ * of their path names no key.
+ */
+export function escapeDotSegments(encodedKey: string): string {
+  if (!DOT_SEGMENT.test(encodedKey)) return encodedKey;
+  return encodedKey.includes('/') ? encodedKey.replaceAll('/', '%2F') : encodedKey.replaceAll('.', '%2E');
+}
+
+const DOT_SEGMENT = /(?:^|\/)(?:\.|%2e){1,2}(?:\/|$)/i;
+
 /** Needs no decoding, and is short enough as it is. */
 function isPlain({ bytes, start, end }: ByteRange): boolean {
   if (end - start > LIMITS.keyBytesMax) return false;

@@ -5,6 +5,7 @@
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { parseHostName } from './host-name.ts';
+import { escapeDotSegments } from './key.ts';
 import { quoted } from './query.ts';
 
 export interface RequestTarget {
@@ -38,6 +39,14 @@ export function parseRequestTarget(target: string): RequestTarget {
 /** True for the calls whose answers carry a position. */
 export function isDataTarget(target: RequestTarget): boolean {
   return target.rawKey !== undefined || BULK_ROUTES.has(target.route);
+}
+
+/** Spells a target for a `Location` header, so that a client that follows it asks for the same key. */
+export function targetForRedirect(target: string): string {
+  const { route, rawKey, search } = parseRequestTarget(target);
+  if (rawKey === undefined) return target;
+  // Browsers and `fetch` take a backslash for a slash.
+  return route + escapeDotSegments(rawKey.replaceAll('\\', '%5C')) + search;
 }
 
 const SLASH = 0x2f;
