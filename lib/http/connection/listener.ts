@@ -19,8 +19,10 @@ import type { CertificateGuard } from '../access/certificate-guard.ts';
 import { CompactRequest } from './compact-request.ts';
 import { ConnectionCaps } from './connection-caps.ts';
 import { FastPath, type FastPathOptions } from './fast-path.ts';
+import { watchHalfClose } from './half-close.ts';
 import { HeldRequests } from './held-requests.ts';
 import { InFlightRequests } from './in-flight-requests.ts';
+import { allowHalfOpen } from './node-insides.ts';
 import type { OpenStreams } from './open-streams.ts';
 import { PacedClock } from '../../env/paced-clock.ts';
 import { problemOf } from '../answer/problem.ts';
@@ -121,6 +123,7 @@ export class HttpListener {
       socket.once('close', () => this.#rawSockets.delete(socket));
     });
     this.#caps = new ConnectionCaps(options, this.#limits.connectionsPerAddressMax ?? Math.ceil(this.#limits.connectionsMax / 2));
+    allowHalfOpen(this.#server);
     this.#server.maxHeadersCount = LIMITS.requestHeadersMax;
     this.#server.maxConnections = this.#limits.connectionsMax;
     this.#server.on('drop', () => this.#caps.refuse('total', { connectionsMax: this.#limits.connectionsMax }));
@@ -261,10 +264,15 @@ export class HttpListener {
     // Node drops what comes in the same bytes as a request for another protocol, and would take up in the middle of the next one.
     if (this.#closing || req.headers.upgrade !== undefined) this.#makeLast(res);
     if (before !== undefined) return this.#handleAfter(before, req, res);
-    if (!isFull) return void this.#options.handler(req, res);
+    if (!isFull) return this.#begin(req, res);
     this.#makeLast(res);
     const problem = problemOf(new ShiplogError('overloaded', 'too many requests are waiting already; try again shortly'));
     res.writeHead(problem.status, { ...problem.headers, 'Content-Length': Buffer.byteLength(problem.body) }).end(problem.body);
+  }
+
+  #begin(req: IncomingMessage, res: ServerResponse): void {
+    watchHalfClose(res, this.#options.fast?.calls.node);
+    void this.#options.handler(req, res);
   }
 
   #makeLast(res: ServerResponse): void {
@@ -277,7 +285,7 @@ export class HttpListener {
     const endWait = this.#held.add(req);
     const proceed = (): void => {
       endWait();
-      if (!req.socket.destroyed) void this.#options.handler(req, res);
+      if (!req.socket.destroyed) this.#begin(req, res);
     };
     // What has no body may be answered at once: a thousand of them in one turn would hold up everybody else.
     before.once('close', () => (announcesBody(req) ? proceed() : this.#options.clock.defer(proceed)));

@@ -3,6 +3,7 @@
  * whether it is so: where a version is made differently, the documented way is taken, which is slower and does the same.
  */
 import { writeSync } from 'node:fs';
+import type { Server } from 'node:http';
 import { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 
@@ -138,6 +139,11 @@ export class SocketOutlet implements Outlet {
 }
 
 // ——— node:http ———
+
+/** Has the server finish its answers when a client closes its sending side. By default it drops them. */
+export function allowHalfOpen(server: Server): void {
+  Object.assign(server, { httpAllowHalfOpen: true });
+}
 
 /**
  * Gives a connection to a server of node:http, as if it had accepted it.

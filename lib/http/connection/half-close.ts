@@ -1,0 +1,59 @@
+/**
+ * A client that has closed its sending side may still want its answer (RFC 9112, 9.6), as `nc -N` does. But
+ * a server can't tell such a client from one that has left. So node:http finishes the requests of that
+ * connection, except those that must not outlive their client:
+ *
+ * - A stream without an end would hold its place until a write to it fails.
+ * - A replica closes a forwarded write only when it has given up on it.
+ * - A request that waits to begin could be carried out long after its client has given up.
+ */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+
+import type { NodeApi } from '../../node/node-api.ts';
+import { FORWARDED_HEADER } from '../data/forwarded-write.ts';
+import { isFresh } from '../data/until-shown.ts';
+import { parametersOf } from '../request/parameters.ts';
+import { Query } from '../request/query.ts';
+import { isDataTarget, parseRequestTarget } from '../request/request-target.ts';
+
+const ENDLESS_ROUTES: ReadonlySet<string> = new Set(['/watch', '/wal', '/peer/']);
+
+/**
+ * Ends the connection when its client stops sending, if this request must not outlive its client.
+ * @param res the answer whose turn has come.
+ * @param node undefined for a listener that serves no node.
+ */
+export function watchHalfClose(res: ServerResponse, node: NodeApi | undefined): void {
+  const { socket } = res.req;
+  const onEnd = (): void => {
+    if (needsClient(res.req, node)) socket.end();
+  };
+  if (socket.readableEnded) return onEnd();
+  socket.once('end', onEnd);
+  res.once('close', () => socket.off('end', onEnd));
+}
+
+function needsClient({ method, url, headers }: IncomingMessage, node: NodeApi | undefined): boolean {
+  try {
+    const target = parseRequestTarget(url!);
+    if (ENDLESS_ROUTES.has(target.route) || headers[FORWARDED_HEADER] !== undefined) return true;
+    if (node === undefined) return false;
+
+    const query = new Query(target.search.slice(1));
+    if (!isFresh(node, parametersOf(query, headers, [...query.keys()]))) return true;
+
+    const isRead = method === 'GET' || method === 'HEAD' || target.route === '/mget';
+    return isDataTarget(target) && !isRead && isAwaitingPrimary(node);
+  } catch {
+    // The application meets the same error, and answers with it.
+    return false;
+  }
+}
+
+function isAwaitingPrimary(node: NodeApi): boolean {
+  const route = node.writeRoute();
+  if (!(route instanceof Promise)) return false;
+  // The request has a promise of its own, which reports the failure.
+  route.catch(() => {});
+  return true;
+}
