@@ -1,5 +1,6 @@
 /** Counters: a value that is a whole number, written in decimal, can be added to. The log gets the result as a put. */
-import type { ErrorCode } from './errors.ts';
+import { type ErrorCode, isShiplogError, unexpectedText } from './errors.ts';
+import { parseTtl } from './expiry.ts';
 import type { PutOperation } from './operation.ts';
 import type { RowContent } from './row.ts';
 
@@ -12,6 +13,8 @@ export interface Increment {
   readonly max?: bigint | undefined;
   /** How long the key lives, where this makes it: later increments leave its deadline. */
   readonly ttlMs?: number | undefined;
+  /** As `ttlMs`, but a counter that has no deadline also starts again from 0, and gets one. */
+  readonly windowMs?: number | undefined;
 }
 
 /** Why a counter stays as it is. */
@@ -33,17 +36,42 @@ export function parseCount(text: string): bigint | undefined {
   return isInRange(count) ? count : undefined;
 }
 
+export const WINDOW_EXPECTED = 'a duration from 1ms to 36500d, like 30s, 5min or 7d';
+
+/** Reads the length of a window, in ms. @param name for the message. @throws ShiplogError `bad-request`. */
+export function parseWindow(name: string, text: string): number {
+  try {
+    const expiry = parseTtl(name, text);
+    if (typeof expiry === 'object') return expiry.ttlMs;
+  } catch (error) {
+    // The message of `parseTtl` recommends `keep` and `never`, which are no windows.
+    if (!isShiplogError(error, 'bad-request')) throw error;
+  }
+  throw unexpectedText(name, text, WINDOW_EXPECTED);
+}
+
 /** @param present what the key holds; undefined where there is no such key: it counts from 0. */
-export function incremented({ key, by, max, ttlMs }: Increment, present: RowContent | undefined, nowMs: number): PutOperation | CountRefusal {
-  const before = present === undefined ? 0n : parseCount(present.value);
-  if (before === undefined) return { code: 'not-a-number', message: `the value of ${shownKey(key)} is ${shownValue(present!.value)}, expected ${COUNT_EXPECTED}` };
+export function incremented(
+  { key, by, max, ttlMs, windowMs }: Increment,
+  present: RowContent | undefined,
+  nowMs: number,
+): PutOperation | CountRefusal {
+  const stored = present === undefined ? 0n : parseCount(present.value);
+  if (stored === undefined) {
+    const message = `the value of ${shownKey(key)} is ${shownValue(present!.value)}, expected ${COUNT_EXPECTED}`;
+    return { code: 'not-a-number', message };
+  }
+  const deadlineMs = present?.expiresAtMs ?? undefined;
+  // A count without a deadline belongs to no window. If it were kept, it could stay at `max` for ever.
+  const startsAnew = present === undefined || (windowMs !== undefined && deadlineMs === undefined);
+  const before = startsAnew ? 0n : stored;
   const after = before + by;
   if (max !== undefined && by > 0n && after > max) {
-    const deadlineMs = present?.expiresAtMs ?? undefined;
     return { code: 'limit-reached', message: `${shownKey(key)} is ${before}, and ${by} more would be above ${max}`, ...(deadlineMs !== undefined && { retryAfterS: Math.max(1, Math.ceil((deadlineMs - nowMs) / 1_000)) }) };
   }
   if (!isInRange(after)) return { code: 'out-of-range', message: `${shownKey(key)} is ${before}, and with ${by} it would not be ${COUNT_EXPECTED}` };
-  const expiresAtMs = present === undefined ? ttlMs && nowMs + ttlMs : (present.expiresAtMs ?? undefined);
+  const lifetimeMs = windowMs ?? ttlMs;
+  const expiresAtMs = startsAnew && lifetimeMs !== undefined ? nowMs + lifetimeMs : deadlineMs;
   const value = String(after);
   return expiresAtMs === undefined ? { kind: 'put', key, value } : { kind: 'put', key, value, expiresAtMs };
 }

@@ -1,6 +1,7 @@
 /** What clients ask for: operations of the log, and such whose result the primary works out when it carries them out. */
 import { ShiplogError } from './errors.ts';
 import { type Expiry, parseDeadline, parseTtl } from './expiry.ts';
+import type { RepeatableRequest } from './first-answer.ts';
 import { type CountRefusal, type Increment, LONGEST_COUNT, incremented } from './increment.ts';
 import { type JsonObject, kindOf } from './json-document.ts';
 import type { DataOperation, PutOperation } from './operation.ts';
@@ -25,6 +26,12 @@ export interface Touch {
 export type DerivedOperation = Increment | TimedPut | Touch;
 export type WantedOperation = DataOperation | DerivedOperation;
 
+/** A request whose idempotency key has a second spelling, under which the request may have come before. */
+export interface AliasedRequest extends RepeatableRequest {
+  /** The request id of the other spelling. It is looked up, and never stored. */
+  readonly aliasId?: string | undefined;
+}
+
 export function isDerived(operation: WantedOperation): operation is DerivedOperation {
   return operation.kind !== 'put' && operation.kind !== 'delete';
 }
@@ -32,7 +39,7 @@ export function isDerived(operation: WantedOperation): operation is DerivedOpera
 /** Whether a deadline that this sets gets into the log. */
 export function setsDeadline(operation: WantedOperation): boolean {
   if (operation.kind === 'put') return operation.expiresAtMs !== undefined;
-  if (operation.kind === 'increment') return operation.ttlMs !== undefined;
+  if (operation.kind === 'increment') return (operation.ttlMs ?? operation.windowMs) !== undefined;
   return (operation.kind === 'timed-put' || operation.kind === 'touch') && operation.expiry !== undefined && operation.expiry !== 'keep';
 }
 

@@ -62,6 +62,8 @@ export interface IncrementOptions extends WriteOptions {
   readonly max?: bigint | number;
   /** How long the key lives, where this makes it: `1m`. */
   readonly ttl?: string | undefined;
+  /** For rate limits, in place of `ttl`: a key without a deadline counts from 0 again, and gets one. */
+  readonly window?: string | undefined;
 }
 
 export interface Counted extends Written {
@@ -79,7 +81,13 @@ export interface Written {
 export type BatchOperation = (
   | { readonly set: string; readonly value: string; readonly ttl?: string | undefined; readonly expires?: string | undefined }
   | { readonly del: string }
-  | { readonly incr: string; readonly by?: number | string | undefined; readonly max?: number | string | undefined; readonly ttl?: string | undefined }
+  | {
+      readonly incr: string;
+      readonly by?: number | string | undefined;
+      readonly max?: number | string | undefined;
+      readonly ttl?: string | undefined;
+      readonly window?: string | undefined;
+    }
 ) & { readonly ifMatch?: string; readonly ifAbsent?: true };
 
 export interface BatchWritten extends Written {

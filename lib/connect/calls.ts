@@ -49,9 +49,10 @@ export function touch(key: string, ttl: string, options: WriteOptions): Call<Wri
 }
 
 export function incr(key: string, options: IncrementOptions): Call<Counted> {
-  const { ack, by, max, ttl } = options;
+  const { ack, by, max, ttl, window } = options;
   const read = (text: string, headers: AnswerHeaders): Counted => ({ value: /^-?\d{1,19}$/.test(text) ? BigInt(text) : unexpected(text, 'a number'), ...writtenIn(text, headers) });
-  return { method: 'POST', target: targetOf('incr', key, { ack, by, max, ttl }), headers: conditionOf(options), isWrite: true, read };
+  const target = targetOf('incr', key, { ack, by, max, ttl, window });
+  return { method: 'POST', target, headers: conditionOf(options), isWrite: true, read };
 }
 
 export function batch(operations: readonly BatchOperation[], { ack }: WriteOptions): Call<BatchWritten> {

@@ -51,6 +51,7 @@ describe('shiplog', () => {
       [['get', 'a', '--url', 'ftp://x'], /Expected a URL like http:\/\/127\.0\.0\.1:4455/],
       [['get', 'a', '--min', '42'], /Expected a position like 1\.c04d-42/],
       [['set', 'a', 'b', '--ack', '0'], /Expected memory, local, step, all, or a number of replicas from 1 on/],
+      [['incr', 'a', '--window', 'never'], /Expected a duration from 1ms/],
       [['incr', 'a', '--by', '1.5'], /Expected a whole number from -9223372036854775807/],
       [['keys', '--delete', '--yes'], /^shiplog: --delete needs a prefix, .* add --all/],
       [['keys', '', '--delete', '--yes'], /^shiplog: --delete needs a prefix, .* add --all/],

@@ -49,6 +49,21 @@ describe('the client', () => {
     expect(await rejectionOf(db.set('key', {} as string))).to.include({ code: 'bad-request' });
   });
 
+  it('writes no other key in place of . and .., which no URL can name', async () => {
+    const countBefore = await db.count();
+    for (const key of ['.', '..']) {
+      expect(await rejectionOf(db.incr(key))).to.have.property('code');
+      expect(await rejectionOf(db.touch(key, '1m'))).to.have.property('code');
+    }
+    expect(await db.count()).to.equal(countBefore);
+  });
+
+  it('begins a window in a counter that has no deadline', async () => {
+    await db.set('attempts', '9');
+    expect(await db.incr('attempts', { window: '1h', max: 2 })).to.equal(1n);
+    expect(await db.entry('attempts')).to.have.property('expires');
+  });
+
   it('sends the calls of one turn together, and fails only the wrong one', async () => {
     const keys = Array.from({ length: 100 }, (_, index) => `turn/${index}`);
     await Promise.all(keys.map((key) => db.set(key, key)));

@@ -59,6 +59,52 @@ describe('the increment route', () => {
     await problemOf(await server.post('/batch', '{"operations":[{"incr":"k","ttl":60}]}'), 400, 'bad-request');
   });
 
+  for (const [how, path, body] of [
+    ['an attempt was given back too late', '/incr/login?by=-1', ''],
+    ['the counter was set to 0', '/set/login', '0'],
+    ['the counter was set above the limit', '/set/login', '7'],
+  ] as const) {
+    it(`ends a limit with its window after ${how}`, async () => {
+      const attempt = (): Promise<Response> => server.post('/incr/login?window=1m&max=2', '');
+      await server.post(path, body);
+      expect(await (await attempt()).text()).to.equal('1');
+      server.node.nowMs += 20_000;
+      expect(await (await attempt()).text()).to.equal('2');
+      const refused = await attempt();
+      expect([refused.status, refused.headers.get('retry-after')]).to.deep.equal([429, '40']);
+    });
+  }
+
+  it('gives an existing key a deadline with window, and none with ttl', async () => {
+    await server.post('/batch', '{"operations":[{"set":"a","value":"5"},{"set":"b","value":"5"}]}');
+    await server.post('/batch', '{"operations":[{"incr":"a","ttl":"1m"},{"incr":"b","window":"1m"}]}');
+    expect(server.node.rows.get('a')?.value).to.equal('6');
+    expect(server.node.rows.get('a')?.expiresAtMs ?? null).to.equal(null);
+    expect(server.node.rows.get('b')).to.include({ value: '1', expiresAtMs: server.node.nowMs + 60_000 });
+  });
+
+  it('refuses a window without an end, beside ttl, or on a value that is no number', async () => {
+    for (const query of ['window=never', 'window=keep', 'window=60', 'window=1m&ttl=never']) {
+      const problem = await problemOf(await server.post(`/incr/k?${query}`, ''), 400, 'bad-request');
+      expect(problem['detail']).to.include('window');
+    }
+    await problemOf(await server.post('/batch', '{"operations":[{"incr":"k","window":60}]}'), 400, 'bad-request');
+    await server.post('/set/word', 'one');
+    await problemOf(await server.post('/incr/word?window=1m', ''), 409, 'not-a-number');
+  });
+
+  it('takes a chunked body without content for no body', async () => {
+    const client = await server.open();
+    const statusOf = async (line: string, chunks = ''): Promise<number | undefined> => {
+      await client.send(`${line} HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n${chunks}0\r\n\r\n`);
+      return (await client.answer())?.status;
+    };
+    expect(await statusOf('POST /incr/n')).to.equal(200);
+    expect(await statusOf('POST /touch/n?ttl=1h')).to.equal(200);
+    expect(await statusOf('POST /incr/n', '1\r\n5\r\n')).to.equal(400);
+    expect(server.node.rows.get('n')?.value).to.equal('1');
+  });
+
   it('counts in batches', async () => {
     const response = await server.post('/batch', '{"operations":[{"incr":"a"},{"incr":"a","by":-3},{"incr":"a","by":"9007199254740993","max":"9007199254740993"}]}');
     expect(await response.json()).to.deep.include({

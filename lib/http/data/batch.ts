@@ -106,7 +106,7 @@ const KINDS = {
   del: { fields: ['del', ...CONDITION_FIELDS], read: (key) => ({ kind: 'delete', key }) },
   incr: {
     fields: ['incr', ...COUNTING_PARAMETERS, ...CONDITION_FIELDS],
-    read: (key, { by, max, ttl }, where) => ({ kind: 'increment', key, by: by === undefined ? 1n : countOf(by, `${where}.by`), ...(max !== undefined && { max: countOf(max, `${where}.max`) }), ...(ttl !== undefined && lifetimeIn(`${where}.ttl`, textIn(ttl, `${where}.ttl`))) }),
+    read: incrementOf,
   },
 } as const satisfies Readonly<Record<string, { readonly fields: readonly string[]; readonly read: (key: string, fields: JsonObject, where: string) => WantedOperation }>>;
 const KIND_NAMES = Object.keys(KINDS) as (keyof typeof KINDS)[];
@@ -122,7 +122,19 @@ function writeOf(each: unknown, where: string): BatchWrite {
   return { operation: kind.read(checkKey(fields[name], where && `${where}.${name}`), fields, where), condition: conditionOf(fields, where) };
 }
 
-function textIn(value: unknown, where: string): string {
+function incrementOf(key: string, { by, max, ttl, window }: JsonObject, where: string): WantedOperation {
+  const lifetime = { ttl: textIn(ttl, `${where}.ttl`), window: textIn(window, `${where}.window`) };
+  return {
+    kind: 'increment',
+    key,
+    by: by === undefined ? 1n : countOf(by, `${where}.by`),
+    ...(max !== undefined && { max: countOf(max, `${where}.max`) }),
+    ...lifetimeIn(lifetime, `${where}.`),
+  };
+}
+
+function textIn(value: unknown, where: string): string | undefined {
+  if (value === undefined) return undefined;
   if (typeof value !== 'string') throw new ShiplogError('bad-request', `${where} is ${kindOf(value)}, expected a text like "30m"`);
   return value;
 }

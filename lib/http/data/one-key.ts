@@ -4,7 +4,7 @@ import type { NodeApi, WantedOperation, WriteResult } from '../../node/node-api.
 import { type DataAnswer, countedAnswer, noSuchKey, preconditionFailed, problemAnswer, withReplay, writtenAnswer } from '../answer/data-answer.ts';
 import { checkIdempotencyKey, repeatableRequest } from '../request/repeatable-request.ts';
 import type { RequestHead } from '../request/request-head.ts';
-import type { DataRequest } from './data-request.ts';
+import type { BodyBounds, DataRequest } from './data-request.ts';
 import type { CarryOut } from './write.ts';
 
 /** Judges all but the body, in the order in which it is told. @throws ShiplogError */
@@ -16,9 +16,22 @@ export function admitWrite(request: DataRequest): void {
   checkIdempotencyKey(head);
 }
 
-/** @param hint where its content belongs. @throws ShiplogError `bad-request`. */
+/** Refuses a body that the head announces. @param hint where its content belongs. @throws ShiplogError */
 export function refuseBody({ headers }: RequestHead, hint: string): void {
-  if ((headers['content-length'] ?? '0') !== '0' || headers['transfer-encoding'] !== undefined) throw new ShiplogError('bad-request', `the request has a body, expected none: ${hint}`);
+  if ((headers['content-length'] ?? '0') !== '0') throw unexpectedBody(hint);
+}
+
+/**
+ * The bounds for a call that takes no body. A chunked body has to be read, because it may turn out empty.
+ * @param hint as for `refuseBody`.
+ */
+export function emptyBodyBounds({ headers }: RequestHead, hint: string): BodyBounds | undefined {
+  if (headers['transfer-encoding'] === undefined) return undefined;
+  return { bytesMax: 0, tooLarge: () => unexpectedBody(hint) };
+}
+
+function unexpectedBody(hint: string): ShiplogError {
+  return new ShiplogError('bad-request', `the request has a body, expected none: ${hint}`);
 }
 
 export function carryingOut(request: DataRequest, operation: WantedOperation): CarryOut {

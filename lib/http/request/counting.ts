@@ -1,24 +1,42 @@
 /** What an increment asks for beside its key. */
 import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import { parseTtl } from '../../base/expiry.ts';
-import { COUNT_EXPECTED, type Increment, parseCount } from '../../base/increment.ts';
+import { COUNT_EXPECTED, type Increment, parseCount, parseWindow } from '../../base/increment.ts';
 import type { Query } from './query.ts';
 
 export type Counting = Omit<Increment, 'kind' | 'key'>;
 
 /** The names of its parameters. */
-export const COUNTING_PARAMETERS = ['by', 'max', 'ttl'] as const;
+export const COUNTING_PARAMETERS = ['by', 'max', 'ttl', 'window'] as const;
 
 /** @throws ShiplogError `bad-request`. */
 export function countingOf(query: Query): Counting {
-  const [by, max, ttl] = COUNTING_PARAMETERS.map((name) => query.get(name));
-  return { by: by === undefined ? 1n : countIn('by', by), ...(max !== undefined && { max: countIn('max', max) }), ...(ttl !== undefined && lifetimeIn('ttl', ttl)) };
+  const [by, max, ttl, window] = COUNTING_PARAMETERS.map((name) => query.get(name));
+  return {
+    by: by === undefined ? 1n : countIn('by', by),
+    ...(max !== undefined && { max: countIn('max', max) }),
+    ...lifetimeIn({ ttl, window }),
+  };
 }
 
-/** Of the key that an increment makes. @param name for the message. @throws ShiplogError `bad-request`. */
-export function lifetimeIn(name: string, text: string): Pick<Increment, 'ttlMs'> {
-  const expiry = parseTtl(name, text);
-  if (expiry === 'keep') throw new ShiplogError('bad-request', `${name} is keep, expected how long a new key lives: one that exists keeps its deadline anyway`);
+/**
+ * Reads how long the counter lives.
+ * @param where stands before a parameter's name in messages.
+ * @throws ShiplogError `bad-request`.
+ */
+export function lifetimeIn(
+  { ttl, window }: Readonly<Record<'ttl' | 'window', string | undefined>>,
+  where = '',
+): Pick<Increment, 'ttlMs' | 'windowMs'> {
+  if (ttl !== undefined && window !== undefined) {
+    throw new ShiplogError('bad-request', `${where}ttl and ${where}window are both there, expected one of them`);
+  }
+  if (window !== undefined) return { windowMs: parseWindow(`${where}window`, window) };
+  const expiry = ttl === undefined ? undefined : parseTtl(`${where}ttl`, ttl);
+  if (expiry === 'keep') {
+    const expected = 'how long a new key lives: one that exists keeps its deadline anyway';
+    throw new ShiplogError('bad-request', `${where}ttl is keep, expected ${expected}`);
+  }
   return expiry === undefined ? {} : { ttlMs: expiry.ttlMs };
 }
 
