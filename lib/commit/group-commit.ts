@@ -6,12 +6,11 @@
  */
 import type { EpochRef } from '../base/epoch-history.ts';
 import { ShiplogError, assert, isShiplogError, messageOf, unreachable } from '../base/errors.ts';
-import type { RepeatableRequest } from '../base/first-answer.ts';
 import { KIB, LIMITS } from '../base/limits.ts';
 import { type DataOperation, NO_REQUEST, type PutOperation } from '../base/operation.ts';
 import { type ByteRange, type EncodedPuts, decodeOperations, encodedPutSize } from '../base/operation-codec.ts';
 import { SpareMemory } from '../base/spare-memory.ts';
-import { type DerivedOperation, type WantedOperation, derive, isDerived } from '../base/wanted-operation.ts';
+import { type AliasedRequest, type DerivedOperation, type WantedOperation, derive, isDerived } from '../base/wanted-operation.ts';
 import { type Clock, nextTurn } from '../env/clock.ts';
 import type { Logger } from '../observe/logger.ts';
 import type { Metrics } from '../observe/metrics.ts';
@@ -61,7 +60,7 @@ interface SubmitOptions {
   /** Default: true. */
   readonly awaitsSync?: boolean;
   /** Where it may come again: then it is answered as it was the first time. */
-  readonly request?: RepeatableRequest | undefined;
+  readonly request?: AliasedRequest | undefined;
 }
 
 /** Some tenths of a millisecond, where every turn is busy. */
@@ -318,7 +317,7 @@ export class GroupCommit {
   #judge(entry: QueueEntry, group: Group): SharedWrites | BatchFrame | QueuedPutBatch | 'answered' | 'depends' {
     if ('request' in entry && entry.request !== undefined) {
       // Its first answer is on its way to the disk.
-      if (group.requestIds.has(entry.request.requestId)) return 'depends';
+      if (isAmong(group.requestIds, entry.request)) return 'depends';
       if (this.#replay(entry, entry.request)) return 'answered';
     }
     if (this.#refusalOfPuts !== undefined && !onlyDeletes(entry)) {
@@ -357,9 +356,11 @@ export class GroupCommit {
   }
 
   /** @returns false for a request that comes for the first time, or was refused for the moment. */
-  #replay(entry: QueuedWrite | QueuedBatch | QueuedPutBatch, request: RepeatableRequest): boolean {
+  #replay(entry: QueuedWrite | QueuedBatch | QueuedPutBatch, request: AliasedRequest): boolean {
     try {
-      const first = this.#options.table.answerTo(request.requestId);
+      const { table } = this.#options;
+      const { requestId, aliasId } = request;
+      const first = table.answerTo(requestId) ?? (aliasId === undefined ? undefined : table.answerTo(aliasId));
       if (first === undefined) return false;
       if (entry.kind === 'write') entry.resolve(replayedWrite(request, first));
       else entry.resolve(replayedBatch(request, first));
@@ -537,4 +538,9 @@ function whollyAbsent({ operations, resolve, reject }: QueuedBatch): Dependent {
 
 function unknownOutcome(cause: unknown): ShiplogError {
   return new ShiplogError('outcome-unknown', `the write may or may not survive: ${messageOf(cause)}`, { cause });
+}
+
+/** Whether the request is among these ids, in either spelling of its idempotency key. */
+function isAmong(requestIds: ReadonlySet<string>, { requestId, aliasId }: AliasedRequest): boolean {
+  return requestIds.has(requestId) || (aliasId !== undefined && requestIds.has(aliasId));
 }

@@ -43,7 +43,7 @@ describe('an idempotency key', () => {
   });
 
   it('has 1 to 255 visible ASCII characters', async () => {
-    for (const key of ['', 'a b', 'é', 'k'.repeat(256)]) {
+    for (const key of ['', 'a b', 'é', 'k'.repeat(256), `"${'k'.repeat(256)}"`, '"a b', '"a\\ b"']) {
       for (const [path, body] of [['/set/k', 'v'], ['/incr/k', ''], ['/batch', '{"operations":[{"del":"k"}]}']] as const) {
         const problem = await problemOf(await server.post(path, body, { 'idempotency-key': key }), 400, 'bad-request');
         expect(problem['detail'], path).to.match(/^Idempotency-Key/);
