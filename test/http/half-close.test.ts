@@ -1,7 +1,11 @@
 import { expect } from 'chai';
+import type { HotReads } from '../../lib/node/node-api.ts';
 import { settled, until } from '../support/until.ts';
 import type { RawClient } from './raw-client.ts';
 import { TestServer } from './test-server.ts';
+
+/** As much of a node's reads as it takes to see that a position is shown. */
+const SHOWN = { visibleLsn: 41, history: { contains: () => true } } as unknown as HotReads;
 
 /** The fast path leaves requests in HTTP/1.0 to node:http. */
 function requestOf(line: string, body = '', headers = ''): string {
@@ -28,6 +32,7 @@ describe('a client of node:http that closes its sending side', () => {
   for (const query of ['', '?min=1.c04d-41']) {
     it(`gets an answer that takes a while: /set/k${query}`, async () => {
       const answered = Promise.withResolvers<void>();
+      server.node.hotReads = () => SHOWN;
       server.node.route = { kind: 'forward', primaryUrl: 'http://primary' };
       server.node.forwardAnswer = async () => {
         await answered.promise;
@@ -44,8 +49,8 @@ describe('a client of node:http that closes its sending side', () => {
     const shown = Promise.withResolvers<void>();
     server.node.whenMissing = () => shown.promise;
     await sendAndClose(requestOf('POST /set/k?min=1.c04d-1000', 'v'));
-    expect(await client.answer()).to.equal(undefined);
     shown.resolve();
+    expect(await client.answer()).to.equal(undefined);
     await settled();
     expect(server.node.rows.size).to.equal(0);
   });

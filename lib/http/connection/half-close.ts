@@ -16,6 +16,8 @@ import { parametersOf } from '../request/parameters.ts';
 import { Query } from '../request/query.ts';
 import { isDataTarget, parseRequestTarget } from '../request/request-target.ts';
 
+type ReceivedHead = Pick<IncomingMessage, 'method' | 'url' | 'headers'>;
+
 const ENDLESS_ROUTES: ReadonlySet<string> = new Set(['/watch', '/wal', '/peer/']);
 
 /**
@@ -24,16 +26,17 @@ const ENDLESS_ROUTES: ReadonlySet<string> = new Set(['/watch', '/wal', '/peer/']
  * @param node undefined for a listener that serves no node.
  */
 export function watchHalfClose(res: ServerResponse, node: NodeApi | undefined): void {
-  const { socket } = res.req;
+  // The application replaces `url` with the route, so the target is read before it runs.
+  const { socket, method, url, headers } = res.req;
   const onEnd = (): void => {
-    if (needsClient(res.req, node)) socket.end();
+    if (needsClient({ method, url, headers }, node)) socket.end();
   };
   if (socket.readableEnded) return onEnd();
   socket.once('end', onEnd);
   res.once('close', () => socket.off('end', onEnd));
 }
 
-function needsClient({ method, url, headers }: IncomingMessage, node: NodeApi | undefined): boolean {
+function needsClient({ method, url, headers }: ReceivedHead, node: NodeApi | undefined): boolean {
   try {
     const target = parseRequestTarget(url!);
     if (ENDLESS_ROUTES.has(target.route) || headers[FORWARDED_HEADER] !== undefined) return true;
