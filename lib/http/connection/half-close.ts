@@ -3,7 +3,7 @@
  * a server can't tell such a client from one that has left. So node:http finishes the requests of that
  * connection, except those that must not outlive their client:
  *
- * - A stream without an end would hold its place until a write to it fails.
+ * - A stream that may be silent for long would hold its place until a write to it fails.
  * - A replica closes a forwarded write only when it has given up on it.
  * - A request that waits to begin could be carried out long after its client has given up.
  */
@@ -18,7 +18,7 @@ import { isDataTarget, parseRequestTarget } from '../request/request-target.ts';
 
 type ReceivedHead = Pick<IncomingMessage, 'method' | 'url' | 'headers'>;
 
-const ENDLESS_ROUTES: ReadonlySet<string> = new Set(['/watch', '/wal', '/peer/']);
+const SILENT_STREAM_ROUTES: ReadonlySet<string> = new Set(['/watch', '/wal', '/snapshot', '/peer/']);
 
 /**
  * Ends the connection when its client stops sending, if this request must not outlive its client.
@@ -39,7 +39,7 @@ export function watchHalfClose(res: ServerResponse, node: NodeApi | undefined): 
 function needsClient({ method, url, headers }: ReceivedHead, node: NodeApi | undefined): boolean {
   try {
     const target = parseRequestTarget(url!);
-    if (ENDLESS_ROUTES.has(target.route) || headers[FORWARDED_HEADER] !== undefined) return true;
+    if (SILENT_STREAM_ROUTES.has(target.route) || headers[FORWARDED_HEADER] !== undefined) return true;
     if (node === undefined) return false;
 
     const query = new Query(target.search.slice(1));
