@@ -159,4 +159,10 @@ describe('writes on a replica', () => {
       expect(await response.text()).to.equal(`writes go to ${PRIMARY}${path}\n`);
     }
   });
+
+  it('are redirected to their own key, though it has dot segments', async () => {
+    server.node.route = { kind: 'redirect', primaryUrl: PRIMARY };
+    const answer = await server.raw('DELETE /del/tmp/../config HTTP/1.1\r\nHost: localhost\r\n\r\n');
+    expect(decodeURIComponent(new URL(answer!.headers['location']!).pathname)).to.equal('/del/tmp/../config');
+  });
 });

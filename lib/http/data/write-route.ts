@@ -5,6 +5,7 @@ import { type DataAnswer, FOUND, UsualAnswer, withHeader } from '../answer/data-
 import { rangeOf } from '../answer/json-value.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 import type { RequestHead } from '../request/request-head.ts';
+import { targetForRedirect } from '../request/request-target.ts';
 import type { WaitingRequest } from './data-request.ts';
 import { CLUSTER_HEADER, FORWARDED_HEADER } from './forwarded-write.ts';
 
@@ -42,6 +43,6 @@ export function checkForwarded({ headers }: RequestHead, route: WriteRoute, node
 
 /** Sends the client to the primary. */
 export function redirectTo(primaryUrl: string, target: string, node: NodeApi): DataAnswer {
-  const location = `${primaryUrl.replace(/\/$/, '')}${target}`;
+  const location = `${primaryUrl.replace(/\/$/, '')}${targetForRedirect(target)}`;
   return { ...withHeader(new UsualAnswer(FOUND.text, node.visiblePosition(), undefined, rangeOf(`writes go to ${location}\n`)), 'Location', location), status: 307 };
 }
