@@ -167,6 +167,9 @@ describe('HttpListener', () => {
     for (const client of waiting) await client.send(SET);
     await until(() => server.listener.inFlightCount === 2);
     rawProblemOf(await server.raw(GET), 503, 'overloaded');
+    const events = await server.raw('GET /watch HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\n\r\n');
+    expect(events!.status, 'an EventSource would give up at 503').to.equal(200);
+    expect(events!.body).to.contain('event: problem').and.contain('overloaded');
     release();
     for (const client of waiting) {
       expect((await client.answer())!.body).to.equal('OK');

@@ -26,6 +26,7 @@ import { allowHalfOpen } from './node-insides.ts';
 import type { OpenStreams } from './open-streams.ts';
 import { PacedClock } from '../../env/paced-clock.ts';
 import { problemOf } from '../answer/problem.ts';
+import { problemAsEvent } from '../answer/watch-lines.ts';
 import { announcesBody } from '../request/request-body.ts';
 import { createSecureServer, replaceCredentials } from '../../env/secure-server.ts';
 import { UnreadableRequests } from './unreadable-requests.ts';
@@ -266,7 +267,9 @@ export class HttpListener {
     if (before !== undefined) return this.#handleAfter(before, req, res);
     if (!isFull) return this.#begin(req, res);
     this.#makeLast(res);
-    const problem = problemOf(new ShiplogError('overloaded', 'too many requests are waiting already; try again shortly'));
+    const plain = problemOf(new ShiplogError('overloaded', 'too many requests are waiting already; try again shortly'));
+    const isWatch = req.url?.split('?', 1)[0] === '/watch';
+    const problem = (isWatch ? problemAsEvent(plain, req.headers.accept) : undefined) ?? plain;
     res.writeHead(problem.status, { ...problem.headers, 'Content-Length': Buffer.byteLength(problem.body) }).end(problem.body);
   }
 
