@@ -348,7 +348,7 @@ export class DataService {
       }
       case 'precondition-failed':
         await this.#acknowledged(result.restsOnLsn, level, durability.timeoutMs, false);
-        return { outcome: 'precondition-failed', index: result.index, current: result.currentLsn === null ? null : engine.history.positionOf(result.currentLsn), ...replayOf(result) };
+        return { outcome: 'precondition-failed', index: result.index, current: result.currentLsn === null ? null : engine.history.positionOf(result.currentLsn), ...refusalOf(result, engine) };
       case 'not-counted':
         await this.#acknowledged(result.restsOnLsn, level, durability.timeoutMs, false);
         throw notCounted(result.refusal, { operation: result.index, key: writes[result.index]!.operation.key });
@@ -391,7 +391,8 @@ async function* unexpired(rows: AsyncIterable<KeyedRow>, nowMs: number): AsyncGe
   for await (const row of rows) if (row.expiresAtMs === null || row.expiresAtMs > nowMs) yield row;
 }
 
-function resultOf(result: Exclude<CommitOutcome, { readonly outcome: 'not-counted' }>, ack: ReachedAck, { history }: Engine): WriteResult {
+function resultOf(result: Exclude<CommitOutcome, { readonly outcome: 'not-counted' }>, ack: ReachedAck, engine: Engine): WriteResult {
+  const { history } = engine;
   switch (result.outcome) {
     case 'taken':
       return { outcome: 'written', position: null, ack, ...countOf(result) };
@@ -401,12 +402,21 @@ function resultOf(result: Exclude<CommitOutcome, { readonly outcome: 'not-counte
       if (result.count === undefined) return { outcome: 'written', position: history.positionOf(result.lsn), ack };
       return { outcome: 'written', position: history.positionOf(result.lsn), ack, count: result.count };
     case 'absent':
-      return { outcome: 'absent', ...replayOf(result) };
+      return { outcome: 'absent', ...refusalOf(result, engine) };
     case 'precondition-failed':
-      return { outcome: 'precondition-failed', current: result.currentLsn === null ? null : history.positionOf(result.currentLsn), ...replayOf(result) };
+      return { outcome: 'precondition-failed', current: result.currentLsn === null ? null : history.positionOf(result.currentLsn), ...refusalOf(result, engine) };
     default:
       return unreachable(result);
   }
+}
+
+/** A client that watches from a later position than that of its refusal could miss the release of a lock. */
+function refusalOf(
+  result: { readonly restsOnLsn: number; readonly isReplayed?: true },
+  { history, visibleLsn }: Engine,
+): { readonly decidedAt?: Position; readonly isReplayed?: true } {
+  const isOvertaken = result.restsOnLsn < visibleLsn;
+  return { ...(isOvertaken && { decidedAt: history.positionOf(result.restsOnLsn) }), ...replayOf(result) };
 }
 
 function countOf({ count }: { readonly count?: string | undefined }): { readonly count?: string } {

@@ -72,13 +72,20 @@ export type { ReachedAck };
 export type { WantedOperation };
 
 /** `isReplayed`: the request has come before, and this is its first answer. */
+/** A refusal waits until the state that it rests on is acknowledged, and later writes may become visible meanwhile. */
+interface Refused {
+  /** The position of the state that the refusal rests on. It is left out while that is still the visible position. */
+  readonly decidedAt?: Position;
+  readonly isReplayed?: true;
+}
+
 export type WriteResult =
   /** `position` is the write's own; null where it was answered before it had one. `count`: what an increment has made of the value. */
   | { readonly outcome: 'written'; readonly position: Position | null; readonly ack: ReachedAck; readonly count?: string; readonly isReplayed?: true }
   /** A delete of a key that does not exist: nothing was written. */
-  | { readonly outcome: 'absent'; readonly isReplayed?: true }
+  | ({ readonly outcome: 'absent' } & Refused)
   /** The condition did not hold; `current` is the key's position, or null where it does not exist. */
-  | { readonly outcome: 'precondition-failed'; readonly current: Position | null; readonly isReplayed?: true };
+  | ({ readonly outcome: 'precondition-failed'; readonly current: Position | null } & Refused);
 
 /** Who is told what became of a write. What they do then must not throw, and must not take long. */
 export interface WriteListener {
@@ -108,7 +115,7 @@ export type BatchResult =
   /** `position` is that of the last operation, or what the answer rests on where nothing was written; null as above. */
   | { readonly outcome: 'written'; readonly position: Position | null; readonly ack: ReachedAck; readonly results: readonly BatchWriteOutcome[]; readonly isReplayed?: true }
   /** Nothing was written: the condition of the operation at `index` does not hold. */
-  | { readonly outcome: 'precondition-failed'; readonly index: number; readonly current: Position | null; readonly isReplayed?: true };
+  | ({ readonly outcome: 'precondition-failed'; readonly index: number; readonly current: Position | null } & Refused);
 
 /** All keys at one position. */
 export interface TableExport {

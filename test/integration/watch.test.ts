@@ -27,6 +27,23 @@ describe('GET /watch', () => {
     expect(linesIn(await response.text())).to.deep.equal([{ position: start }, { key: 'order/7', value: 'paid', position: first }, { key: 'total', value: '1' }, { key: 'order/7', deleted: 'request', position: second }]);
   });
 
+  it('goes on from the position of a 412 that waited for a replica, and misses no later change', async () => {
+    await write('POST', '/set/lock', 'ann');
+    replica.signal('SIGSTOP');
+    const held = await write('POST', '/set/lock?ack=local', 'bob');
+    const refusing = primary.request('POST', '/set/lock?ack=1', { body: 'eve', headers: { 'if-none-match': '*' } });
+    const refusingBatch = primary.request('POST', '/batch?ack=1', { body: '{"operations":[{"set":"lock","value":"eve","ifAbsent":true}]}' });
+    // Both are decided once a write that was sent after them has been answered.
+    await write('POST', '/set/other?ack=local', 'x');
+    const released = await write('DELETE', '/del/lock?ack=local');
+    replica.signal('SIGCONT');
+    for (const { status, headers } of [await refusing, await refusingBatch]) {
+      expect(status).to.equal(412);
+      expect(headers['shiplog-position'], `held at ${held}`).not.to.equal(released);
+      expect((await poll(`key=lock&limit=1&after=${String(headers['shiplog-position'])}`)).at(-1)).to.include({ deleted: 'request' });
+    }
+  });
+
   it('holds first rows back while a replica in step lacks them', async () => {
     const lsn = await primary.visibleLsn();
     replica.signal('SIGSTOP');

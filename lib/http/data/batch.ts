@@ -45,7 +45,7 @@ function answerTo(result: BatchResult, writes: readonly BatchWrite[] | EncodedPu
     case 'written':
       return new UsualAnswer(writtenKind(result.ack, 'json'), positionAfterWrite(result, visible), undefined, documentOf(result));
     case 'precondition-failed':
-      return problemAnswer(conditionFailed(result.index, result.current, writes as readonly BatchWrite[]), visible);
+      return problemAnswer(conditionFailed(result.index, result.current, writes as readonly BatchWrite[]), result.decidedAt ?? visible);
     default:
       return unreachable(result);
   }

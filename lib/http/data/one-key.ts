@@ -44,7 +44,7 @@ export function carryingOut(request: DataRequest, operation: WantedOperation): C
 }
 
 function answerTo(result: WriteResult, operation: WantedOperation, head: RequestHead, node: NodeApi): DataAnswer {
-  const visible = node.visiblePosition();
+  const visible = (result.outcome === 'written' ? undefined : result.decidedAt) ?? node.visiblePosition();
   const isPut = operation.kind !== 'delete';
   switch (result.outcome) {
     case 'written':
