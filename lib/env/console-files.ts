@@ -7,7 +7,8 @@ import { createRequire, stripTypeScriptTypes } from 'node:module';
 import { posix } from 'node:path';
 import { IS_CHECKOUT } from '../base/installation.ts';
 
-const IMPORT = /^((?:import|export) .* from )['"](.+?)(?:\.[jt]s)?['"]/gm;
+/** Matches an import or a re-export up to its path. The list of names may span several lines. */
+const IMPORT = /^((?:import|export)\s[\w\s{},*$]*?\sfrom )['"](.+?)(?:\.[jt]s)?['"]/gm;
 
 export async function readConsoleFiles(): Promise<ReadonlyMap<string, string>> {
   const own = (path: string): Promise<string> => readFile(new URL(`../${path}`, import.meta.url), 'utf8');

@@ -17,6 +17,13 @@ describe('the files of the console', () => {
     expect(answers[0]!.headers['content-security-policy']).to.contain("default-src 'none'").and.not.contain('unsafe');
   });
 
+  it('import only files of the console, also where an import spans several lines', async () => {
+    const files = await readConsoleFiles();
+    const imported = [...files].flatMap(([name, text]) => (name === 'uplot.js' ? [] : [...text.matchAll(/^[^*\n]*\bfrom '(.+)';?$/gm)]));
+    expect(imported.length).to.be.greaterThan(20);
+    expect(imported.map(([, path]) => path!).filter((path) => !files.has(path.replace('/console/', '')))).to.deep.equal([]);
+  });
+
   it('are those that the page imports, and no others', async () => {
     expect([...(await readConsoleFiles()).keys()]).to.include('connect/client.js').and.not.include('node/node-api.js');
     const answers = await Promise.all(['console/main.js', 'cli/main.js', '..%2fpackage.json'].map((name) => node.request('GET', `/console/${name}`)));
