@@ -6,6 +6,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Plugin, build } from 'esbuild';
+import { applyEdit } from './mutants/apply-edit.ts';
 import type { Edit, Mutant } from './mutants/mutant.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
@@ -51,14 +52,8 @@ function mutation(mutant: string, edits: readonly Edit[]): Plugin {
     setup: ({ onLoad }) => {
       onLoad({ filter: /\.ts$/ }, ({ path }) => {
         const own = editsOf.get(path);
-        return own && { contents: own.reduce((text, edit) => edited(text, edit, mutant), readFileSync(path, 'utf8')), loader: 'ts' };
+        return own && { contents: own.reduce((text, edit) => applyEdit(text, edit, mutant), readFileSync(path, 'utf8')), loader: 'ts' };
       });
     },
   };
-}
-
-function edited(text: string, { file, from, to }: Edit, mutant: string): string {
-  const places = text.split(from).length - 1;
-  if (places !== 1) throw new Error(`the mutant ${mutant} no longer fits lib/${file}, which has its text ${places} times: ${from.trim()}`);
-  return text.replace(from, () => to);
 }

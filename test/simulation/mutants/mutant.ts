@@ -41,7 +41,7 @@ export type Bug = keyof typeof BUGS;
 export interface Edit {
   /** Below lib/. */
   readonly file: string;
-  /** Occurs exactly once. */
+  /** This code occurs exactly once in the file. Its layout does not matter. */
   readonly from: string;
   readonly to: string;
 }

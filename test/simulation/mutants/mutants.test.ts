@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { applyEdit } from './apply-edit.ts';
 import type { Bug } from './mutant.ts';
 import { MUTANTS } from './mutants.ts';
 
@@ -9,6 +10,25 @@ const ALL_BUGS: readonly Bug[] = ['B1', 'B3', 'B4', 'B5', 'B6', 'B7', 'B8', 'B9'
 describe('the mutants', () => {
   it('show each of the bugs that a simulation can show, and no other', () => {
     expect(new Set(MUTANTS.map(({ bug }) => bug))).to.deep.equal(new Set(ALL_BUGS));
+  });
+
+  it('all fit the text of the product', () => {
+    const misfits = MUTANTS.flatMap(({ name, edits = [] }) =>
+      edits.flatMap((edit) => {
+        try {
+          applyEdit(readFileSync(join(import.meta.dirname, '../../../lib', edit.file), 'utf8'), edit, name);
+          return [];
+        } catch (error) {
+          return [String(error)];
+        }
+      }),
+    );
+    expect(misfits).to.deep.equal([]);
+  });
+
+  it('fit code that the formatter has wrapped', () => {
+    const edit = { file: 'any.ts', from: 'sync(file, { all: true });', to: ';' };
+    expect(applyEdit('open();\nsync(\n  file,\n  { all: true },\n);', edit, 'any')).to.equal('open();\n;');
   });
 
   it('have names of their own', () => {

@@ -1,0 +1,22 @@
+/** Applies a mutant's edit to the text of a module, however the formatter has laid that text out. */
+import type { Edit } from './mutant.ts';
+
+/** @throws Error unless the text of the edit occurs exactly once. */
+export function applyEdit(text: string, { file, from, to }: Edit, mutant: string): string {
+  const pattern = patternOf(from);
+  const count = text.match(pattern)?.length ?? 0;
+  if (count !== 1) {
+    throw new Error(`the mutant ${mutant} no longer fits lib/${file}, which has its text ${count} times: ${from.trim()}`);
+  }
+  return text.replace(pattern, () => to);
+}
+
+/** The pattern allows any white space between tokens, and a trailing comma before a closing bracket. */
+function patternOf(code: string): RegExp {
+  const tokens = code.replaceAll(/,(?=\s*[)\]}])/g, '').match(/\w+|\S/g) ?? [];
+  const parts = tokens.map((token, index) => {
+    const escaped = /^\w/.test(token) ? token : `\\${token}`;
+    return index > 0 && ')]}'.includes(token) ? `(?:,\\s*)?${escaped}` : escaped;
+  });
+  return new RegExp(parts.join('\\s*'), 'g');
+}
