@@ -46,7 +46,7 @@ const named = given.filter((argument) => argument.endsWith('.ts'));
 const options = given.filter((argument) => argument !== '--long' && !argument.endsWith('.ts'));
 const files = named.length > 0 ? named : globSync('test/**/*.test.ts', { cwd: ROOT, exclude: ['**/node_modules'] }).filter((file) => (isLong ? LONG.test(file) || hasSlowTests(file) : !LONG.test(file)));
 
-const sources: readonly Check[] = isLong || named.length > 0 ? [] : [{ name: 'types', command: ['tsc'] }, { name: 'types of the console', command: ['tsc', '-p', 'lib/console'] }, { name: 'lint', command: ['oxlint'] }];
+const sources: readonly Check[] = isLong || named.length > 0 ? [] : [{ name: 'types', command: ['tsc'] }, { name: 'types of the console', command: ['tsc', '-p', 'lib/console'] }, { name: 'lint', command: ['oxlint'] }, { name: 'format', command: ['prettier', '--experimental-cli', '--check', '{lib,test,examples}/**/*.{ts,js}'] }];
 const checks = [...sources, ...batchesOf(files).map(mochaOn)];
 const patient = checks.filter(({ name }) => PATIENT.test(name));
 const busy = checks.filter((check) => !patient.includes(check));
