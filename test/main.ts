@@ -1,8 +1,8 @@
 /**
- * `npm test`: all that a change can break, types and lint included. `npm run test:long`: the campaigns, which are the files that end with
- * `.long.test.ts`, and single tests whose titles say "(slow)". Both run several processes of mocha at a time, since most tests wait more than
- * they work, and give each a few files whenever it has none left. What failed and what was skipped is told once more at the end; the last
- * line counts.
+ * `npm test`: all that a change can break, types and lint included. `npm run test:long`: the campaigns, which
+ * are the files that end with `.long.test.ts`, and single tests whose titles say "(slow)". Both run several
+ * processes of mocha at a time, since most tests wait more than they work, and give each a few files whenever
+ * it has none left. What failed and what was skipped is told once more at the end; the last line counts.
  *
  *   node test/main.ts [--long] [FILE…] [option of mocha…]      a file that is named runs as a whole
  */
@@ -17,12 +17,29 @@ const ROOT = join(import.meta.dirname, '..');
 const PROGRAMS = join(ROOT, 'node_modules/.bin');
 const LONG = /\.long\.test\.ts$/;
 const SLOW_TITLE = '(slow)';
-/** Real nodes, and whole clusters in one process. One at a time, and first: at the end nobody shall wait for a last one. */
-const SLOW = /^test\/(integration|docs)\/|\/(simulation|sqlite-store|snapshot-service|notify|client-commands|transfer-commands)\.test\./;
-/** They wait for npm, for HAProxy's checks and for silence that is noticed: they take turns beside the others. */
+/**
+ * Real nodes, and whole clusters in one process. One at a time, and first: at the end nobody shall wait for a
+ * last one.
+ */
+const SLOW =
+  /^test\/(integration|docs)\/|\/(simulation|sqlite-store|snapshot-service|notify|client-commands|transfer-commands)\.test\./;
+/**
+ * They wait for npm, for HAProxy's checks and for silence that is noticed: they take turns beside the others.
+ */
 const PATIENT = /\/(package|suites|haproxy|slow-followers)\.long\.test\./;
-/** Campaigns of a minute and more. They begin first, the longest of them before all others: at the end nobody shall wait for a last one. */
-const LONGEST = ['torture/rows', 'simulation/mutants', 'failover/any-step', 'bench/rows', 'simulation/campaign', 'torture/instrument', 'fast/differential'];
+/**
+ * Campaigns of a minute and more. They begin first, the longest of them before all others: at the end nobody
+ * shall wait for a last one.
+ */
+const LONGEST = [
+  'torture/rows',
+  'simulation/mutants',
+  'failover/any-step',
+  'bench/rows',
+  'simulation/campaign',
+  'torture/instrument',
+  'fast/differential',
+];
 const FILES_AT_ONCE = 12;
 
 interface Check {
@@ -44,43 +61,97 @@ const given = process.argv.slice(2);
 const isLong = given.includes('--long');
 const named = given.filter((argument) => argument.endsWith('.ts'));
 const options = given.filter((argument) => argument !== '--long' && !argument.endsWith('.ts'));
-const files = named.length > 0 ? named : globSync('test/**/*.test.ts', { cwd: ROOT, exclude: ['**/node_modules'] }).filter((file) => (isLong ? LONG.test(file) || hasSlowTests(file) : !LONG.test(file)));
+const files =
+  named.length > 0
+    ? named
+    : globSync('test/**/*.test.ts', { cwd: ROOT, exclude: ['**/node_modules'] }).filter((file) =>
+        isLong ? LONG.test(file) || hasSlowTests(file) : !LONG.test(file),
+      );
 
-const sources: readonly Check[] = isLong || named.length > 0 ? [] : [{ name: 'types', command: ['tsc'] }, { name: 'types of the console', command: ['tsc', '-p', 'lib/console'] }, { name: 'lint', command: ['oxlint'] }, { name: 'format', command: ['prettier', '--experimental-cli', '--check', '{lib,test,examples}/**/*.{ts,js}'] }];
+const sources: readonly Check[] =
+  isLong || named.length > 0
+    ? []
+    : [
+        { name: 'types', command: ['tsc'] },
+        { name: 'types of the console', command: ['tsc', '-p', 'lib/console'] },
+        { name: 'lint', command: ['oxlint'] },
+        {
+          name: 'format',
+          command: ['prettier', '--experimental-cli', '--check', '{lib,test,examples}/**/*.{ts,js}'],
+        },
+      ];
 const checks = [...sources, ...batchesOf(files).map(mochaOn)];
 const patient = checks.filter(({ name }) => PATIENT.test(name));
 const busy = checks.filter((check) => !patient.includes(check));
 const startMs = performance.now();
 const results: Result[] = [];
 // A few files are done sooner without a bundle.
-const variables = named.length > 0 ? { NODE_COMPILE_CACHE: join(ROOT, 'node_modules/.cache/tests') } : await bundleProgram();
+const variables =
+  named.length > 0 ? { NODE_COMPILE_CACHE: join(ROOT, 'node_modules/.cache/tests') } : await bundleProgram();
 // A campaign has several processes of its own.
-await Promise.all([work(patient).then(() => work(busy)), ...Array.from({ length: availableParallelism() + (isLong ? 0 : 1) }, () => work(busy))]);
+await Promise.all([
+  work(patient).then(() => work(busy)),
+  ...Array.from({ length: availableParallelism() + (isLong ? 0 : 1) }, () => work(busy)),
+]);
 
 for (const { failures } of results) if (failures !== '') console.log(`\n${failures}`);
-const skips = Object.entries(Object.groupBy(results.flatMap((each) => each.skips), (reason) => reason));
-if (skips.length > 0) console.log(`\nNot tested here:\n${skips.map(([reason, tests]) => `  ${tests!.length} × ${reason}`).join('\n')}`);
-const [passed, failed, skipped] = (['passed', 'failed', 'skipped'] as const).map((name) => results.reduce((sum, each) => sum + each[name], 0)) as [number, number, number];
-console.log(`\nin ${((performance.now() - startMs) / 1_000).toFixed(0)} s:\n${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`);
+const skips = Object.entries(
+  Object.groupBy(
+    results.flatMap((each) => each.skips),
+    (reason) => reason,
+  ),
+);
+if (skips.length > 0) {
+  console.log(
+    `\nNot tested here:\n${skips.map(([reason, tests]) => `  ${tests!.length} × ${reason}`).join('\n')}`,
+  );
+}
+const [passed, failed, skipped] = (['passed', 'failed', 'skipped'] as const).map((name) =>
+  results.reduce((sum, each) => sum + each[name], 0),
+) as [number, number, number];
+console.log(
+  `\nin ${((performance.now() - startMs) / 1_000).toFixed(0)} s:\n${passed} passed, ` +
+    `${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`,
+);
 process.exitCode = failed > 0 || passed === 0 ? 1 : 0;
 
 async function work(waiting: Check[]): Promise<void> {
-  for (let check = waiting.shift(); check !== undefined; check = waiting.shift()) results.push(await run(check));
+  for (let check = waiting.shift(); check !== undefined; check = waiting.shift()) {
+    results.push(await run(check));
+  }
 }
 
 function batchesOf(all: readonly string[]): readonly (readonly string[])[] {
-  const rank = (file: string): number => (LONGEST.findIndex((name) => file.includes(name)) + LONGEST.length + 1) % (LONGEST.length + 1);
-  const slow = all.filter((file) => isLong || SLOW.test(file)).toSorted((one, other) => rank(one) - rank(other));
+  const rank = (file: string): number =>
+    (LONGEST.findIndex((name) => file.includes(name)) + LONGEST.length + 1) % (LONGEST.length + 1);
+  const slow = all
+    .filter((file) => isLong || SLOW.test(file))
+    .toSorted((one, other) => rank(one) - rank(other));
   const quick = all.filter((file) => !slow.includes(file));
-  const batches = Array.from({ length: Math.ceil(quick.length / FILES_AT_ONCE) }, (_, index) => quick.slice(index * FILES_AT_ONCE, (index + 1) * FILES_AT_ONCE));
+  const batches = Array.from({ length: Math.ceil(quick.length / FILES_AT_ONCE) }, (_, index) =>
+    quick.slice(index * FILES_AT_ONCE, (index + 1) * FILES_AT_ONCE),
+  );
   return [...slow.map((file) => [file]), ...batches];
 }
 
 function mochaOn(batch: readonly string[]): Check {
-  const isWhole = named.length > 0 || batch.every((file) => LONG.test(file)) || options.some((option) => /^(-[fg]|--f?grep)/.test(option));
+  const isWhole =
+    named.length > 0 ||
+    batch.every((file) => LONG.test(file)) ||
+    options.some((option) => /^(-[fg]|--f?grep)/.test(option));
   const titles = isWhole ? [] : ['--fgrep', SLOW_TITLE, ...(isLong ? [] : ['--invert'])];
   const threads = named.length > 0 ? [] : ['--require', './test/support/bundled-threads.ts'];
-  return { name: batch.join(' '), command: ['mocha', ...threads, ...batch, process.stdout.isTTY ? '--color' : '--no-color', ...titles, ...options] };
+  return {
+    name: batch.join(' '),
+    command: [
+      'mocha',
+      ...threads,
+      ...batch,
+      process.stdout.isTTY ? '--color' : '--no-color',
+      ...titles,
+      ...options,
+    ],
+  };
 }
 
 function hasSlowTests(file: string): boolean {
@@ -89,16 +160,35 @@ function hasSlowTests(file: string): boolean {
 
 /** What it says is shown when it is over, so that nothing gets mixed up. */
 async function run({ name, command: [program, ...args] }: Check): Promise<Result> {
-  const child = spawn(join(PROGRAMS, program), args, { cwd: ROOT, stdio: ['ignore', 'pipe', 'pipe'], env: { ...process.env, ...variables } });
+  const child = spawn(join(PROGRAMS, program), args, {
+    cwd: ROOT,
+    stdio: ['ignore', 'pipe', 'pipe'],
+    env: { ...process.env, ...variables },
+  });
   let output = '';
-  for (const stream of [child.stdout, child.stderr]) stream.setEncoding('utf8').on('data', (text: string) => (output += text));
+  for (const stream of [child.stdout, child.stderr]) {
+    stream.setEncoding('utf8').on('data', (text: string) => (output += text));
+  }
   const [code] = (await once(child, 'close')) as [number | null];
-  process.stdout.write(program === 'mocha' ? output : `\n  ${name}: ${code === 0 ? 'nothing to say' : output}\n`);
-  if (program !== 'mocha') return { passed: code === 0 ? 1 : 0, failed: code === 0 ? 0 : 1, skipped: 0, failures: code === 0 ? '' : output, skips: [] };
+  process.stdout.write(
+    program === 'mocha' ? output : `\n  ${name}: ${code === 0 ? 'nothing to say' : output}\n`,
+  );
+  if (program !== 'mocha') {
+    return {
+      passed: code === 0 ? 1 : 0,
+      failed: code === 0 ? 0 : 1,
+      skipped: 0,
+      failures: code === 0 ? '' : output,
+      skips: [],
+    };
+  }
   return resultOf(name, output, code);
 }
 
-/** Of the last line of `support/summary-reporter`. A run that ends badly without a failure to show for it is one. */
+/**
+ * Of the last line of `support/summary-reporter`. A run that ends badly without a failure to show for it is
+ * one.
+ */
 function resultOf(name: string, output: string, code: number | null): Result {
   const summary = [...output.matchAll(/^(\d+) passed, (\d+) failed(?:, (\d+) skipped)?$/gm)].at(-1);
   const [passed = 0, failed = 0, skipped = 0] = (summary?.slice(1) ?? []).map((count) => Number(count ?? 0));
@@ -108,7 +198,12 @@ function resultOf(name: string, output: string, code: number | null): Result {
     passed,
     failed: isBroken ? 1 : failed,
     skipped,
-    failures: isBroken ? `  ${name}: mocha ended with ${code} and named no failure:\n${output.split('\n').slice(-30).join('\n')}` : failures,
-    skips: [...output.matchAll(/^ +- (?:.* \(skipped: (.*)\)|(.*))$/gm)].map(([, reason, title]) => reason ?? title!),
+    failures: isBroken
+      ? `  ${name}: mocha ended with ${code} and named no ` +
+        `failure:\n${output.split('\n').slice(-30).join('\n')}`
+      : failures,
+    skips: [...output.matchAll(/^ +- (?:.* \(skipped: (.*)\)|(.*))$/gm)].map(
+      ([, reason, title]) => reason ?? title!,
+    ),
   };
 }

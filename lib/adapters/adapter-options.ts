@@ -4,7 +4,10 @@ import { Client, type ConnectOptions, connect } from '../connect/client.ts';
 export type Cluster = string | readonly string[] | Client;
 
 export interface AdapterOptions extends ConnectOptions {
-  /** All keys of the adapter begin with it. Each adapter has a default, so that its `clear` leaves other keys alone. */
+  /**
+   * All keys of the adapter begin with it. Each adapter has a default, so that its `clear` leaves other keys
+   * alone.
+   */
   readonly prefix?: string;
 }
 

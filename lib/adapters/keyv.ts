@@ -5,7 +5,10 @@ import { type AdapterOptions, type Cluster, clientOf, ttlOf } from './adapter-op
 export class KeyvShiplog {
   /** Keyv sets it. */
   namespace: string | undefined = undefined;
-  /** Keyv 5 offers `iterator()` only for stores whose dialect is on its list. It uses the name for nothing else. */
+  /**
+   * Keyv 5 offers `iterator()` only for stores whose dialect is on its list. It uses the name for nothing
+   * else.
+   */
   readonly opts = { dialect: 'etcd', url: '' };
   readonly client: Client;
   readonly #base: string;
@@ -40,7 +43,9 @@ export class KeyvShiplog {
     return true;
   }
 
-  async setMany(entries: readonly { readonly key: string; readonly value: string; readonly ttl?: number }[]): Promise<boolean[]> {
+  async setMany(
+    entries: readonly { readonly key: string; readonly value: string; readonly ttl?: number }[],
+  ): Promise<boolean[]> {
     return Promise.all(entries.map(({ key, value, ttl }) => this.set(key, value, ttl)));
   }
 

@@ -1,6 +1,7 @@
 /**
- * An abstract-level database. Level stores bytes and Shiplog text, so each byte of a key becomes one character, which keeps their order.
- * A value that is UTF-8 is stored as it is; any other as a zero byte and base64.
+ * An abstract-level database. Level stores bytes and Shiplog text, so each byte of a key becomes one
+ * character, which keeps their order. A value that is UTF-8 is stored as it is; any other as a zero byte and
+ * base64.
  */
 import { Buffer, isUtf8 } from 'node:buffer';
 import { type AbstractDatabaseOptions, AbstractIterator, AbstractLevel } from 'abstract-level';
@@ -14,7 +15,9 @@ interface Range extends Partial<Readonly<Record<'gt' | 'gte' | 'lt' | 'lte', Buf
   readonly limit: number;
 }
 
-type Operation = { readonly type: 'put'; readonly key: Buffer; readonly value: Buffer } | { readonly type: 'del'; readonly key: Buffer };
+type Operation =
+  | { readonly type: 'put'; readonly key: Buffer; readonly value: Buffer }
+  | { readonly type: 'del'; readonly key: Buffer };
 
 const MANIFEST = { encodings: { buffer: true }, has: true, implicitSnapshots: false };
 /** Marks a value as base64. Behind a key, it makes the next possible one. */
@@ -24,7 +27,17 @@ export class ShiplogLevel<Key = string, Value = string> extends AbstractLevel<Bu
   readonly client: Client;
   readonly #prefix: string;
 
-  constructor(cluster: Cluster, { prefix = 'level/', token, tokenFile, timeout, fetch, ...options }: AdapterOptions & AbstractDatabaseOptions<Key, Value> = {}) {
+  constructor(
+    cluster: Cluster,
+    {
+      prefix = 'level/',
+      token,
+      tokenFile,
+      timeout,
+      fetch,
+      ...options
+    }: AdapterOptions & AbstractDatabaseOptions<Key, Value> = {},
+  ) {
     super(MANIFEST, options);
     this.client = clientOf(cluster, { token, tokenFile, timeout, fetch });
     this.#prefix = prefix;
@@ -56,7 +69,13 @@ export class ShiplogLevel<Key = string, Value = string> extends AbstractLevel<Bu
   }
 
   protected async _batch(operations: readonly Operation[]): Promise<void> {
-    await this.client.batch(operations.map((each) => (each.type === 'put' ? { set: keyOf(this.#prefix, each.key), value: textOf(each.value) } : { del: keyOf(this.#prefix, each.key) })));
+    await this.client.batch(
+      operations.map((each) =>
+        each.type === 'put'
+          ? { set: keyOf(this.#prefix, each.key), value: textOf(each.value) }
+          : { del: keyOf(this.#prefix, each.key) },
+      ),
+    );
   }
 
   protected async _clear(range: Range): Promise<void> {
@@ -64,7 +83,9 @@ export class ShiplogLevel<Key = string, Value = string> extends AbstractLevel<Bu
     if (listing.limit === Infinity) return void (await this.client.clear(listing));
     let last: string | undefined;
     for await (const key of this.client.keys(listing)) last = key;
-    if (last !== undefined) await this.client.clear({ ...listing, ...(range.reverse ? { from: last } : { before: last + ZERO }) });
+    if (last !== undefined) {
+      await this.client.clear({ ...listing, ...(range.reverse ? { from: last } : { before: last + ZERO }) });
+    }
   }
 
   protected _iterator(range: Range): ShiplogIterator {
@@ -87,14 +108,21 @@ class ShiplogIterator extends AbstractIterator<{ readonly client: Client }, Buff
 
   protected async _next(): Promise<[Buffer, Buffer] | undefined> {
     const entry = (await this.#entries?.next())?.value;
-    return entry ? [Buffer.from(entry.key.slice(this.#prefix.length), 'latin1'), bytesOf(entry.value)] : undefined;
+    return entry
+      ? [Buffer.from(entry.key.slice(this.#prefix.length), 'latin1'), bytesOf(entry.value)]
+      : undefined;
   }
 
   protected _seek(target: Buffer): void {
     const key = keyOf(this.#prefix, target);
     const { from = '', before, reverse } = this.#listing;
     const isWithin = key >= from && (before === undefined || key < before);
-    this.#entries = isWithin ? this.db.client.list({ ...this.#listing, ...(reverse === true ? { before: key + ZERO } : { from: key }) }) : undefined;
+    this.#entries = isWithin
+      ? this.db.client.list({
+          ...this.#listing,
+          ...(reverse === true ? { before: key + ZERO } : { from: key }),
+        })
+      : undefined;
   }
 }
 

@@ -42,7 +42,10 @@ export class ShiplogStore extends session.Store {
     else tell(callback, async () => void (await this.#sessions.set(id, data, { ttl })));
   }
 
-  /** Renews the key and leaves its value: another request may have changed the session meanwhile, or have destroyed it. */
+  /**
+   * Renews the key and leaves its value: another request may have changed the session meanwhile, or have
+   * destroyed it.
+   */
   override touch(id: string, data: SessionData, callback?: Callback): void {
     const ttl = this.#ttlOf(data);
     if (ttl === undefined) this.destroy(id, callback);
@@ -78,5 +81,8 @@ export class ShiplogStore extends session.Store {
 }
 
 function tell<Result>(callback: Callback<Result> | undefined, work: () => Promise<Result>): void {
-  work().then((result) => callback?.(null, result), (error: unknown) => callback?.(error));
+  work().then(
+    (result) => callback?.(null, result),
+    (error: unknown) => callback?.(error),
+  );
 }

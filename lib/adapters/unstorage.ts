@@ -28,7 +28,10 @@ export default function shiplogDriver(options: ShiplogDriverOptions): Driver<Shi
     getMeta: async (key) => {
       const found = await db.entry(prefix + key);
       if (found === undefined) return null;
-      return { position: found.position, ...(found.expires !== undefined && { expires: new Date(found.expires) }) };
+      return {
+        position: found.position,
+        ...(found.expires !== undefined && { expires: new Date(found.expires) }),
+      };
     },
     getKeys: async (base: string | undefined) => {
       const keys: string[] = [];

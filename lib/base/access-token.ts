@@ -9,13 +9,16 @@ export interface AccessToken {
   readonly secret: string;
 }
 
-/** Nodes read each other's status; whoever writes reads what was written. Whoever reads keys may know how the node is. */
+/**
+ * Nodes read each other's status; whoever writes reads what was written. Whoever reads keys may know how the
+ * node is.
+ */
 const INCLUDED: Readonly<Record<Scope, readonly Scope[]>> = {
-  'admin': SCOPES,
-  'replication': ['client-read', 'monitor'],
+  admin: SCOPES,
+  replication: ['client-read', 'monitor'],
   'client-write': ['client-read', 'monitor'],
   'client-read': ['monitor'],
-  'monitor': [],
+  monitor: [],
 };
 
 export function covers(held: Scope, needed: Scope): boolean {

@@ -29,7 +29,10 @@ export function parseAckLevel(text: string): AckLevel | undefined {
   return COUNT_PATTERN.test(text) ? Number(text) : undefined;
 }
 
-/** The stronger of two levels. `all` counts as more than any number: where it is less, the number can't be reached. */
+/**
+ * The stronger of two levels. `all` counts as more than any number: where it is less, the number can't be
+ * reached.
+ */
 export function strongerAck(one: AckLevel, other: AckLevel): AckLevel {
   return rank(one) >= rank(other) ? one : other;
 }

@@ -18,7 +18,10 @@ export class BodyBudget {
     return new BodyReservation(this);
   }
 
-  /** For reservations, and who gives back exactly what it took. @returns false, and nothing changed, where there is no more. */
+  /**
+   * For reservations, and who gives back exactly what it took.
+   * @returns false, and nothing changed, where there is no more.
+   */
   take(bytes: number): boolean {
     if (bytes > 0 && this.#usedBytes + bytes > this.bytesMax) return false;
     this.#usedBytes += bytes;

@@ -1,6 +1,6 @@
 /**
- * An error with a stable code; programs import it as `ShiplogError`. It knows no table of codes, so a client stays small and understands
- * the codes of later nodes. Nodes make theirs with errors.ts.
+ * An error with a stable code; programs import it as `ShiplogError`. It knows no table of codes, so a client
+ * stays small and understands the codes of later nodes. Nodes make theirs with errors.ts.
  */
 import type { ErrorCode } from './errors.ts';
 
@@ -19,7 +19,11 @@ export class CodedError extends Error {
   readonly retryAfterS: number | undefined;
   readonly extra: Readonly<Record<string, unknown>>;
 
-  constructor(code: ErrorCode, message: string, { cause, retryAfterS, extra = {}, status = 400 }: ErrorDetails & { readonly status?: number } = {}) {
+  constructor(
+    code: ErrorCode,
+    message: string,
+    { cause, retryAfterS, extra = {}, status = 400 }: ErrorDetails & { readonly status?: number } = {},
+  ) {
     super(message, cause === undefined ? undefined : { cause });
     this.name = 'ShiplogError';
     this.code = code;

@@ -20,8 +20,8 @@ export function isEpochRef(value: unknown): value is EpochRef {
 }
 
 /**
- * Each promotion takes the next number, also one that came to nothing. A number that is far beyond is made up: after the
- * highest that can be written no epoch could begin, and nobody be promoted, ever again.
+ * Each promotion takes the next number, also one that came to nothing. A number that is far beyond is made
+ * up: after the highest that can be written no epoch could begin, and nobody be promoted, ever again.
  */
 const EPOCH_LEAP_MAX = 1_000_000;
 
@@ -108,7 +108,11 @@ export class EpochHistory {
   contains(position: Position): boolean {
     if (position.lsn === 0) return true;
     const epoch = this.epochAt(position.lsn);
-    return epoch !== undefined && epoch.number === position.epochNumber && epochTagOf(epoch.id) === position.epochTag;
+    return (
+      epoch !== undefined &&
+      epoch.number === position.epochNumber &&
+      epochTagOf(epoch.id) === position.epochTag
+    );
   }
 
   toJSON(): readonly Epoch[] {
@@ -120,7 +124,12 @@ export class EpochHistory {
  * The last LSN that two histories share: the end of the last shared epoch, the smaller of both ends.
  * `ownEndLsn` and `otherEndLsn` stand in for the end of an epoch that is still open.
  */
-export function forkPoint(own: EpochHistory, ownEndLsn: number, other: EpochHistory, otherEndLsn: number): number {
+export function forkPoint(
+  own: EpochHistory,
+  ownEndLsn: number,
+  other: EpochHistory,
+  otherEndLsn: number,
+): number {
   for (let index = own.epochs.length - 1; index >= 0; index -= 1) {
     const epoch = own.epochs[index]!;
     const shared = other.find(epoch.id);

@@ -10,20 +10,35 @@ export type Expiry = { readonly ttlMs: number } | 'keep';
 const TTL_MS_MAX = 100 * 365 * 86_400_000;
 const EXPECTED = 'a duration like 500ms, 30s, 5min, 1.5h or 7d, or keep, or never';
 
-/** Of a parameter `ttl`; undefined = never. @param name for messages. @throws ShiplogError `bad-request`. */
+/**
+ * Of a parameter `ttl`; undefined = never.
+ * @param name for messages.
+ * @throws ShiplogError `bad-request`.
+ */
 export function parseTtl(name: string, text: string): Expiry | undefined {
   if (text === 'never') return undefined;
   if (text === 'keep') return 'keep';
   const ttlMs = parseDuration(text);
   if (typeof ttlMs === 'string') throw unexpectedText(name, text, `${EXPECTED}${ttlMs}`);
-  if (ttlMs < 1 || ttlMs > TTL_MS_MAX) throw unexpectedText(name, text, 'from 1ms to 36500d; to keep a key for ever, say never');
+  if (ttlMs < 1 || ttlMs > TTL_MS_MAX) {
+    throw unexpectedText(name, text, 'from 1ms to 36500d; to keep a key for ever, say never');
+  }
   return { ttlMs: Math.ceil(ttlMs) };
 }
 
-/** Of a field `expires`, in ms since 1970. @throws ShiplogError `bad-request`. */
+/**
+ * Of a field `expires`, in ms since 1970.
+ * @throws ShiplogError `bad-request`.
+ */
 export function parseDeadline(name: string, value: unknown): number {
   const ms = typeof value === 'string' && ISO_TIME.test(value) ? Date.parse(value) : Number.NaN;
-  if (Number.isNaN(ms) || ms < 0) throw new ShiplogError('bad-request', `${name} is ${typeof value === 'string' ? JSON.stringify(value.slice(0, 100)) : kindOf(value)}, expected a time with its zone, like "2026-12-23T10:30:00Z"`);
+  if (Number.isNaN(ms) || ms < 0) {
+    throw new ShiplogError(
+      'bad-request',
+      `${name} is ${typeof value === 'string' ? JSON.stringify(value.slice(0, 100)) : kindOf(value)}, ` +
+        'expected a time with its zone, like "2026-12-23T10:30:00Z"',
+    );
+  }
   return ms;
 }
 

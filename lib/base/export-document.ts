@@ -6,7 +6,8 @@
  *   {"key":"b","value":"2"}                  base/row.ts tells what a line may have
  *   {"type":"footer","count":2,"position":"1.c04d-42"}
  *
- * Without its last line it is not all. Where it is broken off, the last line is `{"type":"failed", …}`, or a piece of one.
+ * Without its last line it is not all. Where it is broken off, the last line is `{"type":"failed", …}`, or a
+ * piece of one.
  */
 import { KIB } from './limits.ts';
 import { type RowContent, type RowDocument, documentOf } from './row.ts';
@@ -40,8 +41,14 @@ export interface ExportFailure {
 /** Lines are gathered up to this; a single one may be longer. */
 const CHUNK_LENGTH = 64 * KIB;
 
-/** The document from its header to its footer, in chunks of whole lines. Where the rows break off, all that came before is given first. */
-export async function* exportChunks(header: Omit<ExportHeader, 'type' | 'format'>, rows: AsyncIterable<RowContent>): AsyncGenerator<string> {
+/**
+ * The document from its header to its footer, in chunks of whole lines. Where the rows break off, all that
+ * came before is given first.
+ */
+export async function* exportChunks(
+  header: Omit<ExportHeader, 'type' | 'format'>,
+  rows: AsyncIterable<RowContent>,
+): AsyncGenerator<string> {
   let gathered = exportLine({ type: 'header', format: EXPORT_FORMAT, ...header });
   let count = 0;
   try {

@@ -1,6 +1,7 @@
 /**
- * The first answer to a request that bears an idempotency key, as the log and the table keep it: a repeat gets it again. LSNs are counted
- * back from the answer's own, which stands behind what the request has written.
+ * The first answer to a request that bears an idempotency key, as the log and the table keep it: a repeat
+ * gets it again. LSNs are counted back from the answer's own, which stands behind what the request has
+ * written.
  *
  *   ''                                  a put or a delete, written
  *   {"count":"5"}                       an increment, written
@@ -28,9 +29,13 @@ export interface AnswerOutcome {
   readonly counts?: Readonly<Record<string, string>>;
 }
 
-export function answerOf({ requestId, fingerprint }: RepeatableRequest, outcome: AnswerOutcome): AnswerOperation {
+export function answerOf(
+  { requestId, fingerprint }: RepeatableRequest,
+  outcome: AnswerOutcome,
+): AnswerOperation {
   const { count, absent, failed, written } = outcome;
-  const saysNothing = count === undefined && absent === undefined && failed === undefined && written === undefined;
+  const saysNothing =
+    count === undefined && absent === undefined && failed === undefined && written === undefined;
   return { kind: 'answer', requestId, fingerprint, outcome: saysNothing ? '' : JSON.stringify(outcome) };
 }
 

@@ -1,4 +1,7 @@
-/** Counters: a value that is a whole number, written in decimal, can be added to. The log gets the result as a put. */
+/**
+ * Counters: a value that is a whole number, written in decimal, can be added to. The log gets the result as a
+ * put.
+ */
 import { type ErrorCode, isShiplogError, unexpectedText } from './errors.ts';
 import { parseTtl } from './expiry.ts';
 import type { PutOperation } from './operation.ts';
@@ -38,7 +41,11 @@ export function parseCount(text: string): bigint | undefined {
 
 export const WINDOW_EXPECTED = 'a duration from 1ms to 36500d, like 30s, 5min or 7d';
 
-/** Reads the length of a window, in ms. @param name for the message. @throws ShiplogError `bad-request`. */
+/**
+ * Reads the length of a window, in ms.
+ * @param name for the message.
+ * @throws ShiplogError `bad-request`.
+ */
 export function parseWindow(name: string, text: string): number {
   try {
     const expiry = parseTtl(name, text);
@@ -67,9 +74,18 @@ export function incremented(
   const before = startsAnew ? 0n : stored;
   const after = before + by;
   if (max !== undefined && by > 0n && after > max) {
-    return { code: 'limit-reached', message: `${shownKey(key)} is ${before}, and ${by} more would be above ${max}`, ...(deadlineMs !== undefined && { retryAfterS: Math.max(1, Math.ceil((deadlineMs - nowMs) / 1_000)) }) };
+    return {
+      code: 'limit-reached',
+      message: `${shownKey(key)} is ${before}, and ${by} more would be above ${max}`,
+      ...(deadlineMs !== undefined && { retryAfterS: Math.max(1, Math.ceil((deadlineMs - nowMs) / 1_000)) }),
+    };
   }
-  if (!isInRange(after)) return { code: 'out-of-range', message: `${shownKey(key)} is ${before}, and with ${by} it would not be ${COUNT_EXPECTED}` };
+  if (!isInRange(after)) {
+    return {
+      code: 'out-of-range',
+      message: `${shownKey(key)} is ${before}, and with ${by} it would not be ${COUNT_EXPECTED}`,
+    };
+  }
   const lifetimeMs = windowMs ?? ttlMs;
   const expiresAtMs = startsAnew && lifetimeMs !== undefined ? nowMs + lifetimeMs : deadlineMs;
   const value = String(after);

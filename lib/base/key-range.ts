@@ -16,7 +16,10 @@ export interface PageRange extends KeyRange {
   readonly delimiter?: string;
 }
 
-/** What is told of a key. Keys alone stand side by side in their index; the rest stands wherever the key was first written. */
+/**
+ * What is told of a key. Keys alone stand side by side in their index; the rest stands wherever the key was
+ * first written.
+ */
 export type KeyDetail = 'key' | 'position' | 'value';
 
 /** UTF-8, or bytes that no UTF-8 text can hold: those stand behind or before all keys that begin alike. */
@@ -27,7 +30,14 @@ export interface KeyBounds {
   readonly high: Uint8Array;
 }
 
-export function boundsOf({ prefix = '', from = '', before, after, isReverse = false, delimiter }: PageRange): KeyBounds {
+export function boundsOf({
+  prefix = '',
+  from = '',
+  before,
+  after,
+  isReverse = false,
+  delimiter,
+}: PageRange): KeyBounds {
   const lows: Uint8Array[] = [Buffer.from(prefix), Buffer.from(from)];
   const highs: Uint8Array[] = [behindAll(prefix), ...(before === undefined ? [] : [Buffer.from(before)])];
   if (after !== undefined && isReverse) highs.push(Buffer.from(after));
@@ -35,7 +45,10 @@ export function boundsOf({ prefix = '', from = '', before, after, isReverse = fa
     const folded = foldedKey(after, prefix, delimiter);
     lows.push(folded === undefined ? Buffer.from(`${after}\0`) : behindAll(folded));
   }
-  return { low: lows.reduce((one, other) => (Buffer.compare(one, other) > 0 ? one : other)), high: highs.reduce((one, other) => (Buffer.compare(one, other) < 0 ? one : other)) };
+  return {
+    low: lows.reduce((one, other) => (Buffer.compare(one, other) > 0 ? one : other)),
+    high: highs.reduce((one, other) => (Buffer.compare(one, other) < 0 ? one : other)),
+  };
 }
 
 /** What a key is folded into; undefined where it stands for itself. */

@@ -12,7 +12,10 @@ export const LIMITS = {
   batchBytesMax: 4 * MIB,
   /** A batch also closes here, so that one frame is one short store transaction. */
   batchOperationsMax: 4096,
-  /** Body of a batch: one operation may have the largest key and value, with every byte escaped, as \\u0000 is. */
+  /**
+   * Body of a batch: one operation may have the largest key and value, with every byte escaped, as \\u0000
+   * is.
+   */
   batchBodyBytesMax: 6 * (16 * MIB + 1 * KIB) + KIB,
   /** Keys that one request may read, and the bytes of their values, unless it is one value. */
   readKeysMax: 1024,
@@ -23,8 +26,8 @@ export const LIMITS = {
   listedKeys: 1_000,
   listedKeysMax: 10_000,
   /**
-   * An import is committed in batches that close here; one is on its way while the next one is gathered. Smaller batches are gathered
-   * faster than they are synced, so the import would wait for the disk.
+   * An import is committed in batches that close here; one is on its way while the next one is gathered.
+   * Smaller batches are gathered faster than they are synced, so the import would wait for the disk.
    */
   importBatchOperations: 4096,
   importBatchBytes: 1 * MIB,
@@ -34,7 +37,10 @@ export const LIMITS = {
   watchedRangesMax: 100,
   /** A watcher hears a position at least every 5 s, also from a busy node. */
   watchHeartbeatMs: 4_500,
-  /** Large pieces of answers that watchers have not read yet, all together. It takes the largest value with every byte escaped. */
+  /**
+   * Large pieces of answers that watchers have not read yet, all together. It takes the largest value with
+   * every byte escaped.
+   */
   watchPiecesBytesMax: 128 * MIB,
   /** Imports of which a node remembers how far they came. */
   importAccountsMax: 256,
@@ -55,7 +61,10 @@ export const LIMITS = {
   /** Writes that wait for the log. Above either bound, a write is refused with 503. */
   queueBytesMax: 64 * MIB,
   queueOperationsMax: 100_000,
-  /** Bodies of all requests together. Above it, a request is refused with 503: before its body is read, if its length is announced. */
+  /**
+   * Bodies of all requests together. Above it, a request is refused with 503: before its body is read, if its
+   * length is announced.
+   */
   requestBodiesBytesMax: 256 * MIB,
   /** Of requests that only read: they may not keep writes out. */
   readRequestBodiesBytesMax: 64 * MIB,
@@ -66,7 +75,10 @@ export const LIMITS = {
   requestHeadersMax: 101,
   /** More are closed as soon as they are open. */
   connectionsMax: 10_000,
-  /** Requests under way, also those that wait for replicas or a position. Above it, a request is refused with 503. */
+  /**
+   * Requests under way, also those that wait for replicas or a position. Above it, a request is refused with
+   * 503.
+   */
   waitingRequestsMax: 10_000,
   /** Visible operations that SQLite doesn't have yet; above it, appends wait for the applier. */
   unappliedBytesMax: 64 * MIB,
@@ -74,7 +86,10 @@ export const LIMITS = {
   applyDelayMs: 1_000,
   /** Log beyond the last checkpoint; above it, appends wait for the checkpointer. */
   uncheckpointedBytesMax: 256 * MIB,
-  /** The same while a copy of the table is being made, which no checkpoint can pass and which takes minutes where the table is large. */
+  /**
+   * The same while a copy of the table is being made, which no checkpoint can pass and which takes minutes
+   * where the table is large.
+   */
   uncheckpointedBytesDuringCopyMax: 1024 * MIB,
   segmentBytes: 64 * MIB,
   segmentBytesMin: 64 * KIB,
@@ -88,7 +103,10 @@ export const LIMITS = {
   retentionMsMin: 10 * 60_000,
   retentionBytesMax: 4 * GIB,
   retentionMsMax: 24 * 3_600_000,
-  /** Log for who is behind leaves so much of the disk free: what log, table and SQLite's own WAL may take until log is removed the next time. */
+  /**
+   * Log for who is behind leaves so much of the disk free: what log, table and SQLite's own WAL may take
+   * until log is removed the next time.
+   */
   diskFreeBytesMin: GIB,
   /** The same for log that is being read: a new replica would take one snapshot after the other. */
   diskFreeBytesForReaders: 256 * MIB,
@@ -121,15 +139,34 @@ export const LIMITS = {
   formerUrlsMax: 16,
 } as const;
 
-assert(LIMITS.framePayloadBytesMax >= LIMITS.valueBytesMax + LIMITS.keyBytesMax + 64, 'the largest operation fits a frame');
+assert(
+  LIMITS.framePayloadBytesMax >= LIMITS.valueBytesMax + LIMITS.keyBytesMax + 64,
+  'the largest operation fits a frame',
+);
 assert(LIMITS.batchBytesMax <= LIMITS.framePayloadBytesMax, 'a batch fits a frame');
 assert(LIMITS.batchOperationsMax <= LIMITS.frameOperationsMax, 'a batch fits a frame');
-assert(LIMITS.importBatchOperations <= LIMITS.batchOperationsMax && LIMITS.importBatchBytes <= LIMITS.batchBytesMax, 'a part of an import is a batch');
-assert(LIMITS.importLineBytesMax >= 6 * (LIMITS.valueBytesMax + LIMITS.keyBytesMax), 'an import takes the largest value');
-assert(LIMITS.batchBodyBytesMax >= 6 * (LIMITS.valueBytesMax + LIMITS.keyBytesMax) + 64, 'a batch takes the largest value');
-assert(LIMITS.readBodyBytesMax >= 6 * LIMITS.readKeysMax * LIMITS.keyBytesMax, 'a request takes all the keys that it may read');
+assert(
+  LIMITS.importBatchOperations <= LIMITS.batchOperationsMax &&
+    LIMITS.importBatchBytes <= LIMITS.batchBytesMax,
+  'a part of an import is a batch',
+);
+assert(
+  LIMITS.importLineBytesMax >= 6 * (LIMITS.valueBytesMax + LIMITS.keyBytesMax),
+  'an import takes the largest value',
+);
+assert(
+  LIMITS.batchBodyBytesMax >= 6 * (LIMITS.valueBytesMax + LIMITS.keyBytesMax) + 64,
+  'a batch takes the largest value',
+);
+assert(
+  LIMITS.readBodyBytesMax >= 6 * LIMITS.readKeysMax * LIMITS.keyBytesMax,
+  'a request takes all the keys that it may read',
+);
 assert(LIMITS.queueBytesMax >= LIMITS.valueBytesMax, 'the queue takes the largest value');
 assert(LIMITS.requestBodiesBytesMax >= LIMITS.valueBytesMax, 'the body budget takes the largest value');
 assert(LIMITS.heartbeatIntervalMs * 3 <= LIMITS.peerSilentMs, 'two lost heartbeats are no silence');
-assert(LIMITS.retentionBytesMin <= LIMITS.retentionBytesMax && LIMITS.retentionMsMin <= LIMITS.retentionMsMax, 'retention window');
+assert(
+  LIMITS.retentionBytesMin <= LIMITS.retentionBytesMax && LIMITS.retentionMsMin <= LIMITS.retentionMsMax,
+  'retention window',
+);
 assert(LIMITS.uncheckpointedBytesMax <= LIMITS.retentionBytesMin, 'what recovery replays is always kept');

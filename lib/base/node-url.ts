@@ -2,7 +2,12 @@
 export function parseNodeUrl(text: string): string | undefined {
   if (!URL.canParse(text)) return undefined;
   const url = new URL(text);
-  const isPlain = url.pathname === '/' && url.search === '' && url.hash === '' && url.username === '' && url.password === '';
+  const isPlain =
+    url.pathname === '/' &&
+    url.search === '' &&
+    url.hash === '' &&
+    url.username === '' &&
+    url.password === '';
   return ['http:', 'https:'].includes(url.protocol) && isPlain ? url.origin : undefined;
 }
 

@@ -1,12 +1,21 @@
 /**
- * Operations as bytes: the payload of a frame, in the log, between nodes and in memory. lib/wal/FORMAT.md draws them.
- * On their way from a request to the table they stay bytes; objects are made of them only where somebody looks at them.
+ * Operations as bytes: the payload of a frame, in the log, between nodes and in memory. lib/wal/FORMAT.md
+ * draws them. On their way from a request to the table they stay bytes; objects are made of them only where
+ * somebody looks at them.
  */
 import { isUtf8 } from 'node:buffer';
 import { assert, unreachable } from './errors.ts';
 import { LIMITS } from './limits.ts';
 import { isZero, readU64, writeU64 } from './integers.ts';
-import type { AnswerOperation, Batch, ControlOperation, DataOperation, EpochBeginKind, EpochBeginOperation, Operation } from './operation.ts';
+import type {
+  AnswerOperation,
+  Batch,
+  ControlOperation,
+  DataOperation,
+  EpochBeginKind,
+  EpochBeginOperation,
+  Operation,
+} from './operation.ts';
 import { FIRST_WRITE_LEVEL, WRITE_KINDS } from './write-level.ts';
 
 export const OPERATION_HEADER_BYTES = 8;
@@ -25,7 +34,13 @@ export const FINGERPRINT_BYTES = 8;
 const FLAG_EXPIRY = 1;
 const FLAG_REQUEST_ID = 2;
 
-const BEGIN_KINDS: readonly (EpochBeginKind | undefined)[] = [undefined, 'first', 'switchover', 'failover', 'forced'];
+const BEGIN_KINDS: readonly (EpochBeginKind | undefined)[] = [
+  undefined,
+  'first',
+  'switchover',
+  'failover',
+  'forced',
+];
 const UNKNOWN_LOSS = 0xffff_ffff_ffff_ffffn;
 const ZERO_ID = '0'.repeat(32);
 
@@ -40,9 +55,15 @@ export function encodedSize(operation: Operation): number {
         Buffer.byteLength(operation.value)
       );
     case 'delete':
-      return OPERATION_HEADER_BYTES + (operation.requestId === undefined ? 0 : 16) + Buffer.byteLength(operation.key);
+      return (
+        OPERATION_HEADER_BYTES +
+        (operation.requestId === undefined ? 0 : 16) +
+        Buffer.byteLength(operation.key)
+      );
     case 'answer':
-      return OPERATION_HEADER_BYTES + REQUEST_ID_BYTES + FINGERPRINT_BYTES + Buffer.byteLength(operation.outcome);
+      return (
+        OPERATION_HEADER_BYTES + REQUEST_ID_BYTES + FINGERPRINT_BYTES + Buffer.byteLength(operation.outcome)
+      );
     case 'epoch-begin':
       return OPERATION_HEADER_BYTES + EPOCH_BEGIN_BYTES;
     case 'epoch-end':
@@ -60,13 +81,18 @@ export interface EncodedPuts {
 
 /** A payload of operations, one after another. */
 export function encodeOperations(operations: readonly Operation[]): Buffer {
-  const payload = Buffer.allocUnsafe(operations.reduce((size, operation) => size + encodedSize(operation), 0));
+  const payload = Buffer.allocUnsafe(
+    operations.reduce((size, operation) => size + encodedSize(operation), 0),
+  );
   let offset = 0;
   for (const operation of operations) offset = encodeOperation(operation, payload, offset);
   return payload;
 }
 
-/** Writes one operation at `offset`. @returns the offset after it. */
+/**
+ * Writes one operation at `offset`.
+ * @returns the offset after it.
+ */
 export function encodeOperation(operation: Operation, target: Buffer, offset: number): number {
   switch (operation.kind) {
     case 'put':
@@ -85,7 +111,9 @@ export function encodeOperation(operation: Operation, target: Buffer, offset: nu
       at += valueBytes;
       encodeDataHeader(target, offset, {
         kind: isPut ? KIND_PUT : KIND_DELETE,
-        flags: (expiresAtMs === undefined ? 0 : FLAG_EXPIRY) | (operation.requestId === undefined ? 0 : FLAG_REQUEST_ID),
+        flags:
+          (expiresAtMs === undefined ? 0 : FLAG_EXPIRY) |
+          (operation.requestId === undefined ? 0 : FLAG_REQUEST_ID),
         keyBytes,
         valueBytes,
       });
@@ -97,7 +125,12 @@ export function encodeOperation(operation: Operation, target: Buffer, offset: nu
       target.write(operation.fingerprint, idStart + REQUEST_ID_BYTES, 'hex');
       const outcomeStart = idStart + REQUEST_ID_BYTES + FINGERPRINT_BYTES;
       const outcomeBytes = writeText(operation.outcome, target, outcomeStart);
-      encodeDataHeader(target, offset, { kind: KIND_ANSWER, flags: 0, keyBytes: REQUEST_ID_BYTES, valueBytes: FINGERPRINT_BYTES + outcomeBytes });
+      encodeDataHeader(target, offset, {
+        kind: KIND_ANSWER,
+        flags: 0,
+        keyBytes: REQUEST_ID_BYTES,
+        valueBytes: FINGERPRINT_BYTES + outcomeBytes,
+      });
       return outcomeStart + outcomeBytes;
     }
     case 'epoch-begin': {
@@ -109,7 +142,10 @@ export function encodeOperation(operation: Operation, target: Buffer, offset: nu
       target.write(operation.parent?.id ?? ZERO_ID, body + 40, 'hex');
       writeU64(target, operation.parentEnd.lsn, body + 56);
       target.writeUInt32LE(operation.parentEnd.chain, body + 64);
-      target.writeBigUInt64LE(operation.acceptedLoss === null ? UNKNOWN_LOSS : BigInt(operation.acceptedLoss), body + 72);
+      target.writeBigUInt64LE(
+        operation.acceptedLoss === null ? UNKNOWN_LOSS : BigInt(operation.acceptedLoss),
+        body + 72,
+      );
       return body + EPOCH_BEGIN_BYTES;
     }
     case 'epoch-end': {
@@ -137,14 +173,35 @@ export function textOf({ bytes, start, end }: ByteRange): string {
 }
 
 export function encodedPutSize(key: ByteRange, value: ByteRange, expiresAtMs: number | undefined): number {
-  return OPERATION_HEADER_BYTES + (expiresAtMs === undefined ? 0 : 8) + key.end - key.start + value.end - value.start;
+  return (
+    OPERATION_HEADER_BYTES +
+    (expiresAtMs === undefined ? 0 : 8) +
+    key.end -
+    key.start +
+    value.end -
+    value.start
+  );
 }
 
-/** Writes a put of a key and a value that are there as UTF-8 already, as `encodeOperation` would. @returns the offset after it. */
-export function encodePut(key: ByteRange, value: ByteRange, expiresAtMs: number | undefined, target: Buffer, offset: number): number {
+/**
+ * Writes a put of a key and a value that are there as UTF-8 already, as `encodeOperation` would.
+ * @returns the offset after it.
+ */
+export function encodePut(
+  key: ByteRange,
+  value: ByteRange,
+  expiresAtMs: number | undefined,
+  target: Buffer,
+  offset: number,
+): number {
   const keyBytes = key.end - key.start;
   const valueBytes = value.end - value.start;
-  encodeDataHeader(target, offset, { kind: KIND_PUT, flags: expiresAtMs === undefined ? 0 : FLAG_EXPIRY, keyBytes, valueBytes });
+  encodeDataHeader(target, offset, {
+    kind: KIND_PUT,
+    flags: expiresAtMs === undefined ? 0 : FLAG_EXPIRY,
+    keyBytes,
+    valueBytes,
+  });
   let keyStart = offset + OPERATION_HEADER_BYTES;
   if (expiresAtMs !== undefined) {
     writeU64(target, expiresAtMs, keyStart);
@@ -160,7 +217,21 @@ export function encodePutHeader(target: Buffer, offset: number, keyBytes: number
   encodeDataHeader(target, offset, { kind: KIND_PUT, flags: 0, keyBytes, valueBytes });
 }
 
-function encodeDataHeader(target: Buffer, offset: number, { kind, flags, keyBytes, valueBytes }: { readonly kind: number; readonly flags: number; readonly keyBytes: number; readonly valueBytes: number }): void {
+function encodeDataHeader(
+  target: Buffer,
+  offset: number,
+  {
+    kind,
+    flags,
+    keyBytes,
+    valueBytes,
+  }: {
+    readonly kind: number;
+    readonly flags: number;
+    readonly keyBytes: number;
+    readonly valueBytes: number;
+  },
+): void {
   assert(keyBytes > 0 && keyBytes <= LIMITS.keyBytesMax, `key of ${keyBytes} bytes reached the log`);
   target[offset] = kind;
   target[offset + 1] = flags;
@@ -220,7 +291,10 @@ export class OperationCursor {
   /** Also the end of the value, and where the next one begins. */
   end: number;
 
-  /** @param start where an operation begins. @param end behind the last one. */
+  /**
+   * @param start where an operation begins.
+   * @param end behind the last one.
+   */
   constructor(bytes: Buffer, start = 0, end: number = bytes.length) {
     this.#bytes = bytes;
     this.#length = end;
@@ -239,12 +313,17 @@ export class OperationCursor {
     this.next();
   }
 
-  /** @returns false behind the last one. @throws OperationFormatError where one is cut off. */
+  /**
+   * @returns false behind the last one.
+   * @throws OperationFormatError where one is cut off.
+   */
   next(): boolean {
     const bytes = this.#bytes;
     const offset = this.end;
     if (offset === this.#length) return false;
-    if (this.#length - offset < OPERATION_HEADER_BYTES) throw new OperationFormatError('an operation is cut off');
+    if (this.#length - offset < OPERATION_HEADER_BYTES) {
+      throw new OperationFormatError('an operation is cut off');
+    }
     const flags = bytes[offset + 1]!;
     const optionalBytes = ((flags & FLAG_EXPIRY) === 0 ? 0 : 8) + ((flags & FLAG_REQUEST_ID) === 0 ? 0 : 16);
     this.kind = bytes[offset]!;
@@ -253,7 +332,9 @@ export class OperationCursor {
     this.keyStart = offset + OPERATION_HEADER_BYTES + optionalBytes;
     this.valueStart = this.keyStart + bytes.readUInt16LE(offset + 2);
     this.end = this.valueStart + bytes.readUInt32LE(offset + 4);
-    if (this.end > this.#length) throw new OperationFormatError(`an operation of ${this.end - offset} bytes is cut off`);
+    if (this.end > this.#length) {
+      throw new OperationFormatError(`an operation of ${this.end - offset} bytes is cut off`);
+    }
     return true;
   }
 
@@ -268,7 +349,11 @@ export class OperationCursor {
 
   /** Whether it deletes a key because that has expired: see `NO_REQUEST`. */
   get isExpiry(): boolean {
-    return this.kind === KIND_DELETE && (this.flags & FLAG_REQUEST_ID) !== 0 && isZero(this.#bytes, this.keyStart - REQUEST_ID_BYTES, this.keyStart);
+    return (
+      this.kind === KIND_DELETE &&
+      (this.flags & FLAG_REQUEST_ID) !== 0 &&
+      isZero(this.#bytes, this.keyStart - REQUEST_ID_BYTES, this.keyStart)
+    );
   }
 
   /** What a node has to know to take it: see `write-level`. */
@@ -315,13 +400,18 @@ export function checkOperations(payload: Buffer, count: number): ControlOperatio
   return undefined;
 }
 
-/** Decodes a whole payload. @throws OperationFormatError as `checkOperations`. */
+/**
+ * Decodes a whole payload.
+ * @throws OperationFormatError as `checkOperations`.
+ */
 export function decodeOperations(payload: Buffer, count: number): Operation[] {
   const control = checkOperations(payload, count);
   if (control !== undefined) return [control];
   const operations: Operation[] = [];
   const cursor = new OperationCursor(payload);
-  while (cursor.next()) operations.push(cursor.isAnswer ? decodeAnswer(payload, cursor) : decodeData(payload, cursor));
+  while (cursor.next()) {
+    operations.push(cursor.isAnswer ? decodeAnswer(payload, cursor) : decodeData(payload, cursor));
+  }
   return operations;
 }
 
@@ -333,26 +423,48 @@ export function operationCount({ firstLsn, lastLsn }: Batch): number {
   return lastLsn - firstLsn + 1;
 }
 
-function checkData(payload: Buffer, { isPut, flags, start, keyStart, valueStart, end }: OperationCursor): void {
+function checkData(
+  payload: Buffer,
+  { isPut, flags, start, keyStart, valueStart, end }: OperationCursor,
+): void {
   const allowedFlags = isPut ? FLAG_EXPIRY | FLAG_REQUEST_ID : FLAG_REQUEST_ID;
-  if ((flags & ~allowedFlags) !== 0) throw new OperationFormatError(`operation flags ${flags} are not known to this version`);
+  if ((flags & ~allowedFlags) !== 0) {
+    throw new OperationFormatError(`operation flags ${flags} are not known to this version`);
+  }
   const keyBytes = valueStart - keyStart;
-  if (keyBytes === 0 || keyBytes > LIMITS.keyBytesMax) throw new OperationFormatError(`key of ${keyBytes} bytes`);
+  if (keyBytes === 0 || keyBytes > LIMITS.keyBytesMax) {
+    throw new OperationFormatError(`key of ${keyBytes} bytes`);
+  }
   const valueBytes = end - valueStart;
-  if (valueBytes > LIMITS.valueBytesMax || (!isPut && valueBytes !== 0)) throw new OperationFormatError(`value of ${valueBytes} bytes`);
-  if (!isText(payload, keyStart, valueStart) || !isText(payload, valueStart, end)) throw new OperationFormatError('a key or value is not UTF-8');
-  if ((flags & FLAG_EXPIRY) !== 0 && Number.isNaN(expiryAt(payload, start))) throw new OperationFormatError('an expiry is out of range');
+  if (valueBytes > LIMITS.valueBytesMax || (!isPut && valueBytes !== 0)) {
+    throw new OperationFormatError(`value of ${valueBytes} bytes`);
+  }
+  if (!isText(payload, keyStart, valueStart) || !isText(payload, valueStart, end)) {
+    throw new OperationFormatError('a key or value is not UTF-8');
+  }
+  if ((flags & FLAG_EXPIRY) !== 0 && Number.isNaN(expiryAt(payload, start))) {
+    throw new OperationFormatError('an expiry is out of range');
+  }
 }
 
 function checkAnswer(payload: Buffer, { flags, keyStart, valueStart, end }: OperationCursor): void {
   const outcomeStart = valueStart + FINGERPRINT_BYTES;
-  if (flags !== 0 || valueStart - keyStart !== REQUEST_ID_BYTES || outcomeStart > end || end - outcomeStart > LIMITS.answerOutcomeBytesMax || !isText(payload, outcomeStart, end)) {
+  if (
+    flags !== 0 ||
+    valueStart - keyStart !== REQUEST_ID_BYTES ||
+    outcomeStart > end ||
+    end - outcomeStart > LIMITS.answerOutcomeBytesMax ||
+    !isText(payload, outcomeStart, end)
+  ) {
     throw new OperationFormatError(`an answer of ${end - keyStart} bytes with flags ${flags}`);
   }
 }
 
 /** Of the answer at which the cursor stands. */
-export function decodeAnswer(payload: Buffer, { keyStart, valueStart, end }: OperationCursor): AnswerOperation {
+export function decodeAnswer(
+  payload: Buffer,
+  { keyStart, valueStart, end }: OperationCursor,
+): AnswerOperation {
   const outcomeStart = valueStart + FINGERPRINT_BYTES;
   return {
     kind: 'answer',
@@ -376,10 +488,15 @@ function expiryAt(payload: Buffer, start: number): number {
   return readU64(payload, start + OPERATION_HEADER_BYTES);
 }
 
-function decodeData(payload: Buffer, { isPut, flags, start, keyStart, valueStart, end }: OperationCursor): DataOperation {
+function decodeData(
+  payload: Buffer,
+  { isPut, flags, start, keyStart, valueStart, end }: OperationCursor,
+): DataOperation {
   const key = payload.toString('utf8', keyStart, valueStart);
   return {
-    ...(isPut ? { kind: 'put' as const, key, value: payload.toString('utf8', valueStart, end) } : { kind: 'delete' as const, key }),
+    ...(isPut
+      ? { kind: 'put' as const, key, value: payload.toString('utf8', valueStart, end) }
+      : { kind: 'delete' as const, key }),
     ...((flags & FLAG_EXPIRY) !== 0 && { expiresAtMs: expiryAt(payload, start) }),
     // It stands right before the key.
     ...((flags & FLAG_REQUEST_ID) !== 0 && { requestId: payload.toString('hex', keyStart - 16, keyStart) }),
@@ -428,13 +545,21 @@ function decodeEpochBegin(body: Buffer): EpochBeginOperation {
 
 function decodeEpochEnd(body: Buffer): ControlOperation {
   const nextEpoch = { number: readU64(body, 16), id: body.toString('hex', 24, 40) };
-  if (Number.isNaN(nextEpoch.number)) throw new OperationFormatError('an epoch-end record has a field out of range');
+  if (Number.isNaN(nextEpoch.number)) {
+    throw new OperationFormatError('an epoch-end record has a field out of range');
+  }
   return { kind: 'epoch-end', targetNodeId: body.toString('hex', 0, 16), nextEpoch };
 }
 
-function controlBody(payload: Buffer, { kind, flags, keyStart, valueStart, end }: OperationCursor, bodyBytes: number): Buffer {
+function controlBody(
+  payload: Buffer,
+  { kind, flags, keyStart, valueStart, end }: OperationCursor,
+  bodyBytes: number,
+): Buffer {
   if (flags !== 0 || valueStart !== keyStart || end - valueStart !== bodyBytes) {
-    throw new OperationFormatError(`control record of kind ${kind} with flags ${flags} and ${end - valueStart} bytes`);
+    throw new OperationFormatError(
+      `control record of kind ${kind} with flags ${flags} and ${end - valueStart} bytes`,
+    );
   }
   return payload.subarray(valueStart, end);
 }

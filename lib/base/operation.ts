@@ -21,7 +21,10 @@ export interface DeleteOperation {
 /** The request id of a delete that no client asked for. Every release reads and ignores the field. */
 export const NO_REQUEST = '0'.repeat(32);
 
-/** The answer to a request that may come again, in the frame of what it has written. Alone where nothing was written. */
+/**
+ * The answer to a request that may come again, in the frame of what it has written. Alone where nothing was
+ * written.
+ */
 export interface AnswerOperation {
   readonly kind: 'answer';
   /** Of the request: 32 hex digits, made of its idempotency key. */

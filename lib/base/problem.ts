@@ -4,7 +4,14 @@ import { ERROR_KINDS, ShiplogError, isErrorCode } from './errors.ts';
 /** One line of JSON. `detail` stands in for the message where that is not for clients. */
 export function problemText(error: ShiplogError, detail: string = error.message): string {
   const { title, status } = ERROR_KINDS[error.code];
-  return JSON.stringify({ ...error.extra, type: `urn:shiplog:error:${error.code}`, title, status, detail, code: error.code });
+  return JSON.stringify({
+    ...error.extra,
+    type: `urn:shiplog:error:${error.code}`,
+    title,
+    status,
+    detail,
+    code: error.code,
+  });
 }
 
 /**
@@ -14,13 +21,27 @@ export function problemText(error: ShiplogError, detail: string = error.message)
 export function errorFromProblem(status: number, body: Uint8Array, retryAfter?: string): ShiplogError {
   const text = Buffer.from(body).toString('utf8');
   try {
-    const { code, detail, type: _type, title: _title, status: _status, ...extra } = JSON.parse(text) as Record<string, unknown>;
+    const {
+      code,
+      detail,
+      type: _type,
+      title: _title,
+      status: _status,
+      ...extra
+    } = JSON.parse(text) as Record<string, unknown>;
     if (isErrorCode(code) && typeof detail === 'string') {
       const retryAfterS = Number(retryAfter);
-      return new ShiplogError(code, detail, { ...(Number.isSafeInteger(retryAfterS) && retryAfterS > 0 ? { retryAfterS } : {}), extra });
+      return new ShiplogError(code, detail, {
+        ...(Number.isSafeInteger(retryAfterS) && retryAfterS > 0 ? { retryAfterS } : {}),
+        extra,
+      });
     }
   } catch {
     // Not JSON: some proxy answered, or something that isn't Shiplog. Said below.
   }
-  return new ShiplogError('peer-protocol', `the peer answered HTTP ${status}, not as Shiplog does: ${text.slice(0, 200).trim()}`, { extra: { status } });
+  return new ShiplogError(
+    'peer-protocol',
+    `the peer answered HTTP ${status}, not as Shiplog does: ${text.slice(0, 200).trim()}`,
+    { extra: { status } },
+  );
 }

@@ -5,7 +5,10 @@ import { ShiplogError } from './errors.ts';
 export interface PromoteOptions {
   /** Override what makes a failover refuse, within `acceptLoss`. */
   readonly force: boolean;
-  /** Most operations that may be given up, counted from the highest position that anyone announced. A number covers none that can't be counted. */
+  /**
+   * Most operations that may be given up, counted from the highest position that anyone announced. A number
+   * covers none that can't be counted.
+   */
   readonly acceptLoss: number | 'unknown' | null;
   /** Say what would happen, and do nothing. */
   readonly isDryRun: boolean;
@@ -50,7 +53,8 @@ export interface PromotionRefusal {
   readonly command: string | null;
 }
 
-export type PromotionStep = 'collecting-promises' | 'stopping-writes' | 'catching-up' | 'opening' | 'announcing';
+export type PromotionStep =
+  'collecting-promises' | 'stopping-writes' | 'catching-up' | 'opening' | 'announcing';
 
 export interface PromotionOutcome {
   readonly type: 'promoted';
@@ -61,7 +65,11 @@ export interface PromotionOutcome {
   readonly nodeId: string;
   readonly url: string;
   /** Positions that are known to be given up: after the first, through the second. */
-  readonly lost: { readonly afterPosition: string; readonly throughPosition: string; readonly operations: number } | null;
+  readonly lost: {
+    readonly afterPosition: string;
+    readonly throughPosition: string;
+    readonly operations: number;
+  } | null;
   readonly warnings: readonly string[];
 }
 
@@ -73,7 +81,10 @@ export type PromoteEvent =
 
 const KINDS: ReadonlySet<unknown> = new Set<PromotionKind>(['none', 'switchover', 'failover', 'forced']);
 
-/** @param text the body of the request, which may be empty. @throws ShiplogError `bad-json`, `bad-request`. */
+/**
+ * @param text the body of the request, which may be empty.
+ * @throws ShiplogError `bad-json`, `bad-request`.
+ */
 export function promoteOptionsIn(text: string): PromoteOptions {
   let content: Record<string, unknown>;
   try {
@@ -82,10 +93,28 @@ export function promoteOptionsIn(text: string): PromoteOptions {
     throw new ShiplogError('bad-json', 'the body is not JSON', { cause: error });
   }
   const { force = false, dryRun = false, acceptLoss = null, expectKind, ...unknown } = content;
-  const isLoss = acceptLoss === null || acceptLoss === 'unknown' || (Number.isSafeInteger(acceptLoss) && (acceptLoss as number) >= 0);
+  const isLoss =
+    acceptLoss === null ||
+    acceptLoss === 'unknown' ||
+    (Number.isSafeInteger(acceptLoss) && (acceptLoss as number) >= 0);
   const isKind = expectKind === undefined || KINDS.has(expectKind);
-  if (typeof force !== 'boolean' || typeof dryRun !== 'boolean' || !isLoss || !isKind || Object.keys(unknown).length > 0) {
-    throw new ShiplogError('bad-request', 'expected {"force": boolean, "acceptLoss": number, "unknown" or null, "dryRun": boolean, "expectKind": "none", "switchover", "failover" or "forced"}, each optional');
+  if (
+    typeof force !== 'boolean' ||
+    typeof dryRun !== 'boolean' ||
+    !isLoss ||
+    !isKind ||
+    Object.keys(unknown).length > 0
+  ) {
+    throw new ShiplogError(
+      'bad-request',
+      'expected {"force": boolean, "acceptLoss": number, "unknown" or null, "dryRun": boolean, ' +
+        '"expectKind": "none", "switchover", "failover" or "forced"}, each optional',
+    );
   }
-  return { force, isDryRun: dryRun, acceptLoss: acceptLoss as number | 'unknown' | null, expectKind: expectKind as PromotionKind | undefined };
+  return {
+    force,
+    isDryRun: dryRun,
+    acceptLoss: acceptLoss as number | 'unknown' | null,
+    expectKind: expectKind as PromotionKind | undefined,
+  };
 }

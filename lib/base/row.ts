@@ -1,5 +1,6 @@
 /**
- * What a row of the table is. Whoever stores, copies, compares or prints whole rows does it by what stands here.
+ * What a row of the table is. Whoever stores, copies, compares or prints whole rows does it by what stands
+ * here.
  *
  *   field         in the log (wal/FORMAT.md)   column          in exports and salvage files
  *   key           key                          key             "key"
@@ -7,8 +8,8 @@
  *   lsn           its place                    lsn
  *   expiresAtMs   expiry, absent = never       expires_at_ms   "expires":"2026-12-23T10:30:00.000Z", absent = never
  *
- * Bytes of a row have four more homes: base/operation-codec (log), table/row-cache (memory), table/table-digest (SHA-256) and
- * store/schema (SQLite).
+ * Bytes of a row have four more homes: base/operation-codec (log), table/row-cache (memory),
+ * table/table-digest (SHA-256) and store/schema (SQLite).
  */
 import type { PutOperation } from './operation.ts';
 import { mixNumber, mixText, scatter } from './text-hash.ts';
@@ -41,17 +42,26 @@ export const KEYED_ROW_FIELDS = `key, ${ROW_FIELDS}`;
 /** For an INSERT, in the order of `columnsOf`. */
 export const ROW_COLUMNS = ['key', 'value', 'lsn', 'expires_at_ms'] as const;
 
-export function columnsOf({ key, value, lsn, expiresAtMs }: WrittenRow): readonly [key: string, value: WrittenRow['value'], lsn: number, expiresAtMs: number | null] {
+export function columnsOf({
+  key,
+  value,
+  lsn,
+  expiresAtMs,
+}: WrittenRow): readonly [key: string, value: WrittenRow['value'], lsn: number, expiresAtMs: number | null] {
   return [key, value, lsn, expiresAtMs];
 }
 
-/** A number that is hardly ever the same for two rows, and never 0. Nodes of different releases compare sums of it. */
+/**
+ * A number that is hardly ever the same for two rows, and never 0. Nodes of different releases compare sums
+ * of it.
+ */
 export function digestOfRow({ key, value, lsn, expiresAtMs }: WrittenRow): number {
   const ofLsn = mixNumber(lsn, lsn / 2 ** 32);
   const ofKey = mixNumber(mixText(ofLsn, key), key.length);
   const ofValue = mixText(ofKey, value);
   // Releases that know no deadlines have the same number for a row without one.
-  const ofAll = expiresAtMs === null ? ofValue : mixNumber(mixNumber(ofValue, expiresAtMs), expiresAtMs / 2 ** 32);
+  const ofAll =
+    expiresAtMs === null ? ofValue : mixNumber(mixNumber(ofValue, expiresAtMs), expiresAtMs / 2 ** 32);
   // Neighbours must not have neighbouring numbers: they are added up.
   return scatter(ofAll) || 1;
 }

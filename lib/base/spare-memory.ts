@@ -1,4 +1,7 @@
-/** Buffers for large values that are used again. V8 collects its whole heap whenever some dozen megabytes of new ones have been made. */
+/**
+ * Buffers for large values that are used again. V8 collects its whole heap whenever some dozen megabytes of
+ * new ones have been made.
+ */
 export class SpareMemory {
   readonly #bytesMax: number;
   readonly #spare: Buffer[] = [];
@@ -23,7 +26,9 @@ export class SpareMemory {
     if (memory.length > this.#bytesMax) return;
     this.#spare.push(memory);
     this.#spareBytes += memory.length;
-    while (this.#spareBytes > this.#bytesMax || this.#spare.length > COUNT_MAX) this.#spareBytes -= this.#spare.shift()!.length;
+    while (this.#spareBytes > this.#bytesMax || this.#spare.length > COUNT_MAX) {
+      this.#spareBytes -= this.#spare.shift()!.length;
+    }
   }
 }
 

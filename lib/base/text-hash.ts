@@ -7,13 +7,16 @@ export const SHORT_TEXT_BYTES_MAX = 3 * SHORT_LENGTH_MAX;
 const MULTIPLIER = 0x9e3779b1;
 
 /**
- * Neighbours have neighbouring numbers: `scatter` comes last. The digests of all nodes are made of it, so it stays as it is.
+ * Neighbours have neighbouring numbers: `scatter` comes last. The digests of all nodes are made of it, so it
+ * stays as it is.
  * @param text a long one may come as UTF-8, which gives the same number.
  */
 export function mixText(seed: number, text: string | Uint8Array): number {
   if (typeof text !== 'string' || text.length > SHORT_LENGTH_MAX) return mixNumber(seed, crc32(text));
   let hash = seed;
-  for (let index = 0; index < text.length; index += 1) hash = Math.imul(hash ^ text.charCodeAt(index), MULTIPLIER);
+  for (let index = 0; index < text.length; index += 1) {
+    hash = Math.imul(hash ^ text.charCodeAt(index), MULTIPLIER);
+  }
   return hash;
 }
 

@@ -1,9 +1,13 @@
 /**
  * Settles as `work` does, or resolves to undefined when the signal aborts first.
  *
- * Use it in loops in place of `Promise.race`: a promise that stays pending keeps the result of every race that it was in.
+ * Use it in loops in place of `Promise.race`: a promise that stays pending keeps the result of every race
+ * that it was in.
  */
-export function unlessAborted<Result>(work: Promise<Result>, signal: AbortSignal): Promise<Result | undefined> {
+export function unlessAborted<Result>(
+  work: Promise<Result>,
+  signal: AbortSignal,
+): Promise<Result | undefined> {
   return new Promise((resolve, reject) => {
     const onAbort = (): void => resolve(undefined);
     if (signal.aborted) onAbort();

@@ -1,10 +1,13 @@
 import { isUtf8 } from 'node:buffer';
 
-export type Utf8Decoded = { readonly ok: true; readonly text: string } | { readonly ok: false; readonly index: number };
+export type Utf8Decoded =
+  { readonly ok: true; readonly text: string } | { readonly ok: false; readonly index: number };
 
 /** Decodes UTF-8 exactly: nothing is replaced, a byte order mark stays. `index` is the first wrong byte. */
 export function decodeUtf8(bytes: Buffer): Utf8Decoded {
-  return isUtf8(bytes) ? { ok: true, text: bytes.toString('utf8') } : { ok: false, index: firstInvalidIndex(bytes) };
+  return isUtf8(bytes)
+    ? { ok: true, text: bytes.toString('utf8') }
+    : { ok: false, index: firstInvalidIndex(bytes) };
 }
 
 /** Undefined where all of it is UTF-8. */

@@ -1,4 +1,7 @@
-/** What clients ask for: operations of the log, and such whose result the primary works out when it carries them out. */
+/**
+ * What clients ask for: operations of the log, and such whose result the primary works out when it carries
+ * them out.
+ */
 import { ShiplogError } from './errors.ts';
 import { type Expiry, parseDeadline, parseTtl } from './expiry.ts';
 import type { RepeatableRequest } from './first-answer.ts';
@@ -40,11 +43,22 @@ export function isDerived(operation: WantedOperation): operation is DerivedOpera
 export function setsDeadline(operation: WantedOperation): boolean {
   if (operation.kind === 'put') return operation.expiresAtMs !== undefined;
   if (operation.kind === 'increment') return (operation.ttlMs ?? operation.windowMs) !== undefined;
-  return (operation.kind === 'timed-put' || operation.kind === 'touch') && operation.expiry !== undefined && operation.expiry !== 'keep';
+  return (
+    (operation.kind === 'timed-put' || operation.kind === 'touch') &&
+    operation.expiry !== undefined &&
+    operation.expiry !== 'keep'
+  );
 }
 
-/** @param present what the key holds. @returns the put that the log gets; undefined where there is no key to touch. */
-export function derive(wanted: DerivedOperation, present: () => RowContent | undefined, nowMs: number): PutOperation | CountRefusal | undefined {
+/**
+ * @param present what the key holds.
+ * @returns the put that the log gets; undefined where there is no key to touch.
+ */
+export function derive(
+  wanted: DerivedOperation,
+  present: () => RowContent | undefined,
+  nowMs: number,
+): PutOperation | CountRefusal | undefined {
   switch (wanted.kind) {
     case 'increment':
       return incremented(wanted, present(), nowMs);
@@ -57,24 +71,57 @@ export function derive(wanted: DerivedOperation, present: () => RowContent | und
   }
 }
 
-function putOf({ key, value }: RowContent, expiry: Expiry | undefined, present: RowContent | undefined, nowMs: number): PutOperation {
+function putOf(
+  { key, value }: RowContent,
+  expiry: Expiry | undefined,
+  present: RowContent | undefined,
+  nowMs: number,
+): PutOperation {
   const expiresAtMs = expiry === 'keep' ? present?.expiresAtMs : expiry && nowMs + expiry.ttlMs;
-  return typeof expiresAtMs === 'number' ? { kind: 'put', key, value, expiresAtMs } : { kind: 'put', key, value };
+  return typeof expiresAtMs === 'number'
+    ? { kind: 'put', key, value, expiresAtMs }
+    : { kind: 'put', key, value };
 }
 
 /** By which fields JSON says when a key expires. */
 export const EXPIRY_FIELDS = ['ttl', 'expires'] as const;
 
-/** A put of which `fields` say when its key expires. @param where for messages, with a dot behind it. @throws ShiplogError `bad-request`. */
-export function putIn({ ttl, expires }: JsonObject, { key, value }: Pick<PutOperation, 'key' | 'value'>, where = ''): PutOperation | TimedPut {
-  if (ttl !== undefined && expires !== undefined) throw new ShiplogError('bad-request', `${where}ttl and ${where}expires are both there, expected one of them`);
-  if (expires !== undefined) return { kind: 'put', key, value, expiresAtMs: parseDeadline(`${where}expires`, expires) };
-  if (ttl !== undefined && typeof ttl !== 'string') throw new ShiplogError('bad-request', `${where}ttl is ${typeof ttl === 'number' ? `${ttl}, expected a text with a unit, like "${ttl}s"` : `${kindOf(ttl)}, expected a text like "30m"`}`);
+/**
+ * A put of which `fields` say when its key expires.
+ * @param where for messages, with a dot behind it.
+ * @throws ShiplogError `bad-request`.
+ */
+export function putIn(
+  { ttl, expires }: JsonObject,
+  { key, value }: Pick<PutOperation, 'key' | 'value'>,
+  where = '',
+): PutOperation | TimedPut {
+  if (ttl !== undefined && expires !== undefined) {
+    throw new ShiplogError(
+      'bad-request',
+      `${where}ttl and ${where}expires are both there, expected one of them`,
+    );
+  }
+  if (expires !== undefined) {
+    return { kind: 'put', key, value, expiresAtMs: parseDeadline(`${where}expires`, expires) };
+  }
+  if (ttl !== undefined && typeof ttl !== 'string') {
+    throw new ShiplogError(
+      'bad-request',
+      `${where}ttl is ` +
+        (typeof ttl === 'number'
+          ? `${ttl}, expected a text with a unit, like "${ttl}s"`
+          : `${kindOf(ttl)}, expected a text like "30m"`),
+    );
+  }
   const expiry = ttl === undefined ? undefined : parseTtl(`${where}ttl`, ttl);
   return expiry === undefined ? { kind: 'put', key, value } : { kind: 'timed-put', key, value, expiry };
 }
 
-/** An operation that takes about as much room as what is to come of this one; the value of a key that is touched is not known yet. */
+/**
+ * An operation that takes about as much room as what is to come of this one; the value of a key that is
+ * touched is not known yet.
+ */
 export function standInFor(wanted: WantedOperation): DataOperation {
   if (!isDerived(wanted)) return wanted;
   const value = wanted.kind === 'increment' ? LONGEST_COUNT : wanted.kind === 'touch' ? '' : wanted.value;

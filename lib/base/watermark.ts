@@ -38,7 +38,10 @@ export class Watermark {
     for (const waiter of reached) waiter.resolve();
   }
 
-  /** Calls back each time the mark rises. @returns a function that removes the listener. */
+  /**
+   * Calls back each time the mark rises.
+   * @returns a function that removes the listener.
+   */
   onAdvance(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);

@@ -1,6 +1,7 @@
 /**
- * Writes that earlier releases don't know, or would take for something else. Every kind has a level, and a node knows all kinds up to
- * its own: that is what nodes tell each other. The formats of the table are the same numbers (store/schema).
+ * Writes that earlier releases don't know, or would take for something else. Every kind has a level, and a
+ * node knows all kinds up to its own: that is what nodes tell each other. The formats of the table are the
+ * same numbers (store/schema).
  */
 export const WRITE_KINDS = {
   /** Deadlines: commit 2aab2ed and before it take such a put, and keep the key for ever. */
@@ -17,5 +18,8 @@ export const OWN_WRITE_LEVEL: number = Math.max(...Object.values(WRITE_KINDS).ma
 
 /** For messages: what needs a level above `known`, up to `needed`. */
 export function writesBetween(known: number, needed: number): string {
-  return Object.values(WRITE_KINDS).filter(({ level }) => level > known && level <= needed).map(({ what }) => what).join(' and ');
+  return Object.values(WRITE_KINDS)
+    .filter(({ level }) => level > known && level <= needed)
+    .map(({ what }) => what)
+    .join(' and ');
 }

@@ -52,7 +52,12 @@ export class HttpAnswerParser implements AnswerParser {
 
   #contentLength(data: Buffer, start: number, headEnd: number): number {
     let lineStart = start + this.#lengthOffset;
-    if (lineStart === start || lineStart >= headEnd || data[lineStart - 1] !== LINE_FEED || !isNamed(data, lineStart)) {
+    if (
+      lineStart === start ||
+      lineStart >= headEnd ||
+      data[lineStart - 1] !== LINE_FEED ||
+      !isNamed(data, lineStart)
+    ) {
       lineStart = lengthLineOf(data, start, headEnd);
       this.#lengthOffset = lineStart - start;
     }
@@ -60,7 +65,9 @@ export class HttpAnswerParser implements AnswerParser {
   }
 
   #keepHead(rest: Buffer): void {
-    if (rest.length > HEAD_BYTES_MAX) throw new Error(`the head of an answer is longer than ${HEAD_BYTES_MAX} bytes`);
+    if (rest.length > HEAD_BYTES_MAX) {
+      throw new Error(`the head of an answer is longer than ${HEAD_BYTES_MAX} bytes`);
+    }
     // The memory it came in is used again.
     this.#head = Buffer.from(rest);
   }
@@ -69,7 +76,12 @@ export class HttpAnswerParser implements AnswerParser {
 function statusAt(data: Buffer, start: number): number {
   const at = start + STATUS_AT;
   const status = (data[at]! - ZERO) * 100 + (data[at + 1]! - ZERO) * 10 + (data[at + 2]! - ZERO);
-  if (!(status >= 100 && status <= 599)) throw new Error(`the answer begins with ${JSON.stringify(data.toString('latin1', start, start + 20))}, expected HTTP/1.1`);
+  if (!(status >= 100 && status <= 599)) {
+    throw new Error(
+      `the answer begins with ${JSON.stringify(data.toString('latin1', start, start + 20))}, ` +
+        'expected HTTP/1.1',
+    );
+  }
   return status;
 }
 
@@ -86,7 +98,9 @@ function lengthLineOf(data: Buffer, start: number, headEnd: number): number {
 
 function isNamed(data: Buffer, lineStart: number): boolean {
   for (let index = 0; index < LENGTH_NAME.length; index += 1) {
-    if ((data[lineStart + index]! | LOWER_CASE) !== (LENGTH_NAME.charCodeAt(index) | LOWER_CASE)) return false;
+    if ((data[lineStart + index]! | LOWER_CASE) !== (LENGTH_NAME.charCodeAt(index) | LOWER_CASE)) {
+      return false;
+    }
   }
   return true;
 }
@@ -95,6 +109,8 @@ function numberAt(data: Buffer, start: number): number {
   let at = start;
   while (data[at] === SPACE) at += 1;
   let value = 0;
-  for (let digit = data[at]! - ZERO; digit >= 0 && digit <= 9; digit = data[++at]! - ZERO) value = value * 10 + digit;
+  for (let digit = data[at]! - ZERO; digit >= 0 && digit <= 9; digit = data[++at]! - ZERO) {
+    value = value * 10 + digit;
+  }
   return value;
 }

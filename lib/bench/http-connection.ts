@@ -36,12 +36,18 @@ export class HttpConnection {
     return this.#send(`GET ${target} HTTP/1.1\r\n${this.#hostLines}\r\n`);
   }
 
-  /** @param value ASCII. @throws Error unless the answer is 200. */
+  /**
+   * @param value ASCII.
+   * @throws Error unless the answer is 200.
+   */
   async set(key: string, value: string): Promise<HttpAnswer> {
     const answer = await this.#send(
-      `POST /set/${key} HTTP/1.1\r\n${this.#hostLines}Content-Type: text/plain\r\nContent-Length: ${value.length}\r\n\r\n${value}`,
+      `POST /set/${key} HTTP/1.1\r\n${this.#hostLines}Content-Type: text/plain\r\nContent-Length: ` +
+        `${value.length}\r\n\r\n${value}`,
     );
-    if (answer.status !== 200) throw new Error(`POST /set/${key} to ${this.#url} answered ${answer.status} ${answer.body}`);
+    if (answer.status !== 200) {
+      throw new Error(`POST /set/${key} to ${this.#url} answered ${answer.status} ${answer.body}`);
+    }
     return answer;
   }
 
@@ -89,7 +95,10 @@ export function hostLines(url: string, accessToken: string | undefined): string 
   return `Host: ${new URL(url).host}\r\n${accessToken === undefined ? '' : `Authorization: Bearer ${accessToken}\r\n`}`;
 }
 
-/** What a header says, undefined where there is none. @param name in lower case. */
+/**
+ * What a header says, undefined where there is none.
+ * @param name in lower case.
+ */
 export function headerOf({ head }: HttpAnswer, name: string): string | undefined {
   return head
     .split('\r\n')

@@ -1,7 +1,15 @@
 import type { AckLevel } from '../base/ack-level.ts';
 import { HttpAnswerParser } from './http-answer-parser.ts';
 import { hostLines } from './http-connection.ts';
-import { type AnswerParser, type OnAnswer, type Protocol, type RequestKind, type RequestTemplate, keyAt, templateOf } from './protocol.ts';
+import {
+  type AnswerParser,
+  type OnAnswer,
+  type Protocol,
+  type RequestKind,
+  type RequestTemplate,
+  keyAt,
+  templateOf,
+} from './protocol.ts';
 
 export interface HttpProtocolOptions {
   readonly url: string;
@@ -29,7 +37,14 @@ export class HttpProtocol implements Protocol {
       case 'del':
         return templateOf(this.#head('DELETE', `/del/${keyAt(0)}${this.#query}`), NOTHING);
       case 'set':
-        return templateOf(this.#head('POST', `/set/${keyAt(0)}${this.#query}`, `Content-Type: text/plain\r\nContent-Length: ${this.#value.length}\r\n`), this.#value);
+        return templateOf(
+          this.#head(
+            'POST',
+            `/set/${keyAt(0)}${this.#query}`,
+            `Content-Type: text/plain\r\nContent-Length: ${this.#value.length}\r\n`,
+          ),
+          this.#value,
+        );
     }
   }
 

@@ -54,7 +54,10 @@ export class LagProbe {
     const connections: HttpConnection[] = [];
     let error: string | null = null;
     try {
-      connections.push(await HttpConnection.open(connect, url, accessToken), await HttpConnection.open(connect, replicaUrl, accessToken));
+      connections.push(
+        await HttpConnection.open(connect, url, accessToken),
+        await HttpConnection.open(connect, replicaUrl, accessToken),
+      );
       const [primary, replica] = connections as [HttpConnection, HttpConnection];
       for (let count = 0; !signal.aborted; count += 1) {
         await this.#probe(primary, replica, String(count), signal);
@@ -68,18 +71,30 @@ export class LagProbe {
     return { replica: replicaUrl, samples: this.#histogram.count, lagMs: this.#histogram.figures, error };
   }
 
-  async #probe(primary: HttpConnection, replica: HttpConnection, value: string, signal: AbortSignal): Promise<void> {
+  async #probe(
+    primary: HttpConnection,
+    replica: HttpConnection,
+    value: string,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { clock, index, replicaUrl, onLag } = this.#options;
     const key = markerKey(index);
     const written = await primary.set(key, value);
     const writtenMs = clock.monotonicMs();
     const position = headerOf(written, 'shiplog-position');
-    if (position === undefined) throw new Error('the answer names no position, expected the headers of a Shiplog node');
+    if (position === undefined) {
+      throw new Error('the answer names no position, expected the headers of a Shiplog node');
+    }
     for (;;) {
       const { status, body } = await replica.get(`/get/${key}?min=${position}&wait=${WAIT_MS}ms`);
       if (status === 200) break;
       const waitedMs = clock.monotonicMs() - writtenMs;
-      if (status !== 503 || waitedMs > GIVE_UP_MS) throw new Error(`${replicaUrl} answered ${status} for position ${position} after ${Math.round(waitedMs)} ms: ${body}`);
+      if (status !== 503 || waitedMs > GIVE_UP_MS) {
+        throw new Error(
+          `${replicaUrl} answered ${status} for position ${position} after ${Math.round(waitedMs)} ` +
+            `ms: ${body}`,
+        );
+      }
       // It is longer than this, which must show.
       if (signal.aborted) break;
     }

@@ -35,7 +35,8 @@ export class LatencyHistogram {
   /** In milliseconds; null where nothing was recorded: there is no figure then. */
   get figures(): LatencyFigures | null {
     if (this.count === 0) return null;
-    const at = (percent: number): number => Math.min(this.#maxNs, this.#histogram.percentile(percent)) / NS_PER_MS;
+    const at = (percent: number): number =>
+      Math.min(this.#maxNs, this.#histogram.percentile(percent)) / NS_PER_MS;
     return { p50: at(50), p90: at(90), p99: at(99), p999: at(99.9), max: this.#maxNs / NS_PER_MS };
   }
 }

@@ -4,7 +4,13 @@
  * own copy of the request, which is free to be changed once its answer is here.
  */
 import type { RawConnect, RawConnection } from '../env/raw-connection.ts';
-import { type AnswerParser, type Protocol, type RequestKind, type RequestTemplate, setKey } from './protocol.ts';
+import {
+  type AnswerParser,
+  type Protocol,
+  type RequestKind,
+  type RequestTemplate,
+  setKey,
+} from './protocol.ts';
 
 export interface LoadConnectionOptions {
   readonly connect: RawConnect;
@@ -17,7 +23,11 @@ export interface LoadConnectionOptions {
   /** Told once after all answers of one read. */
   readonly onRead: (connection: LoadConnection) => void;
   /** Nothing on its way is answered any more. */
-  readonly onLost: (connection: LoadConnection, unanswered: readonly UnansweredRequest[], error: Error) => void;
+  readonly onLost: (
+    connection: LoadConnection,
+    unanswered: readonly UnansweredRequest[],
+    error: Error,
+  ) => void;
 }
 
 export interface UnansweredRequest {
@@ -43,14 +53,21 @@ export class LoadConnection {
 
   constructor(options: LoadConnectionOptions) {
     this.#options = options;
-    this.#places = Array.from({ length: options.pipeline }, () => ({ kind: 'get', sinceMs: 0, requests: new Map() }));
+    this.#places = Array.from({ length: options.pipeline }, () => ({
+      kind: 'get',
+      sinceMs: 0,
+      requests: new Map(),
+    }));
     this.#parser = options.protocol.parser((status) => this.#takeAnswer(status));
   }
 
   /** @throws TransportError where there is no connection. */
   async open(): Promise<void> {
     const { connect, url } = this.#options;
-    this.#raw = await connect(url, { onBytes: (bytes) => this.#takeBytes(bytes), onLost: (error) => this.#lose(error) });
+    this.#raw = await connect(url, {
+      onBytes: (bytes) => this.#takeBytes(bytes),
+      onLost: (error) => this.#lose(error),
+    });
   }
 
   get isOpen(): boolean {
@@ -85,7 +102,10 @@ export class LoadConnection {
   close(): readonly UnansweredRequest[] {
     this.#raw?.close();
     this.#raw = undefined;
-    const unanswered = Array.from({ length: this.#count }, (_, index) => this.#places[(this.#first + index) % this.#places.length]!);
+    const unanswered = Array.from(
+      { length: this.#count },
+      (_, index) => this.#places[(this.#first + index) % this.#places.length]!,
+    );
     this.#count = 0;
     this.#outgoing = [];
     return unanswered.map(({ kind, sinceMs }) => ({ kind, sinceMs }));

@@ -51,7 +51,10 @@ const TIMER_MS_MIN = 0.001;
 /** How long answers are waited for when no more requests are sent. */
 const DRAIN_MS = 5_000;
 const RECONNECT_MS = 100;
-/** At once: a TLS handshake takes processor time on both sides, and of thousands the last ones would come too late. */
+/**
+ * At once: a TLS handshake takes processor time on both sides, and of thousands the last ones would come too
+ * late.
+ */
 const OPENING_MAX = 64;
 /** Without a single connection for so long, nobody is there any more. */
 const GIVE_UP_MS = 10_000;
@@ -63,7 +66,10 @@ export class LoadGenerator {
   readonly #templates: ReadonlyMap<RequestKind, RequestTemplate>;
   readonly #record = new LoadRecord();
   readonly #open = new Set<LoadConnection>();
-  /** At a fixed rate: a connection stands here once for each free place, the one that has rested longest first. */
+  /**
+   * At a fixed rate: a connection stands here once for each free place, the one that has rested longest
+   * first.
+   */
   #idle: LoadConnection[] = [];
   readonly #timers = new Set<Timer>();
   readonly #done = Promise.withResolvers<void>();
@@ -80,19 +86,29 @@ export class LoadGenerator {
     this.#options = options;
     this.#templates = new Map(KINDS.map((kind) => [kind, options.protocol.template(kind)]));
     const { requestsMax = Infinity, durationMs = Infinity, requestsPerS } = options.plan;
-    this.#requestsMax = requestsPerS === undefined ? requestsMax : Math.min(requestsMax, Math.round((durationMs / 1_000) * requestsPerS));
+    this.#requestsMax =
+      requestsPerS === undefined
+        ? requestsMax
+        : Math.min(requestsMax, Math.round((durationMs / 1_000) * requestsPerS));
   }
 
   get progress(): LoadProgress {
     const { durationMs = Infinity } = this.#options.plan;
     const { answered, failed } = this.#record;
-    const elapsedMs = this.#state === 'new' ? 0 : (this.#state === 'done' ? this.#endMs : this.#nowMs()) - this.#startMs;
-    return { answered, failed, elapsedMs, fraction: Math.min(1, Math.max(elapsedMs / durationMs, (answered + failed) / this.#requestsMax)) };
+    const elapsedMs =
+      this.#state === 'new' ? 0 : (this.#state === 'done' ? this.#endMs : this.#nowMs()) - this.#startMs;
+    return {
+      answered,
+      failed,
+      elapsedMs,
+      fraction: Math.min(1, Math.max(elapsedMs / durationMs, (answered + failed) / this.#requestsMax)),
+    };
   }
 
   /**
-   * Resolves with what came of it, also after an abort, or where nobody is there any more. Failed requests are
-   * counted, not thrown. @throws TransportError where there is no connection to begin with.
+   * Resolves with what came of it, also after an abort, or where nobody is there any more. Failed requests
+   * are counted, not thrown.
+   * @throws TransportError where there is no connection to begin with.
    */
   async run(signal?: AbortSignal): Promise<LoadFigures> {
     await this.#openAll();
@@ -136,13 +152,18 @@ export class LoadGenerator {
     }
     if (durationMs !== undefined) {
       // At a fixed rate the requests are counted: those that are late are sent all the same, for a while.
-      this.#after(this.#schedule === undefined ? durationMs : durationMs + DRAIN_MS, () => (this.#schedule === undefined ? this.#drain() : this.#done.resolve()));
+      this.#after(this.#schedule === undefined ? durationMs : durationMs + DRAIN_MS, () =>
+        this.#schedule === undefined ? this.#drain() : this.#done.resolve(),
+      );
     }
     if (this.#schedule === undefined) for (const connection of this.#open) this.#fill(connection);
     else this.#sendDue();
     if (this.#open.size === 0) this.#aloneSinceMs = this.#startMs;
-    // A node waits some seconds for a first request: of thousands of connections the first may be lost before the last is open.
-    for (let lost = this.#options.plan.connections - this.#open.size; lost > 0; lost -= 1) void this.#reconnect();
+    // A node waits some seconds for a first request: of thousands of connections the first may be lost before
+    // the last is open.
+    for (let lost = this.#options.plan.connections - this.#open.size; lost > 0; lost -= 1) {
+      void this.#reconnect();
+    }
     this.#endIfComplete();
   }
 
@@ -171,7 +192,9 @@ export class LoadGenerator {
     }
     for (const connection of used) connection.flush();
     // With all places taken, the next answer goes on.
-    if (this.#started === dueCount && this.#started < this.#requestsMax) this.#wakeAt(schedule.dueMs(this.#started));
+    if (this.#started === dueCount && this.#started < this.#requestsMax) {
+      this.#wakeAt(schedule.dueMs(this.#started));
+    }
   }
 
   #wakeAt(dueMs: number): void {
@@ -248,7 +271,9 @@ export class LoadGenerator {
     }
     this.#aloneSinceMs = undefined;
     this.#open.add(connection);
-    if (this.#schedule !== undefined) for (let place = 0; place < this.#options.plan.pipeline; place += 1) this.#idle.push(connection);
+    if (this.#schedule !== undefined) {
+      for (let place = 0; place < this.#options.plan.pipeline; place += 1) this.#idle.push(connection);
+    }
     this.#goOn(connection);
   }
 
@@ -276,7 +301,9 @@ export class LoadGenerator {
   #countUnsent(nowMs: number): void {
     if (this.#schedule === undefined) return;
     const dueCount = Math.min(this.#requestsMax, this.#schedule.dueCount(nowMs));
-    for (let index = this.#started; index < dueCount; index += 1) this.#record.neverSent(this.#options.workload.kind(), nowMs - this.#schedule.dueMs(index));
+    for (let index = this.#started; index < dueCount; index += 1) {
+      this.#record.neverSent(this.#options.workload.kind(), nowMs - this.#schedule.dueMs(index));
+    }
   }
 
   #finish(): void {

@@ -23,7 +23,10 @@ export interface RequestTemplate {
 }
 
 export interface AnswerParser {
-  /** Calls back for each answer that is complete. @throws Error where it can't be one. */
+  /**
+   * Calls back for each answer that is complete.
+   * @throws Error where it can't be one.
+   */
   push(bytes: Buffer): void;
 }
 
@@ -40,7 +43,9 @@ export function templateOf(text: string, tail: Buffer): RequestTemplate {
   const head = Buffer.from(text, 'latin1');
   const digitsAt = text.indexOf(keyAt(0)) + KEY_PREFIX.length;
   if (tail.length === 0) return { bytes: head, digitsAt };
-  return tail.length <= COPIED_BYTES_MAX ? { bytes: Buffer.concat([head, tail]), digitsAt } : { bytes: head, digitsAt, tail };
+  return tail.length <= COPIED_BYTES_MAX
+    ? { bytes: Buffer.concat([head, tail]), digitsAt }
+    : { bytes: head, digitsAt, tail };
 }
 
 /** Up to here one buffer is cheaper than two. */

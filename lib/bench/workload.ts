@@ -8,10 +8,14 @@ export interface Workload {
   key(): number;
 }
 
-/** Reads and writes of keys at random. @param readPercent 0 to 100. */
+/**
+ * Reads and writes of keys at random.
+ * @param readPercent 0 to 100.
+ */
 export function mixedWorkload(random: Random, readPercent: number, keyCount: number): Workload {
   return {
-    kind: () => (readPercent === 100 || (readPercent > 0 && random.uniform() * 100 < readPercent) ? 'get' : 'set'),
+    kind: () =>
+      readPercent === 100 || (readPercent > 0 && random.uniform() * 100 < readPercent) ? 'get' : 'set',
     key: () => Math.floor(random.uniform() * keyCount),
   };
 }

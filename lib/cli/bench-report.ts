@@ -41,7 +41,9 @@ export function latencyRows(load: LoadFigures): readonly (readonly string[])[] {
     wholeNumber(seconds > 0 ? answered / seconds : 0),
     ...latencyCells(latencyMs),
   ];
-  const kinds = [row('reads', load.reads), row('writes', load.writes)].filter((_, index) => [load.reads, load.writes][index]!.latencyMs !== null);
+  const kinds = [row('reads', load.reads), row('writes', load.writes)].filter(
+    (_, index) => [load.reads, load.writes][index]!.latencyMs !== null,
+  );
   return kinds.length === 2 ? [...kinds, row('all', load.all)] : kinds;
 }
 
@@ -61,24 +63,55 @@ export interface Remark {
   readonly text: string;
 }
 
-/** What a reader of the table has to know. @param cpuShare of one core, that the bench itself took. */
-export function remarksOnBench({ load, lag, rate, wrote, cleaned, stoppedBy }: BenchDocument, cpuShare: number): readonly Remark[] {
+/**
+ * What a reader of the table has to know.
+ * @param cpuShare of one core, that the bench itself took.
+ */
+export function remarksOnBench(
+  { load, lag, rate, wrote, cleaned, stoppedBy }: BenchDocument,
+  cpuShare: number,
+): readonly Remark[] {
   const remarks: Remark[] = [];
   const note = (text: string): void => void remarks.push({ kind: 'note', text });
   const warn = (text: string): void => void remarks.push({ kind: 'warning', text });
   if (load !== null) {
-    note(`${wholeNumber(load.requests)} requests in ${(load.elapsedMs / 1_000).toFixed(2)} s: ${wholeNumber(load.answered)} answered, ${wholeNumber(load.failed)} failed`);
-    if (rate !== null) note(`at ${wholeNumber(rate)} requests/s; latency counts from the moment a request was due`);
+    note(
+      `${wholeNumber(load.requests)} requests in ${(load.elapsedMs / 1_000).toFixed(2)} s: ` +
+        `${wholeNumber(load.answered)} answered, ${wholeNumber(load.failed)} failed`,
+    );
+    if (rate !== null) {
+      note(`at ${wholeNumber(rate)} requests/s; latency counts from the moment a request was due`);
+    }
     if (load.missing > 0) note(`${wholeNumber(load.missing)} found no such key`);
-    for (const [reason, count] of Object.entries(load.errors)) warn(`${wholeNumber(count)} failed: ${reason}`);
+    for (const [reason, count] of Object.entries(load.errors)) {
+      warn(`${wholeNumber(count)} failed: ${reason}`);
+    }
     if (load.gaveUp !== null) warn(`gave up: ${load.gaveUp}`);
-    if (load.unsent > 0) warn(`${wholeNumber(load.unsent)} requests were due but never sent: the connections could not take this rate`);
-    if (rate === null && load.elapsedMs >= CPU_MEASURED_MS && cpuShare > CPU_SHARE_MAX) warn(`the bench itself took ${Math.round(100 * cpuShare)} % of a core: the node may be faster than this`);
+    if (load.unsent > 0) {
+      warn(
+        `${wholeNumber(load.unsent)} requests were due but never sent: ` +
+          'the connections could not take this rate',
+      );
+    }
+    if (rate === null && load.elapsedMs >= CPU_MEASURED_MS && cpuShare > CPU_SHARE_MAX) {
+      warn(
+        `the bench itself took ${Math.round(100 * cpuShare)} % of a core: the node may be faster than this`,
+      );
+    }
   }
   for (const { replica, error } of lag) if (error !== null) warn(`no more lag of ${replica}: ${error}`);
-  if (wrote !== null) note(`wrote ${[...(wrote.firstKey === null ? [] : [`keys ${wrote.firstKey} to ${wrote.lastKey}`]), ...wrote.markers].join(', ')}, no others`);
-  if (cleaned !== null) note(`deleted ${wholeNumber(cleaned.deleted)} keys, ${wholeNumber(cleaned.absent)} were not there`);
-  if (cleaned !== null && cleaned.failed > 0) warn(`${wholeNumber(cleaned.failed)} keys could not be deleted: run it again with --clean --requests 0`);
+  if (wrote !== null) {
+    note(
+      `wrote ${[...(wrote.firstKey === null ? [] : [`keys ${wrote.firstKey} to ${wrote.lastKey}`]), ...wrote.markers].join(', ')}, ` +
+        'no others',
+    );
+  }
+  if (cleaned !== null) {
+    note(`deleted ${wholeNumber(cleaned.deleted)} keys, ${wholeNumber(cleaned.absent)} were not there`);
+  }
+  if (cleaned !== null && cleaned.failed > 0) {
+    warn(`${wholeNumber(cleaned.failed)} keys could not be deleted: run it again with --clean --requests 0`);
+  }
   if (stoppedBy !== null) warn(`ended early by ${stoppedBy}`);
   return remarks;
 }

@@ -1,4 +1,7 @@
-/** `shiplog bench`: puts a load on a node and says how fast it was. Only keys with a prefix of its own are touched. */
+/**
+ * `shiplog bench`: puts a load on a node and says how fast it was. Only keys with a prefix of its own are
+ * touched.
+ */
 import { type Command, InvalidArgumentError } from 'commander';
 import type { AckLevel } from '../base/ack-level.ts';
 import { ShiplogError, messageOf } from '../base/errors.ts';
@@ -12,8 +15,26 @@ import { type Workload, eachKeyOnce, mixedWorkload } from '../bench/workload.ts'
 import type { RawConnect } from '../env/raw-connection.ts';
 import { realRawConnect } from '../env/real-raw-connection.ts';
 import { TransportError } from '../env/transport.ts';
-import { type BenchDocument, LAG_HEADING, LATENCY_HEADING, lagRow, latencyRows, remarksOnBench, wholeNumber } from './bench-report.ts';
-import { ACK_OPTION, CA_OPTION, type CommandContext, DEFAULT_URL, JSON_OPTION, TOKEN_OPTION, clientOf, integerIn, parseUrl } from './command-context.ts';
+import {
+  type BenchDocument,
+  LAG_HEADING,
+  LATENCY_HEADING,
+  lagRow,
+  latencyRows,
+  remarksOnBench,
+  wholeNumber,
+} from './bench-report.ts';
+import {
+  ACK_OPTION,
+  CA_OPTION,
+  type CommandContext,
+  DEFAULT_URL,
+  JSON_OPTION,
+  TOKEN_OPTION,
+  clientOf,
+  integerIn,
+  parseUrl,
+} from './command-context.ts';
 import { LoadBar } from './load-bar.ts';
 
 interface BenchOptions {
@@ -33,25 +54,44 @@ interface BenchOptions {
 }
 
 const SECONDS_DEFAULT = 10;
-/** Keys are written before and deleted after the load on no more connections than that: they are not measured. */
+/**
+ * Keys are written before and deleted after the load on no more connections than that: they are not measured.
+ */
 const SIDE_CONNECTIONS_MAX = 64;
 
 export function addBenchCommand(program: Command, context: CommandContext): void {
   program
     .command('bench')
     .summary('measure how fast a node is')
-    .description(`Puts a load on a node and measures throughput and latency. It writes keys that begin with ${KEY_PREFIX} and touches no others.`)
+    .description(
+      'Puts a load on a node and measures throughput and latency. ' +
+        `It writes keys that begin with ${KEY_PREFIX} and touches no others.`,
+    )
     .argument('[url]', `the node; SHIPLOG_URL does not count here (default: ${DEFAULT_URL})`, parseUrl)
     .option('--connections <count>', 'connections', integerIn(1, LIMITS.connectionsMax), 50)
     .option('--requests <count>', 'end after so many requests; 0 = none, with --clean', integerIn(0, 1e12))
-    .option('--seconds <seconds>', `end after so many seconds (default: ${SECONDS_DEFAULT})`, secondsIn(0.1, 86_400))
-    .option('--rate <per second>', 'requests per second in all; latency counts from when a request was due (default: as fast as answers come)', integerIn(1, 10_000_000))
+    .option(
+      '--seconds <seconds>',
+      `end after so many seconds (default: ${SECONDS_DEFAULT})`,
+      secondsIn(0.1, 86_400),
+    )
+    .option(
+      '--rate <per second>',
+      'requests per second in all; latency counts from when a request was due (default: ' +
+        'as fast as answers come)',
+      integerIn(1, 10_000_000),
+    )
     .option('--reads <percent>', 'share of reads; the rest are writes', integerIn(0, 100), 50)
     .option('--keys <count>', 'keys, chosen at random', integerIn(1, KEY_COUNT_MAX), 10_000)
     .option('--value-size <bytes>', 'bytes of a value', integerIn(0, LIMITS.valueBytesMax), 32)
     .option('--pipeline <count>', 'requests on their way on each connection', integerIn(1, 1_000), 1)
     .option(...ACK_OPTION)
-    .option('--replica <url>', 'also measure how far this replica is behind; may be given again', (url: string, before: readonly string[]) => [...before, parseUrl(url)], [])
+    .option(
+      '--replica <url>',
+      'also measure how far this replica is behind; may be given again',
+      (url: string, before: readonly string[]) => [...before, parseUrl(url)],
+      [],
+    )
     .option('--no-fill', 'do not write all keys once before a load with reads')
     .option('--clean', 'delete the keys afterwards')
     .option(...TOKEN_OPTION)
@@ -71,14 +111,22 @@ Without --rate each connection sends its next request when it has an answer: a s
 load smaller, and percentiles look better than they are. With --rate, latency includes the time that a request waited for its turn.
 Ctrl-C ends it with the figures so far. Exit code 1: some requests failed; 4: the node did not answer, or stopped answering.`,
     )
-    .action(async (url: string | undefined, options: BenchOptions) => new BenchRun(context, targetOf(context, url), options).run());
+    .action(async (url: string | undefined, options: BenchOptions) =>
+      new BenchRun(context, targetOf(context, url), options).run(),
+    );
 }
 
 /** A load is only put on a node that the command line names, or on the local one that `npm start` starts. */
 function targetOf({ variables }: CommandContext, url: string | undefined): string {
   if (url !== undefined) return url;
   const named = variables['SHIPLOG_URL'] ?? '';
-  if (named !== '') throw new ShiplogError('bad-config', `SHIPLOG_URL is set, but a load is only put on a node that the command line names: shiplog bench ${named}`);
+  if (named !== '') {
+    throw new ShiplogError(
+      'bad-config',
+      'SHIPLOG_URL is set, but a load is only put on a node that the command line names: ' +
+        `shiplog bench ${named}`,
+    );
+  }
   return DEFAULT_URL;
 }
 
@@ -113,10 +161,16 @@ class BenchRun {
     const [load, lag] = isLoaded && !this.#stop.signal.aborted ? await this.#load() : [null, []];
     const cpu = process.cpuUsage(cpuBefore);
     const cleaned = clean === true ? await this.#clean() : null;
-    this.#report({ ...this.#described(), load, lag, wrote: this.#wrote(isLoaded), cleaned, stoppedBy: this.#stoppedBy }, (cpu.user + cpu.system) / 1_000 / (load?.elapsedMs ?? Infinity));
+    this.#report(
+      { ...this.#described(), load, lag, wrote: this.#wrote(isLoaded), cleaned, stoppedBy: this.#stoppedBy },
+      (cpu.user + cpu.system) / 1_000 / (load?.elapsedMs ?? Infinity),
+    );
   }
 
-  /** Whether they are there and can be measured, before anything is written. @throws TransportError, ShiplogError. */
+  /**
+   * Whether they are there and can be measured, before anything is written.
+   * @throws TransportError, ShiplogError.
+   */
   async #look(): Promise<void> {
     const status = await clientOf(this.#context, this.#url).status();
     if (this.#options.json !== true) this.#context.terminal.note(`${this.#url}: ${status.role}`);
@@ -124,9 +178,18 @@ class BenchRun {
   }
 
   async #fill(): Promise<void> {
-    const { failed, errors, gaveUp } = await this.#runAside('writing keys', eachKeyOnce('set'), this.#stop.signal);
+    const { failed, errors, gaveUp } = await this.#runAside(
+      'writing keys',
+      eachKeyOnce('set'),
+      this.#stop.signal,
+    );
     if (gaveUp !== null) throw new TransportError(gaveUp, { mayHaveArrived: true });
-    if (failed > 0) throw new ShiplogError('bad-request', `${wholeNumber(failed)} keys could not be written first: ${Object.keys(errors).join(', ')}`);
+    if (failed > 0) {
+      throw new ShiplogError(
+        'bad-request',
+        `${wholeNumber(failed)} keys could not be written first: ${Object.keys(errors).join(', ')}`,
+      );
+    }
   }
 
   async #load(): Promise<[LoadFigures, readonly LagFigures[]]> {
@@ -141,7 +204,16 @@ class BenchRun {
       ...(rate !== undefined && { requestsPerS: rate }),
     };
     const loadEnded = new AbortController();
-    const probes = replica.map((replicaUrl, index) => new LagProbe({ clock, connect: this.#connect, url: this.#url, replicaUrl, index, accessToken: this.#context.accessToken() }).run(loadEnded.signal));
+    const probes = replica.map((replicaUrl, index) =>
+      new LagProbe({
+        clock,
+        connect: this.#connect,
+        url: this.#url,
+        replicaUrl,
+        index,
+        accessToken: this.#context.accessToken(),
+      }).run(loadEnded.signal),
+    );
     try {
       const load = await this.#generate('load', plan, mixedWorkload(random, reads, keys), this.#stop.signal);
       loadEnded.abort();
@@ -174,13 +246,35 @@ class BenchRun {
 
   #runAside(label: string, workload: Workload, signal?: AbortSignal): Promise<LoadFigures> {
     const { connections, keys } = this.#options;
-    return this.#generate(label, { connections: Math.min(connections, SIDE_CONNECTIONS_MAX, keys), pipeline: 1, requestsMax: keys }, workload, signal);
+    return this.#generate(
+      label,
+      { connections: Math.min(connections, SIDE_CONNECTIONS_MAX, keys), pipeline: 1, requestsMax: keys },
+      workload,
+      signal,
+    );
   }
 
-  async #generate(label: string, plan: LoadPlan, workload: Workload, signal?: AbortSignal): Promise<LoadFigures> {
+  async #generate(
+    label: string,
+    plan: LoadPlan,
+    workload: Workload,
+    signal?: AbortSignal,
+  ): Promise<LoadFigures> {
     const { valueSize, ack } = this.#options;
-    const protocol = new HttpProtocol({ url: this.#url, valueBytes: valueSize, accessToken: this.#context.accessToken(), ...(ack !== undefined && { ack }) });
-    const generator = new LoadGenerator({ clock: this.#context.environment.clock, connect: this.#connect, url: this.#url, protocol, workload, plan });
+    const protocol = new HttpProtocol({
+      url: this.#url,
+      valueBytes: valueSize,
+      accessToken: this.#context.accessToken(),
+      ...(ack !== undefined && { ack }),
+    });
+    const generator = new LoadGenerator({
+      clock: this.#context.environment.clock,
+      connect: this.#connect,
+      url: this.#url,
+      protocol,
+      workload,
+      plan,
+    });
     const bar = new LoadBar(label, this.#context.stderr);
     bar.start(() => generator.progress);
     try {
@@ -190,30 +284,48 @@ class BenchRun {
     }
   }
 
-  #described(): Pick<BenchDocument, 'url' | 'connections' | 'pipeline' | 'valueBytes' | 'keys' | 'readPercent' | 'rate'> {
+  #described(): Pick<
+    BenchDocument,
+    'url' | 'connections' | 'pipeline' | 'valueBytes' | 'keys' | 'readPercent' | 'rate'
+  > {
     const { connections, pipeline, valueSize, keys, reads, rate } = this.#options;
-    return { url: this.#url, connections, pipeline, valueBytes: valueSize, keys, readPercent: reads, rate: rate ?? null };
+    return {
+      url: this.#url,
+      connections,
+      pipeline,
+      valueBytes: valueSize,
+      keys,
+      readPercent: reads,
+      rate: rate ?? null,
+    };
   }
 
   #wrote(isLoaded: boolean): BenchDocument['wrote'] {
     const { reads, fill, keys, replica } = this.#options;
     if (!isLoaded || (reads === 100 && !fill && replica.length === 0)) return null;
     const hasKeys = reads < 100 || fill;
-    return { firstKey: hasKeys ? keyAt(0) : null, lastKey: hasKeys ? keyAt(keys - 1) : null, markers: replica.map((_, index) => markerKey(index)) };
+    return {
+      firstKey: hasKeys ? keyAt(0) : null,
+      lastKey: hasKeys ? keyAt(keys - 1) : null,
+      markers: replica.map((_, index) => markerKey(index)),
+    };
   }
 
   #report(document: BenchDocument, cpuShare: number): void {
     const { terminal } = this.#context;
     if (this.#options.json === true) terminal.json(document);
     else {
-      if (document.load !== null) terminal.table(LATENCY_HEADING, latencyRows(document.load), ['p90', 'p99.9']);
+      if (document.load !== null) {
+        terminal.table(LATENCY_HEADING, latencyRows(document.load), ['p90', 'p99.9']);
+      }
       if (document.lag.length > 0) terminal.table(LAG_HEADING, document.lag.map(lagRow), ['p90', 'p99.9']);
     }
     for (const { kind, text } of remarksOnBench(document, cpuShare)) {
       if (kind === 'warning') terminal.warn(text);
       else if (this.#options.json !== true) terminal.note(text);
     }
-    const failed = (document.load?.failed ?? 0) + (document.load?.unsent ?? 0) + (document.cleaned?.failed ?? 0);
+    const failed =
+      (document.load?.failed ?? 0) + (document.load?.unsent ?? 0) + (document.cleaned?.failed ?? 0);
     if (document.load !== null && document.load.gaveUp !== null) this.#context.exitWith('unreachable');
     else if (failed > 0 || document.lag.some(({ error }) => error !== null)) this.#context.exitWith('failed');
   }

@@ -10,7 +10,12 @@ export class ClientTls {
 
   constructor(variables: Readonly<Record<string, string | undefined>>) {
     const fileIn = (name: string): string | undefined => variables[name] || undefined;
-    this.#files = { certFile: fileIn('SHIPLOG_CERT_FILE'), keyFile: fileIn('SHIPLOG_KEY_FILE'), caFile: fileIn('SHIPLOG_CA_FILE'), clientCaFile: undefined };
+    this.#files = {
+      certFile: fileIn('SHIPLOG_CERT_FILE'),
+      keyFile: fileIn('SHIPLOG_KEY_FILE'),
+      caFile: fileIn('SHIPLOG_CA_FILE'),
+      clientCaFile: undefined,
+    };
   }
 
   /** What the command line says counts more than the variable. */
@@ -23,7 +28,10 @@ export class ClientTls {
     this.#credentials = credentials;
   }
 
-  /** Only when a node is asked over HTTPS: other commands do without the files. @throws ShiplogError `bad-config`. */
+  /**
+   * Only when a node is asked over HTTPS: other commands do without the files.
+   * @throws ShiplogError `bad-config`.
+   */
   read(): TlsCredentials {
     this.#credentials ??= parseTls(checked(this.#files), textOf);
     return this.#credentials;
@@ -32,5 +40,8 @@ export class ClientTls {
 
 function checked(files: TlsFiles): TlsFiles {
   if ((files.certFile === undefined) === (files.keyFile === undefined)) return files;
-  throw new ShiplogError('bad-config', 'a certificate and its key belong together: set both SHIPLOG_CERT_FILE and SHIPLOG_KEY_FILE');
+  throw new ShiplogError(
+    'bad-config',
+    'a certificate and its key belong together: set both SHIPLOG_CERT_FILE and SHIPLOG_KEY_FILE',
+  );
 }

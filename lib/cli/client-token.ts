@@ -2,7 +2,10 @@ import { statSync } from 'node:fs';
 import { parseClientToken } from '../config/token-file.ts';
 import { textOf } from './text-of.ts';
 
-/** The access token that commands show to nodes. It comes from a file: arguments and variables of a process are not secret. */
+/**
+ * The access token that commands show to nodes. It comes from a file: arguments and variables of a process
+ * are not secret.
+ */
 export class ClientToken {
   #file: string;
   #token: string | undefined;
@@ -16,7 +19,10 @@ export class ClientToken {
     this.#file = file ?? this.#file;
   }
 
-  /** Read each time: it may be replaced while a command runs. Only a pipe says it but once. @throws ShiplogError `bad-config`. */
+  /**
+   * Read each time: it may be replaced while a command runs. Only a pipe says it but once.
+   * @throws ShiplogError `bad-config`.
+   */
   read(): string | undefined {
     if (this.#file === '') return undefined;
     const isPipe = statSync(this.#file, { throwIfNoEntry: false })?.isFile() === false;

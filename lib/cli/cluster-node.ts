@@ -44,7 +44,11 @@ export class ClusterNode {
   #lastError: string | undefined;
   #hasExited = false;
 
-  private constructor(options: ClusterNodeOptions, child: ChildProcessByStdio<Writable, null, Readable>, log: LogFile) {
+  private constructor(
+    options: ClusterNodeOptions,
+    child: ChildProcessByStdio<Writable, null, Readable>,
+    log: LogFile,
+  ) {
     this.plan = options.plan;
     this.#options = options;
     this.#child = child;
@@ -64,7 +68,10 @@ export class ClusterNode {
     return this.#hasExited;
   }
 
-  /** Resolves with true once the node answers, or says that it waits for somebody; with false when it exits first. */
+  /**
+   * Resolves with true once the node answers, or says that it waits for somebody; with false when it exits
+   * first.
+   */
   async ready(): Promise<boolean> {
     while (!this.#hasExited) {
       const isHealthy = await this.#options.client.isHealthy().catch(() => undefined);
@@ -124,10 +131,19 @@ export class ClusterNode {
   }
 }
 
-/** @returns the line for people. What is no log line comes from a crash, or from main.ts before there is a logger. */
+/**
+ * @returns the line for people. What is no log line comes from a crash, or from main.ts before there is a
+ * logger.
+ */
 function readLogLine(line: string): { readonly level: 'info' | 'warn' | 'error'; readonly text: string } {
   try {
-    const { level, message, time: _time, node: _node, ...fields } = JSON.parse(line) as Record<string, unknown>;
+    const {
+      level,
+      message,
+      time: _time,
+      node: _node,
+      ...fields
+    } = JSON.parse(line) as Record<string, unknown>;
     const ending = Object.entries(fields).map(([name, value]) => ` ${name}=${String(value)}`);
     const isTrouble = level === 'warn' || level === 'error';
     return { level: isTrouble ? level : 'info', text: `${String(message)}${ending.join('')}` };

@@ -42,11 +42,22 @@ const HOST = '127.0.0.1';
 const PORT_STEP = 11;
 export const REPLICAS_MAX = 12;
 
-/** The primary comes first. @throws ShiplogError `bad-config` where the ports don't fit. */
-export function planCluster({ replicas, port, dataDirectory }: ClusterPlanInput): readonly [PlannedNode, ...PlannedNode[]] {
+/**
+ * The primary comes first.
+ * @throws ShiplogError `bad-config` where the ports don't fit.
+ */
+export function planCluster({
+  replicas,
+  port,
+  dataDirectory,
+}: ClusterPlanInput): readonly [PlannedNode, ...PlannedNode[]] {
   const lastPort = port + replicas * PORT_STEP;
   if (lastPort > 65_535) {
-    throw new ShiplogError('bad-config', `the last of ${replicas + 1} nodes would listen on port ${lastPort}, expected at most 65535: choose a lower --port`);
+    throw new ShiplogError(
+      'bad-config',
+      `the last of ${replicas + 1} nodes would listen on port ${lastPort}, expected at most 65535: ` +
+        'choose a lower --port',
+    );
   }
   const primaryUrl = `http://${HOST}:${port}`;
   const planNode = (name: string, index: number): PlannedNode => ({
@@ -58,7 +69,10 @@ export function planCluster({ replicas, port, dataDirectory }: ClusterPlanInput)
     logFile: `${dataDirectory}/${name}.log`,
     follow: index === 0 ? undefined : primaryUrl,
   });
-  return [planNode('primary', 0), ...Array.from({ length: replicas }, (_, index) => planNode(replicaName(index + 1), index + 1))];
+  return [
+    planNode('primary', 0),
+    ...Array.from({ length: replicas }, (_, index) => planNode(replicaName(index + 1), index + 1)),
+  ];
 }
 
 /** `number`: 1 for the first. */
@@ -67,31 +81,41 @@ export function replicaName(number: number): string {
 }
 
 /**
- * Who starts first, and whom the others follow. Two primaries are in the directories when one was down
- * while the other was promoted: whoever was promoted has promised itself to a higher number, so it comes
- * first, and the other learns of it before it takes a write. That is only courtesy; fencing is the nodes' own.
+ * Who starts first, and whom the others follow. Two primaries are in the directories when one was down while
+ * the other was promoted: whoever was promoted has promised itself to a higher number, so it comes first, and
+ * the other learns of it before it takes a write. That is only courtesy; fencing is the nodes' own.
  * @throws ShiplogError `data-directory-invalid` where a second cluster would be founded.
  */
-export function orderStart(nodes: readonly [PlannedNode, ...PlannedNode[]], foundIn: (node: PlannedNode) => FoundData): StartOrder {
+export function orderStart(
+  nodes: readonly [PlannedNode, ...PlannedNode[]],
+  foundIn: (node: PlannedNode) => FoundData,
+): StartOrder {
   const claims = nodes.filter((node) => foundIn(node).role === 'primary');
-  const primary = claims.toSorted((one, other) => foundIn(other).promisedNumberMax - foundIn(one).promisedNumberMax)[0];
+  const primary = claims.toSorted(
+    (one, other) => foundIn(other).promisedNumberMax - foundIn(one).promisedNumberMax,
+  )[0];
   if (primary === undefined) {
     const holder = nodes.find((node) => foundIn(node).role !== 'none');
     if (foundIn(nodes[0]).role === 'none' && holder !== undefined) throw lostPrimary(nodes[0], holder);
-    const [first, ...others] = nodes.map((node) => (foundIn(node).role === 'none' ? node : { ...node, follow: undefined }));
+    const [first, ...others] = nodes.map((node) =>
+      foundIn(node).role === 'none' ? node : { ...node, follow: undefined },
+    );
     return { first: first!, others };
   }
   const takesFollow = (node: PlannedNode): boolean => ['none', 'replica'].includes(foundIn(node).role);
   return {
     first: { ...primary, follow: undefined },
-    others: nodes.filter((node) => node !== primary).map((node) => ({ ...node, follow: takesFollow(node) ? primary.url : undefined })),
+    others: nodes
+      .filter((node) => node !== primary)
+      .map((node) => ({ ...node, follow: takesFollow(node) ? primary.url : undefined })),
   };
 }
 
 function lostPrimary(primary: PlannedNode, replica: PlannedNode): ShiplogError {
   return new ShiplogError(
     'data-directory-invalid',
-    `${primary.dataDirectory} holds no data, but ${replica.dataDirectory} does: put the first directory back, or move those of all nodes away to begin with nothing`,
+    `${primary.dataDirectory} holds no data, but ${replica.dataDirectory} does: ` +
+      'put the first directory back, or move those of all nodes away to begin with nothing',
   );
 }
 
@@ -127,12 +151,24 @@ const OWN_VARIABLES: ReadonlySet<string> = new Set([
   'SHIPLOG_CLIENT_CA_FILE',
 ]);
 
-/** The environment of one node: log level, limits and the like are for all of them. What is set on one node, all others show at once. */
-export function serveVariables(variables: Readonly<Record<string, string | undefined>>): Record<string, string | undefined> {
-  return Object.fromEntries(Object.entries({ SHIPLOG_ACK_DEFAULT: 'step', ...variables }).filter(([name]) => !OWN_VARIABLES.has(name) && !name.startsWith('NOTIFY_') && !name.startsWith('WATCHDOG_')));
+/**
+ * The environment of one node: log level, limits and the like are for all of them. What is set on one node,
+ * all others show at once.
+ */
+export function serveVariables(
+  variables: Readonly<Record<string, string | undefined>>,
+): Record<string, string | undefined> {
+  return Object.fromEntries(
+    Object.entries({ SHIPLOG_ACK_DEFAULT: 'step', ...variables }).filter(
+      ([name]) => !OWN_VARIABLES.has(name) && !name.startsWith('NOTIFY_') && !name.startsWith('WATCHDOG_'),
+    ),
+  );
 }
 
-/** Three calls that work as they are: a write, a read of it elsewhere, and a write on the node farthest from the primary. */
+/**
+ * Three calls that work as they are: a write, a read of it elsewhere, and a write on the node farthest from
+ * the primary.
+ */
 export function curlLines(nodes: readonly PlannedNode[]): readonly string[] {
   const first = nodes[0]!;
   const second = nodes[1] ?? first;

@@ -15,7 +15,18 @@ import { PromiseBook } from '../failover/promise-book.ts';
 import { readCurrent, readIdentity } from '../node/data-directory.ts';
 import { printable } from '../observe/printable.ts';
 import { ClusterNode, type NodeExit } from './cluster-node.ts';
-import { type FoundData, type PlannedNode, REPLICAS_MAX, type StartOrder, curlLines, orderStart, planCluster, replicaName, serveFlags, serveVariables } from './cluster-plan.ts';
+import {
+  type FoundData,
+  type PlannedNode,
+  REPLICAS_MAX,
+  type StartOrder,
+  curlLines,
+  orderStart,
+  planCluster,
+  replicaName,
+  serveFlags,
+  serveVariables,
+} from './cluster-plan.ts';
 import { type CommandContext, integerIn } from './command-context.ts';
 import { EXIT_CODES, exitCodeOf } from './exit-codes.ts';
 import { remarksOn } from './status-table.ts';
@@ -37,17 +48,32 @@ const PRIMARY_PATIENCE_MS = 3_000;
 const STEP_PATIENCE_MS = 10_000;
 const PRIMARY_INTERVAL_MS = 100;
 
-export function addClusterCommand(program: Command, context: CommandContext, options: ClusterCommandOptions): void {
+export function addClusterCommand(
+  program: Command,
+  context: CommandContext,
+  options: ClusterCommandOptions,
+): void {
   program
     .command('cluster')
     .summary('start a primary and its replicas on this machine')
     .description(
-      'Starts a primary and its replicas on this machine, each a process with a data directory of its own, until Ctrl-C. ' +
-        'After a promotion, the node named primary may be a replica: the data directories say which role each node has.',
+      'Starts a primary and its replicas on this machine, ' +
+        'each a process with a data directory of its own, until Ctrl-C. ' +
+        'After a promotion, the node named primary may be a replica: ' +
+        'the data directories say which role each node has.',
     )
     .option('--replicas <count>', `number of replicas, 0 to ${REPLICAS_MAX}`, integerIn(0, REPLICAS_MAX), 1)
-    .option('--port <port>', 'port of the primary; each replica has one that is higher by 11', integerIn(1, 65_535), 4455)
-    .option('--data-dir <directory>', `where the nodes' data directories are (default: ${options.defaultDataDirectory})`, parseDirectory)
+    .option(
+      '--port <port>',
+      'port of the primary; each replica has one that is higher by 11',
+      integerIn(1, 65_535),
+      4455,
+    )
+    .option(
+      '--data-dir <directory>',
+      `where the nodes' data directories are (default: ${options.defaultDataDirectory})`,
+      parseDirectory,
+    )
     .addHelpText(
       'after',
       `
@@ -57,8 +83,11 @@ Examples:
   $ shiplog cluster --port 5000 --data-dir /tmp/try`,
     )
     .action(async ({ replicas, port, dataDir }: { replicas: number; port: number; dataDir?: string }) => {
-      const dataDirectory = dataDir === undefined ? options.defaultDataDirectory : resolve(options.workingDirectory, dataDir);
-      await new LocalCluster(context, options, planCluster({ replicas, port, dataDirectory })).run(dataDirectory);
+      const dataDirectory =
+        dataDir === undefined ? options.defaultDataDirectory : resolve(options.workingDirectory, dataDir);
+      await new LocalCluster(context, options, planCluster({ replicas, port, dataDirectory })).run(
+        dataDirectory,
+      );
     });
 }
 
@@ -78,7 +107,11 @@ class LocalCluster {
   readonly #failed = Promise.withResolvers<never>();
   #phase: 'starting' | 'running' | 'stopping' = 'starting';
 
-  constructor(context: CommandContext, options: ClusterCommandOptions, plans: readonly [PlannedNode, ...PlannedNode[]]) {
+  constructor(
+    context: CommandContext,
+    options: ClusterCommandOptions,
+    plans: readonly [PlannedNode, ...PlannedNode[]],
+  ) {
     this.#context = context;
     this.#environment = context.environment;
     this.#options = options;
@@ -99,7 +132,11 @@ class LocalCluster {
       for (const node of this.#nodes) node.kill();
     });
     try {
-      const statuses = await Promise.race([this.#start(order), signals.stop.then(() => undefined), this.#failed.promise]);
+      const statuses = await Promise.race([
+        this.#start(order),
+        signals.stop.then(() => undefined),
+        this.#failed.promise,
+      ]);
       if (statuses !== undefined) {
         this.#phase = 'running';
         this.#showBanner(statuses);
@@ -169,7 +206,9 @@ class LocalCluster {
       return;
     }
     this.#context.terminal.fail(error.message);
-    this.#context.terminal.note('the other nodes keep running; to restart this one, press Ctrl-C and start the cluster again');
+    this.#context.terminal.note(
+      'the other nodes keep running; to restart this one, press Ctrl-C and start the cluster again',
+    );
     this.#context.exitWith(error.exitCode);
   }
 
@@ -194,13 +233,35 @@ class LocalCluster {
     terminal.note('');
     terminal.table(
       ['node', 'role', 'url', 'data'],
-      this.#plans.map((plan, index) => [plan.name, roleOf(statuses[index]), plan.url, this.#shortPath(plan.dataDirectory)]),
+      this.#plans.map((plan, index) => [
+        plan.name,
+        roleOf(statuses[index]),
+        plan.url,
+        this.#shortPath(plan.dataDirectory),
+      ]),
       ['role'],
     );
     const lines = curlLines(this.#plans).map((line) => `  ${terminal.colors.cyan(line)}`);
-    terminal.note(['', 'Try:', ...lines, '', `The console is at ${this.#plans[0].url} in a browser.`, 'Ctrl-C stops all nodes; their data stays.', ''].join('\n'));
-    for (const remark of remarksOn(this.#plans.map(({ url }, index) => ({ url, status: statuses[index] ?? null })), true)) terminal.warn(remark);
-    terminal.success(`${this.#plans.length === 1 ? 'the node is' : `all ${this.#plans.length} nodes are`} ready`);
+    terminal.note(
+      [
+        '',
+        'Try:',
+        ...lines,
+        '',
+        `The console is at ${this.#plans[0].url} in a browser.`,
+        'Ctrl-C stops all nodes; their data stays.',
+        '',
+      ].join('\n'),
+    );
+    for (const remark of remarksOn(
+      this.#plans.map(({ url }, index) => ({ url, status: statuses[index] ?? null })),
+      true,
+    )) {
+      terminal.warn(remark);
+    }
+    terminal.success(
+      `${this.#plans.length === 1 ? 'the node is' : `all ${this.#plans.length} nodes are`} ready`,
+    );
   }
 
   #shortPath(path: string): string {
@@ -213,7 +274,9 @@ class LocalCluster {
     this.#phase = 'stopping';
     const kill = clock.setTimer(KILL_AFTER_MS, () => {
       for (const node of this.#nodes.filter((each) => !each.hasExited)) {
-        this.#context.terminal.fail(`${node.plan.name} did not stop within ${KILL_AFTER_MS} ms and was killed`);
+        this.#context.terminal.fail(
+          `${node.plan.name} did not stop within ${KILL_AFTER_MS} ms and was killed`,
+        );
         node.kill();
         this.#context.exitWith('failed');
       }
@@ -232,7 +295,10 @@ class NodeEndedError extends Error {
 
   constructor(plan: PlannedNode, { code, signal, lastError }: NodeExit) {
     const how = signal === null ? `exit code ${code}` : signal;
-    super(`${plan.name} ended (${how})${lastError === undefined ? `; its log is ${plan.logFile}` : `: ${lastError}`}`);
+    super(
+      `${plan.name} ended ` +
+        `(${how})${lastError === undefined ? `; its log is ${plan.logFile}` : `: ${lastError}`}`,
+    );
     this.name = 'NodeEndedError';
     this.exitCode = code === null || code === 0 ? EXIT_CODES.failed.code : code;
   }
@@ -252,10 +318,16 @@ async function checkPort({ transport, clock }: Environment, plan: PlannedNode): 
 }
 
 /** @throws ShiplogError `data-directory-invalid`, before any process is started. */
-async function findOrder(environment: Environment, plans: readonly [PlannedNode, ...PlannedNode[]], dataDirectory: string): Promise<StartOrder> {
+async function findOrder(
+  environment: Environment,
+  plans: readonly [PlannedNode, ...PlannedNode[]],
+  dataDirectory: string,
+): Promise<StartOrder> {
   const found = new Map<string, FoundData>();
   for (const plan of plans) found.set(plan.name, await findData(environment, plan.dataDirectory));
-  if (![...found.values()].some(({ role }) => role === 'primary')) await refuseAbsentPrimary(environment, plans.length - 1, dataDirectory);
+  if (![...found.values()].some(({ role }) => role === 'primary')) {
+    await refuseAbsentPrimary(environment, plans.length - 1, dataDirectory);
+  }
   return orderStart(plans, (plan) => found.get(plan.name)!);
 }
 
@@ -270,11 +342,19 @@ async function findData({ disk }: Environment, directory: string): Promise<Found
 }
 
 /** The primary may be one of the replicas that were asked for last time, and are not now. */
-async function refuseAbsentPrimary(environment: Environment, replicas: number, dataDirectory: string): Promise<void> {
+async function refuseAbsentPrimary(
+  environment: Environment,
+  replicas: number,
+  dataDirectory: string,
+): Promise<void> {
   for (let number = replicas + 1; number <= REPLICAS_MAX; number += 1) {
     const directory = `${dataDirectory}/${replicaName(number)}`;
     if ((await findData(environment, directory)).role !== 'primary') continue;
-    throw new ShiplogError('data-directory-invalid', `${directory} holds the primary's data, but this command would not start that node: add --replicas ${number}, or more`);
+    throw new ShiplogError(
+      'data-directory-invalid',
+      `${directory} holds the primary's data, but this command would not start that node: ` +
+        `add --replicas ${number}, or more`,
+    );
   }
 }
 
@@ -282,7 +362,9 @@ async function refuseAbsentPrimary(environment: Environment, replicas: number, d
 function isFallingIntoStep(statuses: readonly (StatusDocument | undefined)[]): boolean {
   const answers = statuses.filter((status) => status !== undefined);
   const primary = answers.find(takesWrites);
-  return primary?.doubt === 'alone' && answers.some(({ role, fence }) => role === 'replica' && fence === null);
+  return (
+    primary?.doubt === 'alone' && answers.some(({ role, fence }) => role === 'replica' && fence === null)
+  );
 }
 
 /** What it does, rather than what its directory is called. */
@@ -292,5 +374,8 @@ function roleOf(status: StatusDocument | undefined): string {
 }
 
 function portInUse({ port, name }: PlannedNode, by: string): ShiplogError {
-  return new ShiplogError('port-in-use', `port ${port}, meant for ${name}, is taken ${by}: stop that, or choose other ports with --port`);
+  return new ShiplogError(
+    'port-in-use',
+    `port ${port}, meant for ${name}, is taken ${by}: stop that, or choose other ports with --port`,
+  );
 }

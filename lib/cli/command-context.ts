@@ -2,7 +2,13 @@
 import { constants } from 'node:os';
 import type { Readable, Writable } from 'node:stream';
 import { InvalidArgumentError } from 'commander';
-import { ACK_LEVEL_EXPECTED, type AckLevel, SYNCED_ACK_EXPECTED, type SyncedAck, parseAckLevel } from '../base/ack-level.ts';
+import {
+  ACK_LEVEL_EXPECTED,
+  type AckLevel,
+  SYNCED_ACK_EXPECTED,
+  type SyncedAck,
+  parseAckLevel,
+} from '../base/ack-level.ts';
 import { counted } from '../base/counted.ts';
 import { ShiplogError, messageOf } from '../base/errors.ts';
 import { parseTtl } from '../base/expiry.ts';
@@ -22,11 +28,20 @@ import type { Terminal } from './terminal.ts';
 export interface CommandContext {
   readonly terminal: Terminal;
   readonly environment: Environment;
-  /** The access token for nodes; undefined where the user names none. @throws ShiplogError `bad-config` where its file is wrong. */
+  /**
+   * The access token for nodes; undefined where the user names none.
+   * @throws ShiplogError `bad-config` where its file is wrong.
+   */
   readonly accessToken: () => string | undefined;
-  /** By which CAs nodes are believed, and what is shown to them. @throws ShiplogError `bad-config` where its files are wrong. */
+  /**
+   * By which CAs nodes are believed, and what is shown to them.
+   * @throws ShiplogError `bad-config` where its files are wrong.
+   */
   readonly tls: () => TlsCredentials;
-  /** Replaces what the command line says about certificates, for new connections of the environment's transport. */
+  /**
+   * Replaces what the command line says about certificates, for new connections of the environment's
+   * transport.
+   */
   readonly useTls: (credentials: TlsCredentials) => void;
   readonly stdin: Readable;
   readonly stderr: Writable;
@@ -42,7 +57,10 @@ export interface CommandContext {
   readonly exitNow: (reason: ExitReason | number) => never;
   /** From the first call on, SIGINT and SIGTERM no longer end the process by themselves. */
   readonly takeSignals: () => StopSignals;
-  /** The same for a node, which other signals mean something to as well. `onReload`: read the configuration again. */
+  /**
+   * The same for a node, which other signals mean something to as well. `onReload`: read the configuration
+   * again.
+   */
   readonly takeNodeSignals: (onReload: () => void) => NodeSignals;
 }
 
@@ -60,13 +78,17 @@ export function parseUrl(text: string): string {
  * meant is lost; better refused than stored.
  */
 export function parseText(text: string): string {
-  if (text.includes('\uFFFD')) throw new InvalidArgumentError('Expected UTF-8 text; encode other content first, e.g. with base64.');
+  if (text.includes('\uFFFD')) {
+    throw new InvalidArgumentError('Expected UTF-8 text; encode other content first, e.g. with base64.');
+  }
   return text;
 }
 
 /** For commander: a position. */
 export function parseMin(text: string): string {
-  if (parsePosition(text) === undefined) throw new InvalidArgumentError('Expected a position like 1.c04d-42.');
+  if (parsePosition(text) === undefined) {
+    throw new InvalidArgumentError('Expected a position like 1.c04d-42.');
+  }
   return text;
 }
 
@@ -89,7 +111,9 @@ export function parseAck(text: string): AckLevel {
 
 export function parseSyncedAck(text: string): SyncedAck {
   const level = parseAckLevel(text);
-  if (level === undefined || level === 'memory') throw new InvalidArgumentError(`Expected ${SYNCED_ACK_EXPECTED}.`);
+  if (level === undefined || level === 'memory') {
+    throw new InvalidArgumentError(`Expected ${SYNCED_ACK_EXPECTED}.`);
+  }
   return level;
 }
 
@@ -100,9 +124,15 @@ export function describeWritten(verb: string, { position, ack }: Written): strin
   return `${verb} at ${position}, also on ${counted(ack, 'replica')}`;
 }
 
-/** The node that a client command talks to: `--url`, else SHIPLOG_URL, else the primary of a local cluster. */
+/**
+ * The node that a client command talks to: `--url`, else SHIPLOG_URL, else the primary of a local cluster.
+ */
 export function clientOf(context: CommandContext, url: string | undefined): ShiplogClient {
-  return new ShiplogClient({ transport: nodeTransport(context), clock: context.environment.clock, url: url ?? defaultUrl(context) });
+  return new ShiplogClient({
+    transport: nodeTransport(context),
+    clock: context.environment.clock,
+    url: url ?? defaultUrl(context),
+  });
 }
 
 /** For all that a command asks of nodes. */
@@ -135,14 +165,32 @@ export function defaultUrl(context: CommandContext): string {
   try {
     return parseUrl(named);
   } catch (error) {
-    throw new ShiplogError('bad-config', `SHIPLOG_URL is ${JSON.stringify(named)}, expected a URL like ${DEFAULT_URL}`, { cause: error });
+    throw new ShiplogError(
+      'bad-config',
+      `SHIPLOG_URL is ${JSON.stringify(named)}, expected a URL like ${DEFAULT_URL}`,
+      { cause: error },
+    );
   }
 }
 
-export const URL_OPTION = ['--url <url>', `the node to ask (default: SHIPLOG_URL, else ${DEFAULT_URL})`, parseUrl] as const;
-export const TOKEN_OPTION = ['--token-file <file>', 'file with the access token to show (default: SHIPLOG_TOKEN_FILE)'] as const;
-export const CA_OPTION = ['--ca-file <file>', "file with the CA of the nodes' certificates, beside the system's (default: SHIPLOG_CA_FILE)"] as const;
-export const ACK_OPTION = ['--ack <level>', `how durable the write has to be: ${ACK_LEVEL_EXPECTED} (default: as the server is configured)`, parseAck] as const;
+export const URL_OPTION = [
+  '--url <url>',
+  `the node to ask (default: SHIPLOG_URL, else ${DEFAULT_URL})`,
+  parseUrl,
+] as const;
+export const TOKEN_OPTION = [
+  '--token-file <file>',
+  'file with the access token to show (default: SHIPLOG_TOKEN_FILE)',
+] as const;
+export const CA_OPTION = [
+  '--ca-file <file>',
+  "file with the CA of the nodes' certificates, beside the system's (default: SHIPLOG_CA_FILE)",
+] as const;
+export const ACK_OPTION = [
+  '--ack <level>',
+  `how durable the write has to be: ${ACK_LEVEL_EXPECTED} (default: as the server is configured)`,
+  parseAck,
+] as const;
 export const JSON_OPTION = ['--json', 'print JSON'] as const;
 
 /** For a number as an option: what commander calls. */

@@ -1,4 +1,7 @@
-/** `shiplog completion`: what a shell needs to complete commands and flags by itself, without starting Node.js at each press of a key. */
+/**
+ * `shiplog completion`: what a shell needs to complete commands and flags by itself, without starting Node.js
+ * at each press of a key.
+ */
 import { Argument, type Command } from 'commander';
 import type { CommandContext } from './command-context.ts';
 
@@ -36,9 +39,16 @@ Examples:
 
 function completionsOf(command: Command, path: readonly string[] = []): readonly Completion[] {
   const help = command.createHelp();
-  const flags = help.visibleOptions(command).flatMap(({ long, description }) => (long == null ? [] : [{ word: long, description }]));
-  const commands = help.visibleCommands(command).map((each) => ({ word: each.name(), description: each.summary() || each.description() }));
-  return [{ path: path.join(' '), commands, flags }, ...command.commands.flatMap((each) => completionsOf(each, [...path, each.name()]))];
+  const flags = help
+    .visibleOptions(command)
+    .flatMap(({ long, description }) => (long == null ? [] : [{ word: long, description }]));
+  const commands = help
+    .visibleCommands(command)
+    .map((each) => ({ word: each.name(), description: each.summary() || each.description() }));
+  return [
+    { path: path.join(' '), commands, flags },
+    ...command.commands.flatMap((each) => completionsOf(each, [...path, each.name()])),
+  ];
 }
 
 /** For bash and zsh: which of the words that were typed are commands. */
@@ -56,7 +66,10 @@ function pathFunction(completions: readonly Completion[]): string {
 }
 
 function bashScript(completions: readonly Completion[]): string {
-  const cases = completions.map(({ path, commands, flags }) => `    '${path}') words='${[...commands, ...flags].map(({ word }) => word).join(' ')}' ;;`);
+  const cases = completions.map(
+    ({ path, commands, flags }) =>
+      `    '${path}') words='${[...commands, ...flags].map(({ word }) => word).join(' ')}' ;;`,
+  );
   return `${pathFunction(completions)}
 _shiplog() {
   local words=''
@@ -69,8 +82,12 @@ complete -o default -F _shiplog shiplog`;
 }
 
 function zshScript(completions: readonly Completion[]): string {
-  const shown = ({ word, description }: Word): string => quoted(`${word}:${description.replaceAll(':', '\\:')}`);
-  const cases = completions.map(({ path, commands, flags }) => `    '${path}') found=(${[...commands, ...flags].map(shown).join(' ')}) ;;`);
+  const shown = ({ word, description }: Word): string =>
+    quoted(`${word}:${description.replaceAll(':', '\\:')}`);
+  const cases = completions.map(
+    ({ path, commands, flags }) =>
+      `    '${path}') found=(${[...commands, ...flags].map(shown).join(' ')}) ;;`,
+  );
   return `${pathFunction(completions)}
 _shiplog() {
   local -a found
@@ -84,8 +101,13 @@ compdef _shiplog shiplog`;
 
 function fishScript(completions: readonly Completion[]): string {
   const lines = completions.flatMap(({ path, commands, flags }) => {
-    const condition = path === '' ? '__fish_use_subcommand' : `__fish_seen_subcommand_from ${path.split(' ').at(-1)!}`;
-    const parent = path.split(' ').slice(0, -1).map((each) => `; and __fish_seen_subcommand_from ${each}`).join('');
+    const condition =
+      path === '' ? '__fish_use_subcommand' : `__fish_seen_subcommand_from ${path.split(' ').at(-1)!}`;
+    const parent = path
+      .split(' ')
+      .slice(0, -1)
+      .map((each) => `; and __fish_seen_subcommand_from ${each}`)
+      .join('');
     const rule = `complete -c shiplog -n '${condition}${parent}'`;
     return [
       ...commands.map(({ word, description }) => `${rule} -f -a ${word} -d ${quoted(description)}`),

@@ -1,7 +1,14 @@
 /** The flags of a node, from the table of options. */
 import { type Command, Option } from 'commander';
 import { formatDuration, formatSize } from '../config/option-types.ts';
-import { type Config, OPTIONS, OPTION_NAMES, type OptionGroup, type OptionName, flagOf } from '../config/schema.ts';
+import {
+  type Config,
+  OPTIONS,
+  OPTION_NAMES,
+  type OptionGroup,
+  type OptionName,
+  flagOf,
+} from '../config/schema.ts';
 import type { ConfigInput } from '../config/load.ts';
 
 const HEADINGS: Readonly<Record<OptionGroup, string>> = {
@@ -35,7 +42,10 @@ export function addConfigFlags(command: Command): Command {
   for (const name of OPTION_NAMES) {
     const { description, fallback, group } = OPTIONS[name];
     const isSwitch = fallback === false;
-    const ending = fallback === undefined || isSwitch || Array.isArray(fallback) ? '' : ` (default: ${shownValue(name, fallback)})`;
+    const ending =
+      fallback === undefined || isSwitch || Array.isArray(fallback)
+        ? ''
+        : ` (default: ${shownValue(name, fallback)})`;
     const flags = isSwitch ? flagOf(name) : `${flagOf(name)} <${PLACEHOLDERS[name] ?? placeholderOf(name)}>`;
     command.addOption(new Option(flags, description + ending).helpGroup(HEADINGS[group]));
   }
@@ -43,9 +53,14 @@ export function addConfigFlags(command: Command): Command {
 }
 
 /** Where the values of a node come from, given what commander parsed. */
-export function configInput(options: Readonly<Record<string, unknown>>, variables: ConfigInput['environment']): ConfigInput {
+export function configInput(
+  options: Readonly<Record<string, unknown>>,
+  variables: ConfigInput['environment'],
+): ConfigInput {
   const named = (options['config'] as string | undefined) ?? variables['SHIPLOG_CONFIG'] ?? '';
-  const flags = Object.fromEntries(OPTION_NAMES.flatMap((name) => (options[name] === undefined ? [] : [[name, options[name]]])));
+  const flags = Object.fromEntries(
+    OPTION_NAMES.flatMap((name) => (options[name] === undefined ? [] : [[name, options[name]]])),
+  );
   return { file: named === '' ? undefined : named, environment: variables, flags };
 }
 

@@ -11,11 +11,16 @@ import { type CommandContext, JSON_OPTION } from './command-context.ts';
 import { addConfigFlags, configInput, shownValue } from './config-flags.ts';
 
 export function addConfigCommand(program: Command, context: CommandContext): void {
-  const config = program.command('config').summary('check a configuration').description('Looks at the configuration of a node.');
+  const config = program
+    .command('config')
+    .summary('check a configuration')
+    .description('Looks at the configuration of a node.');
   const check = config
     .command('check')
     .summary('say what a node would run with, or what is wrong')
-    .description('Reads file, environment and flags as `shiplog serve` does, and shows each value with its source.')
+    .description(
+      'Reads file, environment and flags as `shiplog serve` does, and shows each value with its source.',
+    )
     .argument('[file]', 'configuration file, JSON')
     .option(...JSON_OPTION);
   addConfigFlags(check)
@@ -29,29 +34,53 @@ Examples:
 Exit code 78: the configuration is wrong, or other nodes will refuse the certificate.`,
     )
     .action(async (file: string | undefined, options: Record<string, unknown>) => {
-      const input = configInput(file === undefined ? options : { ...options, config: file }, context.variables);
+      const input = configInput(
+        file === undefined ? options : { ...options, config: file },
+        context.variables,
+      );
       const { values, sources, passedOver } = await loadConfig(context.environment.disk, input);
-      const tokens = values.tokenFile === undefined ? undefined : await readTokens(context.environment.disk, values.tokenFile);
+      const tokens =
+        values.tokenFile === undefined
+          ? undefined
+          : await readTokens(context.environment.disk, values.tokenFile);
       const tls = await readTls(context.environment.disk, values);
       const { identity } = tls;
-      const refusal = identity === undefined ? undefined : await certificateRefusal(context, identity, tls, values.advertise ?? urlOf(values));
+      const refusal =
+        identity === undefined
+          ? undefined
+          : await certificateRefusal(context, identity, tls, values.advertise ?? urlOf(values));
       if (refusal !== undefined) context.exitWith('badConfig');
       if (options['json'] === true) {
-        const shown = Object.fromEntries(OPTION_NAMES.map((name) => [name, { value: values[name] ?? null, source: sources[name] }]));
+        const shown = Object.fromEntries(
+          OPTION_NAMES.map((name) => [name, { value: values[name] ?? null, source: sources[name] }]),
+        );
         context.terminal.json({
           ...shown,
           tokenFile: { ...shown['tokenFile'], tokens: tokens === undefined ? null : countScopes(tokens) },
-          certFile: { ...shown['certFile'], until: identity === undefined ? null : expiryOf(identity), refusal: refusal ?? null },
+          certFile: {
+            ...shown['certFile'],
+            until: identity === undefined ? null : expiryOf(identity),
+            refusal: refusal ?? null,
+          },
         });
         return;
       }
       context.terminal.table(
         ['option', 'value', 'from', 'changes take'],
-        OPTION_NAMES.map((name) => [name, shownValue(name, values[name]), sources[name], isLive(name) ? 'effect at once' : 'a restart']),
+        OPTION_NAMES.map((name) => [
+          name,
+          shownValue(name, values[name]),
+          sources[name],
+          isLive(name) ? 'effect at once' : 'a restart',
+        ]),
         ['changes take'],
       );
       if (passedOver.length > 0) context.terminal.note(`${PASSED_OVER}: ${passedOver.join(', ')}`);
-      context.terminal.note(tokens === undefined ? 'Access tokens: none is asked for' : `Access tokens: ${describeScopes(tokens)}; changes of their file take effect at once`);
+      context.terminal.note(
+        tokens === undefined
+          ? 'Access tokens: none is asked for'
+          : `Access tokens: ${describeScopes(tokens)}; changes of their file take effect at once`,
+      );
       if (identity === undefined) context.terminal.note('Certificate: none, the node speaks HTTP');
       else describeCertificate(context, identity);
       if (refusal === undefined) context.terminal.success(`${input.file ?? 'the configuration'} is right`);
@@ -60,10 +89,22 @@ Exit code 78: the configuration is wrong, or other nodes will refuse the certifi
 }
 
 /** Why other nodes will refuse it, in a sentence. */
-async function certificateRefusal({ environment: { clock } }: CommandContext, identity: TlsIdentity, cas: TlsCredentials, url: string): Promise<string | undefined> {
-  if (!isForUrl(identity, url)) return `the certificate is not for ${url}, under which others reach this node: they will refuse it`;
+async function certificateRefusal(
+  { environment: { clock } }: CommandContext,
+  identity: TlsIdentity,
+  cas: TlsCredentials,
+  url: string,
+): Promise<string | undefined> {
+  if (!isForUrl(identity, url)) {
+    return `the certificate is not for ${url}, under which others reach this node: they will refuse it`;
+  }
   const guard = new CertificateGuard(clock);
-  const reason = await refusalOf({ identity, cas, url, allowsNode: (client) => guard.allows(client, 'replication') && guard.allows(client, 'client-write') });
+  const reason = await refusalOf({
+    identity,
+    cas,
+    url,
+    allowsNode: (client) => guard.allows(client, 'replication') && guard.allows(client, 'client-write'),
+  });
   return reason === undefined ? undefined : `other nodes will refuse the certificate: ${reason}`;
 }
 
@@ -73,6 +114,9 @@ function describeCertificate({ terminal, environment }: CommandContext, identity
   terminal.note(`Certificate: for ${namesInCertificate(identity)}; changes of its files take effect at once`);
   const until = `until ${expiry.toISOString()}`;
   if (daysLeft < 0) terminal.warn(`the certificate was valid ${until}`);
-  else if (daysLeft < EXPIRY_NOTICE_DAYS) terminal.warn(`the certificate is valid ${until}, for ${daysLeft} more days`);
-  else terminal.note(`It is valid ${until}`);
+  else if (daysLeft < EXPIRY_NOTICE_DAYS) {
+    terminal.warn(`the certificate is valid ${until}, for ${daysLeft} more days`);
+  } else {
+    terminal.note(`It is valid ${until}`);
+  }
 }

@@ -1,4 +1,7 @@
-/** What draws on terminals. It is loaded when it is needed: most commands draw nothing, and it is a quarter of what they would load. */
+/**
+ * What draws on terminals. It is loaded when it is needed: most commands draw nothing, and it is a quarter of
+ * what they would load.
+ */
 import { createRequire } from 'node:module';
 import type { Writable } from 'node:stream';
 import type * as CliProgress from 'cli-progress';

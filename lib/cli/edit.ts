@@ -6,7 +6,16 @@ import { extname, join } from 'node:path';
 import type { Command } from 'commander';
 import type { AckLevel } from '../base/ack-level.ts';
 import { ShiplogError, isShiplogError } from '../base/errors.ts';
-import { ACK_OPTION, CA_OPTION, type CommandContext, TOKEN_OPTION, URL_OPTION, clientOf, describeWritten, parseText } from './command-context.ts';
+import {
+  ACK_OPTION,
+  CA_OPTION,
+  type CommandContext,
+  TOKEN_OPTION,
+  URL_OPTION,
+  clientOf,
+  describeWritten,
+  parseText,
+} from './command-context.ts';
 import { decodeValue } from './decode-value.ts';
 
 const DEFAULT_EDITOR = 'vi';
@@ -15,7 +24,10 @@ export function addEditCommand(program: Command, context: CommandContext): void 
   program
     .command('edit')
     .summary('change a value in an editor')
-    .description('Opens the value of a key in $VISUAL, $EDITOR or vi, and writes what was saved, unless somebody else has changed the key meanwhile.')
+    .description(
+      'Opens the value of a key in $VISUAL, $EDITOR or vi, and writes what was saved, ' +
+        'unless somebody else has changed the key meanwhile.',
+    )
     .argument('<key>', 'the key, as it is (not percent-encoded); it need not exist', parseText)
     .option(...URL_OPTION)
     .option(...TOKEN_OPTION)
@@ -46,13 +58,21 @@ Exit code 1: the key was changed meanwhile, or the editor failed. Nothing is wri
         if (value === before) {
           context.terminal.note('The text is as it was: nothing was written');
         } else {
-          const written = await client.set(key, value, { ifPosition: found?.position ?? null, ...(found?.expires !== undefined && { ttl: 'keep' }), ...(ack !== undefined && { ack }) });
+          const written = await client.set(key, value, {
+            ifPosition: found?.position ?? null,
+            ...(found?.expires !== undefined && { ttl: 'keep' }),
+            ...(ack !== undefined && { ack }),
+          });
           context.terminal.success(`OK, ${JSON.stringify(key)} ${describeWritten('written', written)}`);
         }
         isDone = true;
       } catch (error) {
         if (!isShiplogError(error, 'precondition-failed')) throw error;
-        throw new ShiplogError('precondition-failed', `${JSON.stringify(key)} was changed meanwhile, so nothing was written`, { cause: error });
+        throw new ShiplogError(
+          'precondition-failed',
+          `${JSON.stringify(key)} was changed meanwhile, so nothing was written`,
+          { cause: error },
+        );
       } finally {
         if (isDone) await rm(directory, { recursive: true });
         else context.terminal.note(`Your text is in ${file}`);
@@ -73,5 +93,11 @@ async function openEditor({ variables, takeSignals }: CommandContext, file: stri
   // It may have arguments: `code --wait`.
   const child = spawn('/bin/sh', ['-c', `${editor} "$1"`, 'sh', file], { stdio: 'inherit' });
   const [code] = (await once(child, 'exit')) as [number | null];
-  if (code !== 0) throw new ShiplogError('bad-request', `the editor (${editor}) ended with ${code === null ? 'a signal' : `exit code ${code}`}; nothing was written`);
+  if (code !== 0) {
+    throw new ShiplogError(
+      'bad-request',
+      `the editor (${editor}) ended with ${code === null ? 'a signal' : `exit code ${code}`}; ` +
+        'nothing was written',
+    );
+  }
 }

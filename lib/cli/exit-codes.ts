@@ -13,7 +13,12 @@ export const EXIT_CODES = {
   notFound: { code: 3, meaning: 'there is no such key, or no such node' },
   unreachable: { code: 4, meaning: 'the node did not answer' },
   notEqual: { code: 5, meaning: 'verification found a difference or damage' },
-  outcomeUnknown: { code: 6, meaning: 'it is not known whether a write or a promotion was carried out, or a write is stored but not confirmed' },
+  outcomeUnknown: {
+    code: 6,
+    meaning:
+      'it is not known whether a write or a promotion was carried out, ' +
+      'or a write is stored but not confirmed',
+  },
   promotionRefused: { code: 7, meaning: 'the promotion was refused; the message says what to do next' },
   positionLost: { code: 8, meaning: 'the position is in no surviving history' },
   notChecked: { code: 9, meaning: 'verification found nothing wrong, but could not check everything' },
@@ -59,9 +64,9 @@ const REASON_OF_ERROR: Partial<Record<ErrorCode, ExitReason>> = {
   'not-in-step': 'retryLater',
   'position-not-reached': 'retryLater',
   'limit-reached': 'retryLater',
-  'overloaded': 'retryLater',
-  'stopping': 'retryLater',
-  'timeout': 'retryLater',
+  overloaded: 'retryLater',
+  stopping: 'retryLater',
+  timeout: 'retryLater',
   'promotion-under-way': 'retryLater',
   'token-required': 'noPermission',
   'scope-required': 'noPermission',

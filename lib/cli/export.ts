@@ -6,7 +6,17 @@ import { ShiplogError } from '../base/errors.ts';
 import type { ExportFooter } from '../base/export-document.ts';
 import { ExportDownload } from '../client/export-download.ts';
 import { type Disk, writeFully } from '../env/disk.ts';
-import { CA_OPTION, type CommandContext, JSON_OPTION, TOKEN_OPTION, URL_OPTION, defaultUrl, nodeTransport, parseMin, parseText } from './command-context.ts';
+import {
+  CA_OPTION,
+  type CommandContext,
+  JSON_OPTION,
+  TOKEN_OPTION,
+  URL_OPTION,
+  defaultUrl,
+  nodeTransport,
+  parseMin,
+  parseText,
+} from './command-context.ts';
 import { beginPartFile } from './part-file.ts';
 import { readableBytes } from './terminal.ts';
 import { writeResults } from './write-results.ts';
@@ -23,7 +33,9 @@ export function addExportCommand(program: Command, context: CommandContext, resu
   program
     .command('export')
     .summary('write all keys and values as lines of JSON')
-    .description('Writes all keys and values, as they are at one position, as lines of JSON. Writes go on meanwhile.')
+    .description(
+      'Writes all keys and values, as they are at one position, as lines of JSON. Writes go on meanwhile.',
+    )
     .argument('[file]', 'where the lines go; must not exist; - is standard output', '-')
     .option(...URL_OPTION)
     .option(...TOKEN_OPTION)
@@ -46,13 +58,29 @@ Examples:
     .action(async (file: string, { url, prefix, min, json }: ExportOptions) => {
       const { terminal, environment } = context;
       const { clock, disk } = environment;
-      const download = new ExportDownload({ transport: nodeTransport(context), clock, url: url ?? defaultUrl(context), ...(prefix !== undefined && { prefix }), ...(min !== undefined && { min }) });
+      const download = new ExportDownload({
+        transport: nodeTransport(context),
+        clock,
+        url: url ?? defaultUrl(context),
+        ...(prefix !== undefined && { prefix }),
+        ...(min !== undefined && { min }),
+      });
       if (file === '-') {
-        if (json === true) throw new ShiplogError('bad-request', 'with --json, name a file: standard output has the export itself');
+        if (json === true) {
+          throw new ShiplogError(
+            'bad-request',
+            'with --json, name a file: standard output has the export itself',
+          );
+        }
         await writeResults(results, download.chunks());
         return;
       }
-      if (await disk.exists(file)) throw new ShiplogError('bad-request', `${file} exists already: name another file, or remove it first`);
+      if (await disk.exists(file)) {
+        throw new ShiplogError(
+          'bad-request',
+          `${file} exists already: name another file, or remove it first`,
+        );
+      }
       const aside = await beginPartFile(context, file);
       const bar = terminal.progress('export', (keys) => counted(keys, 'key'));
       try {
@@ -62,16 +90,27 @@ Examples:
         });
         bar.stop();
         const { sizeBytes } = download.progress;
-        if (json === true) terminal.json({ file, keys: count, sizeBytes, position });
-        else terminal.success(`${file}: ${counted(count, 'key')} at ${position}, ${readableBytes(sizeBytes)}`);
+        if (json === true) {
+          terminal.json({ file, keys: count, sizeBytes, position });
+        } else {
+          terminal.success(`${file}: ${counted(count, 'key')} at ${position}, ${readableBytes(sizeBytes)}`);
+        }
       } finally {
         bar.stop();
       }
     });
 }
 
-/** Made aside, under a name that no other export has, synced, renamed, directory synced: a file with this name is complete, also after a power cut. */
-async function writeToFile(disk: Disk, { file, aside }: { readonly file: string; readonly aside: string }, download: ExportDownload, onProgress: () => void): Promise<ExportFooter> {
+/**
+ * Made aside, under a name that no other export has, synced, renamed, directory synced: a file with this name
+ * is complete, also after a power cut.
+ */
+async function writeToFile(
+  disk: Disk,
+  { file, aside }: { readonly file: string; readonly aside: string },
+  download: ExportDownload,
+  onProgress: () => void,
+): Promise<ExportFooter> {
   const opened = await disk.open(aside, { mode: 'create' });
   try {
     await opened.truncate(0);

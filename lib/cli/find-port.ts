@@ -14,12 +14,19 @@ export interface WantedPort {
 }
 
 /**
- * The port to listen on later. Nothing listens on a port that clients know: they would be let in and cut off, and a write that was
- * cut off may have been carried out. One that was refused has not been.
+ * The port to listen on later. Nothing listens on a port that clients know: they would be let in and cut off,
+ * and a write that was cut off may have been carried out. One that was refused has not been.
  * @throws ShiplogError `port-in-use`, or `no-such-address` where the host is none of this machine.
  */
 export async function findPort({ host, port, clock, logger }: WantedPort): Promise<number> {
-  const any = new HttpListener({ host, port: 0, handler: async (_request, response) => void response.destroy(), streams: new OpenStreams(), clock, logger });
+  const any = new HttpListener({
+    host,
+    port: 0,
+    handler: async (_request, response) => void response.destroy(),
+    streams: new OpenStreams(),
+    clock,
+    logger,
+  });
   const free = await any.listen();
   await any.close({ graceMs: 0 });
   if (port === 0) return free.port;
@@ -29,7 +36,10 @@ export async function findPort({ host, port, clock, logger }: WantedPort): Promi
 
 async function isListening(host: string, port: number, clock: Clock): Promise<boolean> {
   try {
-    const connection = await realRawConnect(clock)(`http://${host.includes(':') ? `[${host}]` : host}:${port}`, { onBytes: () => {}, onLost: () => {} });
+    const connection = await realRawConnect(clock)(
+      `http://${host.includes(':') ? `[${host}]` : host}:${port}`,
+      { onBytes: () => {}, onLost: () => {} },
+    );
     connection.close();
     return true;
   } catch {

@@ -11,16 +11,29 @@ export interface TableFit {
 /** With its padding. */
 const COLUMN_WIDTH_MIN = 5;
 
-export function fittedTable(heading: readonly string[], rows: readonly (readonly string[])[], { width, spare, emphasize }: TableFit): string {
+export function fittedTable(
+  heading: readonly string[],
+  rows: readonly (readonly string[])[],
+  { width, spare, emphasize }: TableFit,
+): string {
   const draw = (columns: readonly number[], colWidths: number[] = []): string => {
     // Its own colours don't know about NO_COLOR.
-    const table = newTable({ head: columns.map((column) => emphasize(heading[column]!)), colWidths, style: { head: [], border: [], compact: true } });
+    const table = newTable({
+      head: columns.map((column) => emphasize(heading[column]!)),
+      colWidths,
+      style: { head: [], border: [], compact: true },
+    });
     table.push(...rows.map((row) => columns.map((column) => row[column])));
     return table.toString();
   };
   const whole = draw([...heading.keys()]);
   // The top border tells the widths, whatever characters the cells have.
-  const widths = new Map(whole.split('\n', 1)[0]!.match(/─+/g)!.map((line, column) => [column, line.length]));
+  const widths = new Map(
+    whole
+      .split('\n', 1)[0]!
+      .match(/─+/g)!
+      .map((line, column) => [column, line.length]),
+  );
   const excess = (): number => [...widths.values()].reduce((sum, each) => sum + each + 1, 1) - width;
   for (const title of spare) if (excess() > 0) widths.delete(heading.indexOf(title));
   for (let left = excess(); left > 0; left -= 1) {

@@ -1,7 +1,16 @@
 import type { Command } from 'commander';
 import { ShiplogError } from '../base/errors.ts';
 import { printable } from '../observe/printable.ts';
-import { CA_OPTION, type CommandContext, JSON_OPTION, TOKEN_OPTION, URL_OPTION, clientOf, parseMin, parseText } from './command-context.ts';
+import {
+  CA_OPTION,
+  type CommandContext,
+  JSON_OPTION,
+  TOKEN_OPTION,
+  URL_OPTION,
+  clientOf,
+  parseMin,
+  parseText,
+} from './command-context.ts';
 
 export function addGetCommand(program: Command, context: CommandContext): void {
   program
@@ -27,15 +36,25 @@ Examples:
 
 With --min, exit code 75: the node did not get there in time. 8: the position is in no surviving history.`,
     )
-    .action(async (key: string, { url, min, meta, json }: { url?: string; min?: string; meta?: boolean; json?: boolean }) => {
-      const { terminal } = context;
-      const found = await clientOf(context, url).get(key, { ...(min !== undefined && { min }) });
-      if (found === undefined) throw new ShiplogError('not-found', `there is no key ${JSON.stringify(key)}`);
-      const { value, ...about } = found;
-      if (json === true) terminal.json({ key, ...(meta !== true && { value }), ...about });
-      else if (meta === true) terminal.write(`position  ${about.position}\nexpires   ${about.expires ?? 'never'}\n`);
-      else terminal.write(terminal.isInteractive ? `${harmless(value)}\n` : value);
-    });
+    .action(
+      async (
+        key: string,
+        { url, min, meta, json }: { url?: string; min?: string; meta?: boolean; json?: boolean },
+      ) => {
+        const { terminal } = context;
+        const found = await clientOf(context, url).get(key, { ...(min !== undefined && { min }) });
+        if (found === undefined) {
+          throw new ShiplogError('not-found', `there is no key ${JSON.stringify(key)}`);
+        }
+        const { value, ...about } = found;
+        if (json === true) terminal.json({ key, ...(meta !== true && { value }), ...about });
+        else if (meta === true) {
+          terminal.write(`position  ${about.position}\nexpires   ${about.expires ?? 'never'}\n`);
+        } else {
+          terminal.write(terminal.isInteractive ? `${harmless(value)}\n` : value);
+        }
+      },
+    );
 }
 
 /** A value must not steer the terminal that shows it, but may have lines and columns. */

@@ -1,4 +1,7 @@
-/** Tells by the beginning of a file how its keys and values are written. What can't be imported comes with the command that helps. */
+/**
+ * Tells by the beginning of a file how its keys and values are written. What can't be imported comes with the
+ * command that helps.
+ */
 import { KIB } from '../base/limits.ts';
 
 export type ImportFormat =
@@ -30,7 +33,8 @@ const LINES: ImportFormat = { kind: 'lines' };
 const DOCUMENTS: ImportFormat = { kind: 'documents' };
 const OBJECT: ImportFormat = { kind: 'object' };
 
-const UTF16_HINT = 'this is UTF-16 text: save it as UTF-8, or use: iconv -f UTF-16 -t UTF-8 FILE | shiplog import';
+const UTF16_HINT =
+  'this is UTF-16 text: save it as UTF-8, or use: iconv -f UTF-16 -t UTF-8 FILE | shiplog import';
 
 /** Files that begin with certain bytes, written here as Latin-1. */
 const SIGNATURES: readonly (readonly [signature: string, hint: string])[] = [
@@ -38,24 +42,49 @@ const SIGNATURES: readonly (readonly [signature: string, hint: string])[] = [
   ['\x28\xb5\x2f\xfd', 'this is compressed with Zstandard: zstdcat FILE | shiplog import'],
   ['\xfd7zXZ\0', 'this is compressed with xz: xzcat FILE | shiplog import'],
   ['BZh91AY&SY', 'this is compressed with bzip2: bzcat FILE | shiplog import'],
-  ['PK\x03\x04', 'this is a ZIP archive or a spreadsheet: unpack it, or save the sheet as CSV with the columns key and value'],
-  ['SQLite format 3\0', 'this is a SQLite file. If it is a backup of Shiplog, make a new cluster of it: shiplog snapshot restore FILE DATA-DIRECTORY'],
+  [
+    'PK\x03\x04',
+    'this is a ZIP archive or a spreadsheet: unpack it, ' +
+      'or save the sheet as CSV with the columns key and value',
+  ],
+  [
+    'SQLite format 3\0',
+    'this is a SQLite file. If it is a backup of Shiplog, make a new cluster of it: ' +
+      'shiplog snapshot restore FILE DATA-DIRECTORY',
+  ],
   ['REDIS00', "this is a Redis dump, which Shiplog can't import"],
   ['\xff\xfe', UTF16_HINT],
   ['\xfe\xff', UTF16_HINT],
 ];
 
 const VALUES_AS_TEXT = 'value: (.value | if type == "string" then . else tojson end)';
-export const OBJECT_OF_OTHERS_HINT = `to store other values as JSON, use: jq -c 'to_entries[] | {key, ${VALUES_AS_TEXT}}' FILE | shiplog import`;
-const ETCD: ForeignFormat = { kind: 'foreign', hint: 'this is an export of etcd, with keys and values in base64: add --format etcd' };
-const CONSUL: ForeignFormat = { kind: 'foreign', hint: 'this is an export of Consul, with values in base64: add --format consul' };
+export const OBJECT_OF_OTHERS_HINT =
+  `to store other values as JSON, use: jq -c 'to_entries[] | {key, ` +
+  `${VALUES_AS_TEXT}}' FILE | shiplog import`;
+const ETCD: ForeignFormat = {
+  kind: 'foreign',
+  hint: 'this is an export of etcd, with keys and values in base64: add --format etcd',
+};
+const CONSUL: ForeignFormat = {
+  kind: 'foreign',
+  hint: 'this is an export of Consul, with values in base64: add --format consul',
+};
 const REDIS_LINES: ForeignFormat = {
   kind: 'foreign',
   hint: "this is an export of redis-dump, which Shiplog can't import",
 };
 const DOTENV: ImportFormat = { kind: 'foreign', hint: 'this looks like a dotenv file: add --format dotenv' };
-const YAML: ImportFormat = { kind: 'foreign', hint: `this looks like YAML: yq -o json FILE | jq -c 'to_entries[] | {key, ${VALUES_AS_TEXT}}' | shiplog import (Debian's yq has no "-o json": leave that out, and write \`yq .\`)` };
-const TABLE_WITHOUT_HEADER: ImportFormat = { kind: 'foreign', hint: 'this looks like a table: its first line has to name the columns key and value, and no others' };
+const YAML: ImportFormat = {
+  kind: 'foreign',
+  hint:
+    `this looks like YAML: yq -o json FILE | jq -c 'to_entries[] | {key, ` +
+    `${VALUES_AS_TEXT}}' | shiplog import (Debian's yq has no "-o json": leave that out, ` +
+    `and write \`yq .\`)`,
+};
+const TABLE_WITHOUT_HEADER: ImportFormat = {
+  kind: 'foreign',
+  hint: 'this looks like a table: its first line has to name the columns key and value, and no others',
+};
 
 /**
  * Undefined where more has to be read first.
@@ -69,7 +98,12 @@ export function recognizeFormat(head: Buffer, isWhole: boolean): ImportFormat | 
     if (!isAll && signature.startsWith(beginning)) return undefined;
   }
   // ASCII in UTF-16, without a byte order mark.
-  if (/^(?:\0[^\0]|[^\0]\0)/.test(beginning)) return { kind: 'foreign', hint: UTF16_HINT.replace('-f UTF-16', beginning.startsWith('\0') ? '-f UTF-16BE' : '-f UTF-16LE') };
+  if (/^(?:\0[^\0]|[^\0]\0)/.test(beginning)) {
+    return {
+      kind: 'foreign',
+      hint: UTF16_HINT.replace('-f UTF-16', beginning.startsWith('\0') ? '-f UTF-16BE' : '-f UTF-16LE'),
+    };
+  }
   // This also takes away a byte order mark.
   const text = head.toString('utf8').trimStart();
   if (text === '') return isAll ? LINES : undefined;
@@ -87,7 +121,8 @@ export function foreignFormatOf(record: object): ForeignFormat | undefined {
 
 function formatOfObjects(text: string, isAll: boolean): ImportFormat | undefined {
   if (/^\{\s*"(?:header|kvs)"\s*:\s*[{[]/.test(text)) return ETCD;
-  // No object that is spread over lines has a second one there: the first line is wrong, which the node explains.
+  // No object that is spread over lines has a second one there: the first line is wrong, which the node
+  // explains.
   const isFirstLineWhole = /^[^\n]*\n\s*\{/.test(text);
   const end = endOfDocument(text);
   if (end === undefined) {
@@ -104,7 +139,12 @@ function formatOfObjects(text: string, isAll: boolean): ImportFormat | undefined
   const foreign = foreignFormatOf(first);
   if (foreign !== undefined) return foreign;
   // With other names beside them it may be meant either way: the node refuses it.
-  if (['key', 'value', 'del'].some((name) => name in first) || 'type' in first && ['header', 'footer', 'failed'].includes(String(first.type))) return records;
+  if (
+    ['key', 'value', 'del'].some((name) => name in first) ||
+    ('type' in first && ['header', 'footer', 'failed'].includes(String(first.type)))
+  ) {
+    return records;
+  }
   if (rest.trim() !== '') return records;
   return isAll ? OBJECT : undefined;
 }
@@ -119,7 +159,14 @@ function formatOfText(text: string, isAll: boolean): ImportFormat | undefined {
     const names = header.split(each).map(columnName);
     return names.includes('key') && names.includes('value');
   });
-  if (delimiter !== undefined) return { kind: 'table', delimiter, headerLine, isSpaced: header.split(delimiter).some((cell) => cell !== cell.trim()) };
+  if (delimiter !== undefined) {
+    return {
+      kind: 'table',
+      delimiter,
+      headerLine,
+      isSpaced: header.split(delimiter).some((cell) => cell !== cell.trim()),
+    };
+  }
   const line = /^(?!#|\s*$).*/m.exec(text)?.[0] ?? '';
   if (/^\s*(?:export\s+)?[A-Za-z_][\w.-]*\s*=/.test(line)) return DOTENV;
   if (/^(?:---|%YAML|- |[^\s,;"]+:(?:\s|$))/.test(line)) return YAML;
@@ -128,7 +175,11 @@ function formatOfText(text: string, isAll: boolean): ImportFormat | undefined {
 
 /** As people and spreadsheets write it: `"Key" ` is `key`. */
 export function columnName(cell: string): string {
-  return cell.trim().replace(/^"(.*)"$/, '$1').trim().toLowerCase();
+  return cell
+    .trim()
+    .replace(/^"(.*)"$/, '$1')
+    .trim()
+    .toLowerCase();
 }
 
 /** Index behind the object that `text` begins with; undefined where it does not end here. */

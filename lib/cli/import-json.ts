@@ -109,17 +109,30 @@ class JsonSplitter {
       }
     }
     this.#rest += chunk.slice(from);
-    if (this.#rest.length > LIMITS.importLineBytesMax) throw new ShiplogError('value-too-large', `a record has more than ${LIMITS.importLineBytesMax} bytes, more than any key and value take`);
+    if (this.#rest.length > LIMITS.importLineBytesMax) {
+      throw new ShiplogError(
+        'value-too-large',
+        `a record has more than ${LIMITS.importLineBytesMax} bytes, more than any key and value take`,
+      );
+    }
     return pieces;
   }
 
   end(): string {
-    if (this.#depth > 0) throw new ShiplogError('bad-json', 'the JSON ends before its last bracket is closed: is the file complete?');
+    if (this.#depth > 0) {
+      throw new ShiplogError(
+        'bad-json',
+        'the JSON ends before its last bracket is closed: is the file complete?',
+      );
+    }
     if (this.#rest.trim() !== '') throw unexpected();
     return this.#tail;
   }
 }
 
 function unexpected(): ShiplogError {
-  return new ShiplogError('bad-json', 'the file is not JSON: there is something between or behind its objects');
+  return new ShiplogError(
+    'bad-json',
+    'the file is not JSON: there is something between or behind its objects',
+  );
 }

@@ -118,7 +118,10 @@ function detectDialect(sample: string, delimiter: string, { line, isWhole }: Sam
 
 /** True where the further lines of a quoted cell could also be rows of their own. */
 function spansRows(content: string, delimiter: string): boolean {
-  const furtherLines = content.split(LINE_END).slice(1).filter((line) => line !== '');
+  const furtherLines = content
+    .split(LINE_END)
+    .slice(1)
+    .filter((line) => line !== '');
   return furtherLines.length > 0 && furtherLines.every((line) => line.includes(delimiter));
 }
 

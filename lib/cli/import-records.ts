@@ -18,11 +18,15 @@ export interface KeyValue {
 export const NAMED_FORMATS = ['consul', 'etcd', 'dotenv'] as const;
 export type NamedFormat = (typeof NAMED_FORMATS)[number];
 
-export type RecordFormat = Exclude<ImportFormat, { kind: 'lines' | 'foreign' }> | { readonly kind: NamedFormat };
+export type RecordFormat =
+  Exclude<ImportFormat, { kind: 'lines' | 'foreign' }> | { readonly kind: NamedFormat };
 
 const DOTENV_LENGTH_MAX = 16 * MIB;
 
-/** The lines of the records in `text`, in their order. @throws ShiplogError naming a record that can't be read, after all before it. */
+/**
+ * The lines of the records in `text`, in their order.
+ * @throws ShiplogError naming a record that can't be read, after all before it.
+ */
 export async function* recordLines(
   text: AsyncIterable<string>,
   format: RecordFormat,
@@ -50,7 +54,10 @@ export async function* recordLines(
   }
 }
 
-/** In batches, as they arrive; a record is read when it is its turn, so that one that is wrong holds back none before it. */
+/**
+ * In batches, as they arrive; a record is read when it is its turn, so that one that is wrong holds back none
+ * before it.
+ */
 function recordsOf(
   text: AsyncIterable<string>,
   format: RecordFormat,
@@ -72,7 +79,10 @@ function recordsOf(
   }
 }
 
-async function* converted<T>(batches: AsyncIterable<readonly T[]>, convert: (each: T) => unknown): AsyncGenerator<Iterable<unknown>, void> {
+async function* converted<T>(
+  batches: AsyncIterable<readonly T[]>,
+  convert: (each: T) => unknown,
+): AsyncGenerator<Iterable<unknown>, void> {
   for await (const batch of batches) {
     yield (function* () {
       for (const each of batch) yield convert(each);
@@ -92,7 +102,12 @@ function memberOf(piece: string): KeyValue {
   const member = Object.entries(JSON.parse(`{${piece}}`) as object)[0];
   if (member === undefined) throw new ShiplogError('bad-json', 'there is a comma too many');
   const [key, value] = member as [string, unknown];
-  if (typeof value !== 'string') throw new ShiplogError('bad-request', `the value of ${JSON.stringify(key)} is no string; ${OBJECT_OF_OTHERS_HINT}`);
+  if (typeof value !== 'string') {
+    throw new ShiplogError(
+      'bad-request',
+      `the value of ${JSON.stringify(key)} is no string; ${OBJECT_OF_OTHERS_HINT}`,
+    );
+  }
   return { key, value };
 }
 
@@ -119,7 +134,9 @@ async function* dotenvFile(text: AsyncIterable<string>): AsyncGenerator<readonly
   let whole = '';
   for await (const chunk of text) {
     whole += chunk;
-    if (whole.length > DOTENV_LENGTH_MAX) throw new ShiplogError('bad-request', `the dotenv file has more than ${DOTENV_LENGTH_MAX} characters`);
+    if (whole.length > DOTENV_LENGTH_MAX) {
+      throw new ShiplogError('bad-request', `the dotenv file has more than ${DOTENV_LENGTH_MAX} characters`);
+    }
   }
   yield dotenvEntries(whole);
 }

@@ -54,7 +54,10 @@ export class ImportSource {
   }
 
   /** Reads no more than it takes: the lines of a pipe may come one a minute. */
-  async #recognize(source: AsyncIterator<Uint8Array>, head: Buffer[]): Promise<ImportFormat | { readonly kind: NamedFormat }> {
+  async #recognize(
+    source: AsyncIterator<Uint8Array>,
+    head: Buffer[],
+  ): Promise<ImportFormat | { readonly kind: NamedFormat }> {
     const { format } = this.#options;
     if (format !== undefined) return { kind: format };
     for (;;) {
@@ -71,7 +74,10 @@ export class ImportSource {
   }
 }
 
-async function* joined(head: readonly Uint8Array[], rest: AsyncIterator<Uint8Array>): AsyncGenerator<Uint8Array, void> {
+async function* joined(
+  head: readonly Uint8Array[],
+  rest: AsyncIterator<Uint8Array>,
+): AsyncGenerator<Uint8Array, void> {
   yield* head;
   for (let next = await rest.next(); next.done !== true; next = await rest.next()) yield next.value;
 }
@@ -84,6 +90,11 @@ async function* decoded(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<string
     yield decoder.decode();
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ERR_ENCODING_INVALID_ENCODED_DATA') throw error;
-    throw new ShiplogError('bad-utf8', 'the file is not UTF-8 text: save it as UTF-8, or convert it, such as with iconv -f WINDOWS-1252 -t UTF-8', { cause: error });
+    throw new ShiplogError(
+      'bad-utf8',
+      'the file is not UTF-8 text: save it as UTF-8, or convert it, ' +
+        'such as with iconv -f WINDOWS-1252 -t UTF-8',
+      { cause: error },
+    );
   }
 }

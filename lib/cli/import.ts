@@ -4,7 +4,17 @@ import { ShiplogError, isShiplogError, messageOf } from '../base/errors.ts';
 import { type ImportAccount, ImportUpload } from '../client/import-upload.ts';
 import type { Disk } from '../env/disk.ts';
 import { randomId } from '../env/random.ts';
-import { CA_OPTION, type CommandContext, JSON_OPTION, TOKEN_OPTION, URL_OPTION, defaultUrl, nodeTransport, parseLifetime, parseSyncedAck } from './command-context.ts';
+import {
+  CA_OPTION,
+  type CommandContext,
+  JSON_OPTION,
+  TOKEN_OPTION,
+  URL_OPTION,
+  defaultUrl,
+  nodeTransport,
+  parseLifetime,
+  parseSyncedAck,
+} from './command-context.ts';
 import { exitCodeOf } from './exit-codes.ts';
 import { BINARY_CHOICES, ChoiceNeededError, type ImportChoices, QUOTE_CHOICES } from './import-choices.ts';
 import { NAMED_FORMATS, type NamedFormat } from './import-records.ts';
@@ -25,14 +35,31 @@ export function addImportCommand(program: Command, context: CommandContext): voi
   program
     .command('import')
     .summary('write many keys from a file')
-    .description('Writes keys and values in their order: from lines of JSON, as `shiplog export` makes them, from a JSON array or object, or from a table. Any node will do: a replica names the primary.')
+    .description(
+      'Writes keys and values in their order: from lines of JSON, as `shiplog export` makes them, ' +
+        'from a JSON array or object, or from a table. Any node will do: a replica names the primary.',
+    )
     .argument('[file]', 'what to import; - is standard input', '-')
     .option(...URL_OPTION)
     .option(...TOKEN_OPTION)
     .option(...CA_OPTION)
-    .option('--ack <level>', `what each line has to reach before it counts: ${SYNCED_ACK_EXPECTED} (default: as the server is configured)`, parseSyncedAck)
-    .option('--skip <lines>', 'leave out so many lines or records, which are in the cluster already', parseSkip, 0)
-    .addOption(new Option('--format <format>', 'what the file is, where its content does not tell').choices(NAMED_FORMATS))
+    .option(
+      '--ack <level>',
+      `what each line has to reach before it counts: ${SYNCED_ACK_EXPECTED} (default: ` +
+        'as the server is configured)',
+      parseSyncedAck,
+    )
+    .option(
+      '--skip <lines>',
+      'leave out so many lines or records, which are in the cluster already',
+      parseSkip,
+      0,
+    )
+    .addOption(
+      new Option('--format <format>', 'what the file is, where its content does not tell').choices(
+        NAMED_FORMATS,
+      ),
+    )
     .option(
       '--leased <ttl>',
       'for keys with an etcd lease or a Consul session: skip, a time to live such as 30s, or never',
@@ -66,14 +93,24 @@ Exit code 75: the import broke off, and the message says where. 6: later lines m
       const { terminal, environment } = context;
       const { clock, random, disk } = environment;
       const bar = terminal.progress('import');
-      const bytes = file === '-' ? context.stdin : await openFile(disk, file, (done, total) => bar.show(done, total));
+      const bytes =
+        file === '-' ? context.stdin : await openFile(disk, file, (done, total) => bar.show(done, total));
       const { ack, skip, format } = options;
       const source = new ImportSource({ bytes, file, format, choices: options, skip });
       const leave = new AbortController();
       const { stop, stopNow } = context.takeSignals();
       void stop.then((signal) => leave.abort(new Error(`ended by ${signal}`)));
       void stopNow.then(() => context.exitNow('outcomeUnknown'));
-      const upload = new ImportUpload({ transport: nodeTransport(context), clock, url: options.url ?? defaultUrl(context), id: randomId(random), skip, ...(ack !== undefined && { ack }), lines: source.lines(), leave: leave.signal });
+      const upload = new ImportUpload({
+        transport: nodeTransport(context),
+        clock,
+        url: options.url ?? defaultUrl(context),
+        id: randomId(random),
+        skip,
+        ...(ack !== undefined && { ack }),
+        lines: source.lines(),
+        leave: leave.signal,
+      });
       const { account, error } = await upload.run().finally(() => {
         bar.stop();
         // A pipe that nobody reads any more must not hold the process.
@@ -93,27 +130,49 @@ Exit code 75: the import broke off, and the message says where. 6: later lines m
       const isOtherFile = account.line !== undefined && account.line < account.lines;
       const { unit } = source;
       const message = messageOf(error).replace(/^line(?= \d+: )/, unit);
-      if (options.json === true) terminal.json({ ...(isOtherFile ? {} : account), code: isShiplogError(error) ? error.code : 'unreachable', message });
-      const step = nextStep({ error, isOfSource: error === upload.sourceError, account, unit }, file, options);
+      if (options.json === true) {
+        terminal.json({
+          ...(isOtherFile ? {} : account),
+          code: isShiplogError(error) ? error.code : 'unreachable',
+          message,
+        });
+      }
+      const step = nextStep(
+        { error, isOfSource: error === upload.sourceError, account, unit },
+        file,
+        options,
+      );
       terminal.fail(isOtherFile ? message : `${message}\n${describeAccount(account, unit)}\n${step}`);
       context.exitWith(exitOf(error, account));
     });
 }
 
 /** A connection that broke is no reason to doubt what the node says of the lines. */
-function exitOf(error: Error, { isExact, uncertainThroughLine }: ImportAccount): number | 'outcomeUnknown' | 'retryLater' {
+function exitOf(
+  error: Error,
+  { isExact, uncertainThroughLine }: ImportAccount,
+): number | 'outcomeUnknown' | 'retryLater' {
   if (!isExact || uncertainThroughLine !== undefined) return 'outcomeUnknown';
   // What could not be read to be sent.
   if (isShiplogError(error.cause)) return exitCodeOf(error.cause);
   return isShiplogError(error) && error.code !== 'peer-protocol' ? exitCodeOf(error) : 'retryLater';
 }
 
-function describeAccount({ lines, position, isExact, uncertainThroughLine }: ImportAccount, unit: ImportUnit): string {
+function describeAccount(
+  { lines, position, isExact, uncertainThroughLine }: ImportAccount,
+  unit: ImportUnit,
+): string {
   const at = position === null ? '' : `, at ${position}`;
   const rest = isExact ? ', and nothing behind them' : '; the node could not be asked whether there are more';
   const first = `the first ${lines === 1 ? `${unit} is` : `${lines} ${unit}s are`} in the cluster`;
-  const sure = lines === 0 && isExact ? `no ${unit} is ${uncertainThroughLine === undefined ? '' : 'known to be '}in the cluster` : `${isExact ? '' : 'at least '}${first}${at}${uncertainThroughLine === undefined ? rest : ''}`;
-  const uncertain = uncertainThroughLine === undefined ? '' : `; ${unit}s ${lines + 1} to ${uncertainThroughLine} may be, and can be imported again`;
+  const sure =
+    lines === 0 && isExact
+      ? `no ${unit} is ${uncertainThroughLine === undefined ? '' : 'known to be '}in the cluster`
+      : `${isExact ? '' : 'at least '}${first}${at}${uncertainThroughLine === undefined ? rest : ''}`;
+  const uncertain =
+    uncertainThroughLine === undefined
+      ? ''
+      : `; ${unit}s ${lines + 1} to ${uncertainThroughLine} may be, and can be imported again`;
   return `${sure}${uncertain}`;
 }
 
@@ -129,7 +188,9 @@ interface ImportFailure {
 function nextStep(failure: ImportFailure, file: string, options: ImportOptions): string {
   const { error, isOfSource, account, unit } = failure;
   const { lines, line } = account;
-  if (isShiplogError(error, 'export-incomplete')) return 'keys may be missing: make the export again, and import that one';
+  if (isShiplogError(error, 'export-incomplete')) {
+    return 'keys may be missing: make the export again, and import that one';
+  }
   // The node may have refused a line before the one at which reading stopped.
   if (line !== undefined && line > lines) {
     return `correct ${unit} ${line}, then go on with: ${commandFor(file, options, lines)}`;
@@ -158,19 +219,28 @@ function commandFor(file: string, options: ImportOptions, skip: number): string 
   });
 }
 
-async function openFile(disk: Disk, path: string, onProgress: (doneBytes: number, totalBytes: number) => void): Promise<AsyncIterable<Uint8Array>> {
+async function openFile(
+  disk: Disk,
+  path: string,
+  onProgress: (doneBytes: number, totalBytes: number) => void,
+): Promise<AsyncIterable<Uint8Array>> {
   if (!(await disk.exists(path))) throw new ShiplogError('bad-request', `there is no file ${path}`);
   const file = await disk.open(path, { mode: 'read' });
   const totalBytes = await file.size();
   // That it is a directory the system says only to who reads.
   await file.readAt(0, Buffer.allocUnsafe(1)).catch(async (error: unknown) => {
     await file.close();
-    if ((error as NodeJS.ErrnoException).code === 'ESPIPE') throw new ShiplogError('bad-request', `${path} is a pipe, which is read as standard input: give \`-\`, and \`< ${path}\``);
+    if ((error as NodeJS.ErrnoException).code === 'ESPIPE') {
+      throw new ShiplogError(
+        'bad-request',
+        `${path} is a pipe, which is read as standard input: give \`-\`, and \`< ${path}\``,
+      );
+    }
     throw error;
   });
   return (async function* () {
     try {
-      for (let offset = 0; ; ) {
+      for (let offset = 0; ;) {
         const piece = Buffer.allocUnsafe(PIECE_BYTES);
         const count = await file.readAt(offset, piece);
         if (count === 0) return;

@@ -1,7 +1,17 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { AckLevel } from '../base/ack-level.ts';
 import { COUNT_EXPECTED, WINDOW_EXPECTED, parseCount, parseWindow } from '../base/increment.ts';
-import { ACK_OPTION, CA_OPTION, type CommandContext, JSON_OPTION, TOKEN_OPTION, URL_OPTION, clientOf, parseLifetime, parseText } from './command-context.ts';
+import {
+  ACK_OPTION,
+  CA_OPTION,
+  type CommandContext,
+  JSON_OPTION,
+  TOKEN_OPTION,
+  URL_OPTION,
+  clientOf,
+  parseLifetime,
+  parseText,
+} from './command-context.ts';
 
 interface IncrFlags {
   readonly url?: string;
@@ -17,13 +27,22 @@ export function addIncrCommand(program: Command, context: CommandContext): void 
   program
     .command('incr')
     .summary('add to a number')
-    .description('Adds to the number that a key holds, and prints the result. A key that does not exist counts from 0.')
+    .description(
+      'Adds to the number that a key holds, and prints the result. A key that does not exist counts from 0.',
+    )
     .argument('<key>', 'the key, as it is (not percent-encoded)', parseText)
     .option('--by <number>', 'how much to add; may be negative (default: 1)', parseNumber)
     .option('--max <number>', 'add nothing where the result would be above it', parseNumber)
-    .option('--ttl <duration>', 'how long a new key lives: 30s, 30m, 7d; one that exists keeps its deadline (default: for ever)', parseLifetime)
+    .option(
+      '--ttl <duration>',
+      'how long a new key lives: 30s, 30m, 7d; one that exists keeps its deadline (default: for ever)',
+      parseLifetime,
+    )
     .addOption(
-      new Option('--window <duration>', 'for rate limits: as --ttl, but a key without a deadline starts again from 0')
+      new Option(
+        '--window <duration>',
+        'for rate limits: as --ttl, but a key without a deadline starts again from 0',
+      )
         .argParser(checkWindow)
         .conflicts('ttl'),
     )

@@ -5,7 +5,17 @@ import { LIMITS } from '../base/limits.ts';
 import type { ShiplogClient } from '../client/shiplog-client.ts';
 import type { KeysOptions, KeysRange } from '../connect/call-types.ts';
 import { printable } from '../observe/printable.ts';
-import { CA_OPTION, type CommandContext, JSON_OPTION, TOKEN_OPTION, URL_OPTION, clientOf, integerIn, parseMin, parseText } from './command-context.ts';
+import {
+  CA_OPTION,
+  type CommandContext,
+  JSON_OPTION,
+  TOKEN_OPTION,
+  URL_OPTION,
+  clientOf,
+  integerIn,
+  parseMin,
+  parseText,
+} from './command-context.ts';
 import { canAsk, isConfirmed } from './question.ts';
 import { writeResults } from './write-results.ts';
 
@@ -27,14 +37,21 @@ export function addKeysCommand(program: Command, context: CommandContext, result
   const keys: Command = program.command('keys');
   keys
     .summary('list, count or delete keys')
-    .description('Prints the keys that begin with a prefix, one a line, in the order of their bytes. Without a prefix: all keys.')
+    .description(
+      'Prints the keys that begin with a prefix, one a line, in the order of their bytes. ' +
+        'Without a prefix: all keys.',
+    )
     .argument('[prefix]', 'what the keys begin with, as it is (not percent-encoded)', parseText)
     .option(...URL_OPTION)
     .option(...TOKEN_OPTION)
     .option(...CA_OPTION)
     .option('--from <key>', 'only this key and those behind it', parseText)
     .option('--before <key>', 'only keys before this one', parseText)
-    .option('--delimiter <text>', 'show keys that have it behind the prefix as one line, up to there', parseText)
+    .option(
+      '--delimiter <text>',
+      'show keys that have it behind the prefix as one line, up to there',
+      parseText,
+    )
     .option('--reverse', 'the last key first')
     .option('--limit <count>', 'at most so many lines', integerIn(1, Number.MAX_SAFE_INTEGER))
     .option('--values', 'with --json: values, too')
@@ -58,9 +75,15 @@ Examples:
       const { url, from, before, json, values } = options;
       const client = clientOf(context, url);
       const range = { prefix, from, before };
-      if (values === true && json !== true) keys.error('error: --values needs --json: a value may have several lines');
-      const alone = (['delimiter', 'reverse', 'limit', 'values'] as const).find((name) => options[name] !== undefined);
-      if ((options.count === true || options.delete === true) && alone !== undefined) keys.error(`error: --${alone} goes with a list only`);
+      if (values === true && json !== true) {
+        keys.error('error: --values needs --json: a value may have several lines');
+      }
+      const alone = (['delimiter', 'reverse', 'limit', 'values'] as const).find(
+        (name) => options[name] !== undefined,
+      );
+      if ((options.count === true || options.delete === true) && alone !== undefined) {
+        keys.error(`error: --${alone} goes with a list only`);
+      }
       if (options.delete === true) return deleteKeys(keys, context, { client, range, options });
       if (options.count === true) {
         const count = await client.countKeys(range);
@@ -68,20 +91,62 @@ Examples:
         else terminal.write(`${count}\n`);
         return;
       }
-      await writeResults(results, linesOf(client, { ...range, ...options }, (text) => (terminal.isInteractive ? printable(text) : text)));
+      await writeResults(
+        results,
+        linesOf(client, { ...range, ...options }, (text) =>
+          terminal.isInteractive ? printable(text) : text,
+        ),
+      );
     });
 }
 
-async function* linesOf(client: ShiplogClient, { reverse = false, limit = Infinity, delimiter, values = false, min, json, prefix, from, before }: KeysCommandOptions, show: (text: string) => string): AsyncGenerator<string, void> {
+async function* linesOf(
+  client: ShiplogClient,
+  {
+    reverse = false,
+    limit = Infinity,
+    delimiter,
+    values = false,
+    min,
+    json,
+    prefix,
+    from,
+    before,
+  }: KeysCommandOptions,
+  show: (text: string) => string,
+): AsyncGenerator<string, void> {
   let left = limit;
   let after: string | undefined;
   do {
-    const asked: KeysOptions = { prefix, from, before, reverse, delimiter, values, min, after, limit: Math.min(left, LIMITS.listedKeys) };
+    const asked: KeysOptions = {
+      prefix,
+      from,
+      before,
+      reverse,
+      delimiter,
+      values,
+      min,
+      after,
+      limit: Math.min(left, LIMITS.listedKeys),
+    };
     const page = await client.keys(asked);
-    const entries = [...page.keys, ...(page.prefixes ?? []).map((folded) => ({ key: folded, isFolded: true }))];
+    const entries = [
+      ...page.keys,
+      ...(page.prefixes ?? []).map((folded) => ({ key: folded, isFolded: true })),
+    ];
     // Keys and what others are folded into come apart, and belong together.
-    if (page.prefixes !== undefined) entries.sort((one, other) => (reverse ? -1 : 1) * Buffer.compare(Buffer.from(one.key), Buffer.from(other.key)));
-    yield entries.map((entry) => (json !== true ? `${show(entry.key)}\n` : `${JSON.stringify('isFolded' in entry ? { prefix: entry.key } : entry)}\n`)).join('');
+    if (page.prefixes !== undefined) {
+      entries.sort(
+        (one, other) => (reverse ? -1 : 1) * Buffer.compare(Buffer.from(one.key), Buffer.from(other.key)),
+      );
+    }
+    yield entries
+      .map((entry) =>
+        json !== true
+          ? `${show(entry.key)}\n`
+          : `${JSON.stringify('isFolded' in entry ? { prefix: entry.key } : entry)}\n`,
+      )
+      .join('');
     left -= entries.length;
     after = page.next;
   } while (after !== undefined && left > 0);
@@ -93,15 +158,29 @@ interface Deletion {
   readonly options: KeysCommandOptions;
 }
 
-async function deleteKeys(command: Command, context: CommandContext, { client, range, options: { all = false, yes, json } }: Deletion): Promise<void> {
+async function deleteKeys(
+  command: Command,
+  context: CommandContext,
+  { client, range, options: { all = false, yes, json } }: Deletion,
+): Promise<void> {
   const { terminal } = context;
   const isWhole = Object.values(range).every((text) => text === undefined || text === '');
   // An empty prefix is often a variable of a script that was never set.
-  if (isWhole && !all) command.error('error: --delete needs a prefix, --from or --before; to delete every key, add --all');
+  if (isWhole && !all) {
+    command.error('error: --delete needs a prefix, --from or --before; to delete every key, add --all');
+  }
   if (all && !isWhole) command.error('error: --all goes without a prefix, --from and --before');
-  if (yes !== true && !canAsk(context)) command.error('error: there is no terminal to ask at: add --yes to go on without being asked');
+  if (yes !== true && !canAsk(context)) {
+    command.error('error: there is no terminal to ask at: add --yes to go on without being asked');
+  }
   const count = yes === true ? undefined : await client.countKeys(range);
-  if (count !== undefined && !(await isConfirmed(context, `Delete ${counted(count, 'key')}${range.prefix === undefined ? '' : ` that begin with ${JSON.stringify(range.prefix)}`}?`))) {
+  if (
+    count !== undefined &&
+    !(await isConfirmed(
+      context,
+      `Delete ${counted(count, 'key')}${range.prefix === undefined ? '' : ` that begin with ${JSON.stringify(range.prefix)}`}?`,
+    ))
+  ) {
     terminal.note('nothing was deleted');
     context.exitWith('failed');
     return;
@@ -109,7 +188,9 @@ async function deleteKeys(command: Command, context: CommandContext, { client, r
   const bar = terminal.progress('delete', (keys) => counted(keys, 'key'));
   let deleted = 0;
   try {
-    for await (deleted of client.deleteKeys(all ? { all: 'yes' } : range)) if (count !== undefined) bar.show(Math.min(deleted, count), count);
+    for await (deleted of client.deleteKeys(all ? { all: 'yes' } : range)) {
+      if (count !== undefined) bar.show(Math.min(deleted, count), count);
+    }
   } finally {
     bar.stop();
   }

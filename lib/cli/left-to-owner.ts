@@ -4,15 +4,17 @@ import { join } from 'node:path';
 import { isMissing } from '../env/system-error.ts';
 
 /**
- * Does some work in a directory. What is new there belongs to whom the directory belongs to: a node could not use what root has made
- * among the data of its user.
+ * Does some work in a directory. What is new there belongs to whom the directory belongs to: a node could not
+ * use what root has made among the data of its user.
  */
 export async function leftToOwner<Result>(directory: string, work: () => Promise<Result>): Promise<Result> {
   const before = new Set((await entriesIn(directory)).map(({ name }) => name));
   try {
     return await work();
   } finally {
-    for (const entry of await entriesIn(directory)) if (!before.has(entry.name)) await giveTo(await stat(directory), entry);
+    for (const entry of await entriesIn(directory)) {
+      if (!before.has(entry.name)) await giveTo(await stat(directory), entry);
+    }
   }
 }
 

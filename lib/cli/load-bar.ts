@@ -38,6 +38,9 @@ export class LoadBar {
     this.#before = now;
     const passedMs = now.elapsedMs - elapsedMs;
     const rate = passedMs > 0 ? (1_000 * (now.answered - answered)) / passedMs : 0;
-    this.#bar!.update(Math.floor(now.fraction * STEPS), { rate: wholeNumber(rate), failed: now.failed === 0 ? '' : `, ${wholeNumber(now.failed)} failed` });
+    this.#bar!.update(Math.floor(now.fraction * STEPS), {
+      rate: wholeNumber(rate),
+      failed: now.failed === 0 ? '' : `, ${wholeNumber(now.failed)} failed`,
+    });
   }
 }

@@ -25,6 +25,7 @@ export async function locateLog(disk: Disk, directory: string): Promise<LogLocat
   if (names.some((name) => firstLsnOfFileName(name) !== undefined)) return { directory };
   throw new ShiplogError(
     'data-directory-invalid',
-    `${directory} is neither a data directory (there is no CURRENT file in it) nor a log (there are no files like 00000000000000000001.wal)`,
+    `${directory} is neither a data directory (there is no CURRENT file in it) nor a log (there are ` +
+      'no files like 00000000000000000001.wal)',
   );
 }

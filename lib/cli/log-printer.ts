@@ -21,7 +21,9 @@ const CALENDAR_MS_MAX = 8.64e15;
 export class LogPrinter {
   readonly #terminal: Terminal;
   readonly #options: LogPrinterOptions;
-  /** A frame names its epoch by number alone; the ids stand in headers, epoch-begin records and heartbeats. */
+  /**
+   * A frame names its epoch by number alone; the ids stand in headers, epoch-begin records and heartbeats.
+   */
   readonly #epochIds = new Map<number, string>();
 
   constructor(terminal: Terminal, options: LogPrinterOptions) {
@@ -33,8 +35,22 @@ export class LogPrinter {
     const { clusterId, epoch, before, createdMs } = header;
     this.#epochIds.set(epoch.number, epoch.id);
     this.#line(
-      { kind: 'segment', path, clusterId, epoch, afterLsn: before.lsn, chain: before.chain, createdMs, sizeBytes },
-      ['-', 'segment', `${path}: ${sizeBytes} bytes, cluster ${clusterId}, after LSN ${before.lsn}, made ${readableTime(createdMs)}`],
+      {
+        kind: 'segment',
+        path,
+        clusterId,
+        epoch,
+        afterLsn: before.lsn,
+        chain: before.chain,
+        createdMs,
+        sizeBytes,
+      },
+      [
+        '-',
+        'segment',
+        `${path}: ${sizeBytes} bytes, cluster ${clusterId}, after LSN ${before.lsn}, ` +
+          `made ${readableTime(createdMs)}`,
+      ],
     );
   }
 
@@ -43,24 +59,45 @@ export class LogPrinter {
     for (const operation of operations) this.#noteEpochs(operation);
     const lastLsn = lastLsnOf(header);
     this.#line(
-      { kind: 'frame', position: this.#position(epochNumber, firstLsn) ?? null, firstLsn, lastLsn, epochNumber, chain, wallMs, frameBytes, ...(offset === undefined ? {} : { offset }) },
+      {
+        kind: 'frame',
+        position: this.#position(epochNumber, firstLsn) ?? null,
+        firstLsn,
+        lastLsn,
+        epochNumber,
+        chain,
+        wallMs,
+        frameBytes,
+        ...(offset === undefined ? {} : { offset }),
+      },
       [
         this.#position(epochNumber, firstLsn) ?? untagged(epochNumber, firstLsn),
         'frame',
-        `${operationCount === 1 ? '1 operation' : `${operationCount} operations, through LSN ${lastLsn}`}, ${frameBytes} bytes, chain ${hex32(chain)}, ${readableTime(wallMs)}`,
+        `${operationCount === 1 ? '1 operation' : `${operationCount} operations, through LSN ${lastLsn}`}, ` +
+          `${frameBytes} bytes, chain ${hex32(chain)}, ${readableTime(wallMs)}`,
       ],
     );
-    for (const [index, operation] of operations.entries()) this.#operation(operation, epochNumber, firstLsn + index);
+    for (const [index, operation] of operations.entries()) {
+      this.#operation(operation, epochNumber, firstLsn + index);
+    }
   }
 
   mark({ kind, durable }: Mark, offset: number): void {
-    this.#line({ kind: 'mark', mark: kind, durableLsn: durable.lsn, chain: durable.chain, offset }, ['-', 'mark', `${kind}: durable through LSN ${durable.lsn}, chain ${hex32(durable.chain)}`]);
+    this.#line({ kind: 'mark', mark: kind, durableLsn: durable.lsn, chain: durable.chain, offset }, [
+      '-',
+      'mark',
+      `${kind}: durable through LSN ${durable.lsn}, chain ${hex32(durable.chain)}`,
+    ]);
   }
 
   control(control: ControlFrame): void {
     const { kind, ...content } = control;
     if (control.kind === 'heartbeat') this.#epochIds.set(control.epoch.number, control.epoch.id);
-    this.#line({ kind: 'control', control: kind, ...content }, ['-', 'control', `${kind} ${JSON.stringify(content)}`]);
+    this.#line({ kind: 'control', control: kind, ...content }, [
+      '-',
+      'control',
+      `${kind} ${JSON.stringify(content)}`,
+    ]);
   }
 
   #operation(operation: Operation, epochNumber: number, lsn: number): void {
@@ -88,13 +125,24 @@ export class LogPrinter {
         break;
       case 'epoch-begin': {
         const { begin, epoch, parent, parentEnd } = operation;
-        const origin = parent === null ? 'no parent' : `continues epoch ${parent.number} (${parent.id}) after LSN ${parentEnd.lsn}`;
-        this.#line({ ...head, ...operation }, [position, operation.kind, `${begin}: epoch ${epoch.number} (${epoch.id}), ${origin}`]);
+        const origin =
+          parent === null
+            ? 'no parent'
+            : `continues epoch ${parent.number} (${parent.id}) after LSN ${parentEnd.lsn}`;
+        this.#line({ ...head, ...operation }, [
+          position,
+          operation.kind,
+          `${begin}: epoch ${epoch.number} (${epoch.id}), ${origin}`,
+        ]);
         break;
       }
       case 'epoch-end': {
         const { targetNodeId, nextEpoch } = operation;
-        this.#line({ ...head, ...operation }, [position, operation.kind, `handed over to node ${targetNodeId}, for epoch ${nextEpoch.number} (${nextEpoch.id})`]);
+        this.#line({ ...head, ...operation }, [
+          position,
+          operation.kind,
+          `handed over to node ${targetNodeId}, for epoch ${nextEpoch.number} (${nextEpoch.id})`,
+        ]);
         break;
       }
       default:
@@ -116,7 +164,9 @@ export class LogPrinter {
   }
 
   #line(document: Readonly<Record<string, unknown>>, columns: readonly string[]): void {
-    this.#terminal.write(this.#options.asJson ? `${JSON.stringify(document)}\n` : `${columns.map(printable).join('\t')}\n`);
+    this.#terminal.write(
+      this.#options.asJson ? `${JSON.stringify(document)}\n` : `${columns.map(printable).join('\t')}\n`,
+    );
   }
 }
 

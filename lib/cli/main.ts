@@ -34,27 +34,35 @@ void run();
 
 async function run(): Promise<void> {
   try {
-    if (process.argv.length === 2 && context.terminal.isInteractive) return await (await import('./overview.ts')).showOverview(context);
-    const program = await createProgram(context, {
-      useClientFiles: ({ tokenFile, caFile }) => {
-        clientToken.useFile(tokenFile);
-        clientTls.useCaFile(caFile);
+    if (process.argv.length === 2 && context.terminal.isInteractive) {
+      return await (await import('./overview.ts')).showOverview(context);
+    }
+    const program = await createProgram(
+      context,
+      {
+        useClientFiles: ({ tokenFile, caFile }) => {
+          clientToken.useFile(tokenFile);
+          clientTls.useCaFile(caFile);
+        },
+        start: async (input) => {
+          // Half of the program, and most of its start-up time, which the other commands do without.
+          const { startServedNode } = await import('./start-served-node.ts');
+          // SQLite makes its files with the process's mask: data is for nobody else.
+          process.umask(0o077);
+          return startServedNode(input);
+        },
+        cluster: {
+          self: [process.execPath, ...process.execArgv, import.meta.filename],
+          // An upgrade of an installed package deletes its directory.
+          defaultDataDirectory: IS_CHECKOUT
+            ? resolve(PROJECT_DIRECTORY, 'data')
+            : userDataDirectory(process.env),
+          workingDirectory: process.cwd(),
+        },
+        results: process.stdout,
       },
-      start: async (input) => {
-        // Half of the program, and most of its start-up time, which the other commands do without.
-        const { startServedNode } = await import('./start-served-node.ts');
-        // SQLite makes its files with the process's mask: data is for nobody else.
-        process.umask(0o077);
-        return startServedNode(input);
-      },
-      cluster: {
-        self: [process.execPath, ...process.execArgv, import.meta.filename],
-        // An upgrade of an installed package deletes its directory.
-        defaultDataDirectory: IS_CHECKOUT ? resolve(PROJECT_DIRECTORY, 'data') : userDataDirectory(process.env),
-        workingDirectory: process.cwd(),
-      },
-      results: process.stdout,
-    }, process.argv[2]);
+      process.argv[2],
+    );
     await program.parseAsync(process.argv);
   } catch (error) {
     report(error);
@@ -67,7 +75,12 @@ async function run(): Promise<void> {
 
 function createContext(): CommandContext {
   const environment = createRealEnvironment({ tls: () => clientTls.read() });
-  const terminal = new Terminal({ stdout: process.stdout, stderr: process.stderr, environment: process.env, clock: environment.clock });
+  const terminal = new Terminal({
+    stdout: process.stdout,
+    stderr: process.stderr,
+    environment: process.env,
+    clock: environment.clock,
+  });
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     // `shiplog status | head -1`: whoever read the results has seen enough.
     if (error.code === 'EPIPE') return;
@@ -95,11 +108,15 @@ function createContext(): CommandContext {
     },
     exitNow: (reason) => endNow(codeOf(reason)),
     takeSignals: () => takeStopSignals(process, environment.clock),
-    takeNodeSignals: (onReload) => takeNodeSignals(process, { clock: environment.clock, onReload, isTerminal: isatty }),
+    takeNodeSignals: (onReload) =>
+      takeNodeSignals(process, { clock: environment.clock, onReload, isTerminal: isatty }),
   };
 }
 
-/** Ends a process that has nothing left to do but wait for a name server that does not answer, or for SQLite to copy a table: neither can be called off. */
+/**
+ * Ends a process that has nothing left to do but wait for a name server that does not answer, or for SQLite
+ * to copy a table: neither can be called off.
+ */
 function endSoon(): void {
   const timer = setTimeout(() => {
     if (process.stdout.writableLength + process.stderr.writableLength > 0) endSoon();
@@ -109,13 +126,15 @@ function endSoon(): void {
 }
 
 /**
- * Not `process.exit()`: that waits for calls of the system which are under way in libuv's threads, for ever where a disk hangs. A
- * process that becomes another program waits for none of its threads, and keeps its pid, for which a service manager looks. The shell is
- * there: it has started this one.
+ * Not `process.exit()`: that waits for calls of the system which are under way in libuv's threads, for ever
+ * where a disk hangs. A process that becomes another program waits for none of its threads, and keeps its
+ * pid, for which a service manager looks. The shell is there: it has started this one.
  */
 function endNow(code: number): never {
   // As at any end of Node's: whoever writes to the same pipes next expects them as they were.
-  for (const stream of [process.stdout, process.stderr]) (stream as { _handle?: { setBlocking?: (isBlocking: boolean) => void } })._handle?.setBlocking?.(true);
+  for (const stream of [process.stdout, process.stderr]) {
+    (stream as { _handle?: { setBlocking?: (isBlocking: boolean) => void } })._handle?.setBlocking?.(true);
+  }
   return process.execve!('/bin/sh', ['sh', '-c', `exit ${code}`], {});
 }
 
@@ -124,7 +143,9 @@ function standardInput(): Readable {
   if (!fstatSync(0).isDirectory()) return process.stdin;
   return new Readable({
     read() {
-      this.destroy(new ShiplogError('bad-request', 'standard input is a directory, expected a file or a pipe'));
+      this.destroy(
+        new ShiplogError('bad-request', 'standard input is a directory, expected a file or a pipe'),
+      );
     },
   });
 }
@@ -141,8 +162,21 @@ function report(error: unknown): void {
   }
   context.terminal.fail(messageOf(error));
   // Over HTTPS the message says what is wrong with the connection.
-  if (error instanceof TransportError && !error.message.includes('https://')) context.terminal.note(`Is a node running there? ${isNodeNamed ? 'The URL of one with a certificate begins with https://.' : `\`${COMMANDS.startCluster}\` starts a local cluster; --url or SHIPLOG_URL names another node.`}`);
-  if (isShiplogError(error, 'token-required')) context.terminal.note('--token-file or SHIPLOG_TOKEN_FILE names the file with an access token.');
-  if (isShiplogError(error, 'certificate-required')) context.terminal.note('SHIPLOG_CERT_FILE and SHIPLOG_KEY_FILE name the certificate to show, and its key.');
+  if (error instanceof TransportError && !error.message.includes('https://')) {
+    context.terminal.note(
+      'Is a node running there? ' +
+        (isNodeNamed
+          ? 'The URL of one with a certificate begins with https://.'
+          : `\`${COMMANDS.startCluster}\` starts a local cluster; --url or SHIPLOG_URL names another node.`),
+    );
+  }
+  if (isShiplogError(error, 'token-required')) {
+    context.terminal.note('--token-file or SHIPLOG_TOKEN_FILE names the file with an access token.');
+  }
+  if (isShiplogError(error, 'certificate-required')) {
+    context.terminal.note(
+      'SHIPLOG_CERT_FILE and SHIPLOG_KEY_FILE name the certificate to show, and its key.',
+    );
+  }
   process.exitCode = exitCodeOf(error);
 }

@@ -7,9 +7,19 @@ export interface ClientFiles {
 }
 
 /** `flags` by their names; those without a value are left out. */
-export function commandLine(words: readonly string[], flags: Readonly<Record<string, string | number | undefined>>): string {
-  const all = [...words, ...Object.entries(flags).flatMap(([name, value]) => (value === undefined ? [] : [`--${name}`, String(value)]))];
-  return all.map((word) => (/^[\w./:@%+=-]+$/.test(word) ? word : `'${word.replaceAll('\'', '\'\\\'\'')}'`)).join(' ');
+export function commandLine(
+  words: readonly string[],
+  flags: Readonly<Record<string, string | number | undefined>>,
+): string {
+  const all = [
+    ...words,
+    ...Object.entries(flags).flatMap(([name, value]) =>
+      value === undefined ? [] : [`--${name}`, String(value)],
+    ),
+  ];
+  return all
+    .map((word) => (/^[\w./:@%+=-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`))
+    .join(' ');
 }
 
 export function flagsOf({ tokenFile, caFile }: ClientFiles): Readonly<Record<string, string | undefined>> {

@@ -1,5 +1,6 @@
 /**
- * What the signals of administrators and of the system mean to a node. By default most of them would end it without a word in its log.
+ * What the signals of administrators and of the system mean to a node. By default most of them would end it
+ * without a word in its log.
  *
  *   SIGINT SIGTERM SIGQUIT SIGPWR    stop
  *   SIGHUP                           read the configuration again; stop where it says that the node's terminal was closed
@@ -26,13 +27,20 @@ const STOPPING: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGQUIT', 'SI
 const IGNORED: readonly NodeJS.Signals[] = ['SIGUSR1', 'SIGUSR2'];
 const KILLING: readonly NodeJS.Signals[] = ['SIGALRM', 'SIGVTALRM', 'SIGXCPU', 'SIGIO', 'SIGSTKFLT'];
 
-export function takeNodeSignals(process: Pick<EventEmitter, 'on'>, { clock, onReload, isTerminal }: NodeSignalsOptions): NodeSignals {
+export function takeNodeSignals(
+  process: Pick<EventEmitter, 'on'>,
+  { clock, onReload, isTerminal }: NodeSignalsOptions,
+): NodeSignals {
   const wish = new StopWish(clock);
   const killed = Promise.withResolvers<Error>();
   const terminals = [0, 1, 2].filter(isTerminal);
   for (const name of STOPPING) process.on(name, () => wish.take(name));
   for (const name of IGNORED) process.on(name, () => {});
-  for (const name of KILLING) process.on(name, () => killed.resolve(new Error(`another process or a limit of the system ended the node with ${name}`)));
+  for (const name of KILLING) {
+    process.on(name, () =>
+      killed.resolve(new Error(`another process or a limit of the system ended the node with ${name}`)),
+    );
+  }
   process.on('SIGHUP', () => {
     if (terminals.every(isTerminal)) onReload();
     else wish.take('SIGHUP');

@@ -2,26 +2,36 @@ import { stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { type CommandContext, endWithout } from './command-context.ts';
 
-/** A process that does not live here may live on another machine, or in another container, and write to the same disk. */
+/**
+ * A process that does not live here may live on another machine, or in another container, and write to the
+ * same disk.
+ */
 const UNTOUCHED_MS = 60_000;
 
 /**
- * `FILE.PID.part`: where a command makes `file` until it is whole. A signal leaves nothing of it. What processes have left that were killed
- * is removed now.
+ * `FILE.PID.part`: where a command makes `file` until it is whole. A signal leaves nothing of it. What
+ * processes have left that were killed is removed now.
  */
 export async function beginPartFile(context: CommandContext, file: string): Promise<string> {
   const { disk } = context.environment;
   // Whoever may not look into a directory, or remove what is another's, may still write there.
-  for (const path of await abandonedPartsOf(context, file).catch(() => [])) await disk.remove(path).catch(() => {});
+  for (const path of await abandonedPartsOf(context, file).catch(() => [])) {
+    await disk.remove(path).catch(() => {});
+  }
   const path = `${file}.${context.pid}.part`;
   endWithout(context, path);
   return path;
 }
 
-async function abandonedPartsOf({ environment: { disk, clock } }: CommandContext, file: string): Promise<readonly string[]> {
+async function abandonedPartsOf(
+  { environment: { disk, clock } }: CommandContext,
+  file: string,
+): Promise<readonly string[]> {
   const abandoned: string[] = [];
   for (const name of await disk.list(dirname(file))) {
-    const [, pid] = (name.startsWith(`${basename(file)}.`) && /^\.(\d+)\.part$/.exec(name.slice(basename(file).length))) || [];
+    const [, pid] =
+      (name.startsWith(`${basename(file)}.`) && /^\.(\d+)\.part$/.exec(name.slice(basename(file).length))) ||
+      [];
     if (pid === undefined || isAlive(Number(pid))) continue;
     const path = join(dirname(file), name);
     if ((await stat(path)).mtimeMs < clock.wallMs() - UNTOUCHED_MS) abandoned.push(path);

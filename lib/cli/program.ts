@@ -7,7 +7,9 @@ import { EXIT_CODES, type ExitReason } from './exit-codes.ts';
 import type { ServeOptions } from './serve-node.ts';
 
 export interface ProgramOptions {
-  /** Called before a command runs, with what the command line says of the files that a client shows or trusts. */
+  /**
+   * Called before a command runs, with what the command line says of the files that a client shows or trusts.
+   */
   readonly useClientFiles: (files: { readonly tokenFile?: string; readonly caFile?: string }) => void;
   /** Brings up a node and its listener. */
   readonly start: ServeOptions['start'];
@@ -18,9 +20,14 @@ export interface ProgramOptions {
 
 /**
  * Where they touch the process, they do it by `context` and `options`.
- * @param wanted the first word of the command line. Where it names a command, no other is loaded: that is most of the time that a short one takes.
+ * @param wanted the first word of the command line. Where it names a command, no other is loaded: that is
+ * most of the time that a short one takes.
  */
-export async function createProgram(context: CommandContext, options: ProgramOptions, wanted?: string): Promise<Command> {
+export async function createProgram(
+  context: CommandContext,
+  options: ProgramOptions,
+  wanted?: string,
+): Promise<Command> {
   const program = new Command('shiplog')
     .description('A replicated key-value store over HTTP.')
     .version(context.version)
@@ -38,7 +45,8 @@ export async function createProgram(context: CommandContext, options: ProgramOpt
   const groups: Readonly<Record<string, Readonly<Record<string, () => Promise<void>>>>> = {
     'Nodes:': {
       serve: async () => (await import('./serve.ts')).addServeCommand(program, context, options.start),
-      cluster: async () => (await import('./cluster.ts')).addClusterCommand(program, context, options.cluster),
+      cluster: async () =>
+        (await import('./cluster.ts')).addClusterCommand(program, context, options.cluster),
       config: async () => (await import('./config.ts')).addConfigCommand(program, context),
       token: async () => (await import('./token.ts')).addTokenCommand(program, context),
       completion: async () => (await import('./completion.ts')).addCompletionCommand(program, context),
@@ -68,7 +76,10 @@ export async function createProgram(context: CommandContext, options: ProgramOpt
     },
   };
   // That one tells of all others.
-  const isKnown = wanted !== undefined && wanted !== 'completion' && Object.values(groups).some((commands) => Object.hasOwn(commands, wanted));
+  const isKnown =
+    wanted !== undefined &&
+    wanted !== 'completion' &&
+    Object.values(groups).some((commands) => Object.hasOwn(commands, wanted));
   for (const [heading, commands] of Object.entries(groups)) {
     program.commandsGroup(heading);
     for (const [name, add] of Object.entries(commands)) if (!isKnown || name === wanted) await add();
@@ -78,5 +89,8 @@ export async function createProgram(context: CommandContext, options: ProgramOpt
 
 function exitCodeTable(): string {
   const reasons = Object.keys(EXIT_CODES) as ExitReason[];
-  return ['Exit codes:', ...reasons.map((reason) => `  ${String(EXIT_CODES[reason].code).padEnd(4)}${EXIT_CODES[reason].meaning}`)].join('\n');
+  return [
+    'Exit codes:',
+    ...reasons.map((reason) => `  ${String(EXIT_CODES[reason].code).padEnd(4)}${EXIT_CODES[reason].meaning}`),
+  ].join('\n');
 }

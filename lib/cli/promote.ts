@@ -7,10 +7,25 @@ import { type Command, InvalidArgumentError } from 'commander';
 import { counted } from '../base/counted.ts';
 import { COMMANDS } from '../base/installation.ts';
 import { epochTagOf } from '../base/position.ts';
-import type { PlannedMember, PromoteEvent, PromoteOptions, PromotionKind, PromotionOutcome, PromotionPlan, PromotionRefusal } from '../base/promotion-document.ts';
+import type {
+  PlannedMember,
+  PromoteEvent,
+  PromoteOptions,
+  PromotionKind,
+  PromotionOutcome,
+  PromotionPlan,
+  PromotionRefusal,
+} from '../base/promotion-document.ts';
 import { TransportError } from '../env/transport.ts';
 import { printable } from '../observe/printable.ts';
-import { CA_OPTION, type CommandContext, TOKEN_OPTION, clientOf, defaultUrl, parseUrl } from './command-context.ts';
+import {
+  CA_OPTION,
+  type CommandContext,
+  TOKEN_OPTION,
+  clientOf,
+  defaultUrl,
+  parseUrl,
+} from './command-context.ts';
 import { type ClientFiles, commandLine, flagsOf } from './next-command.ts';
 import { canAsk, isConfirmed } from './question.ts';
 import { findPrimaryWithProgress } from './slow-nodes.ts';
@@ -32,17 +47,31 @@ export function addPromoteCommand(program: Command, context: CommandContext): vo
   promote
     .summary('make a replica the primary')
     .description(
-      'Makes a replica the primary. If the primary answers, this is a switchover, which loses nothing. Otherwise it is a failover, which is ' +
-        'refused if another node holds newer writes. Shows the plan and asks before it changes anything. To finish an interrupted promotion, run it again.',
+      'Makes a replica the primary. If the primary answers, this is a switchover, ' +
+        'which loses nothing. Otherwise it is a failover, which is ' +
+        'refused if another node holds newer writes. ' +
+        'Shows the plan and asks before it changes anything. To finish an interrupted promotion, ' +
+        'run it again.',
     )
-    .argument('[url]', 'the replica to promote (default: the only one, if the cluster has just one)', parseUrl)
+    .argument(
+      '[url]',
+      'the replica to promote (default: the only one, if the cluster has just one)',
+      parseUrl,
+    )
     .option('--yes', 'go on without asking, e.g. from cron')
     .option('--dry-run', 'show the plan and change nothing')
     .option('--force', 'promote even if the failover is refused, and lose at most what --accept-loss allows')
-    .option('--accept-loss <operations>', 'number of operations that may be lost, or "unknown" if they can not be counted', parseAcceptLoss)
+    .option(
+      '--accept-loss <operations>',
+      'number of operations that may be lost, or "unknown" if they can not be counted',
+      parseAcceptLoss,
+    )
     .option(...TOKEN_OPTION)
     .option(...CA_OPTION)
-    .option('--json', 'print what happens as JSON, a line each: plan, step, and at the end promoted or refused')
+    .option(
+      '--json',
+      'print what happens as JSON, a line each: plan, step, and at the end promoted or refused',
+    )
     .addHelpText(
       'after',
       `
@@ -56,14 +85,22 @@ Exit code 7: refused, also by a dry run; the message says why, and what to do ne
 Exit code 6: the node did not say how the promotion ended; run the command again. Exit code 1: you said no.`,
     )
     .action(async (url: string | undefined, flags: PromoteFlags) => {
-      if (flags.acceptLoss !== undefined && flags.force !== true) promote.error('error: --accept-loss goes with --force');
-      if (flags.yes !== true && flags.dryRun !== true && !canAsk(context)) {
-        promote.error('error: there is no terminal to ask at: add --yes to go on without being asked, or --dry-run to see the plan');
+      if (flags.acceptLoss !== undefined && flags.force !== true) {
+        promote.error('error: --accept-loss goes with --force');
       }
-      const choice: Choice = url === undefined ? await onlyReplica(context, flags) : { url, isSwitchover: false };
+      if (flags.yes !== true && flags.dryRun !== true && !canAsk(context)) {
+        promote.error(
+          'error: there is no terminal to ask at: add --yes to go on without being asked, ' +
+            'or --dry-run to see the plan',
+        );
+      }
+      const choice: Choice =
+        url === undefined ? await onlyReplica(context, flags) : { url, isSwitchover: false };
       if ('reason' in choice) promote.error(`error: ${choice.reason}`);
       // The second run of such a line would switch back.
-      if (url === undefined && choice.isSwitchover && flags.yes === true) promote.error(`error: with --yes, name the node: ${commandFor(choice.url)} --yes`);
+      if (url === undefined && choice.isSwitchover && flags.yes === true) {
+        promote.error(`error: with --yes, name the node: ${commandFor(choice.url)} --yes`);
+      }
       await new PromotionRun(context, choice.url, flags).run();
     });
 }
@@ -91,11 +128,22 @@ async function onlyReplica(context: CommandContext, flags: PromoteFlags): Promis
   });
   const { primary, answers } = found;
   // Where there is no primary, a member that is silent may be it.
-  const replicas = primary === undefined ? answers.filter((status) => status.role === 'replica') : found.start.members.filter(({ nodeId }) => nodeId !== primary.status.nodeId);
+  const replicas =
+    primary === undefined
+      ? answers.filter((status) => status.role === 'replica')
+      : found.start.members.filter(({ nodeId }) => nodeId !== primary.status.nodeId);
   const only = replicas[0];
-  if (replicas.length === 1 && only !== undefined) return { url: only.url, isSwitchover: primary !== undefined };
-  if (only === undefined) return { reason: `${defaultUrl(context)} knows no replica: name the node to promote` };
-  return { reason: `there are ${replicas.length} replicas, name one of them: ${replicas.map(({ name, url }) => printable(`${url} (${name})`)).join(', ')}` };
+  if (replicas.length === 1 && only !== undefined) {
+    return { url: only.url, isSwitchover: primary !== undefined };
+  }
+  if (only === undefined) {
+    return { reason: `${defaultUrl(context)} knows no replica: name the node to promote` };
+  }
+  return {
+    reason:
+      `there are ${replicas.length} replicas, name one of them: ` +
+      replicas.map(({ name, url }) => printable(`${url} (${name})`)).join(', '),
+  };
 }
 
 class PromotionRun {
@@ -141,7 +189,10 @@ class PromotionRun {
     const leave = new AbortController();
     void this.#context.takeSignals().stop.then((signal) => leave.abort(new Error(`left by ${signal}`)));
     try {
-      for await (const event of clientOf(this.#context, this.#url).promote(this.#request(false, agreed), leave.signal)) {
+      for await (const event of clientOf(this.#context, this.#url).promote(
+        this.#request(false, agreed),
+        leave.signal,
+      )) {
         if (event.type === 'refused') this.#refused(event);
         else this.#view.show(event, agreed);
       }
@@ -152,7 +203,12 @@ class PromotionRun {
 
   /** Without a question nobody has agreed to one kind: any will do. */
   #request(isDryRun: boolean, agreed: PromotionPlan | undefined): PromoteOptions {
-    return { force: this.#flags.force === true, acceptLoss: this.#flags.acceptLoss ?? null, isDryRun, expectKind: agreed?.kind };
+    return {
+      force: this.#flags.force === true,
+      acceptLoss: this.#flags.acceptLoss ?? null,
+      isDryRun,
+      expectKind: agreed?.kind,
+    };
   }
 
   #refused(refusal: PromotionRefusal): void {
@@ -218,7 +274,9 @@ class TableView implements PromotionView {
         this.#plan = event.plan;
         // Shown already, unless things have changed while somebody thought it over.
         if (agreed !== undefined && isSamePlan(event.plan, agreed)) return;
-        if (agreed !== undefined) this.#context.terminal.warn('things have changed since the plan was shown:');
+        if (agreed !== undefined) {
+          this.#context.terminal.warn('things have changed since the plan was shown:');
+        }
         this.#showPlan(event.plan);
         return;
       case 'step':
@@ -237,11 +295,18 @@ class TableView implements PromotionView {
     terminal.fail(`refused: ${message}`);
     if (betterUrl !== null) terminal.note(`The better node: ${printable(betterUrl)}`);
     // The node knows the command, but not how it is reached from here.
-    if (command !== null) terminal.note(`To go on, run: ${terminal.colors.cyan(printable(commandLine(command.split(' '), flagsOf(this.#files))))}`);
+    if (command !== null) {
+      terminal.note(
+        'To go on, run: ' +
+          terminal.colors.cyan(printable(commandLine(command.split(' '), flagsOf(this.#files)))),
+      );
+    }
   }
 
   sayDryRun(plan: PromotionPlan): void {
-    this.#context.terminal.success(plan.kind === 'none' ? 'nothing to do' : 'this would be tried; nothing was changed');
+    this.#context.terminal.success(
+      plan.kind === 'none' ? 'nothing to do' : 'this would be tried; nothing was changed',
+    );
   }
 
   end(): void {
@@ -282,19 +347,33 @@ class TableView implements PromotionView {
   #showOutcome({ kind, epoch, position, url, nodeId, lost, warnings }: PromotionOutcome): void {
     const { terminal } = this.#context;
     const name = this.#plan?.members.find((member) => member.nodeId === nodeId)?.name ?? nodeId;
-    for (const warning of warnings) if (this.#plan?.warnings.includes(warning) !== true) terminal.warn(`note: ${warning}`);
+    for (const warning of warnings) {
+      if (this.#plan?.warnings.includes(warning) !== true) terminal.warn(`note: ${warning}`);
+    }
     if (lost !== null) {
-      terminal.warn(`given up: ${counted(lost.operations, 'operation')}, those after ${lost.afterPosition} through ${lost.throughPosition}; a node that holds them and comes back sets them aside in a salvage file`);
+      terminal.warn(
+        `given up: ${counted(lost.operations, 'operation')}, ` +
+          `those after ${lost.afterPosition} through ${lost.throughPosition}; ` +
+          'a node that holds them and comes back sets them aside in a salvage file',
+      );
     } else if (kind === 'forced') {
       terminal.note('No operation is known to be given up.');
     }
     const epochText = `epoch ${epoch.number}.${epochTagOf(epoch.id)}, from ${position} on`;
-    terminal.success(kind === 'none' ? `${name} (${url}) is the primary already: ${epochText}` : `${name} (${url}) is the primary now: ${epochText}`);
+    terminal.success(
+      kind === 'none'
+        ? `${name} (${url}) is the primary already: ${epochText}`
+        : `${name} (${url}) is the primary now: ${epochText}`,
+    );
   }
 }
 
 function isSamePlan(one: PromotionPlan, other: PromotionPlan): boolean {
-  return one.kind === other.kind && one.primary?.nodeId === other.primary?.nodeId && one.warnings.join('\n') === other.warnings.join('\n');
+  return (
+    one.kind === other.kind &&
+    one.primary?.nodeId === other.primary?.nodeId &&
+    one.warnings.join('\n') === other.warnings.join('\n')
+  );
 }
 
 function headlineOf({ kind, target, primary }: PromotionPlan): string {
@@ -303,8 +382,13 @@ function headlineOf({ kind, target, primary }: PromotionPlan): string {
     case 'switchover':
       return `Switchover to ${target.name} (${target.url}): ${from} and answers. Nothing will be lost.`;
     case 'failover':
-      if (primary?.nodeId === target.nodeId) return `Failover to ${target.name} (${target.url}): it is itself the last known primary.`;
-      return `Failover to ${target.name} (${target.url}): ${primary === null ? from : `${from}, which can't hand over`}.`;
+      if (primary?.nodeId === target.nodeId) {
+        return `Failover to ${target.name} (${target.url}): it is itself the last known primary.`;
+      }
+      return (
+        `Failover to ${target.name} (${target.url}): ` +
+        `${primary === null ? from : `${from}, which can't hand over`}.`
+      );
     case 'forced':
       return `Forced failover to ${target.name} (${target.url}): ${from}.`;
     case 'none':

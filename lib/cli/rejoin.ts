@@ -5,7 +5,14 @@ import type { StatusDocument } from '../client/status-document.ts';
 import { sleep } from '../env/clock.ts';
 import { SALVAGE_DIRECTORY } from '../failover/salvage-file.ts';
 import { printable } from '../observe/printable.ts';
-import { CA_OPTION, type CommandContext, JSON_OPTION, TOKEN_OPTION, clientOf, parseUrl } from './command-context.ts';
+import {
+  CA_OPTION,
+  type CommandContext,
+  JSON_OPTION,
+  TOKEN_OPTION,
+  clientOf,
+  parseUrl,
+} from './command-context.ts';
 import { canAsk, isConfirmed } from './question.ts';
 
 /** Many operations take longer: then the status tells. */
@@ -17,8 +24,10 @@ export function addRejoinCommand(program: Command, context: CommandContext): voi
   rejoin
     .summary('make a diverged node follow again')
     .description(
-      'A replica that holds operations which the primary lacks stops following, and waits for this command. The command shows why, asks you, and ' +
-        'makes the node save those operations in a salvage file and follow again. A former primary does the same by itself. A replica whose ' +
+      'A replica that holds operations which the primary lacks stops following, ' +
+        'and waits for this command. The command shows why, asks you, and ' +
+        'makes the node save those operations in a salvage file and follow again. ' +
+        'A former primary does the same by itself. A replica whose ' +
         "table is damaged replaces its data with the primary's, and keeps the old data beside it.",
     )
     .argument('<url>', 'the node that has diverged, or whose table is damaged', parseUrl)
@@ -35,15 +44,29 @@ Examples:
     )
     .action(async (url: string, options: { yes?: boolean; json?: boolean }) => {
       const { terminal } = context;
-      if (options.yes !== true && !canAsk(context)) rejoin.error('error: there is no terminal to ask at: add --yes to go on without being asked');
+      if (options.yes !== true && !canAsk(context)) {
+        rejoin.error('error: there is no terminal to ask at: add --yes to go on without being asked');
+      }
       const client = clientOf(context, url);
       const before = await client.status();
       const { name, state, fence, table } = before;
       const isDamaged = fence === null && table.verdict === 'damaged';
-      if (fence === null && !isDamaged) throw new ShiplogError('bad-request', `${name} (${url}) needs no rejoin: it is ${state}`);
-      if (fence?.isForeign === true) throw new ShiplogError('bad-request', `${name} (${url}) has nothing to set aside: ${fence.reason}`);
-      terminal.note(printable(fence === null ? `the table of ${name} is damaged since ${table.position}: ${table.reason}` : `${name} is ${state}: ${fence.reason}`));
-      const question = isDamaged ? `Replace the data of ${name} by the primary's, and keep the old one beside it?` : `Set these operations aside in a salvage file of ${name}, and have it follow the primary?`;
+      if (fence === null && !isDamaged) {
+        throw new ShiplogError('bad-request', `${name} (${url}) needs no rejoin: it is ${state}`);
+      }
+      if (fence?.isForeign === true) {
+        throw new ShiplogError('bad-request', `${name} (${url}) has nothing to set aside: ${fence.reason}`);
+      }
+      terminal.note(
+        printable(
+          fence === null
+            ? `the table of ${name} is damaged since ${table.position}: ${table.reason}`
+            : `${name} is ${state}: ${fence.reason}`,
+        ),
+      );
+      const question = isDamaged
+        ? `Replace the data of ${name} by the primary's, and keep the old one beside it?`
+        : `Set these operations aside in a salvage file of ${name}, and have it follow the primary?`;
       if (options.yes !== true && !(await isConfirmed(context, question))) {
         terminal.note('nothing was changed');
         context.exitWith('failed');
@@ -51,13 +74,26 @@ Examples:
       }
       await client.rejoin();
       const file = isDamaged ? undefined : await untilSetAside(context, client, before);
-      if (options.json === true) terminal.json({ node: name, url, ...(file !== undefined && { salvageFile: file }) });
-      else terminal.success(`${name} ${isDamaged ? 'fetches a snapshot' : `sets them aside${file === undefined ? '' : ` in ${printable(file)}`}`} and follows; \`shiplog status ${url}\` shows how far it is`);
+      if (options.json === true) {
+        terminal.json({ node: name, url, ...(file !== undefined && { salvageFile: file }) });
+      } else {
+        terminal.success(
+          `${name} ${isDamaged ? 'fetches a snapshot' : `sets them aside${file === undefined ? '' : ` in ${printable(file)}`}`} ` +
+            `and follows; \`shiplog status ${url}\` shows how far it is`,
+        );
+      }
     });
 }
 
-/** @returns the path of the file on the node's machine; undefined where there is none yet, or nothing had to be set aside. */
-async function untilSetAside({ environment: { clock } }: CommandContext, client: ShiplogClient, before: StatusDocument): Promise<string | undefined> {
+/**
+ * @returns the path of the file on the node's machine; undefined where there is none yet, or nothing had to
+ * be set aside.
+ */
+async function untilSetAside(
+  { environment: { clock } }: CommandContext,
+  client: ShiplogClient,
+  before: StatusDocument,
+): Promise<string | undefined> {
   const endMs = clock.monotonicMs() + SET_ASIDE_MS_MAX;
   for (;;) {
     const { salvage, fence, dataDirectory } = await client.status();

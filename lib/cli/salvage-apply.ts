@@ -72,7 +72,12 @@ function isChosen(judged: JudgedWrite, { absent, overwrite }: ApplyRules): boole
 }
 
 /** Stops, with a whole account, at the first failure that others would share, and at the first signal. */
-export async function carryOutApply(context: CommandContext, comparison: SalvageComparison, plan: ApplyPlan, rules: ApplyRules): Promise<ApplyAccount> {
+export async function carryOutApply(
+  context: CommandContext,
+  comparison: SalvageComparison,
+  plan: ApplyPlan,
+  rules: ApplyRules,
+): Promise<ApplyAccount> {
   const { stop, stopNow } = context.takeSignals();
   let stoppedBy: unknown;
   void stop.then((signal) => {
@@ -86,7 +91,9 @@ export async function carryOutApply(context: CommandContext, comparison: Salvage
   const unknown: string[] = [];
   for await (const portion of comparison.portions('writing')) {
     const chosen = portion.filter((write) => plan.chosen.has(write.key));
-    const outcomes = await Promise.all(chosen.map((write) => writeBack(comparison, write, plan.chosen.get(write.key)!, rules.ack)));
+    const outcomes = await Promise.all(
+      chosen.map((write) => writeBack(comparison, write, plan.chosen.get(write.key)!, rules.ack)),
+    );
     for (const [index, outcome] of outcomes.entries()) {
       const { key } = chosen[index]!;
       if (outcome.kind !== 'refused') tried += 1;
@@ -111,15 +118,31 @@ export async function carryOutApply(context: CommandContext, comparison: Salvage
     }
     if (stoppedBy !== undefined) break;
   }
-  return { ...untouched(comparison, plan, rules), applied, inPlace, supersededMeanwhile, unknown, notTried: plan.chosen.size - tried, stoppedBy };
+  return {
+    ...untouched(comparison, plan, rules),
+    applied,
+    inPlace,
+    supersededMeanwhile,
+    unknown,
+    notTried: plan.chosen.size - tried,
+    stoppedBy,
+  };
 }
 
 /** The account of a run that has written nothing. */
-export function untouched(comparison: SalvageComparison, { counts, chosen }: ApplyPlan, { absent, overwrite }: ApplyRules): ApplyAccount {
+export function untouched(
+  comparison: SalvageComparison,
+  { counts, chosen }: ApplyPlan,
+  { absent, overwrite }: ApplyRules,
+): ApplyAccount {
   return {
     applied: 0,
     inPlace: counts['in-place'],
-    skipped: { 'still-newest': 0, 'absent': absent ? 0 : counts.absent, 'superseded': overwrite ? 0 : counts.superseded },
+    skipped: {
+      'still-newest': 0,
+      absent: absent ? 0 : counts.absent,
+      superseded: overwrite ? 0 : counts.superseded,
+    },
     leftOut: comparison.leftOutCount,
     supersededMeanwhile: [],
     unknown: [],
@@ -129,19 +152,36 @@ export function untouched(comparison: SalvageComparison, { counts, chosen }: App
 }
 
 /** Nothing of the file is left to decide. */
-export function isDecided({ skipped, leftOut, supersededMeanwhile, unknown, notTried }: ApplyAccount): boolean {
-  return skipped.absent + skipped.superseded + leftOut + supersededMeanwhile.length + unknown.length + notTried === 0;
+export function isDecided({
+  skipped,
+  leftOut,
+  supersededMeanwhile,
+  unknown,
+  notTried,
+}: ApplyAccount): boolean {
+  return (
+    skipped.absent + skipped.superseded + leftOut + supersededMeanwhile.length + unknown.length + notTried ===
+    0
+  );
 }
 
 type WriteOutcome =
   | { readonly kind: 'applied' | 'in-place' | 'superseded' }
   | { readonly kind: 'unknown' | 'refused'; readonly error: unknown };
 
-async function writeBack({ client }: SalvageComparison, write: SalvagedWrite, judgedPosition: string | null, ack: SyncedAck | undefined): Promise<WriteOutcome> {
+async function writeBack(
+  { client }: SalvageComparison,
+  write: SalvagedWrite,
+  judgedPosition: string | null,
+  ack: SyncedAck | undefined,
+): Promise<WriteOutcome> {
   const options = { ifPosition: judgedPosition, ...(ack !== undefined && { ack }) };
   try {
     if (write.kind === 'put') {
-      await client.set(write.key, write.value, { ...options, ...(write.expires !== undefined && { expires: write.expires }) });
+      await client.set(write.key, write.value, {
+        ...options,
+        ...(write.expires !== undefined && { expires: write.expires }),
+      });
       return { kind: 'applied' };
     }
     // A key that is gone needs no delete.
@@ -162,5 +202,8 @@ function mayBeWritten(error: ShiplogError): boolean {
 
 /** In words, for people. */
 export function describeStop(account: ApplyAccount): string {
-  return `stopped before the end: ${messageOf(account.stoppedBy)}; run the command again, it skips what is written already`;
+  return (
+    `stopped before the end: ${messageOf(account.stoppedBy)}; run the command again, ` +
+    'it skips what is written already'
+  );
 }

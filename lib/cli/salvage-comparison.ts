@@ -27,7 +27,13 @@ export class SalvageComparison {
   readonly #lastWrites: LastWrites;
   readonly #keys: ReadonlySet<string> | undefined;
 
-  private constructor(context: CommandContext, reader: SalvageReader, node: { client: ShiplogClient; name: string; isPrimary: boolean }, lastWrites: LastWrites, keys: ReadonlySet<string> | undefined) {
+  private constructor(
+    context: CommandContext,
+    reader: SalvageReader,
+    node: { client: ShiplogClient; name: string; isPrimary: boolean },
+    lastWrites: LastWrites,
+    keys: ReadonlySet<string> | undefined,
+  ) {
     this.#context = context;
     this.reader = reader;
     this.client = node.client;
@@ -38,10 +44,14 @@ export class SalvageComparison {
   }
 
   /**
-   * @throws ShiplogError `data-directory-invalid` where the file is damaged, `other-cluster`, `no-primary`, `not-found` for
-   * a key that the file does not have; TransportError.
+   * @throws ShiplogError `data-directory-invalid` where the file is damaged, `other-cluster`, `no-primary`,
+   * `not-found` for a key that the file does not have; TransportError.
    */
-  static async open(context: CommandContext, file: LocatedSalvage, options: ComparisonOptions): Promise<SalvageComparison> {
+  static async open(
+    context: CommandContext,
+    file: LocatedSalvage,
+    options: ComparisonOptions,
+  ): Promise<SalvageComparison> {
     if (file.state === 'damaged') throw file.error;
     const lastWrites = new LastWrites();
     const bar = context.terminal.progress('reading');
@@ -55,9 +65,20 @@ export class SalvageComparison {
       bar.stop();
     }
     const missing = options.keys?.find((key) => !lastWrites.has(key));
-    if (missing !== undefined) throw new ShiplogError('not-found', `${file.path} has no operation on the key ${JSON.stringify(missing)}`);
+    if (missing !== undefined) {
+      throw new ShiplogError(
+        'not-found',
+        `${file.path} has no operation on the key ${JSON.stringify(missing)}`,
+      );
+    }
     const node = await nodeToAsk(context, reader, options);
-    return new SalvageComparison(context, reader, node, lastWrites, options.keys === undefined ? undefined : new Set(options.keys));
+    return new SalvageComparison(
+      context,
+      reader,
+      node,
+      lastWrites,
+      options.keys === undefined ? undefined : new Set(options.keys),
+    );
   }
 
   /** Keys of the file, each with one operation that counts. */
@@ -72,28 +93,49 @@ export class SalvageComparison {
 
   /** What has become of each key, in the order of the file, in portions. */
   async *judged(): AsyncGenerator<readonly JudgedWrite[], void> {
-    const givenUp = { history: this.reader.history, forkLsn: parsePosition(this.reader.header.forkPosition)!.lsn };
-    for await (const portion of this.portions('comparing')) yield await judgePortion(portion, this.client, givenUp);
+    const givenUp = {
+      history: this.reader.history,
+      forkLsn: parsePosition(this.reader.header.forkPosition)!.lsn,
+    };
+    for await (const portion of this.portions('comparing')) {
+      yield await judgePortion(portion, this.client, givenUp);
+    }
   }
 
   /** The operations that count, in the order of the file. */
   async *portions(label: string): ReturnType<LastWrites['portions']> {
     const bar = this.#context.terminal.progress(label);
     try {
-      yield* this.#lastWrites.portions(this.reader, this.#keys, (doneBytes) => bar.show(doneBytes, this.reader.sizeBytes));
+      yield* this.#lastWrites.portions(this.reader, this.#keys, (doneBytes) =>
+        bar.show(doneBytes, this.reader.sizeBytes),
+      );
     } finally {
       bar.stop();
     }
   }
 }
 
-async function nodeToAsk(context: CommandContext, { path, header }: SalvageReader, { url, needsPrimary }: ComparisonOptions): Promise<{ client: ShiplogClient; name: string; isPrimary: boolean }> {
+async function nodeToAsk(
+  context: CommandContext,
+  { path, header }: SalvageReader,
+  { url, needsPrimary }: ComparisonOptions,
+): Promise<{ client: ShiplogClient; name: string; isPrimary: boolean }> {
   const first = clientOf(context, url);
   const { start, primary } = await findPrimaryWithProgress(context, { url: first.url });
   if (start.clusterId !== header.clusterId) {
-    throw new ShiplogError('other-cluster', `${path} is of cluster ${header.clusterId}, ${start.name} (${first.url}) belongs to ${start.clusterId ?? 'none yet'}: name a node of that cluster with --url`);
+    throw new ShiplogError(
+      'other-cluster',
+      `${path} is of cluster ${header.clusterId}, ` +
+        `${start.name} (${first.url}) belongs to ${start.clusterId ?? 'none yet'}: ` +
+        'name a node of that cluster with --url',
+    );
   }
   if (primary !== undefined) return { client: primary.client, name: primary.status.name, isPrimary: true };
-  if (needsPrimary) throw new ShiplogError('no-primary', `none of the nodes that ${start.name} knows is the primary: promote one first`);
+  if (needsPrimary) {
+    throw new ShiplogError(
+      'no-primary',
+      `none of the nodes that ${start.name} knows is the primary: promote one first`,
+    );
+  }
   return { client: first, name: start.name, isPrimary: false };
 }

@@ -33,9 +33,15 @@ export interface GivenUpHistory {
 }
 
 /** `current`: what the cluster has under the key. */
-export function judgeWrite(write: SalvagedWrite, current: ReadValue | undefined, givenUp: GivenUpHistory): OperationClass {
+export function judgeWrite(
+  write: SalvagedWrite,
+  current: ReadValue | undefined,
+  givenUp: GivenUpHistory,
+): OperationClass {
   if (current === undefined) return write.kind === 'delete' ? 'in-place' : 'absent';
-  if (write.kind === 'put' && current.value === write.value && current.expires === write.expires) return 'in-place';
+  if (write.kind === 'put' && current.value === write.value && current.expires === write.expires) {
+    return 'in-place';
+  }
   return isBeforeFork(current.position, givenUp) ? 'still-newest' : 'superseded';
 }
 
@@ -68,12 +74,22 @@ export class LastWrites {
   }
 
   /** From the file again, in its order, in portions that are small enough to be under way at once. */
-  async *portions(reader: SalvageReader, keys: ReadonlySet<string> | undefined, onProgress: (doneBytes: number) => void): AsyncGenerator<readonly SalvagedWrite[], void> {
+  async *portions(
+    reader: SalvageReader,
+    keys: ReadonlySet<string> | undefined,
+    onProgress: (doneBytes: number) => void,
+  ): AsyncGenerator<readonly SalvagedWrite[], void> {
     let portion: SalvagedWrite[] = [];
     let length = 0;
     for await (const { operation, endOffset } of reader.operations()) {
       onProgress(endOffset);
-      if (!isWrite(operation) || this.#lsns.get(operation.key) !== lsnOf(operation) || keys?.has(operation.key) === false) continue;
+      if (
+        !isWrite(operation) ||
+        this.#lsns.get(operation.key) !== lsnOf(operation) ||
+        keys?.has(operation.key) === false
+      ) {
+        continue;
+      }
       portion.push(operation);
       length += operation.kind === 'put' ? operation.value.length : 0;
       if (portion.length < PORTION_COUNT_MAX && length < PORTION_LENGTH_MAX) continue;
@@ -89,8 +105,15 @@ const PORTION_COUNT_MAX = 16;
 /** Of values; a single one may be longer. */
 const PORTION_LENGTH_MAX = 4 * 1024 * 1024;
 
-/** Asks the cluster about each of them. @throws as `ShiplogClient.get`. */
-export function judgePortion(portion: readonly SalvagedWrite[], client: ShiplogClient, givenUp: GivenUpHistory): Promise<readonly JudgedWrite[]> {
+/**
+ * Asks the cluster about each of them.
+ * @throws as `ShiplogClient.get`.
+ */
+export function judgePortion(
+  portion: readonly SalvagedWrite[],
+  client: ShiplogClient,
+  givenUp: GivenUpHistory,
+): Promise<readonly JudgedWrite[]> {
   return Promise.all(
     portion.map(async (write) => {
       const current = await client.get(write.key);
@@ -100,7 +123,7 @@ export function judgePortion(portion: readonly SalvagedWrite[], client: ShiplogC
 }
 
 export function noCounts(): Record<OperationClass, number> {
-  return { 'still-newest': 0, 'superseded': 0, 'absent': 0, 'in-place': 0 };
+  return { 'still-newest': 0, superseded: 0, absent: 0, 'in-place': 0 };
 }
 
 function isWrite(operation: SalvagedOperation): operation is SalvagedWrite {

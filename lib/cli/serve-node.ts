@@ -66,7 +66,8 @@ export interface ServeOptions {
 export async function serveNode(context: CommandContext, options: ServeOptions): Promise<void> {
   const { environment, terminal } = context;
   const { values: config, passedOver } = await loadConfig(environment.disk, options.input);
-  const tokens = config.tokenFile === undefined ? undefined : await readTokens(environment.disk, config.tokenFile);
+  const tokens =
+    config.tokenFile === undefined ? undefined : await readTokens(environment.disk, config.tokenFile);
   const tls = await readTls(environment.disk, config);
   context.useTls(tls);
   const name = config.name ?? `${options.hostName}-${config.port}`;
@@ -91,7 +92,15 @@ export async function serveNode(context: CommandContext, options: ServeOptions):
   let failedWith: number | undefined;
 
   try {
-    const starting = options.start({ config, tokens, tls, name, version: context.version, environment, logger });
+    const starting = options.start({
+      config,
+      tokens,
+      tls,
+      name,
+      version: context.version,
+      environment,
+      logger,
+    });
     const started = await Promise.race([starting, stopWish]);
     if (typeof started === 'string') {
       logger.info('stopped while starting', { because: started });
@@ -103,7 +112,8 @@ export async function serveNode(context: CommandContext, options: ServeOptions):
         ...watchTokenFile(config, tokens, context, logger, node),
         watchTlsFiles(config, tls, context, logger, node),
       ];
-      // Not waited for, here and at the end: while systemd does not read, the node hears of a stop all the same.
+      // Not waited for, here and at the end: while systemd does not read, the node hears of a stop all the
+      // same.
       void systemd.ready(`${node.role} at ${node.url}`, () => started.proveAlive());
       terminal.write(`${name} listens at ${node.url}\n`);
 
@@ -124,7 +134,9 @@ export async function serveNode(context: CommandContext, options: ServeOptions):
 
   // Also ends a process that something else keeps alive after a clean stop: no stop may take longer.
   environment.clock.setTimer(LIMITS.cleanStopMs, () => {
-    terminal.fail(`did not stop within ${LIMITS.cleanStopMs} ms and was ended; the log keeps all that was acknowledged`);
+    terminal.fail(
+      `did not stop within ${LIMITS.cleanStopMs} ms and was ended; the log keeps all that was acknowledged`,
+    );
     context.exitNow(failedWith ?? 'failed');
   });
   await stopAll(context, { systemd, watches, node, nodeLogger, parentLine: options.parentLine, failedWith });
@@ -137,7 +149,11 @@ function createNodeLogger({ stderr }: CommandContext, config: Config, name: stri
 }
 
 /** Resolves with the reason. */
-function wishToStop(context: CommandContext, signals: NodeSignals, parentLine: Readable | undefined): Promise<string> {
+function wishToStop(
+  context: CommandContext,
+  signals: NodeSignals,
+  parentLine: Readable | undefined,
+): Promise<string> {
   void signals.stopNow.then((signal) => {
     context.terminal.fail(`ended at once by a second ${signal}; the log keeps all that was acknowledged`);
     return context.exitNow('failed');
@@ -175,17 +191,37 @@ function watchConfig(
     onChange: ({ config: changed, applied, needsRestart }: ConfigChange) => {
       nodeLogger.setLevel(changed.logLevel);
       node.applyConfig(changed);
-      if (applied.length > 0) logger.info('the configuration file changed, and this is in effect', { file, options: applied.join(', ') });
-      if (needsRestart.length > 0) logger.warn('the configuration file changed, and this needs a restart', { file, options: needsRestart.join(', ') });
+      if (applied.length > 0) {
+        logger.info('the configuration file changed, and this is in effect', {
+          file,
+          options: applied.join(', '),
+        });
+      }
+      if (needsRestart.length > 0) {
+        logger.warn('the configuration file changed, and this needs a restart', {
+          file,
+          options: needsRestart.join(', '),
+        });
+      }
     },
     onInvalid: (error) => {
-      for (const line of error.message.split('\n')) logger.error('the configuration file is wrong, the node keeps its present configuration', { reason: line });
+      for (const line of error.message.split('\n')) {
+        logger.error('the configuration file is wrong, the node keeps its present configuration', {
+          reason: line,
+        });
+      }
     },
   });
   return [watch];
 }
 
-function watchTokenFile({ tokenFile: file }: Config, tokens: readonly AccessToken[] | undefined, { environment: { clock, disk } }: CommandContext, logger: Logger, node: ServedNode): readonly Watch[] {
+function watchTokenFile(
+  { tokenFile: file }: Config,
+  tokens: readonly AccessToken[] | undefined,
+  { environment: { clock, disk } }: CommandContext,
+  logger: Logger,
+  node: ServedNode,
+): readonly Watch[] {
   if (file === undefined || tokens === undefined) return [];
   const watch = watchTokens({
     clock,
@@ -196,12 +232,21 @@ function watchTokenFile({ tokenFile: file }: Config, tokens: readonly AccessToke
       node.applyTokens(changed);
       logger.info('the access tokens changed, and are in effect', { file, scopes: describeScopes(changed) });
     },
-    onInvalid: (error) => logger.error('the file of access tokens is wrong, those that were valid stay valid', { reason: error.message }),
+    onInvalid: (error) =>
+      logger.error('the file of access tokens is wrong, those that were valid stay valid', {
+        reason: error.message,
+      }),
   });
   return [watch];
 }
 
-function watchTlsFiles(files: Config, credentials: TlsCredentials, { environment: { clock, disk }, useTls }: CommandContext, logger: Logger, node: ServedNode): Watch {
+function watchTlsFiles(
+  files: Config,
+  credentials: TlsCredentials,
+  { environment: { clock, disk }, useTls }: CommandContext,
+  logger: Logger,
+  node: ServedNode,
+): Watch {
   return new TlsWatch({
     clock,
     disk,
@@ -212,11 +257,17 @@ function watchTlsFiles(files: Config, credentials: TlsCredentials, { environment
       node.applyTls(changed);
       logger.info('the certificates changed, and are in effect for new connections');
     },
-    onInvalid: (error) => logger.error('the files of certificates are wrong, those that were read before stay in use', { reason: error.message }),
+    onInvalid: (error) =>
+      logger.error('the files of certificates are wrong, those that were read before stay in use', {
+        reason: error.message,
+      }),
     onExpiring: (expiry, daysLeft) => {
       const fields = { file: files.certFile, until: expiry.toISOString() };
-      if (daysLeft < 0) logger.error('the certificate has expired: clients and other nodes refuse to connect', fields);
-      else logger.warn(`the certificate ends in ${counted(daysLeft, 'day')}`, fields);
+      if (daysLeft < 0) {
+        logger.error('the certificate has expired: clients and other nodes refuse to connect', fields);
+      } else {
+        logger.warn(`the certificate ends in ${counted(daysLeft, 'day')}`, fields);
+      }
     },
   });
 }
@@ -237,7 +288,10 @@ interface Running {
   readonly failedWith: number | undefined;
 }
 
-async function stopAll(context: CommandContext, { systemd, watches, node, nodeLogger, parentLine, failedWith }: Running): Promise<void> {
+async function stopAll(
+  context: CommandContext,
+  { systemd, watches, node, nodeLogger, parentLine, failedWith }: Running,
+): Promise<void> {
   const { logger } = nodeLogger;
   void systemd.stopping();
   // Not waited for either: the files may be on another disk, which hangs.

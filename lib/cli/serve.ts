@@ -5,11 +5,18 @@ import { addConfigFlags, configInput } from './config-flags.ts';
 import { type ServeOptions, serveNode } from './serve-node.ts';
 
 /** `start` brings up a node and its listener. */
-export function addServeCommand(program: Command, context: CommandContext, start: ServeOptions['start']): void {
+export function addServeCommand(
+  program: Command,
+  context: CommandContext,
+  start: ServeOptions['start'],
+): void {
   const serve = program
     .command('serve')
     .summary('run one node')
-    .description('Runs one node until SIGTERM or SIGINT. Flags win over SHIPLOG_* variables, those over the file, that over the defaults.');
+    .description(
+      'Runs one node until SIGTERM or SIGINT. Flags win over SHIPLOG_* variables, ' +
+        'those over the file, that over the defaults.',
+    );
   addConfigFlags(serve)
     .addOption(new Option('--exit-with-parent', 'stop when standard input ends').hideHelp())
     .addHelpText(

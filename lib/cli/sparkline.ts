@@ -9,5 +9,11 @@ const GAP = '·';
  */
 export function sparkline(samples: readonly (number | null)[], ceiling: number): string {
   const top = Math.max(ceiling, ...samples.map((sample) => sample ?? 0));
-  return samples.map((sample) => (sample === null ? GAP : BLOCKS[Math.min(BLOCKS.length - 1, Math.round((sample / top) * (BLOCKS.length - 1)))])).join('');
+  return samples
+    .map((sample) =>
+      sample === null
+        ? GAP
+        : BLOCKS[Math.min(BLOCKS.length - 1, Math.round((sample / top) * (BLOCKS.length - 1)))],
+    )
+    .join('');
 }

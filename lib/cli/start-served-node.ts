@@ -19,9 +19,18 @@ import { sqliteStores } from '../node/store-provider.ts';
 import { createMetrics } from '../observe/prometheus-metrics.ts';
 import type { ServeInput, ServedNode } from './serve-node.ts';
 
-export async function startServedNode({ config, tokens, tls, name, version, environment, logger }: ServeInput): Promise<ServedNode & { readonly node: Node }> {
+export async function startServedNode({
+  config,
+  tokens,
+  tls,
+  name,
+  version,
+  environment,
+  logger,
+}: ServeInput): Promise<ServedNode & { readonly node: Node }> {
   const { clock } = environment;
-  // Before recovery: a taken port is noticed before anything is founded, and where any port will do, the node knows its own URL from the start.
+  // Before recovery: a taken port is noticed before anything is founded, and where any port will do, the node
+  // knows its own URL from the start.
   const port = await findPort({ host: config.host, port: config.port, clock, logger });
   const metrics = createMetrics({ clock });
   const localUrl = urlOf({ ...config, port });
@@ -49,14 +58,23 @@ export async function startServedNode({ config, tokens, tls, name, version, envi
     cacheBytes: config.cacheBytes,
     checkpointIntervalMs: config.checkpointIntervalMs,
     scrubIntervalMs: config.scrubIntervalMs,
-    retention: { bytesMin: config.retentionBytesMin, msMin: config.retentionMsMin, bytesMax: config.retentionBytesMax, msMax: config.retentionMsMax },
+    retention: {
+      bytesMin: config.retentionBytesMin,
+      msMin: config.retentionMsMin,
+      bytesMax: config.retentionBytesMax,
+      msMax: config.retentionMsMax,
+    },
     requestBodyBytes: () => requestBodies.usedBytes,
     peerTokens: () => peerTokens,
     live: liveOptions(config),
   });
   const calls = new DataCalls({ node, clock, logger, requestBodies, metrics });
   const streams = new OpenStreams();
-  const ownHosts = ({ allowedHosts }: Config): readonly string[] => [...allowedHosts, config.host, new URL(advertiseUrl).host];
+  const ownHosts = ({ allowedHosts }: Config): readonly string[] => [
+    ...allowedHosts,
+    config.host,
+    new URL(advertiseUrl).host,
+  ];
   const handlerFor = (changed: Config): ListenerOptions['handler'] =>
     createApp({
       node,
@@ -80,7 +98,11 @@ export async function startServedNode({ config, tokens, tls, name, version, envi
     streams,
     clock,
     logger,
-    limits: { connectionsMax: config.connectionsMax, connectionsPerAddressMax: config.connectionsPerAddressMax, waitingRequestsMax: config.waitingRequestsMax },
+    limits: {
+      connectionsMax: config.connectionsMax,
+      connectionsPerAddressMax: config.connectionsPerAddressMax,
+      waitingRequestsMax: config.waitingRequestsMax,
+    },
     tls,
     certificates,
     fast: { calls, guard: () => guard, access: () => access },

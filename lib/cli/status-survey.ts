@@ -57,17 +57,28 @@ export class StatusSurvey {
     return [...kept, ...(await this.#askAll(missing))];
   }
 
-  /** The members known to the answers, without those that were asked under another URL. Undefined where nobody answered. */
+  /**
+   * The members known to the answers, without those that were asked under another URL. Undefined where nobody
+   * answered.
+   */
   #membersOf(answers: readonly NodeAnswer[]): readonly string[] | undefined {
     const { urls } = this.#options;
     const said = answers.flatMap(({ status }) => (status === null ? [] : [status]));
     if (said.length === 0) return undefined;
     // An answer under one of the given URLs may know itself by another one.
-    const named = answers.flatMap(({ url, status }) => (status === null || !urls.includes(url) ? [] : [status]));
+    const named = answers.flatMap(({ url, status }) =>
+      status === null || !urls.includes(url) ? [] : [status],
+    );
     const isShown = ({ nodeId, url }: { readonly nodeId: string; readonly url: string }): boolean =>
       urls.includes(url) || named.some((status) => status.nodeId === nodeId || status.url === url);
     // A machine that was replaced is two members at one URL.
-    return [...new Set(said.flatMap((status) => status.members.filter((member) => !isShown(member)).map((member) => member.url)))].slice(0, NODES_MAX);
+    return [
+      ...new Set(
+        said.flatMap((status) =>
+          status.members.filter((member) => !isShown(member)).map((member) => member.url),
+        ),
+      ),
+    ].slice(0, NODES_MAX);
   }
 
   #askAll(urls: readonly string[]): Promise<readonly NodeAnswer[]> {

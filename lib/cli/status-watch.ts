@@ -69,11 +69,17 @@ export class StatusWatch {
     const { terminal } = this.#context;
     const table = terminal.tableText(
       STATUS_HEADING.toSpliced(LAG_COLUMN + 1, 0, 'lag over time'),
-      answers.map((answer) => statusRow(answer, answers).toSpliced(LAG_COLUMN + 1, 0, this.#lagOverTime(answer))),
+      answers.map((answer) =>
+        statusRow(answer, answers).toSpliced(LAG_COLUMN + 1, 0, this.#lagOverTime(answer)),
+      ),
       [...STATUS_SPARE, 'role'],
     );
     const remarks = remarksOn(answers, this.#options.isWhole).map((remark) => printable(remark));
-    return [`${this.#time()}, every ${readableDuration(this.#options.intervalMs)}; Ctrl-C ends`, table.trimEnd(), ...remarks].join('\n');
+    return [
+      `${this.#time()}, every ${readableDuration(this.#options.intervalMs)}; Ctrl-C ends`,
+      table.trimEnd(),
+      ...remarks,
+    ].join('\n');
   }
 
   #lagOverTime({ url, status }: NodeAnswer): string {

@@ -1,6 +1,15 @@
 import { type Command, InvalidArgumentError } from 'commander';
 import { ShiplogClient } from '../client/shiplog-client.ts';
-import { CA_OPTION, type CommandContext, JSON_OPTION, TOKEN_OPTION, URL_OPTION, defaultUrl, nodeTransport, parseUrl } from './command-context.ts';
+import {
+  CA_OPTION,
+  type CommandContext,
+  JSON_OPTION,
+  TOKEN_OPTION,
+  URL_OPTION,
+  defaultUrl,
+  nodeTransport,
+  parseUrl,
+} from './command-context.ts';
 import { SlowNodes } from './slow-nodes.ts';
 import { StatusReport } from './status-report.ts';
 import { type NodeAnswer, StatusSurvey, lacksAccess } from './status-survey.ts';
@@ -15,7 +24,10 @@ export function addStatusCommand(program: Command, context: CommandContext): voi
     .command('status')
     .summary('show what the nodes of a cluster are doing')
     .description('Shows a node and all members that it knows. With several URLs, shows only those nodes.')
-    .argument('[urls...]', 'nodes to ask', (url: string, before: string[] | undefined) => [...(before ?? []), parseUrl(url)])
+    .argument('[urls...]', 'nodes to ask', (url: string, before: string[] | undefined) => [
+      ...(before ?? []),
+      parseUrl(url),
+    ])
     .option(...URL_OPTION)
     .option('--watch [seconds]', 'repeat every second, or at this interval, until Ctrl-C', parseInterval)
     .option(...TOKEN_OPTION)
@@ -36,20 +48,32 @@ If a node takes more than a second, the command shows the others and waits up to
 With --watch, --json prints one document a line for each time: {"time", "nodes"}.
 Exit code 4: at least one node did not answer; 77: one refuses the access token, or requires a client certificate (neither with --watch).`,
     )
-    .action(async (named: string[], { url, json, watch }: { url?: string; json?: boolean; watch?: number | true }) => {
-      const urls = [...new Set(url === undefined ? named : [url, ...named])];
-      const asJson = json === true;
-      if (watch !== undefined) return new StatusWatch(context, { survey: quickSurvey(context, urls), intervalMs: watch === true ? WATCH_INTERVAL_MS : watch, isWhole: urls.length <= 1, asJson }).run();
-      const report = new StatusReport(context);
-      const nodes = new SlowNodes(context, (known, slowUrls) => {
-        if (!asJson) report.showKnown(known, slowUrls);
-      });
-      const answers = await survey(context, urls, nodes);
-      if (asJson) context.terminal.json(answers);
-      else report.show(answers, urls.length <= 1);
-      if (answers.some(lacksAccess)) context.exitWith('noPermission');
-      else if (answers.some(({ status }) => status === null)) context.exitWith('unreachable');
-    });
+    .action(
+      async (
+        named: string[],
+        { url, json, watch }: { url?: string; json?: boolean; watch?: number | true },
+      ) => {
+        const urls = [...new Set(url === undefined ? named : [url, ...named])];
+        const asJson = json === true;
+        if (watch !== undefined) {
+          return new StatusWatch(context, {
+            survey: quickSurvey(context, urls),
+            intervalMs: watch === true ? WATCH_INTERVAL_MS : watch,
+            isWhole: urls.length <= 1,
+            asJson,
+          }).run();
+        }
+        const report = new StatusReport(context);
+        const nodes = new SlowNodes(context, (known, slowUrls) => {
+          if (!asJson) report.showKnown(known, slowUrls);
+        });
+        const answers = await survey(context, urls, nodes);
+        if (asJson) context.terminal.json(answers);
+        else report.show(answers, urls.length <= 1);
+        if (answers.some(lacksAccess)) context.exitWith('noPermission');
+        else if (answers.some(({ status }) => status === null)) context.exitWith('unreachable');
+      },
+    );
 }
 
 async function survey(
@@ -65,11 +89,15 @@ async function survey(
 export function quickSurvey(context: CommandContext, urls: readonly string[]): StatusSurvey {
   const transport = nodeTransport(context);
   const { clock } = context.environment;
-  const clientAt = (url: string): ShiplogClient => new ShiplogClient({ transport, clock, url, timeoutMs: WATCH_TIMEOUT_MS });
+  const clientAt = (url: string): ShiplogClient =>
+    new ShiplogClient({ transport, clock, url, timeoutMs: WATCH_TIMEOUT_MS });
   return new StatusSurvey({ clientAt, ...scopeOf(context, urls) });
 }
 
-function scopeOf(context: CommandContext, urls: readonly string[]): { readonly urls: readonly string[]; readonly followsMembers: boolean } {
+function scopeOf(
+  context: CommandContext,
+  urls: readonly string[],
+): { readonly urls: readonly string[]; readonly followsMembers: boolean } {
   return { urls: urls.length === 0 ? [defaultUrl(context)] : urls, followsMembers: urls.length <= 1 };
 }
 

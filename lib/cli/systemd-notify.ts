@@ -1,7 +1,8 @@
 /**
- * Tells systemd how the service is (Type=notify). Node can't make Unix datagram sockets, but writes to one that it was started
- * with: `bin/shiplog` connects it, or systemd does (OpenFile=). So each message comes from the main process, the only one that
- * NotifyAccess=main believes. The connection stays when systemd is replaced by a newer version. Without NOTIFY_SOCKET, silence.
+ * Tells systemd how the service is (Type=notify). Node can't make Unix datagram sockets, but writes to one
+ * that it was started with: `bin/shiplog` connects it, or systemd does (OpenFile=). So each message comes
+ * from the main process, the only one that NotifyAccess=main believes. The connection stays when systemd is
+ * replaced by a newer version. Without NOTIFY_SOCKET, silence.
  */
 import { write } from 'node:fs';
 import { messageOf } from '../base/errors.ts';
@@ -27,7 +28,11 @@ export class SystemdNotify {
   #isStopping = false;
 
   constructor(options: SystemdNotifyOptions) {
-    const { NOTIFY_SOCKET: socket, WATCHDOG_USEC: microseconds, WATCHDOG_PID: watchdogPid } = options.variables;
+    const {
+      NOTIFY_SOCKET: socket,
+      WATCHDOG_USEC: microseconds,
+      WATCHDOG_PID: watchdogPid,
+    } = options.variables;
     this.#options = options;
     this.#isAsked = (socket ?? '') !== '';
     this.#descriptor = passedDescriptor(options);
@@ -37,10 +42,15 @@ export class SystemdNotify {
     this.#watchdogIntervalMs = isForUs && intervalMs > 0 ? intervalMs : undefined;
   }
 
-  /** The service is up; from here on the watchdog is fed each time that `prove` resolves, and starves while it does not. */
+  /**
+   * The service is up; from here on the watchdog is fed each time that `prove` resolves, and starves while it
+   * does not.
+   */
   async ready(status: string, prove: () => Promise<void>): Promise<void> {
     await this.#send('READY=1', `STATUS=${status}`);
-    if (this.#isAsked && !this.#isStopping && this.#watchdogIntervalMs !== undefined) this.#feed(this.#watchdogIntervalMs, prove);
+    if (this.#isAsked && !this.#isStopping && this.#watchdogIntervalMs !== undefined) {
+      this.#feed(this.#watchdogIntervalMs, prove);
+    }
   }
 
   async stopping(): Promise<void> {
@@ -53,8 +63,11 @@ export class SystemdNotify {
   #feed(intervalMs: number, prove: () => Promise<void>): void {
     this.#timer = this.#options.clock.setTimer(intervalMs, () => {
       this.#feed(intervalMs, prove);
-      if (this.#isProving) this.#options.onFailure(`the disk has taken no write for ${intervalMs} ms: the watchdog is not fed`);
-      else void this.#proveAndFeed(prove);
+      if (this.#isProving) {
+        this.#options.onFailure(`the disk has taken no write for ${intervalMs} ms: the watchdog is not fed`);
+      } else {
+        void this.#proveAndFeed(prove);
+      }
     });
   }
 
@@ -75,12 +88,21 @@ export class SystemdNotify {
     if (!this.#isAsked) return Promise.resolve();
     return new Promise((resolve) => {
       const done = (failure?: string): void => {
-        if (failure !== undefined) this.#options.onFailure(`systemd does not hear ${assignments[0]}: ${failure}`);
+        if (failure !== undefined) {
+          this.#options.onFailure(`systemd does not hear ${assignments[0]}: ${failure}`);
+        }
         resolve();
       };
-      if (this.#descriptor === undefined) done('there is no connection to its socket; bin/shiplog makes one where Perl is installed, OpenFile= in the unit from systemd 253 on');
+      if (this.#descriptor === undefined) {
+        done(
+          'there is no connection to its socket; bin/shiplog makes one where Perl is installed, ' +
+            'OpenFile= in the unit from systemd 253 on',
+        );
+      }
       // One write is one datagram. Not writeSync: a systemd that reads nothing would hold the event loop.
-      else write(this.#descriptor, assignments.join('\n'), (error) => done(error?.message));
+      else {
+        write(this.#descriptor, assignments.join('\n'), (error) => done(error?.message));
+      }
     });
   }
 }

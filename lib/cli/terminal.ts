@@ -38,7 +38,8 @@ export class Terminal {
   readonly #options: TerminalOptions;
 
   constructor(options: TerminalOptions) {
-    const wantsColors = (options.environment['NO_COLOR'] ?? '') === '' && options.environment['TERM'] !== 'dumb';
+    const wantsColors =
+      (options.environment['NO_COLOR'] ?? '') === '' && options.environment['TERM'] !== 'dumb';
     this.#options = options;
     this.isInteractive = options.stdout.isTTY === true;
     this.canRepaint = this.isInteractive && options.environment['TERM'] !== 'dumb';
@@ -74,7 +75,11 @@ export class Terminal {
   }
 
   /** @param spare the columns that a narrow terminal does without, the least important first. */
-  tableText(heading: readonly string[], rows: readonly (readonly string[])[], spare: readonly string[] = []): string {
+  tableText(
+    heading: readonly string[],
+    rows: readonly (readonly string[])[],
+    spare: readonly string[] = [],
+  ): string {
     const plainRows = rows.map((row) => row.map(printable));
     if (!this.isInteractive) return [heading, ...plainRows].map((row) => `${row.join('\t')}\n`).join('');
     return `${fittedTable(heading, plainRows, { width: this.#width, spare, emphasize: this.#resultColors.bold })}\n`;
@@ -127,7 +132,10 @@ export class Terminal {
     return new StepBar(label, this.#options.stderr);
   }
 
-  /** A bar for work that is counted, in bytes or as `sizeOf` says; nothing where nobody looks, or where it is over soon. */
+  /**
+   * A bar for work that is counted, in bytes or as `sizeOf` says; nothing where nobody looks, or where it is
+   * over soon.
+   */
   progress(label: string, sizeOf: (total: number) => string = readableBytes): ProgressBar {
     return new ProgressBar(label, sizeOf, this.#options.stderr, this.#options.clock);
   }
@@ -141,7 +149,12 @@ export class ProgressBar {
   readonly #beganMs: number;
   #bar: SingleBar | undefined;
 
-  constructor(label: string, sizeOf: (total: number) => string, stream: TerminalOptions['stderr'], clock: Clock) {
+  constructor(
+    label: string,
+    sizeOf: (total: number) => string,
+    stream: TerminalOptions['stderr'],
+    clock: Clock,
+  ) {
     this.#label = label;
     this.#sizeOf = sizeOf;
     this.#stream = stream;
@@ -175,7 +188,9 @@ const WRAP = '\u001b[?7h';
 const ROWS_DEFAULT = 24;
 const COLUMNS_DEFAULT = 80;
 
-/** A picture that is painted over in place, without flicker: nothing is cleared before its line is written. */
+/**
+ * A picture that is painted over in place, without flicker: nothing is cleared before its line is written.
+ */
 export class Screen {
   readonly #stream: TerminalOptions['stdout'];
   #hasPainted = false;
@@ -188,7 +203,10 @@ export class Screen {
     const lines = text.trimEnd().split('\n');
     // One row is for the cursor; a picture that scrolls could not be painted over.
     const rowsMax = Math.max(2, (this.#stream.rows || ROWS_DEFAULT) - 1);
-    const shown = lines.length <= rowsMax ? lines : [...lines.slice(0, rowsMax - 1), `… and ${lines.length - rowsMax + 1} more lines`];
+    const shown =
+      lines.length <= rowsMax
+        ? lines
+        : [...lines.slice(0, rowsMax - 1), `… and ${lines.length - rowsMax + 1} more lines`];
     const start = this.#hasPainted ? HOME : HIDE_CURSOR + NO_WRAP + CLEAR_SCREEN + HOME;
     this.#hasPainted = true;
     this.#stream.write(`${start}${shown.map((line) => `${line}${CLEAR_LINE_END}\n`).join('')}${CLEAR_BELOW}`);

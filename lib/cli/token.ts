@@ -10,7 +10,10 @@ export function addTokenCommand(program: Command, context: CommandContext): void
     .description('Makes access tokens.')
     .command('new')
     .summary('print new access tokens')
-    .description('Prints new access tokens as lines for the file that tokenFile names: one for each scope, or for those that are named.')
+    .description(
+      'Prints new access tokens as lines for the file that tokenFile names: one for each scope, ' +
+        'or for those that are named.',
+    )
     .addArgument(new Argument('[scopes...]', 'what they are for').choices(SCOPES))
     .addHelpText(
       'after',
@@ -29,6 +32,8 @@ A client's file holds one of these lines, or the token alone. A node takes up a 
     )
     .action((scopes: readonly Scope[]) => {
       const { terminal, environment } = context;
-      for (const scope of scopes.length === 0 ? SCOPES : scopes) terminal.write(`${formatToken(newToken(scope, environment.random))}\n`);
+      for (const scope of scopes.length === 0 ? SCOPES : scopes) {
+        terminal.write(`${formatToken(newToken(scope, environment.random))}\n`);
+      }
     });
 }

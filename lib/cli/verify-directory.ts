@@ -12,14 +12,25 @@ import type { CommandContext } from './command-context.ts';
 import { leftToOwner } from './left-to-owner.ts';
 import { readableBytes } from './terminal.ts';
 
-/** @throws ShiplogError `data-directory-in-use` while a node runs on it, `data-directory-invalid` where it is none. */
-export async function verifyDataDirectory(context: CommandContext, path: string, asJson: boolean): Promise<void> {
+/**
+ * @throws ShiplogError `data-directory-in-use` while a node runs on it, `data-directory-invalid` where it is
+ * none.
+ */
+export async function verifyDataDirectory(
+  context: CommandContext,
+  path: string,
+  asJson: boolean,
+): Promise<void> {
   const { terminal, environment } = context;
   const { disk } = environment;
   // Before the lock, which would make its file in any directory.
   const { identity, current } = await readDataDirectory(disk, path);
   if (current === undefined) {
-    throw new ShiplogError('data-directory-invalid', `${path} is not the data directory of a node: there is no CURRENT file in it (for a wal directory: shiplog wal verify)`);
+    throw new ShiplogError(
+      'data-directory-invalid',
+      `${path} is not the data directory of a node: ` +
+        'there is no CURRENT file in it (for a wal directory: shiplog wal verify)',
+    );
   }
   // A start reads these, too, and refuses them where they are damaged.
   await MemberList.load(disk, path);
@@ -32,7 +43,12 @@ export async function verifyDataDirectory(context: CommandContext, path: string,
         lockPath: `${path}/lock`,
         readCurrent: async () => {
           const { generation, clusterId, base } = (await readCurrent(disk, path))!;
-          return { databasePath: generation.databasePath, walDirectory: generation.walDirectory, clusterId, base };
+          return {
+            databasePath: generation.databasePath,
+            walDirectory: generation.walDirectory,
+            clusterId,
+            base,
+          };
         },
         onProgress: (stage, doneBytes, totalBytes) => {
           if (stage === 'table') bars.log.stop();
@@ -55,11 +71,23 @@ function show({ terminal }: CommandContext, { log, applied, table }: DirectoryVe
   terminal.table(
     ['what', 'result'],
     [
-      ['log', log.end.lsn > log.start.lsn ? `LSN ${log.start.lsn + 1} to ${log.end.lsn}, ${readableBytes(log.sizeBytes)}` : 'empty'],
+      [
+        'log',
+        log.end.lsn > log.start.lsn
+          ? `LSN ${log.start.lsn + 1} to ${log.end.lsn}, ${readableBytes(log.sizeBytes)}`
+          : 'empty',
+      ],
       ['operations, frames, segments', `${log.operationCount}, ${log.frameCount}, ${log.segments.length}`],
       ...(log.segments.length === 0 ? [] : [['end of the log', describeEnd(log.endState)]]),
-      ...(log.leftOverCount === 0 ? [] : [['left-over segments', `${log.leftOverCount}: the next start removes them`]]),
-      ['table', applied === undefined ? 'can not be read' : `applied up to ${formatPosition(applied.history.positionOf(applied.lsn))}`],
+      ...(log.leftOverCount === 0
+        ? []
+        : [['left-over segments', `${log.leftOverCount}: the next start removes them`]]),
+      [
+        'table',
+        applied === undefined
+          ? 'can not be read'
+          : `applied up to ${formatPosition(applied.history.positionOf(applied.lsn))}`,
+      ],
       ...(table === undefined
         ? [['rows', 'not compared with the log']]
         : [
@@ -75,9 +103,14 @@ function show({ terminal }: CommandContext, { log, applied, table }: DirectoryVe
 function describeEnd(end: LogEndState): string {
   switch (end.state) {
     case 'clean':
-      return end.isStopped ? 'clean, the node had stopped' : 'clean, after a whole frame (the node was killed)';
+      return end.isStopped
+        ? 'clean, the node had stopped'
+        : 'clean, after a whole frame (the node was killed)';
     case 'torn':
-      return `${end.bytes} bytes of a write that was never finished: what a killed node leaves, the next start drops them`;
+      return (
+        `${end.bytes} bytes of a write that was never finished: what a killed node leaves, ` +
+        'the next start drops them'
+      );
     case 'damaged':
       return 'damaged';
     default:
@@ -85,13 +118,20 @@ function describeEnd(end: LogEndState): string {
   }
 }
 
-function conclude({ terminal, exitWith }: CommandContext, path: string, { isSound, log, table, findings, findingCount }: DirectoryVerification): void {
+function conclude(
+  { terminal, exitWith }: CommandContext,
+  path: string,
+  { isSound, log, table, findings, findingCount }: DirectoryVerification,
+): void {
   if (isSound) {
     const olderCount = table?.olderCount ?? 0;
     // LSN 1 opens the first epoch. What was written before the log begins may also be missing in the table.
     if (olderCount === 0 && log.start.lsn <= 1) return terminal.success(`${path} is sound`);
     const unchecked = olderCount === 0 ? 'whether older rows are missing' : `${olderCount} older rows`;
-    terminal.fail(`found nothing wrong in ${path}, but its log does not reach back far enough to check ${unchecked}; to check that, too, compare the running node with others: shiplog verify URL URL`);
+    terminal.fail(
+      `found nothing wrong in ${path}, but its log does not reach back far enough to check ` +
+        `${unchecked}; to check that, too, compare the running node with others: shiplog verify URL URL`,
+    );
     return exitWith('notChecked');
   }
   for (const finding of findings) terminal.fail(describeFinding(finding));
@@ -113,14 +153,27 @@ function describeFinding(finding: Finding): string {
   }
 }
 
-function documentOf(path: string, { isSound, log, applied, table, findings, findingCount }: DirectoryVerification): unknown {
-  const { clusterId, segments, leftOverCount, sizeBytes, frameCount, operationCount, start, end, endState } = log;
+function documentOf(
+  path: string,
+  { isSound, log, applied, table, findings, findingCount }: DirectoryVerification,
+): unknown {
+  const { clusterId, segments, leftOverCount, sizeBytes, frameCount, operationCount, start, end, endState } =
+    log;
   return {
     path,
     isSound,
     clusterId: clusterId ?? null,
     position: applied === undefined ? null : formatPosition(applied.history.positionOf(applied.lsn)),
-    log: { segmentCount: segments.length, leftOverCount, sizeBytes, frameCount, operationCount, start, end, endState },
+    log: {
+      segmentCount: segments.length,
+      leftOverCount,
+      sizeBytes,
+      frameCount,
+      operationCount,
+      start,
+      end,
+      endState,
+    },
     table: table ?? null,
     findings,
     findingCount,

@@ -2,7 +2,14 @@ import type { Command } from 'commander';
 import { isShiplogError } from '../base/errors.ts';
 import { hex32 } from '../base/integers.ts';
 import { type TableComparison, compareTables } from '../client/table-comparison.ts';
-import { CA_OPTION, type CommandContext, JSON_OPTION, TOKEN_OPTION, clientOf, parseUrl } from './command-context.ts';
+import {
+  CA_OPTION,
+  type CommandContext,
+  JSON_OPTION,
+  TOKEN_OPTION,
+  clientOf,
+  parseUrl,
+} from './command-context.ts';
 
 export function addVerifyCommand(program: Command, context: CommandContext): void {
   const verify = program.command('verify');
@@ -10,7 +17,8 @@ export function addVerifyCommand(program: Command, context: CommandContext): voi
     .summary('check a data directory, or compare nodes')
     .description(
       'With a directory: checks that log and table of a stopped node are sound and agree. ' +
-        'With two or more URLs: compares the tables of nodes at one position, while they run and take writes, and makes each node ' +
+        'With two or more URLs: compares the tables of nodes at one position, ' +
+        'while they run and take writes, and makes each node ' +
         'check that its rows are as it has written them.',
     )
     .argument('<dir-or-urls...>', 'one data directory, or the URLs of nodes')
@@ -33,13 +41,21 @@ Exit code 5: there is damage, or the nodes differ. 9: nothing wrong was found, b
         const { verifyDataDirectory } = await import('./verify-directory.ts');
         return verifyDataDirectory(context, targets[0]!, options.json === true);
       }
-      if (isUrl.includes(false)) verify.error('error: expected one directory, or URLs that begin with http://');
-      if (targets.length < 2) verify.error('error: expected at least two URLs, a node is always equal to itself');
+      if (isUrl.includes(false)) {
+        verify.error('error: expected one directory, or URLs that begin with http://');
+      }
+      if (targets.length < 2) {
+        verify.error('error: expected at least two URLs, a node is always equal to itself');
+      }
       return compareNodes(context, targets.map(parseUrl), options.json === true);
     });
 }
 
-async function compareNodes(context: CommandContext, urls: readonly string[], asJson: boolean): Promise<void> {
+async function compareNodes(
+  context: CommandContext,
+  urls: readonly string[],
+  asJson: boolean,
+): Promise<void> {
   const { terminal, environment } = context;
   const comparison = await compareTables(
     urls.map((url) => clientOf(context, url)),
@@ -55,7 +71,14 @@ async function compareNodes(context: CommandContext, urls: readonly string[], as
   } else {
     terminal.table(
       ['node', 'position', 'chain', 'rows', 'as written', 'sha256'],
-      comparison.digests.map(({ url, position, chain, rowCount, sha256, isSound }) => [url, position, hex32(chain), String(rowCount), describeSound(isSound), terminal.isInteractive ? sha256.slice(0, 12) : sha256]),
+      comparison.digests.map(({ url, position, chain, rowCount, sha256, isSound }) => [
+        url,
+        position,
+        hex32(chain),
+        String(rowCount),
+        describeSound(isSound),
+        terminal.isInteractive ? sha256.slice(0, 12) : sha256,
+      ]),
       ['chain', 'position'],
     );
   }
@@ -64,13 +87,26 @@ async function compareNodes(context: CommandContext, urls: readonly string[], as
 
 function conclude({ terminal, exitWith }: CommandContext, { isEqual, digests }: TableComparison): void {
   const damaged = digests.filter(({ isSound }) => isSound === false);
-  for (const { url } of damaged) terminal.fail(`${url} has rows that differ from what it has written: if it is a replica, \`shiplog rejoin ${url}\` replaces its data`);
-  if (!isEqual) terminal.fail('the nodes differ: keep all their data directories, and look at each with `shiplog verify DIRECTORY` while it is stopped');
+  for (const { url } of damaged) {
+    terminal.fail(
+      `${url} has rows that differ from what it has written: if it is a replica, ` +
+        `\`shiplog rejoin ${url}\` replaces its data`,
+    );
+  }
+  if (!isEqual) {
+    terminal.fail(
+      'the nodes differ: keep all their data directories, ' +
+        'and look at each with `shiplog verify DIRECTORY` while it is stopped',
+    );
+  }
   if (!isEqual || damaged.length > 0) return exitWith('notEqual');
   const equal = `equal at ${digests[0]!.position}`;
   const unchecked = digests.filter(({ isSound }) => isSound !== true);
   if (unchecked.length === 0) return terminal.success(equal);
-  terminal.fail(`${equal}, but these nodes could not check their own rows: ${unchecked.map(({ url }) => url).join(', ')} (their version can not, or their messages say why)`);
+  terminal.fail(
+    `${equal}, but these nodes could not check their own rows: ` +
+      `${unchecked.map(({ url }) => url).join(', ')} (their version can not, or their messages say why)`,
+  );
   exitWith('notChecked');
 }
 

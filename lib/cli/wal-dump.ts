@@ -18,8 +18,15 @@ export function addWalDumpCommand(wal: Command, context: CommandContext, results
   wal
     .command('dump')
     .summary('print what is in a log or a stream')
-    .description('Prints each frame, operation, mark and control frame of a log as one line. Changes nothing, and may look at a running node.')
-    .argument('<source>', 'a segment file, a data directory, a wal directory, a file with a stream, or - for a stream on standard input')
+    .description(
+      'Prints each frame, operation, mark and control frame of a log as one line. Changes nothing, ' +
+        'and may look at a running node.',
+    )
+    .argument(
+      '<source>',
+      'a segment file, a data directory, a wal directory, a file with a stream, ' +
+        'or - for a stream on standard input',
+    )
     .option('--values', 'print values too')
     .option('--json', 'print one JSON document per line')
     .addHelpText(
@@ -42,12 +49,20 @@ Exit code 5: not all of it could be read. On a running node, that may be a write
       results.once('error', () => {
         reader.isGone = true;
       });
-      const printer = new LogPrinter(context.terminal, { asJson: options.json === true, withValues: options.values === true });
+      const printer = new LogPrinter(context.terminal, {
+        asJson: options.json === true,
+        withValues: options.values === true,
+      });
       if (source === '-') {
         await dumpStream(context.stdin as AsyncIterable<Buffer>, printer, reader);
         return;
       }
-      const unread = await dumpFiles(context.environment.disk, await segmentPathsOf(context.environment.disk, source), printer, reader);
+      const unread = await dumpFiles(
+        context.environment.disk,
+        await segmentPathsOf(context.environment.disk, source),
+        printer,
+        reader,
+      );
       for (const message of unread) context.terminal.fail(message);
       if (unread.length > 0) context.exitWith('notEqual');
     });
@@ -67,7 +82,12 @@ async function segmentPathsOf(disk: Disk, source: string): Promise<string[]> {
 }
 
 /** @returns what could not be read, and why; the rest was printed. */
-async function dumpFiles(disk: Disk, paths: readonly string[], printer: LogPrinter, results: ResultReader): Promise<string[]> {
+async function dumpFiles(
+  disk: Disk,
+  paths: readonly string[],
+  printer: LogPrinter,
+  results: ResultReader,
+): Promise<string[]> {
   const unread: string[] = [];
   for (const path of paths) {
     if (results.isGone) break;
@@ -90,11 +110,23 @@ async function dumpFile(disk: Disk, path: string, printer: LogPrinter, results: 
     const reader = new SegmentReader(file, segment, segment.boundaryBefore(0), segment.sizeBytes);
     for (let record = await reader.next(); record !== undefined; record = await reader.next()) {
       if (results.isGone) return;
-      if (record.type === 'mark') printer.mark(record.mark, record.offset);
-      else printer.frame(record.header, operationsOf(record.header, record.payload), record.endOffset - record.offset, record.offset);
+      if (record.type === 'mark') {
+        printer.mark(record.mark, record.offset);
+      } else {
+        printer.frame(
+          record.header,
+          operationsOf(record.header, record.payload),
+          record.endOffset - record.offset,
+          record.offset,
+        );
+      }
     }
     if (reader.badReason !== undefined && !(await reader.hasOnlyZerosLeft())) {
-      throw new ShiplogError('log-damaged', `${path}, offset ${reader.offset}: ${reader.badReason}; \`shiplog wal verify\` tells whether that is damage`);
+      throw new ShiplogError(
+        'log-damaged',
+        `${path}, offset ${reader.offset}: ${reader.badReason}; ` +
+          `\`shiplog wal verify\` tells whether that is damage`,
+      );
     }
   } finally {
     await file.close();
@@ -109,7 +141,7 @@ async function isAnswerOfNode(file: DiskFile): Promise<boolean> {
 }
 
 async function* contentOf(file: DiskFile): AsyncGenerator<Buffer, void> {
-  for (let offset = 0; ; ) {
+  for (let offset = 0; ;) {
     const chunk = Buffer.alloc(LIMITS.streamChunkBytes);
     const count = await file.readAt(offset, chunk);
     if (count === 0) return;
@@ -119,7 +151,11 @@ async function* contentOf(file: DiskFile): AsyncGenerator<Buffer, void> {
 }
 
 /** Reads `GET /wal` as it comes, until it ends. A frame is printed once its chain is known to be right. */
-async function dumpStream(chunks: AsyncIterable<Buffer>, printer: LogPrinter, results: ResultReader): Promise<void> {
+async function dumpStream(
+  chunks: AsyncIterable<Buffer>,
+  printer: LogPrinter,
+  results: ResultReader,
+): Promise<void> {
   const decoder = new StreamDecoder();
   let isFirst = true;
   let end: { readonly lsn: number; readonly chain: number } | undefined;
@@ -141,17 +177,29 @@ async function dumpStream(chunks: AsyncIterable<Buffer>, printer: LogPrinter, re
 }
 
 /** The first frame of a stream that begins in the middle can't be held against anything. */
-function checkFollows(header: FrameHeader, bytes: Buffer, end: { readonly lsn: number; readonly chain: number } | undefined): void {
+function checkFollows(
+  header: FrameHeader,
+  bytes: Buffer,
+  end: { readonly lsn: number; readonly chain: number } | undefined,
+): void {
   if (end === undefined) return;
   if (header.firstLsn === end.lsn + 1 && header.chain === chainOfFrame(bytes, end.chain)) return;
-  throw new ShiplogError('log-damaged', `the frame at LSN ${header.firstLsn} does not follow the one that ended with LSN ${end.lsn} and chain ${end.chain}`);
+  throw new ShiplogError(
+    'log-damaged',
+    `the frame at LSN ${header.firstLsn} does not follow the one that ended with LSN ${end.lsn} and ` +
+      `chain ${end.chain}`,
+  );
 }
 
 function operationsOf(header: FrameHeader, payload: Buffer): ReturnType<typeof decodeOperations> {
   try {
     return decodeOperations(payload, header.operationCount);
   } catch (error) {
-    if (error instanceof OperationFormatError) throw new ShiplogError('log-damaged', `the frame at LSN ${header.firstLsn}: ${error.message}`, { cause: error });
+    if (error instanceof OperationFormatError) {
+      throw new ShiplogError('log-damaged', `the frame at LSN ${header.firstLsn}: ${error.message}`, {
+        cause: error,
+      });
+    }
     throw error;
   }
 }
@@ -159,6 +207,13 @@ function operationsOf(header: FrameHeader, payload: Buffer): ReturnType<typeof d
 /** What is piped in by mistake: a node's refusal, or a segment. */
 function refuseOtherInput(chunk: Buffer): void {
   const text = chunk.toString('utf8', 0, 500);
-  if (text.startsWith('SHIPLOGW')) throw new ShiplogError('bad-request', 'that is a segment, not a stream: name the file, shiplog wal dump FILE');
-  if (text.startsWith('{')) throw new ShiplogError('peer-protocol', `the node did not answer with a stream: ${text.trimEnd()}`);
+  if (text.startsWith('SHIPLOGW')) {
+    throw new ShiplogError(
+      'bad-request',
+      'that is a segment, not a stream: name the file, shiplog wal dump FILE',
+    );
+  }
+  if (text.startsWith('{')) {
+    throw new ShiplogError('peer-protocol', `the node did not answer with a stream: ${text.trimEnd()}`);
+  }
 }

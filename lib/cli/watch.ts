@@ -6,7 +6,17 @@ import { ShiplogError } from '../base/errors.ts';
 import { fetchOver } from '../client/fetch-over.ts';
 import { type Change, connect } from '../connect/index.ts';
 import { printable } from '../observe/printable.ts';
-import { CA_OPTION, type CommandContext, JSON_OPTION, TOKEN_OPTION, URL_OPTION, clientOf, nodeTransport, parseMin, parseText } from './command-context.ts';
+import {
+  CA_OPTION,
+  type CommandContext,
+  JSON_OPTION,
+  TOKEN_OPTION,
+  URL_OPTION,
+  clientOf,
+  nodeTransport,
+  parseMin,
+  parseText,
+} from './command-context.ts';
 import { writeResults } from './write-results.ts';
 
 interface WatchFlags {
@@ -21,7 +31,10 @@ export function addWatchCommand(program: Command, context: CommandContext, resul
   program
     .command('watch')
     .summary('print changes of keys as they happen')
-    .description('Prints each change of the keys with a prefix, once and in order, until Ctrl-C. It goes on where it was if the node is back within a minute.')
+    .description(
+      'Prints each change of the keys with a prefix, once and in order, until Ctrl-C. ' +
+        'It goes on where it was if the node is back within a minute.',
+    )
     .argument('[prefix]', 'only keys that begin with it', parseText)
     .option('--after <position>', 'begin after this position (default: now)', parseMin)
     .addOption(new Option('--initial', 'first the keys as they are now').conflicts('after'))
@@ -48,22 +61,41 @@ the watch ends. Exit code 8: the log does not have the position any more.`,
       await node.isHealthy();
       const end = new AbortController();
       void Promise.race([context.takeSignals().stop, context.terminal.outputClosed]).then(() => end.abort());
-      const changes = connect(node.url, { fetch: fetchOver(nodeTransport(context)), timeout: '1min' }).watch({ prefix, after, initial, signal: end.signal });
+      const changes = connect(node.url, { fetch: fetchOver(nodeTransport(context)), timeout: '1min' }).watch({
+        prefix,
+        after,
+        initial,
+        signal: end.signal,
+      });
       try {
-        if (exec === undefined) await writeResults(results, linesOf(changes, json === true ? JSON.stringify : (change) => context.terminal.fitted(lineOf(change))));
-        else for await (const change of changes) await runFor(change, exec, context);
+        if (exec === undefined) {
+          await writeResults(
+            results,
+            linesOf(
+              changes,
+              json === true ? JSON.stringify : (change) => context.terminal.fitted(lineOf(change)),
+            ),
+          );
+        } else {
+          for await (const change of changes) await runFor(change, exec, context);
+        }
       } catch (error) {
         if (!end.signal.aborted) throw error;
       }
     });
 }
 
-async function* linesOf(changes: AsyncIterable<Change>, format: (change: Change) => string): AsyncGenerator<string> {
+async function* linesOf(
+  changes: AsyncIterable<Change>,
+  format: (change: Change) => string,
+): AsyncGenerator<string> {
   for await (const change of changes) yield `${format(change)}\n`;
 }
 
 function lineOf(change: Change): string {
-  return printable(`${verbOf(change).padEnd(8)}${change.key}${change.value === undefined ? '' : `  ${change.value}`}`);
+  return printable(
+    `${verbOf(change).padEnd(8)}${change.key}${change.value === undefined ? '' : `  ${change.value}`}`,
+  );
 }
 
 function verbOf({ deleted }: Change): string {
@@ -73,10 +105,24 @@ function verbOf({ deleted }: Change): string {
 /** Key and value never become a part of the command line. */
 async function runFor(change: Change, command: string, { variables }: CommandContext): Promise<void> {
   const { key, value = '', position = '' } = change;
-  if (key.includes('\0')) throw new ShiplogError('bad-key', `the key ${JSON.stringify(key)} has a zero byte, which no variable can hold: use --json`);
-  const child = spawn('/bin/sh', ['-c', command], { stdio: ['pipe', 'inherit', 'inherit'], env: { ...variables, KEY: key, CHANGE: verbOf(change), POSITION: position } });
+  if (key.includes('\0')) {
+    throw new ShiplogError(
+      'bad-key',
+      `the key ${JSON.stringify(key)} has a zero byte, which no variable can hold: use --json`,
+    );
+  }
+  const child = spawn('/bin/sh', ['-c', command], {
+    stdio: ['pipe', 'inherit', 'inherit'],
+    env: { ...variables, KEY: key, CHANGE: verbOf(change), POSITION: position },
+  });
   // The command need not read it.
   child.stdin.on('error', () => {}).end(value);
   const [code] = (await once(child, 'exit')) as [number | null];
-  if (code !== 0) throw new ShiplogError('bad-request', `the command ended with ${code === null ? 'a signal' : `exit code ${code}`} for the key ${JSON.stringify(key)}`);
+  if (code !== 0) {
+    throw new ShiplogError(
+      'bad-request',
+      `the command ended with ${code === null ? 'a signal' : `exit code ${code}`} for the key ` +
+        JSON.stringify(key),
+    );
+  }
 }

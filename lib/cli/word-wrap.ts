@@ -3,7 +3,9 @@ import { stripVTControlCharacters } from 'node:util';
 
 /** The programs whose command lines appear in messages. */
 const PROGRAM = /(?:(?:bin\/)?shiplog|bin\/promote|npm|curl|[jy]q|iconv|etcdctl|[a-z]*cat) /;
-/** A command begins a line or follows a colon or "with". It may be coloured, and it runs to the line's end. */
+/**
+ * A command begins a line or follows a colon or "with". It may be coloured, and it runs to the line's end.
+ */
 const COMMAND = new RegExp(`(?<=^ *|: |with )(?:\\$ |(?:\u001b\\[\\d+m)?${PROGRAM.source}).*`);
 /** Matches a word and the spaces before it. Text in backticks counts as one word. */
 const WORD = new RegExp(`( *)(${COMMAND.source}|(?:\`[^\`]*\`|[^ ])+)`, 'g');

@@ -1,4 +1,6 @@
-/** How a program of its own reaches nodes: what the classes of this folder take as `transport` and `clock`. */
+/**
+ * How a program of its own reaches nodes: what the classes of this folder take as `transport` and `clock`.
+ */
 import { BearerTransport } from '../env/bearer-transport.ts';
 import type { Clock } from '../env/clock.ts';
 import { RealClock } from '../env/real-clock.ts';
@@ -19,10 +21,16 @@ export interface Access {
   readonly clock: Clock;
 }
 
-/** One for the whole program: it keeps connections open for the next call. Idle ones don't keep the process alive. */
+/**
+ * One for the whole program: it keeps connections open for the next call. Idle ones don't keep the process
+ * alive.
+ */
 export function openAccess({ token, ca, certificate }: AccessOptions = {}): Access {
   const clock = new RealClock();
   const credentials = { identity: certificate, serverCas: ca, clientCas: undefined };
   const transport = new RealTransport({ clock, tls: () => credentials });
-  return { clock, transport: token === undefined ? transport : new BearerTransport(transport, () => [token]) };
+  return {
+    clock,
+    transport: token === undefined ? transport : new BearerTransport(transport, () => [token]),
+  };
 }

@@ -1,4 +1,7 @@
-/** `GET /export`, for the command line: passes the lines on as they are, and knows at the end whether they are all. */
+/**
+ * `GET /export`, for the command line: passes the lines on as they are, and knows at the end whether they are
+ * all.
+ */
 import { ShiplogError } from '../base/errors.ts';
 import { EXPORT_FORMAT, type ExportFooter, type ExportHeader } from '../base/export-document.ts';
 import type { Clock } from '../env/clock.ts';
@@ -34,9 +37,17 @@ export class ExportDownload {
     this.#options = options;
   }
 
-  get progress(): { readonly keys: number; readonly totalKeys: number | undefined; readonly sizeBytes: number } {
+  get progress(): {
+    readonly keys: number;
+    readonly totalKeys: number | undefined;
+    readonly sizeBytes: number;
+  } {
     // With a prefix nobody knows how many there are.
-    return { keys: Math.max(0, this.#lines - 1), totalKeys: this.#header?.prefix === undefined ? this.#header?.keys : undefined, sizeBytes: this.#sizeBytes };
+    return {
+      keys: Math.max(0, this.#lines - 1),
+      totalKeys: this.#header?.prefix === undefined ? this.#header?.keys : undefined,
+      sizeBytes: this.#sizeBytes,
+    };
   }
 
   /**
@@ -48,7 +59,12 @@ export class ExportDownload {
     const silence = new Silence(clock);
     try {
       silence.expect(HEAD_MS_MAX);
-      const response = await transport.request(url, { method: 'GET', target: this.#target(), headers: { accept: 'application/x-ndjson' }, signal: silence.signal });
+      const response = await transport.request(url, {
+        method: 'GET',
+        target: this.#target(),
+        headers: { accept: 'application/x-ndjson' },
+        signal: silence.signal,
+      });
       if (response.status !== 200) throw await refusalIn(response);
       silence.expect(SILENCE_MS_MAX);
       for await (const chunk of response.body) {
@@ -65,14 +81,20 @@ export class ExportDownload {
 
   #target(): string {
     const { prefix, min } = this.#options;
-    const parameters = new URLSearchParams({ ...(prefix !== undefined && { prefix }), ...(min !== undefined && { min }) }).toString();
+    const parameters = new URLSearchParams({
+      ...(prefix !== undefined && { prefix }),
+      ...(min !== undefined && { min }),
+    }).toString();
     return parameters === '' ? '/export' : `/export?${parameters}`;
   }
 
   #note(chunk: Uint8Array): void {
     this.#sizeBytes += chunk.length;
     for (let at = chunk.indexOf(NEWLINE); at !== -1; at = chunk.indexOf(NEWLINE, at + 1)) this.#lines += 1;
-    this.#ending = chunk.length >= FRAME_BYTES_MAX ? Buffer.from(chunk.subarray(-FRAME_BYTES_MAX)) : Buffer.concat([this.#ending, chunk]).subarray(-FRAME_BYTES_MAX);
+    this.#ending =
+      chunk.length >= FRAME_BYTES_MAX
+        ? Buffer.from(chunk.subarray(-FRAME_BYTES_MAX))
+        : Buffer.concat([this.#ending, chunk]).subarray(-FRAME_BYTES_MAX);
     if (this.#header === undefined) this.#readHeader(chunk);
   }
 
@@ -81,8 +103,15 @@ export class ExportDownload {
     const end = this.#beginning.indexOf(NEWLINE);
     if (end === -1 && this.#beginning.length < FRAME_BYTES_MAX) return;
     const header = parse(this.#beginning.subarray(0, Math.max(0, end))) as Partial<ExportHeader> | undefined;
-    if (header?.type !== 'header' || typeof header.keys !== 'number') throw new ShiplogError('peer-protocol', 'the answer does not begin with the header of an export');
-    if (header.format !== EXPORT_FORMAT) throw new ShiplogError('peer-protocol', `the export has the format ${String(header.format)}, this version reads ${EXPORT_FORMAT}`);
+    if (header?.type !== 'header' || typeof header.keys !== 'number') {
+      throw new ShiplogError('peer-protocol', 'the answer does not begin with the header of an export');
+    }
+    if (header.format !== EXPORT_FORMAT) {
+      throw new ShiplogError(
+        'peer-protocol',
+        `the export has the format ${String(header.format)}, this version reads ${EXPORT_FORMAT}`,
+      );
+    }
     this.#header = header as ExportHeader;
     this.#beginning = Buffer.alloc(0);
   }
@@ -90,10 +119,20 @@ export class ExportDownload {
   #footer(): ExportFooter {
     const isWhole = this.#ending.at(-1) === NEWLINE;
     const last = this.#ending.subarray(this.#ending.lastIndexOf(NEWLINE, -2) + 1, -1);
-    const frame = (isWhole ? parse(last) : undefined) as { readonly type?: unknown; readonly count?: unknown; readonly message?: unknown } | undefined;
-    if (frame?.type === 'failed') throw new ShiplogError('export-incomplete', `the export broke off: ${String(frame.message)}`);
-    if (frame?.type !== 'footer') throw new ShiplogError('export-incomplete', 'the export ended without its footer: it is not complete');
-    if (frame.count !== this.#lines - 2) throw new ShiplogError('export-incomplete', `the export counts ${String(frame.count)} keys, ${this.#lines - 2} came`);
+    const frame = (isWhole ? parse(last) : undefined) as
+      { readonly type?: unknown; readonly count?: unknown; readonly message?: unknown } | undefined;
+    if (frame?.type === 'failed') {
+      throw new ShiplogError('export-incomplete', `the export broke off: ${String(frame.message)}`);
+    }
+    if (frame?.type !== 'footer') {
+      throw new ShiplogError('export-incomplete', 'the export ended without its footer: it is not complete');
+    }
+    if (frame.count !== this.#lines - 2) {
+      throw new ShiplogError(
+        'export-incomplete',
+        `the export counts ${String(frame.count)} keys, ${this.#lines - 2} came`,
+      );
+    }
     return frame as ExportFooter;
   }
 }

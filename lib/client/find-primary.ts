@@ -16,13 +16,28 @@ export interface FoundPrimary {
  * latest epoch counts: an old one that is cut off may not know of it yet.
  * @throws the errors of the client where the first node does not answer; the others may be silent.
  */
-export async function findPrimary(client: ShiplogClient, clientAt: (url: string) => ShiplogClient): Promise<FoundPrimary> {
+export async function findPrimary(
+  client: ShiplogClient,
+  clientAt: (url: string) => ShiplogClient,
+): Promise<FoundPrimary> {
   const start = await client.status();
-  const urls = new Set([...start.members.map((member) => member.url), ...(start.upstream === null ? [] : [start.upstream.url])]);
+  const urls = new Set([
+    ...start.members.map((member) => member.url),
+    ...(start.upstream === null ? [] : [start.upstream.url]),
+  ]);
   const others = [...urls].filter((url) => url !== start.url && url !== client.url).map(clientAt);
-  const asked = await Promise.all(others.map(async (other) => ({ client: other, status: await other.status().catch(() => undefined) })));
-  const answers = [{ client, status: start }, ...asked.flatMap(({ client, status }) => (status === undefined || status.clusterId !== start.clusterId ? [] : [{ client, status }]))];
-  const primaries = answers.filter(({ status }) => takesWrites(status)).toSorted((one, other) => epochNumber(other.status) - epochNumber(one.status));
+  const asked = await Promise.all(
+    others.map(async (other) => ({ client: other, status: await other.status().catch(() => undefined) })),
+  );
+  const answers = [
+    { client, status: start },
+    ...asked.flatMap(({ client, status }) =>
+      status === undefined || status.clusterId !== start.clusterId ? [] : [{ client, status }],
+    ),
+  ];
+  const primaries = answers
+    .filter(({ status }) => takesWrites(status))
+    .toSorted((one, other) => epochNumber(other.status) - epochNumber(one.status));
   return { start, answers: answers.map(({ status }) => status), primary: primaries[0] };
 }
 

@@ -1,4 +1,7 @@
-/** `POST /import`, for the command line: sends lines, and knows at the end, whatever broke, how many of them are in the cluster. */
+/**
+ * `POST /import`, for the command line: sends lines, and knows at the end, whatever broke, how many of them
+ * are in the cluster.
+ */
 import { isErrorCode, isShiplogError, ShiplogError } from '../base/errors.ts';
 import type { AckLevel } from '../base/ack-level.ts';
 import { type Clock, sleep } from '../env/clock.ts';
@@ -69,7 +72,10 @@ export class ImportUpload {
     return this.#sourceError;
   }
 
-  /** @throws only before the first line is sent: ShiplogError as the node refused, TransportError, and what the lines throw. */
+  /**
+   * @throws only before the first line is sent: ShiplogError as the node refused, TransportError, and what
+   * the lines throw.
+   */
   async run(): Promise<ImportEnd> {
     await this.#findPrimary();
     const { leave, lines, clock } = this.#options;
@@ -87,13 +93,21 @@ export class ImportUpload {
     }
   }
 
-  /** An import without lines says whether this node takes any, before a pipe is read that can't be read again. */
+  /**
+   * An import without lines says whether this node takes any, before a pipe is read that can't be read again.
+   */
   async #findPrimary(): Promise<void> {
     const { transport } = this.#options;
     for (let redirects = 0; ; redirects += 1) {
       const silence = this.#silenceOf(ASK_MS_MAX);
       try {
-        const response = await transport.request(this.#url, { method: 'POST', target: `/import${this.#query()}`, headers: {}, body: new Uint8Array(), signal: this.#endOf(silence) });
+        const response = await transport.request(this.#url, {
+          method: 'POST',
+          target: `/import${this.#query()}`,
+          headers: {},
+          body: new Uint8Array(),
+          signal: this.#endOf(silence),
+        });
         if (response.status === 200) {
           await readBody(response.body, DOCUMENT_BYTES_MAX);
           return;
@@ -101,7 +115,12 @@ export class ImportUpload {
         const { location } = response.headers;
         if (response.status !== 307 || location === undefined) throw await refusalIn(response);
         await readBody(response.body, DOCUMENT_BYTES_MAX);
-        if (redirects === REDIRECTS_MAX) throw new ShiplogError('no-primary', `the nodes redirect in a circle, the last one was ${this.#url}`);
+        if (redirects === REDIRECTS_MAX) {
+          throw new ShiplogError(
+            'no-primary',
+            `the nodes redirect in a circle, the last one was ${this.#url}`,
+          );
+        }
         this.#url = new URL(location).origin;
       } finally {
         silence.end();
@@ -110,8 +129,10 @@ export class ImportUpload {
   }
 
   /**
-   * A node gives up a body that brings nothing, and what makes the lines may take minutes before the first one: an export
-   * copies its table. @returns false where the import was left. @throws what the lines throw: then nothing has to be asked for.
+   * A node gives up a body that brings nothing, and what makes the lines may take minutes before the first
+   * one: an export copies its table.
+   * @returns false where the import was left.
+   * @throws what the lines throw: then nothing has to be asked for.
    */
   #isThere(first: Promise<unknown>): Promise<boolean> {
     const { leave } = this.#options;
@@ -138,18 +159,29 @@ export class ImportUpload {
       return { account, error: this.#sourceError ?? error };
     } catch (error) {
       // Asked before anything else is judged: what the answer would have said is lost.
-      return { account: await this.#askBack(), error: (leave?.aborted === true ? leave.reason : error) as Error };
+      return {
+        account: await this.#askBack(),
+        error: (leave?.aborted === true ? leave.reason : error) as Error,
+      };
     }
   }
 
   async #send(lines: AsyncIterable<Uint8Array>, silence: Silence): Promise<ImportEnd> {
     const { transport, skip, id } = this.#options;
     const query = this.#query({ id, ...(skip > 0 && { skip: String(skip) }) });
-    const response = await transport.request(this.#url, { method: 'POST', target: `/import${query}`, headers: { 'content-type': 'application/x-ndjson' }, body: lines, signal: this.#endOf(silence) });
+    const response = await transport.request(this.#url, {
+      method: 'POST',
+      target: `/import${query}`,
+      headers: { 'content-type': 'application/x-ndjson' },
+      body: lines,
+      signal: this.#endOf(silence),
+    });
     if (response.status !== 200) {
       const error = await refusalIn(response);
       // Of a proxy: the node's own answer, which would have told how many lines there are, did not come.
-      if (isShiplogError(error, 'peer-protocol') && (response.status === 502 || response.status === 504)) throw error;
+      if (isShiplogError(error, 'peer-protocol') && (response.status === 502 || response.status === 504)) {
+        throw error;
+      }
       this.#note(error.extra, true);
       return { account: this.#account, error };
     }
@@ -164,8 +196,12 @@ export class ImportUpload {
   }
 
   /** Where no more can be read, the node still gets to store what came before, and says how much that is. */
-  async *#lines(source: AsyncIterator<Uint8Array>, first: Promise<IteratorResult<Uint8Array>>, silence: Silence): AsyncGenerator<Uint8Array> {
-    for (let next = await first; next.done !== true; ) {
+  async *#lines(
+    source: AsyncIterator<Uint8Array>,
+    first: Promise<IteratorResult<Uint8Array>>,
+    silence: Silence,
+  ): AsyncGenerator<Uint8Array> {
+    for (let next = await first; next.done !== true;) {
       silence.expect(SILENCE_MS_MAX);
       yield next.value;
       try {
@@ -177,7 +213,10 @@ export class ImportUpload {
     }
   }
 
-  #note({ lines, position, line, uncertainThroughLine }: Readonly<Record<string, unknown>>, isExact: boolean): void {
+  #note(
+    { lines, position, line, uncertainThroughLine }: Readonly<Record<string, unknown>>,
+    isExact: boolean,
+  ): void {
     if (typeof lines !== 'number') return;
     this.#account = {
       lines,
@@ -196,9 +235,16 @@ export class ImportUpload {
     while (clock.monotonicMs() < endMs) {
       const silence = this.#silenceOf(ASK_MS_MAX);
       try {
-        const response = await transport.request(this.#url, { method: 'GET', target: `/import?id=${id}`, headers: { accept: 'application/json' }, signal: silence.signal });
+        const response = await transport.request(this.#url, {
+          method: 'GET',
+          target: `/import?id=${id}`,
+          headers: { accept: 'application/json' },
+          signal: silence.signal,
+        });
         if (response.status !== 200) throw await refusalIn(response);
-        const account = JSON.parse((await readBody(response.body, DOCUMENT_BYTES_MAX)).toString('utf8')) as Record<string, unknown>;
+        const account = JSON.parse(
+          (await readBody(response.body, DOCUMENT_BYTES_MAX)).toString('utf8'),
+        ) as Record<string, unknown>;
         if (account['state'] !== 'running') {
           this.#note(account, true);
           return this.#account;
@@ -227,7 +273,10 @@ export class ImportUpload {
 
   #query(more: Readonly<Record<string, string>> = {}): string {
     const { ack } = this.#options;
-    const parameters = new URLSearchParams({ ...(ack !== undefined && { ack: String(ack) }), ...more }).toString();
+    const parameters = new URLSearchParams({
+      ...(ack !== undefined && { ack: String(ack) }),
+      ...more,
+    }).toString();
     return parameters === '' ? '' : `?${parameters}`;
   }
 }

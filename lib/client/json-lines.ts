@@ -14,7 +14,12 @@ export async function* jsonLines(body: AsyncIterable<Uint8Array>): AsyncGenerato
       rest = rest.subarray(end + 1);
       if (line !== '') yield parse(line);
     }
-    if (rest.length > LINE_BYTES_MAX) throw new ShiplogError('peer-protocol', `got a line of more than ${LINE_BYTES_MAX} bytes, expected JSON documents, one a line`);
+    if (rest.length > LINE_BYTES_MAX) {
+      throw new ShiplogError(
+        'peer-protocol',
+        `got a line of more than ${LINE_BYTES_MAX} bytes, expected JSON documents, one a line`,
+      );
+    }
   }
   if (rest.length > 0) throw new ShiplogError('peer-protocol', 'the answer ends in the middle of a line');
 }
@@ -23,6 +28,8 @@ function parse(line: string): unknown {
   try {
     return JSON.parse(line);
   } catch (error) {
-    throw new ShiplogError('peer-protocol', `got ${JSON.stringify(line.slice(0, 80))}, expected JSON`, { cause: error });
+    throw new ShiplogError('peer-protocol', `got ${JSON.stringify(line.slice(0, 80))}, expected JSON`, {
+      cause: error,
+    });
   }
 }

@@ -3,10 +3,27 @@ import type { AckLevel } from '../base/ack-level.ts';
 import { ShiplogError, isShiplogError, messageOf } from '../base/errors.ts';
 import { errorFromProblem } from '../base/problem.ts';
 import type { PromoteEvent, PromoteOptions } from '../base/promotion-document.ts';
-import type { Counted, IncrementOptions, KeysDocument, KeysOptions, KeysRange, ReadOptions, ReadValue, SetOptions, WriteOptions, Written } from '../connect/call-types.ts';
+import type {
+  Counted,
+  IncrementOptions,
+  KeysDocument,
+  KeysOptions,
+  KeysRange,
+  ReadOptions,
+  ReadValue,
+  SetOptions,
+  WriteOptions,
+  Written,
+} from '../connect/call-types.ts';
 import * as calls from '../connect/calls.ts';
 import { type Clock, deadlineAfter } from '../env/clock.ts';
-import { type Transport, TransportError, type TransportRequest, type TransportResponse, readBody } from '../env/transport.ts';
+import {
+  type Transport,
+  TransportError,
+  type TransportRequest,
+  type TransportResponse,
+  readBody,
+} from '../env/transport.ts';
 import { jsonLines } from './json-lines.ts';
 import { Silence } from './silence.ts';
 import { type StatusDocument, readStatus } from './status-document.ts';
@@ -32,7 +49,10 @@ export interface DigestDocument {
   readonly isSound?: boolean | null;
 }
 
-/** Longer than a node forwards a write and waits for its confirmation, so that the node's own answer comes first. */
+/**
+ * Longer than a node forwards a write and waits for its confirmation, so that the node's own answer comes
+ * first.
+ */
 const TIMEOUT_MS = 15_000;
 /** A digest reads the whole table. */
 const DIGEST_TIMEOUT_MS = 30 * 60_000;
@@ -60,7 +80,8 @@ export class ShiplogClient {
   }
 
   /**
-   * Undefined where there is no such key. @throws ShiplogError as the node refused, e.g. `position-lost`; TransportError where
+   * Undefined where there is no such key.
+   * @throws ShiplogError as the node refused, e.g. `position-lost`; TransportError where
    * there is no answer.
    */
   async get(key: string, { min }: ReadOptions = {}): Promise<ReadValue | undefined> {
@@ -69,41 +90,70 @@ export class ShiplogClient {
 
   /**
    * Resolves once the write has reached what was asked for.
-   * @throws ShiplogError as the node refused, e.g. `precondition-failed`; `outcome-unknown` where the connection broke
-   * after the request was sent.
+   * @throws ShiplogError as the node refused, e.g. `precondition-failed`; `outcome-unknown` where the
+   * connection broke after the request was sent.
    */
   async set(key: string, value: string, options: SetOptions = {}): Promise<Written> {
     return this.#run(calls.set(key, value, options));
   }
 
-  /** Undefined where there was no such key. @throws as `set`. */
+  /**
+   * Undefined where there was no such key.
+   * @throws as `set`.
+   */
   async del(key: string, options: WriteOptions = {}): Promise<Written | undefined> {
     return this.#run(calls.del(key, options));
   }
 
-  /** One page; `next` of it is the `after` of the one behind it. @throws as `get`. */
+  /**
+   * One page; `next` of it is the `after` of the one behind it.
+   * @throws as `get`.
+   */
   async keys(options: KeysOptions): Promise<KeysDocument> {
     return this.#run(calls.keys(options), KEYS_TIMEOUT_MS);
   }
 
-  /** How many there are. @throws as `get`. */
+  /**
+   * How many there are.
+   * @throws as `get`.
+   */
   async countKeys(range: KeysRange): Promise<number> {
     return this.#run(calls.count(range), KEYS_TIMEOUT_MS);
   }
 
-  /** Says how many are deleted, again and again; the last time how many there were. @throws as `set`. */
-  async *deleteKeys(range: KeysRange | { readonly all: 'yes' }, { ack }: { readonly ack?: AckLevel } = {}): AsyncGenerator<number, void> {
+  /**
+   * Says how many are deleted, again and again; the last time how many there were.
+   * @throws as `set`.
+   */
+  async *deleteKeys(
+    range: KeysRange | { readonly all: 'yes' },
+    { ack }: { readonly ack?: AckLevel } = {},
+  ): AsyncGenerator<number, void> {
     const silence = new Silence(this.#clock);
     let isTaken = false;
     try {
       silence.expect(KEYS_TIMEOUT_MS);
-      const response = await this.#following({ method: 'DELETE', target: `/keys${calls.queryOf({ ...range, ack })}`, headers: {}, signal: silence.signal });
+      const response = await this.#following({
+        method: 'DELETE',
+        target: `/keys${calls.queryOf({ ...range, ack })}`,
+        headers: {},
+        signal: silence.signal,
+      });
       if (response.status !== 200) throw await refusalIn(response);
       isTaken = true;
       for await (const document of jsonLines(response.body)) {
         silence.expect(KEYS_TIMEOUT_MS);
-        const { type, deleted, message } = document as { readonly type?: unknown; readonly deleted?: unknown; readonly message?: unknown };
-        if (type === 'failed') throw new ShiplogError('outcome-unknown', `the deletion broke off after ${String(deleted)} keys: ${String(message)}; run it again`);
+        const { type, deleted, message } = document as {
+          readonly type?: unknown;
+          readonly deleted?: unknown;
+          readonly message?: unknown;
+        };
+        if (type === 'failed') {
+          throw new ShiplogError(
+            'outcome-unknown',
+            `the deletion broke off after ${String(deleted)} keys: ${String(message)}; run it again`,
+          );
+        }
         yield Number(deleted);
         if (type === 'done') return;
       }
@@ -111,18 +161,30 @@ export class ShiplogClient {
     } catch (error) {
       if (!isTaken && !mayBeCarriedOut(error)) throw error;
       if (isShiplogError(error, 'outcome-unknown')) throw error;
-      throw new ShiplogError('outcome-unknown', `${this.url} did not say how it went (${messageOf(error)}): a part of the keys may be deleted; run it again`, { cause: error });
+      throw new ShiplogError(
+        'outcome-unknown',
+        `${this.url} did not say how it went (${messageOf(error)}): ` +
+          'a part of the keys may be deleted; run it again',
+        { cause: error },
+      );
     } finally {
       silence.end();
     }
   }
 
-  /** Gives a key another deadline, and leaves its value. Undefined where there is no such key. @param ttl a duration, or `never`. @throws as `set`. */
+  /**
+   * Gives a key another deadline, and leaves its value. Undefined where there is no such key.
+   * @param ttl a duration, or `never`.
+   * @throws as `set`.
+   */
   async touch(key: string, ttl: string, options: WriteOptions = {}): Promise<Written | undefined> {
     return this.#run(calls.touch(key, ttl, options));
   }
 
-  /** Adds to a number. @throws ShiplogError as `set`; `not-a-number`, `out-of-range` or `limit-reached`: it stays as it is. */
+  /**
+   * Adds to a number.
+   * @throws ShiplogError as `set`; `not-a-number`, `out-of-range` or `limit-reached`: it stays as it is.
+   */
   async incr(key: string, options: IncrementOptions = {}): Promise<Counted> {
     return this.#run(calls.incr(key, options));
   }
@@ -131,7 +193,10 @@ export class ShiplogClient {
     return readStatus(await this.#json<StatusDocument>('/status', this.#timeoutMs));
   }
 
-  /** True where the node has recovered and answers reads. @throws TransportError where there is no answer. */
+  /**
+   * True where the node has recovered and answers reads.
+   * @throws TransportError where there is no answer.
+   */
   async isHealthy(): Promise<boolean> {
     return this.#exchange({ method: 'GET', target: '/healthz', headers: {} }, async (response) => {
       await readBody(response.body, DOCUMENT_BYTES_MAX);
@@ -141,7 +206,8 @@ export class ShiplogClient {
 
   /**
    * The digest of the node's table at the first end of a batch that it reaches at or after `atLsn`:
-   * the answer says which. @throws ShiplogError `timeout` where it doesn't get there.
+   * the answer says which.
+   * @throws ShiplogError `timeout` where it doesn't get there.
    */
   async digest(atLsn: number): Promise<DigestDocument> {
     return this.#json<DigestDocument>(`/peer/digest?at=${atLsn}`, DIGEST_TIMEOUT_MS);
@@ -153,7 +219,10 @@ export class ShiplogClient {
    * @throws ShiplogError as the node refused; `outcome-unknown` where the end was not heard. After a dry
    * run, which changes nothing, `peer-protocol` or TransportError instead.
    */
-  async *promote({ force, acceptLoss, isDryRun, expectKind }: PromoteOptions, signal?: AbortSignal): AsyncGenerator<PromoteEvent, void> {
+  async *promote(
+    { force, acceptLoss, isDryRun, expectKind }: PromoteOptions,
+    signal?: AbortSignal,
+  ): AsyncGenerator<PromoteEvent, void> {
     const silence = new Silence(this.#clock);
     let isTaken = false;
     try {
@@ -161,7 +230,7 @@ export class ShiplogClient {
       const response = await this.#transport.request(this.url, {
         method: 'POST',
         target: '/promote',
-        headers: { 'content-type': 'application/json', 'accept': 'application/x-ndjson' },
+        headers: { 'content-type': 'application/json', accept: 'application/x-ndjson' },
         body: Buffer.from(JSON.stringify({ force, acceptLoss, dryRun: isDryRun, expectKind })),
         signal: signal === undefined ? silence.signal : AbortSignal.any([silence.signal, signal]),
       });
@@ -172,7 +241,9 @@ export class ShiplogClient {
         const event = readPromoteEvent(document);
         if (event === undefined) continue;
         yield event;
-        if (event.type === 'promoted' || event.type === 'refused' || (isDryRun && event.type === 'plan')) return;
+        if (event.type === 'promoted' || event.type === 'refused' || (isDryRun && event.type === 'plan')) {
+          return;
+        }
       }
       throw new ShiplogError('peer-protocol', 'the answer ended too early');
     } catch (error) {
@@ -180,7 +251,9 @@ export class ShiplogClient {
       if (isDryRun || !mayHaveBegun) throw error;
       throw new ShiplogError(
         'outcome-unknown',
-        `${this.url} did not say how the promotion ended (${messageOf(error)}): it may be done or still under way; run it again, that finishes the job, and look at \`shiplog status\``,
+        `${this.url} did not say how the promotion ended (${messageOf(error)}): ` +
+          'it may be done or still under way; run it again, that finishes the job, ' +
+          `and look at \`shiplog status\``,
         { cause: error },
       );
     } finally {
@@ -188,12 +261,18 @@ export class ShiplogClient {
     }
   }
 
-  /** Takes a node, by id or name, from the members of the cluster. Only the primary does. @throws as `set`. */
+  /**
+   * Takes a node, by id or name, from the members of the cluster. Only the primary does.
+   * @throws as `set`.
+   */
   async forget(nodeIdOrName: string): Promise<void> {
     await this.#order(`/forget?node=${encodeURIComponent(nodeIdOrName)}`, this.#timeoutMs);
   }
 
-  /** Has a node that diverged set its own operations aside and follow. @throws as `set`. */
+  /**
+   * Has a node that diverged set its own operations aside and follow.
+   * @throws as `set`.
+   */
   async rejoin(): Promise<void> {
     await this.#order('/rejoin', REJOIN_TIMEOUT_MS);
   }
@@ -203,9 +282,14 @@ export class ShiplogClient {
     const request = { method, target, headers, ...(body !== undefined && { body: Buffer.from(body) }) };
     const read = async (response: TransportResponse): Promise<Result> => {
       if (response.status !== 200) return calls.refused(call, await refusalIn(response));
-      return call.read((await readBody(response.body, DOCUMENT_BYTES_MAX)).toString('utf8'), new Map(Object.entries(response.headers)));
+      return call.read(
+        (await readBody(response.body, DOCUMENT_BYTES_MAX)).toString('utf8'),
+        new Map(Object.entries(response.headers)),
+      );
     };
-    return call.isWrite === true ? this.#write(request, read, { timeoutMs }) : this.#exchange(request, read, timeoutMs);
+    return call.isWrite === true
+      ? this.#write(request, read, { timeoutMs })
+      : this.#exchange(request, read, timeoutMs);
   }
 
   async #order(target: string, timeoutMs: number): Promise<void> {
@@ -213,7 +297,10 @@ export class ShiplogClient {
       if (response.status !== 200) throw await refusalIn(response);
       await readBody(response.body, DOCUMENT_BYTES_MAX);
     };
-    await this.#write({ method: 'POST', target, headers: {} }, read, { timeoutMs, hint: 'it may have been carried out; `shiplog status` shows' });
+    await this.#write({ method: 'POST', target, headers: {} }, read, {
+      timeoutMs,
+      hint: 'it may have been carried out; `shiplog status` shows',
+    });
   }
 
   async #json<Document>(target: string, timeoutMs: number): Promise<Document> {
@@ -224,7 +311,10 @@ export class ShiplogClient {
   async #write<Answer>(
     request: TransportRequest,
     read: (response: TransportResponse) => Promise<Answer>,
-    { timeoutMs = this.#timeoutMs, hint = 'the write may have been carried out; read the key to find out' }: { readonly timeoutMs?: number; readonly hint?: string } = {},
+    {
+      timeoutMs = this.#timeoutMs,
+      hint = 'the write may have been carried out; read the key to find out',
+    }: { readonly timeoutMs?: number; readonly hint?: string } = {},
   ): Promise<Answer> {
     try {
       return await this.#exchange(request, read, timeoutMs);
@@ -243,7 +333,11 @@ export class ShiplogClient {
     read: (response: TransportResponse) => Promise<Answer>,
     timeoutMs: number = this.#timeoutMs,
   ): Promise<Answer> {
-    const deadline = deadlineAfter(this.#clock, timeoutMs, () => new Error(`no answer within ${timeoutMs} ms`));
+    const deadline = deadlineAfter(
+      this.#clock,
+      timeoutMs,
+      () => new Error(`no answer within ${timeoutMs} ms`),
+    );
     try {
       return await read(await this.#following({ ...request, signal: deadline.signal }));
     } finally {
@@ -264,18 +358,26 @@ export class ShiplogClient {
   }
 }
 
-const PROMOTE_EVENTS: ReadonlySet<unknown> = new Set<PromoteEvent['type']>(['plan', 'step', 'refused', 'promoted']);
+const PROMOTE_EVENTS: ReadonlySet<unknown> = new Set<PromoteEvent['type']>([
+  'plan',
+  'step',
+  'refused',
+  'promoted',
+]);
 
 /** Undefined for what this version doesn't know: a later one may say more in between. */
 function readPromoteEvent(document: unknown): PromoteEvent | undefined {
-  return PROMOTE_EVENTS.has((document as { readonly type?: unknown } | null)?.type) ? (document as PromoteEvent) : undefined;
+  return PROMOTE_EVENTS.has((document as { readonly type?: unknown } | null)?.type)
+    ? (document as PromoteEvent)
+    : undefined;
 }
 
 /** Whether a request that changes something may have done so, though it was not answered as a node would. */
 function mayBeCarriedOut(error: unknown): boolean {
   if (error instanceof TransportError) return error.mayHaveArrived;
   if (!isShiplogError(error, 'peer-protocol')) return false;
-  // A proxy says 503 where it reached no node, and 502 or 504 where the node's answer did not come. No status: it was 200, without what a node says.
+  // A proxy says 503 where it reached no node, and 502 or 504 where the node's answer did not come. No
+  // status: it was 200, without what a node says.
   const status = error.extra['status'];
   return status === undefined || status === 502 || status === 504;
 }
@@ -284,5 +386,9 @@ const PROBLEM_BYTES_MAX = 64 * 1024;
 
 /** Turns a node's refusal back into the error that the node raised. */
 export async function refusalIn(response: TransportResponse): Promise<ShiplogError> {
-  return errorFromProblem(response.status, await readBody(response.body, PROBLEM_BYTES_MAX), response.headers['retry-after']);
+  return errorFromProblem(
+    response.status,
+    await readBody(response.body, PROBLEM_BYTES_MAX),
+    response.headers['retry-after'],
+  );
 }

@@ -17,7 +17,9 @@ export class Silence {
   /** Something happened; the next thing has to within `withinMs`. */
   expect(withinMs: number): void {
     this.#timer?.cancel();
-    this.#timer = this.#clock.setTimer(withinMs, () => this.#abort.abort(new Error(`nothing happened for ${withinMs} ms`)));
+    this.#timer = this.#clock.setTimer(withinMs, () =>
+      this.#abort.abort(new Error(`nothing happened for ${withinMs} ms`)),
+    );
   }
 
   end(): void {

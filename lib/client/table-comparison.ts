@@ -22,7 +22,10 @@ const RETRY_DELAY_MS = 500;
  * @throws ShiplogError `timeout` when the nodes could not be met at one LSN; `bad-request` when two
  * clients ask the same node; `other-cluster` when they ask nodes of two; the errors of the client.
  */
-export async function compareTables(clients: readonly ShiplogClient[], clock: Clock): Promise<TableComparison> {
+export async function compareTables(
+  clients: readonly ShiplogClient[],
+  clock: Clock,
+): Promise<TableComparison> {
   let aheadLsns = 0;
   let lastFurthestLsn: number | undefined;
   let obstacle = 'try again when there are fewer writes';
@@ -30,8 +33,12 @@ export async function compareTables(clients: readonly ShiplogClient[], clock: Cl
     const furthestLsn = await furthestVisibleLsn(clients);
     const targetLsn = furthestLsn + aheadLsns;
     const results = await Promise.allSettled(clients.map((client) => client.digest(targetLsn)));
-    const failures = results.flatMap((result) => (result.status === 'rejected' ? [result.reason as Error] : []));
-    const digests = results.flatMap((result, index) => (result.status === 'fulfilled' ? [{ ...result.value, url: clients[index]!.url }] : []));
+    const failures = results.flatMap((result) =>
+      result.status === 'rejected' ? [result.reason as Error] : [],
+    );
+    const digests = results.flatMap((result, index) =>
+      result.status === 'fulfilled' ? [{ ...result.value, url: clients[index]!.url }] : [],
+    );
     const isSameLsn = digests.every((digest) => digest.lsn === digests[0]!.lsn);
     if (failures.length === 0 && isSameLsn) return comparisonOf(digests);
 
@@ -48,14 +55,20 @@ export async function compareTables(clients: readonly ShiplogClient[], clock: Cl
     lastFurthestLsn = furthestLsn;
     await sleep(clock, RETRY_DELAY_MS);
   }
-  throw new ShiplogError('timeout', `the nodes could not be compared at one position in ${ATTEMPTS_MAX} attempts: ${obstacle}`);
+  throw new ShiplogError(
+    'timeout',
+    `the nodes could not be compared at one position in ${ATTEMPTS_MAX} attempts: ${obstacle}`,
+  );
 }
 
 function comparisonOf(digests: TableComparison['digests']): TableComparison {
   const [first, ...others] = digests;
   const isEqual = others.every(
     (other) =>
-      other.position === first!.position && other.chain === first!.chain && other.rowCount === first!.rowCount && other.sha256 === first!.sha256,
+      other.position === first!.position &&
+      other.chain === first!.chain &&
+      other.rowCount === first!.rowCount &&
+      other.sha256 === first!.sha256,
   );
   return { isEqual, digests };
 }
@@ -64,12 +77,19 @@ async function furthestVisibleLsn(clients: readonly ShiplogClient[]): Promise<nu
   const statuses = await Promise.all(clients.map((client) => client.status()));
   // A node compared with itself would always be equal.
   if (new Set(statuses.map((status) => status.nodeId)).size < statuses.length) {
-    throw new ShiplogError('bad-request', `two of these URLs lead to the same node: ${clients.map((client) => client.url).join(', ')}`);
+    throw new ShiplogError(
+      'bad-request',
+      `two of these URLs lead to the same node: ${clients.map((client) => client.url).join(', ')}`,
+    );
   }
   // A node without data has no cluster yet.
   const clusterIds = new Set(statuses.map((status) => status.clusterId).filter((id) => id !== null));
   if (clusterIds.size > 1) {
-    throw new ShiplogError('other-cluster', `these nodes belong to different clusters, so that their positions can't be compared: ${statuses.map((status, index) => `${clients[index]!.url} to ${status.clusterId}`).join(', ')}`);
+    throw new ShiplogError(
+      'other-cluster',
+      `these nodes belong to different clusters, so that their positions can't be compared: ` +
+        statuses.map((status, index) => `${clients[index]!.url} to ${status.clusterId}`).join(', '),
+    );
   }
   return Math.max(...statuses.map((status) => parsePosition(status.positions.visible)?.lsn ?? 0));
 }

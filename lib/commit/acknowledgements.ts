@@ -25,7 +25,10 @@ export interface AcknowledgementsOptions {
   readonly everywhereLsn: () => number;
 }
 
-/** Who waits until enough replicas have a write. There may be tens of thousands a second, so it is told instead of promised. */
+/**
+ * Who waits until enough replicas have a write. There may be tens of thousands a second, so it is told
+ * instead of promised.
+ */
 export interface AcknowledgementWaiter {
   readonly lsn: number;
   readonly deadlineMs: number;
@@ -47,13 +50,20 @@ export class Acknowledgements {
   /** By level, in the order of LSNs. */
   readonly #waiting = new Map<ReplicaLevel, AcknowledgementWaiter[]>();
   #lastWaitMs = Number.NEGATIVE_INFINITY;
-  /** The highest LSN that any of the others is known to have: what is written after that nobody has confirmed yet. */
+  /**
+   * The highest LSN that any of the others is known to have: what is written after that nobody has confirmed
+   * yet.
+   */
   #heldLsn = Number.POSITIVE_INFINITY;
   readonly #timer: SharedTimer<AcknowledgementWaiter>;
 
   constructor(options: AcknowledgementsOptions) {
     this.#options = options;
-    this.#timer = new SharedTimer(options.clock, () => [...this.#waiting.values()].flat(), (late) => this.#endLate(late));
+    this.#timer = new SharedTimer(
+      options.clock,
+      () => [...this.#waiting.values()].flat(),
+      (late) => this.#endLate(late),
+    );
   }
 
   /** Has anybody waited in the last seconds? */
@@ -70,26 +80,58 @@ export class Acknowledgements {
    * it, so that a primary which is cut off from its replicas collects nothing that they lack.
    * @throws ShiplogError `too-few-members` (asked for more than there are), `too-few-replicas`.
    */
-  admit(asked: AckLevel | undefined, server: { readonly ackDefault: AckLevel; readonly ackMinimum: AckLevel }): AckLevel {
+  admit(
+    asked: AckLevel | undefined,
+    server: { readonly ackDefault: AckLevel; readonly ackMinimum: AckLevel },
+  ): AckLevel {
     const level = strongerAck(asked ?? server.ackDefault, server.ackMinimum);
-    if (level === 'step' && !keepsStep(server)) throw new ShiplogError('bad-request', 'ack=step needs ackDefault or ackMinimum "step" on the primary: no replica is in step otherwise');
+    if (level === 'step' && !keepsStep(server)) {
+      throw new ShiplogError(
+        'bad-request',
+        'ack=step needs ackDefault or ackMinimum "step" on the primary: no replica is in step otherwise',
+      );
+    }
     if (level === 'memory' || level === 'local' || level === 'step') return level;
     const others = this.#options.others();
-    if (typeof asked === 'number' && asked > others.length) throw new ShiplogError('too-few-members', `ack=${asked} asks for ${counted(asked, 'replica')}, the cluster has ${others.length}`);
+    if (typeof asked === 'number' && asked > others.length) {
+      throw new ShiplogError(
+        'too-few-members',
+        `ack=${asked} asks for ${counted(asked, 'replica')}, the cluster has ${others.length}`,
+      );
+    }
     const counting = others.filter(({ durableLsn }) => durableLsn !== null).length;
     const needed = replicasOf(server.ackMinimum, others.length);
-    if (counting < needed) throw new ShiplogError('too-few-replicas', `ackMinimum requires ${counted(needed, 'replica')} to confirm every write, ${counting} can at the moment`);
-    if (typeof level === 'number' && level > others.length) throw new ShiplogError('too-few-replicas', `ackDefault requires ${counted(level, 'replica')} to confirm a write, the cluster has ${others.length}`);
+    if (counting < needed) {
+      throw new ShiplogError(
+        'too-few-replicas',
+        `ackMinimum requires ${counted(needed, 'replica')} to confirm every write, ` +
+          `${counting} can at the moment`,
+      );
+    }
+    if (typeof level === 'number' && level > others.length) {
+      throw new ShiplogError(
+        'too-few-replicas',
+        `ackDefault requires ${counted(level, 'replica')} to confirm a write, ` +
+          `the cluster has ${others.length}`,
+      );
+    }
     return level;
   }
 
   /**
    * Resolves with the number of replicas that hold everything up to `lsn`, once there are as many as
-   * the level asks for. @throws `late()` after `timeoutMs`, or what `release` was called with.
+   * the level asks for.
+   * @throws `late()` after `timeoutMs`, or what `release` was called with.
    */
   reached(lsn: number, level: ReplicaLevel, timeoutMs: number, late: () => ShiplogError): Promise<number> {
     return new Promise((resolve, reject) => {
-      this.add(level, { lsn, deadlineMs: this.#nowMs() + timeoutMs, onReached: resolve, onLate: () => reject(late()), onFailed: reject });
+      this.add(level, {
+        lsn,
+        deadlineMs: this.#nowMs() + timeoutMs,
+        onReached: resolve,
+        onLate: () => reject(late()),
+        onFailed: reject,
+      });
     });
   }
 
@@ -97,7 +139,9 @@ export class Acknowledgements {
   add(level: ReplicaLevel, waiter: AcknowledgementWaiter): void {
     if (level === 'step' ? waiter.lsn <= this.#options.everywhereLsn() : waiter.lsn <= this.#heldLsn) {
       const standing = this.#standing();
-      if (waiter.lsn <= this.#reachedLsn(level, standing)) return waiter.onReached(holdersOf(waiter.lsn, standing));
+      if (waiter.lsn <= this.#reachedLsn(level, standing)) {
+        return waiter.onReached(holdersOf(waiter.lsn, standing));
+      }
     }
     this.#insert(level, waiter);
     this.#timer.watch(waiter.deadlineMs);
@@ -120,7 +164,12 @@ export class Acknowledgements {
   #endLate(late: readonly AcknowledgementWaiter[]): void {
     const ended = new Set(late);
     if (late.length > 0) this.#lastWaitMs = this.#nowMs();
-    for (const [level, waiters] of this.#waiting) this.#waiting.set(level, waiters.filter((waiter) => !ended.has(waiter)));
+    for (const [level, waiters] of this.#waiting) {
+      this.#waiting.set(
+        level,
+        waiters.filter((waiter) => !ended.has(waiter)),
+      );
+    }
     for (const waiter of late) waiter.onLate();
   }
 
@@ -149,8 +198,11 @@ export class Acknowledgements {
       for (const waiter of waiters.splice(0)) {
         // Nobody is not enough for `all`, whoever was forgotten meanwhile.
         // Those in step may be all, and hear of it later.
-        if (heldBy > 0 && replicasOf(level === 'step' ? 'all' : level, others) <= heldBy) waiter.onReached(heldBy);
-        else waiter.onFailed(errorOf(waiter.lsn));
+        if (heldBy > 0 && replicasOf(level === 'step' ? 'all' : level, others) <= heldBy) {
+          waiter.onReached(heldBy);
+        } else {
+          waiter.onFailed(errorOf(waiter.lsn));
+        }
       }
     }
   }
@@ -165,13 +217,22 @@ export class Acknowledgements {
 
   /** Up to where a level is reached; with no other member, `all` asks for nobody. */
   #reachedLsn(level: ReplicaLevel, standing: readonly number[]): number {
-    const held = level === 'step' || (level === 'all' && standing.length === 0) ? Number.POSITIVE_INFINITY : (standing.at(level === 'all' ? -1 : level - 1) ?? -1);
+    const held =
+      level === 'step' || (level === 'all' && standing.length === 0)
+        ? Number.POSITIVE_INFINITY
+        : (standing.at(level === 'all' ? -1 : level - 1) ?? -1);
     return Math.min(held, this.#options.everywhereLsn());
   }
 }
 
 /** Do replicas get leases, for which writes wait? */
-export function keepsStep({ ackDefault, ackMinimum }: { readonly ackDefault: AckLevel; readonly ackMinimum: AckLevel }): boolean {
+export function keepsStep({
+  ackDefault,
+  ackMinimum,
+}: {
+  readonly ackDefault: AckLevel;
+  readonly ackMinimum: AckLevel;
+}): boolean {
   return ackDefault === 'step' || ackMinimum === 'step';
 }
 

@@ -18,8 +18,13 @@ export interface DecidedOperations {
 export type PresentRow = RowContent & { readonly lsn?: number };
 
 /** @param present what a key holds before the batch. */
-export function decideBatch(batch: readonly BatchedOperation[], present: (key: string) => PresentRow | undefined, nowMs: number): DecidedOperations | { readonly index: number; readonly refusal: CountRefusal } {
-  // Only for deletes, and what has to be worked out, does it matter what a key holds. Most large batches have none.
+export function decideBatch(
+  batch: readonly BatchedOperation[],
+  present: (key: string) => PresentRow | undefined,
+  nowMs: number,
+): DecidedOperations | { readonly index: number; readonly refusal: CountRefusal } {
+  // Only for deletes, and what has to be worked out, does it matter what a key holds. Most large batches have
+  // none.
   if (isOfPuts(batch)) return { operations: batch, isWritten: batch.map(() => true), counts: undefined };
   const last = new Map<string, PresentRow | undefined>();
   const counts = new Map<number, string>();
@@ -29,7 +34,9 @@ export function decideBatch(batch: readonly BatchedOperation[], present: (key: s
     const { key } = wanted;
     const before = (): PresentRow | undefined => (last.has(key) ? last.get(key) : present(key));
     // A touch of what does not exist comes to as little as its delete.
-    const operation = isDerived(wanted) ? (derive(wanted, before, nowMs) ?? ({ kind: 'delete', key } as const)) : wanted;
+    const operation = isDerived(wanted)
+      ? (derive(wanted, before, nowMs) ?? ({ kind: 'delete', key } as const))
+      : wanted;
     if ('code' in operation) return { index, refusal: operation };
     if (wanted.kind === 'increment' && operation.kind === 'put') counts.set(index, operation.value);
     operations.push({ operation });
@@ -41,10 +48,18 @@ export function decideBatch(batch: readonly BatchedOperation[], present: (key: s
 }
 
 /** What the log says of it, for a repeat. */
-export function writtenOutcome({ isWritten, counts }: Pick<DecidedOperations, 'isWritten' | 'counts'>): AnswerOutcome {
-  return { written: isWritten.map(Number).join(''), ...(counts !== undefined && { counts: Object.fromEntries(counts) }) };
+export function writtenOutcome({
+  isWritten,
+  counts,
+}: Pick<DecidedOperations, 'isWritten' | 'counts'>): AnswerOutcome {
+  return {
+    written: isWritten.map(Number).join(''),
+    ...(counts !== undefined && { counts: Object.fromEntries(counts) }),
+  };
 }
 
-function isOfPuts(batch: readonly BatchedOperation[]): batch is readonly { readonly operation: DataOperation }[] {
+function isOfPuts(
+  batch: readonly BatchedOperation[],
+): batch is readonly { readonly operation: DataOperation }[] {
   return batch.every(({ operation }) => operation.kind === 'put');
 }

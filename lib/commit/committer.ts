@@ -1,6 +1,6 @@
 /**
- * The one way into a node's data, for both roles: log first, then the visible table. It has one caller at a time: a
- * primary's group commit, a replica's receiver, or between them whoever ends or opens an epoch.
+ * The one way into a node's data, for both roles: log first, then the visible table. It has one caller at a
+ * time: a primary's group commit, a replica's receiver, or between them whoever ends or opens an epoch.
  */
 import type { EpochHistory } from '../base/epoch-history.ts';
 import { type ShiplogError, assert, isShiplogError } from '../base/errors.ts';
@@ -96,6 +96,6 @@ export class Committer {
 /** Without first answers, and records of epochs. */
 function dataOperationCount({ payload }: Batch): number {
   let count = 0;
-  for (const operation = new OperationCursor(payload); operation.next(); ) if (operation.isData) count += 1;
+  for (const operation = new OperationCursor(payload); operation.next();) if (operation.isData) count += 1;
   return count;
 }

@@ -1,6 +1,7 @@
 /**
- * Deletes are what frees a full disk, but each takes some room before it frees any: in the log, in SQLite's WAL. So other writes
- * are refused while only that is left. Replicas refuse nothing: they need this room to follow.
+ * Deletes are what frees a full disk, but each takes some room before it frees any: in the log, in SQLite's
+ * WAL. So other writes are refused while only that is left. Replicas refuse nothing: they need this room to
+ * follow.
  */
 import { ShiplogError } from '../base/errors.ts';
 import { MIB } from '../base/limits.ts';
@@ -17,7 +18,10 @@ export interface DiskRoomOptions {
 }
 
 const DELETES_BYTES = 16 * MIB;
-/** What was written since the store has told how much is free comes into SQLite's WAL, then into the table; and the log has grown. */
+/**
+ * What was written since the store has told how much is free comes into SQLite's WAL, then into the table;
+ * and the log has grown.
+ */
 const COPIES = 3;
 
 export class DiskRoom {
@@ -27,7 +31,9 @@ export class DiskRoom {
     this.#options = options;
   }
 
-  /** Why nothing but deletes may be written now. Told at once where there is plenty of room: then undefined. */
+  /**
+   * Why nothing but deletes may be written now. Told at once where there is plenty of room: then undefined.
+   */
   refusal(): Promise<ShiplogError | undefined> | undefined {
     return this.#leftOf(this.#options.store.freeBytes) >= DELETES_BYTES ? undefined : this.#look();
   }
@@ -36,11 +42,16 @@ export class DiskRoom {
     const { store, freeBytes, onShort } = this.#options;
     // A table of less needs less.
     const keptBytes = Math.min(DELETES_BYTES, store.sizeBytes());
-    // Without room for the next checkpoint nothing frees the disk: the log stays until then, and so does SQLite's WAL.
+    // Without room for the next checkpoint nothing frees the disk: the log stays until then, and so does
+    // SQLite's WAL.
     const growthBytes = store.growthBytes();
     if (this.#leftOf((await freeBytes()) - growthBytes) >= keptBytes) return undefined;
     onShort();
-    return new ShiplogError('disk-full', `the last ${Math.ceil(keptBytes / MIB)} MiB of the disk are left for deletes, which free it`, { retryAfterS: 5 });
+    return new ShiplogError(
+      'disk-full',
+      `the last ${Math.ceil(keptBytes / MIB)} MiB of the disk are left for deletes, which free it`,
+      { retryAfterS: 5 },
+    );
   }
 
   /** When the table has all that it lacks. */

@@ -1,6 +1,7 @@
 /**
- * Deletes what has expired, on the primary: reads hide a key from its deadline on, but the log says when it is gone from the tables of all
- * nodes. Keys are found by an index, and deleted some hundred at a time beside what clients write.
+ * Deletes what has expired, on the primary: reads hide a key from its deadline on, but the log says when it
+ * is gone from the tables of all nodes. Keys are found by an index, and deleted some hundred at a time beside
+ * what clients write.
  */
 import { messageOf } from '../base/errors.ts';
 import { KIB } from '../base/limits.ts';
@@ -43,7 +44,14 @@ export class Expirer {
 
   /** The table may have its first row with a deadline: without any, there is nothing to look for. */
   noteApplied(): void {
-    if (this.#timer !== undefined || this.#isRunning || this.#stopping.signal.aborted || this.#options.table.writeLevel < WRITE_KINDS.expiry.level) return;
+    if (
+      this.#timer !== undefined ||
+      this.#isRunning ||
+      this.#stopping.signal.aborted ||
+      this.#options.table.writeLevel < WRITE_KINDS.expiry.level
+    ) {
+      return;
+    }
     this.#timer = this.#options.clock.setTimer(INTERVAL_MS, () => void this.#run());
   }
 
@@ -59,7 +67,11 @@ export class Expirer {
     try {
       await this.#deleteExpired();
     } catch (error) {
-      if (!this.#stopping.signal.aborted) this.#options.logger.warn('expired keys could not be deleted; trying again', { reason: messageOf(error) });
+      if (!this.#stopping.signal.aborted) {
+        this.#options.logger.warn('expired keys could not be deleted; trying again', {
+          reason: messageOf(error),
+        });
+      }
     }
     this.#isRunning = false;
     this.noteApplied();
@@ -79,7 +91,16 @@ export class Expirer {
       if (due.length === 0) return;
       last = due.at(-1);
       // Where that fails, they are found again.
-      await groupCommit.deleteFound(due.map(({ key }) => key), (key) => table.isExpired(key), 'expired').then(({ deletedCount }) => expired.increment(deletedCount), () => {});
+      await groupCommit
+        .deleteFound(
+          due.map(({ key }) => key),
+          (key) => table.isExpired(key),
+          'expired',
+        )
+        .then(
+          ({ deletedCount }) => expired.increment(deletedCount),
+          () => {},
+        );
       // Half of the time is for others.
       await sleep(clock, clock.monotonicMs() - begunMs, signal);
     }

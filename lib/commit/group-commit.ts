@@ -8,9 +8,20 @@ import type { EpochRef } from '../base/epoch-history.ts';
 import { ShiplogError, assert, isShiplogError, messageOf, unreachable } from '../base/errors.ts';
 import { KIB, LIMITS } from '../base/limits.ts';
 import { type DataOperation, NO_REQUEST, type PutOperation } from '../base/operation.ts';
-import { type ByteRange, type EncodedPuts, decodeOperations, encodedPutSize } from '../base/operation-codec.ts';
+import {
+  type ByteRange,
+  type EncodedPuts,
+  decodeOperations,
+  encodedPutSize,
+} from '../base/operation-codec.ts';
 import { SpareMemory } from '../base/spare-memory.ts';
-import { type AliasedRequest, type DerivedOperation, type WantedOperation, derive, isDerived } from '../base/wanted-operation.ts';
+import {
+  type AliasedRequest,
+  type DerivedOperation,
+  type WantedOperation,
+  derive,
+  isDerived,
+} from '../base/wanted-operation.ts';
 import { type Clock, nextTurn } from '../env/clock.ts';
 import type { Logger } from '../observe/logger.ts';
 import type { Metrics } from '../observe/metrics.ts';
@@ -65,7 +76,10 @@ interface SubmitOptions {
 
 /** Some tenths of a millisecond, where every turn is busy. */
 const GATHER_TURNS_MAX = 8;
-/** Beyond this a write takes time in proportion to its bytes, so waiting for more would only leave the disk idle. */
+/**
+ * Beyond this a write takes time in proportion to its bytes, so waiting for more would only leave the disk
+ * idle.
+ */
 const GATHER_BYTES_MAX = 256 * KIB;
 const WARNING_INTERVAL_MS = 60_000;
 /** Of values that share a frame with others, though nobody has counted them. */
@@ -110,7 +124,9 @@ class EarlierWrites {
   /** Of the writes noted so far, the last one of this key. */
   last(key: string): DataOperation | undefined {
     for (const writes of this.#noted) {
-      for (const operation of writes instanceof FoundKeys ? writes.deletes : decodeOperations(writes.payload, writes.operationCount)) {
+      for (const operation of writes instanceof FoundKeys
+        ? writes.deletes
+        : decodeOperations(writes.payload, writes.operationCount)) {
         if (operation.kind === 'put' || operation.kind === 'delete') this.#last.set(operation.key, operation);
       }
     }
@@ -118,7 +134,10 @@ class EarlierWrites {
     return this.#last.get(key);
   }
 
-  /** What has become of a write that had to be worked out. Mostly that has asked for `last`: a counter may have thousands in one group. */
+  /**
+   * What has become of a write that had to be worked out. Mostly that has asked for `last`: a counter may
+   * have thousands in one group.
+   */
   noteResult(write: Encoded, put: PutOperation): void {
     if (this.#noted.length > 0) this.#noted.push(write);
     else this.#last.set(put.key, put);
@@ -154,10 +173,17 @@ export class GroupCommit {
   /**
    * Resolves after the sync that covers the operation, or as soon as it is certain that nothing is
    * written; without `awaitsSync` as soon as it is certain that it will be, if the disk takes it.
-   * @throws ShiplogError `overloaded`, `stopping`, `not-primary`, `disk-full` (not written) or `outcome-unknown`.
+   * @throws ShiplogError `overloaded`, `stopping`, `not-primary`, `disk-full` (not written) or
+   * `outcome-unknown`.
    */
-  submit(operation: WantedOperation, condition?: CommitCondition, { awaitsSync = true, request }: SubmitOptions = {}): Promise<CommitOutcome> {
-    return new Promise((resolve, reject) => this.tell({ operation, condition, awaitsSync, request, resolve, reject }));
+  submit(
+    operation: WantedOperation,
+    condition?: CommitCondition,
+    { awaitsSync = true, request }: SubmitOptions = {},
+  ): Promise<CommitOutcome> {
+    return new Promise((resolve, reject) =>
+      this.tell({ operation, condition, awaitsSync, request, resolve, reject }),
+    );
   }
 
   /** As `submit`, told instead of promised. */
@@ -169,11 +195,21 @@ export class GroupCommit {
       write.reject(error);
       return;
     }
-    if (!write.awaitsSync && write.request === undefined && isUnconditional(write) && this.#refusalOfPuts === undefined) write.resolve({ outcome: 'taken' });
+    if (
+      !write.awaitsSync &&
+      write.request === undefined &&
+      isUnconditional(write) &&
+      this.#refusalOfPuts === undefined
+    ) {
+      write.resolve({ outcome: 'taken' });
+    }
     this.#enqueue(write);
   }
 
-  /** What `submit` does for a put without a condition, told instead of promised. Key and value are UTF-8; their bytes are copied. */
+  /**
+   * What `submit` does for a put without a condition, told instead of promised. Key and value are UTF-8;
+   * their bytes are copied.
+   */
   put(key: ByteRange, value: ByteRange, expiresAtMs: number | undefined, listener: PutListener): void {
     const bytes = encodedPutSize(key, value, expiresAtMs);
     try {
@@ -192,16 +228,29 @@ export class GroupCommit {
 
   /**
    * Operations that get one frame, and so consecutive LSNs, if all their conditions hold. A key may come more
-   * than once: the operations happen in their order. A delete of what does not exist is left out of the frame.
+   * than once: the operations happen in their order. A delete of what does not exist is left out of the
+   * frame.
    * @throws ShiplogError as `submit`; `batch-too-large` beyond the bounds of a frame.
    */
-  submitBatch(operations: readonly BatchedOperation[], { awaitsSync = true, request }: SubmitOptions = {}): Promise<BatchOutcome> {
+  submitBatch(
+    operations: readonly BatchedOperation[],
+    { awaitsSync = true, request }: SubmitOptions = {},
+  ): Promise<BatchOutcome> {
     return new Promise((resolve, reject) => {
       const operationCount = operations.length;
       const payload = encodeWanted(operations, request);
       checkBatchSize(operationCount, payload.length);
       this.#admit(payload.length, operationCount);
-      this.#enqueue({ kind: 'batch', request, operations, payload, operationCount, awaitsSync, resolve, reject });
+      this.#enqueue({
+        kind: 'batch',
+        request,
+        operations,
+        payload,
+        operationCount,
+        awaitsSync,
+        resolve,
+        reject,
+      });
     });
   }
 
@@ -218,9 +267,19 @@ export class GroupCommit {
    * Deletes those of some keys that were found in the table, and are still meant when their turn comes.
    * @throws ShiplogError as `submit`.
    */
-  deleteFound(keys: readonly string[], isMeant: (key: string) => boolean, cause: 'request' | 'expired' = 'request'): Promise<Deletion> {
+  deleteFound(
+    keys: readonly string[],
+    isMeant: (key: string) => boolean,
+    cause: 'request' | 'expired' = 'request',
+  ): Promise<Deletion> {
     return new Promise((resolve, reject) => {
-      const found = new FoundKeys(keys.map((key) => (cause === 'expired' ? { kind: 'delete', key, requestId: NO_REQUEST } : { kind: 'delete', key })), isMeant, { resolve, reject });
+      const found = new FoundKeys(
+        keys.map((key) =>
+          cause === 'expired' ? { kind: 'delete', key, requestId: NO_REQUEST } : { kind: 'delete', key },
+        ),
+        isMeant,
+        { resolve, reject },
+      );
       this.#admit(found.payload.length, found.operationCount);
       this.#enqueue(found);
     });
@@ -229,9 +288,15 @@ export class GroupCommit {
   /** Counts what is about to be queued. */
   #admit(bytes: number, operations: number): void {
     if (this.#isClosed) throw new ShiplogError('stopping', 'this node is stopping; ask another one');
-    if (this.#queueBytes + bytes > this.#options.queueBytesMax() || this.#queueOperations + operations > LIMITS.queueOperationsMax) {
+    if (
+      this.#queueBytes + bytes > this.#options.queueBytesMax() ||
+      this.#queueOperations + operations > LIMITS.queueOperationsMax
+    ) {
       this.#options.metrics.writesRefused.increment();
-      throw new ShiplogError('overloaded', `${this.#queueOperations} writes with ${this.#queueBytes} bytes are waiting for the disk already`);
+      throw new ShiplogError(
+        'overloaded',
+        `${this.#queueOperations} writes with ${this.#queueBytes} bytes are waiting for the disk already`,
+      );
     }
     this.#queueBytes += bytes;
     this.#queueOperations += operations;
@@ -263,11 +328,16 @@ export class GroupCommit {
   }
 
   /**
-   * Whoever was answered with the last group mostly writes again at once. These writes join those that have come
-   * meanwhile, as long as each turn of the event loop brings more: fewer syncs, and fewer groups to see through.
+   * Whoever was answered with the last group mostly writes again at once. These writes join those that have
+   * come meanwhile, as long as each turn of the event loop brings more: fewer syncs, and fewer groups to see
+   * through.
    */
   async #gather(): Promise<void> {
-    for (let turn = 0; turn < GATHER_TURNS_MAX && this.#queue.length > 0 && this.#queueBytes < GATHER_BYTES_MAX; turn += 1) {
+    for (
+      let turn = 0;
+      turn < GATHER_TURNS_MAX && this.#queue.length > 0 && this.#queueBytes < GATHER_BYTES_MAX;
+      turn += 1
+    ) {
       const before = this.#queueOperations;
       await nextTurn(this.#options.clock);
       // With the first turn the answers leave.
@@ -277,7 +347,13 @@ export class GroupCommit {
 
   /** Takes what fits into one group from the queue and decides every condition. */
   #closeGroup(epoch: EpochRef): Group {
-    const group: Group = { epoch, frames: [], dependents: [], earlier: new EarlierWrites(), requestIds: new Set() };
+    const group: Group = {
+      epoch,
+      frames: [],
+      dependents: [],
+      earlier: new EarlierWrites(),
+      requestIds: new Set(),
+    };
     let shared: SharedFrame | undefined;
     let groupBytes = 0;
     let taken = 0;
@@ -313,8 +389,14 @@ export class GroupCommit {
     return group;
   }
 
-  /** What goes into the log is returned; whether the entry is answered by now or depends on the group, is told. */
-  #judge(entry: QueueEntry, group: Group): SharedWrites | BatchFrame | QueuedPutBatch | 'answered' | 'depends' {
+  /**
+   * What goes into the log is returned; whether the entry is answered by now or depends on the group, is
+   * told.
+   */
+  #judge(
+    entry: QueueEntry,
+    group: Group,
+  ): SharedWrites | BatchFrame | QueuedPutBatch | 'answered' | 'depends' {
     if ('request' in entry && entry.request !== undefined) {
       // Its first answer is on its way to the disk.
       if (isAmong(group.requestIds, entry.request)) return 'depends';
@@ -360,7 +442,8 @@ export class GroupCommit {
     try {
       const { table } = this.#options;
       const { requestId, aliasId } = request;
-      const first = table.answerTo(requestId) ?? (aliasId === undefined ? undefined : table.answerTo(aliasId));
+      const first =
+        table.answerTo(requestId) ?? (aliasId === undefined ? undefined : table.answerTo(aliasId));
       if (first === undefined) return false;
       if (entry.kind === 'write') entry.resolve(replayedWrite(request, first));
       else entry.resolve(replayedBatch(request, first));
@@ -370,19 +453,34 @@ export class GroupCommit {
     return true;
   }
 
-  #judgeWrite(write: QueuedWrite, { earlier, dependents, frames, requestIds }: Group): SharedWrites | 'answered' | 'depends' {
+  #judgeWrite(
+    write: QueuedWrite,
+    { earlier, dependents, frames, requestIds }: Group,
+  ): SharedWrites | 'answered' | 'depends' {
     const { operation, request } = write;
-    const refusal = this.#refusal(write, earlier) ?? (isDerived(operation) ? this.#derive(write, operation, earlier, frames.length === 0) : undefined);
+    const refusal =
+      this.#refusal(write, earlier) ??
+      (isDerived(operation) ? this.#derive(write, operation, earlier, frames.length === 0) : undefined);
     if (refusal === 'depends') return refusal;
     if (request !== undefined && refusal?.outcome !== 'not-counted') requestIds.add(request.requestId);
     if (refusal !== undefined) {
       if (request !== undefined && refusal.outcome !== 'not-counted') {
         if (!write.awaitsSync) write.resolve(refusal);
-        const outcome = refusal.outcome === 'absent' ? { absent: true as const } : { failed: refusal.currentLsn };
-        return new LoneAnswer(request, outcome, { onWritten: (restsOnLsn) => write.resolve({ ...refusal, restsOnLsn }), reject: write.reject });
+        const outcome =
+          refusal.outcome === 'absent' ? { absent: true as const } : { failed: refusal.currentLsn };
+        return new LoneAnswer(request, outcome, {
+          onWritten: (restsOnLsn) => write.resolve({ ...refusal, restsOnLsn }),
+          reject: write.reject,
+        });
       }
-      if (earlier.has(operation.key) && write.awaitsSync) dependents.push({ resolve: (restsOnLsn) => write.resolve({ ...refusal, restsOnLsn }), reject: write.reject });
-      else write.resolve(refusal);
+      if (earlier.has(operation.key) && write.awaitsSync) {
+        dependents.push({
+          resolve: (restsOnLsn) => write.resolve({ ...refusal, restsOnLsn }),
+          reject: write.reject,
+        });
+      } else {
+        write.resolve(refusal);
+      }
       return 'answered';
     }
     if (!write.awaitsSync) write.onTaken();
@@ -390,8 +488,16 @@ export class GroupCommit {
     return write;
   }
 
-  /** Makes the put of an operation that has to be worked out. @returns why there is none. */
-  #derive(write: QueuedWrite, wanted: DerivedOperation, earlier: EarlierWrites, isFirst: boolean): NotWritten | 'depends' | undefined {
+  /**
+   * Makes the put of an operation that has to be worked out.
+   * @returns why there is none.
+   */
+  #derive(
+    write: QueuedWrite,
+    wanted: DerivedOperation,
+    earlier: EarlierWrites,
+    isFirst: boolean,
+  ): NotWritten | 'depends' | undefined {
     const { table } = this.#options;
     const put = derive(wanted, () => this.#present(wanted.key, earlier.last(wanted.key)), table.nowMs());
     if (put === undefined) return { outcome: 'absent', restsOnLsn: table.visible.lsn };
@@ -403,7 +509,10 @@ export class GroupCommit {
     return undefined;
   }
 
-  /** What a key holds. @param last its last write that is not visible yet */
+  /**
+   * What a key holds.
+   * @param last its last write that is not visible yet
+   */
   #present(key: string, last: DataOperation | undefined): PresentRow | undefined {
     if (last !== undefined) return last.kind === 'put' ? last : undefined;
     const row = this.#options.table.get(key);
@@ -414,7 +523,13 @@ export class GroupCommit {
   #judgeBatch(batch: QueuedBatch, group: Group): SharedWrites | BatchFrame | 'answered' | 'depends' {
     const { table } = this.#options;
     const { operations, request } = batch;
-    if (operations.some(({ operation, condition }) => condition !== undefined && group.earlier.has(operation.key))) return 'depends';
+    if (
+      operations.some(
+        ({ operation, condition }) => condition !== undefined && group.earlier.has(operation.key),
+      )
+    ) {
+      return 'depends';
+    }
     const restsOnLsn = table.visible.lsn;
     for (let index = 0; index < operations.length; index += 1) {
       const { operation, condition } = operations[index]!;
@@ -423,31 +538,59 @@ export class GroupCommit {
       if (condition(currentLsn)) continue;
       if (request !== undefined) {
         group.requestIds.add(request.requestId);
-        return new LoneAnswer(request, { failed: currentLsn, index }, { onWritten: (lsn) => batch.resolve({ outcome: 'precondition-failed', index, currentLsn, restsOnLsn: lsn }), reject: batch.reject });
+        return new LoneAnswer(
+          request,
+          { failed: currentLsn, index },
+          {
+            onWritten: (lsn) =>
+              batch.resolve({ outcome: 'precondition-failed', index, currentLsn, restsOnLsn: lsn }),
+            reject: batch.reject,
+          },
+        );
       }
       batch.resolve({ outcome: 'precondition-failed', index, currentLsn, restsOnLsn });
       return 'answered';
     }
 
-    const decided = decideBatch(operations, (key) => this.#present(key, group.earlier.last(key)), table.nowMs());
+    const decided = decideBatch(
+      operations,
+      (key) => this.#present(key, group.earlier.last(key)),
+      table.nowMs(),
+    );
     if ('refusal' in decided) {
       const refusal = { outcome: 'not-counted', ...decided, restsOnLsn } as const;
       // An increment may rest on any operation before it.
-      if (batch.awaitsSync && group.frames.length > 0) group.dependents.push({ resolve: (endLsn) => batch.resolve({ ...refusal, restsOnLsn: endLsn }), reject: batch.reject });
-      else batch.resolve(refusal);
+      if (batch.awaitsSync && group.frames.length > 0) {
+        group.dependents.push({
+          resolve: (endLsn) => batch.resolve({ ...refusal, restsOnLsn: endLsn }),
+          reject: batch.reject,
+        });
+      } else {
+        batch.resolve(refusal);
+      }
       return 'answered';
     }
     const { isWritten, counts } = decided;
     if (request !== undefined) group.requestIds.add(request.requestId);
-    if (!batch.awaitsSync) batch.resolve({ outcome: 'taken', isWritten, ...(counts !== undefined && { counts }) });
+    if (!batch.awaitsSync) {
+      batch.resolve({ outcome: 'taken', isWritten, ...(counts !== undefined && { counts }) });
+    }
     if (isWritten.includes(true)) {
       const frame = new BatchFrame(batch, decided);
       group.earlier.note(frame);
       return frame;
     }
-    if (request !== undefined) return new LoneAnswer(request, writtenOutcome(decided), { onWritten: (lsn) => whollyAbsent(batch).resolve(lsn), reject: batch.reject });
-    if (operations.some(({ operation }) => group.earlier.has(operation.key))) group.dependents.push(whollyAbsent(batch));
-    else batch.resolve({ outcome: 'written', lsns: operations.map(() => null), endLsn: restsOnLsn });
+    if (request !== undefined) {
+      return new LoneAnswer(request, writtenOutcome(decided), {
+        onWritten: (lsn) => whollyAbsent(batch).resolve(lsn),
+        reject: batch.reject,
+      });
+    }
+    if (operations.some(({ operation }) => group.earlier.has(operation.key))) {
+      group.dependents.push(whollyAbsent(batch));
+    } else {
+      batch.resolve({ outcome: 'written', lsns: operations.map(() => null), endLsn: restsOnLsn });
+    }
     return 'answered';
   }
 
@@ -460,7 +603,9 @@ export class GroupCommit {
     const { table } = this.#options;
     const currentLsn = existsInGroup === undefined ? (table.get(operation.key)?.lsn ?? null) : null;
     const restsOnLsn = table.visible.lsn;
-    if (condition !== undefined && !condition(currentLsn)) return { outcome: 'precondition-failed', currentLsn, restsOnLsn };
+    if (condition !== undefined && !condition(currentLsn)) {
+      return { outcome: 'precondition-failed', currentLsn, restsOnLsn };
+    }
     const exists = existsInGroup ?? currentLsn !== null;
     return operation.kind === 'delete' && !exists ? { outcome: 'absent', restsOnLsn } : undefined;
   }
@@ -469,16 +614,31 @@ export class GroupCommit {
     const { committer, table, writableEpoch } = this.#options;
     const wallMs = table.nowMs();
     const { epoch } = group;
-    const sources = group.frames.map(({ operationCount, payloads }): FrameSource => ({ type: 'operations', operationCount, payloads, control: undefined, epoch, wallMs }));
+    const sources = group.frames.map(({ operationCount, payloads }): FrameSource => ({
+      type: 'operations',
+      operationCount,
+      payloads,
+      control: undefined,
+      epoch,
+      wallMs,
+    }));
     try {
       const batches = await committer.commit(sources);
       // The role again, after the sync: whoever took over meanwhile may not have these operations.
-      if (writableEpoch()?.id !== group.epoch.id) throw new ShiplogError('outcome-unknown', 'this node ceased to be the primary while the write was synced');
+      if (writableEpoch()?.id !== group.epoch.id) {
+        throw new ShiplogError(
+          'outcome-unknown',
+          'this node ceased to be the primary while the write was synced',
+        );
+      }
       for (const [index, frame] of group.frames.entries()) frame.resolve(batches[index]!.firstLsn);
       for (const dependent of group.dependents) dependent.resolve(batches.at(-1)!.lastLsn);
     } catch (error) {
       if (isShiplogError(error, 'disk-full')) this.#warnOfFullDisk(error);
-      const isCertain = isShiplogError(error, 'disk-full') || isShiplogError(error, 'stopping') || isShiplogError(error, 'outcome-unknown');
+      const isCertain =
+        isShiplogError(error, 'disk-full') ||
+        isShiplogError(error, 'stopping') ||
+        isShiplogError(error, 'outcome-unknown');
       const answer = isCertain ? error : unknownOutcome(error);
       for (const waiting of [...group.frames, ...group.dependents]) waiting.reject(answer);
     }
@@ -517,7 +677,9 @@ export class GroupCommit {
 function onlyDeletes(entry: QueueEntry): boolean {
   if (entry.kind === 'found') return true;
   if (entry.kind === 'puts' || entry.kind === 'put-batch') return false;
-  return entry.kind === 'write' ? entry.operation.kind === 'delete' : entry.operations.every(({ operation }) => operation.kind === 'delete');
+  return entry.kind === 'write'
+    ? entry.operation.kind === 'delete'
+    : entry.operations.every(({ operation }) => operation.kind === 'delete');
 }
 
 /** Nothing can keep it from being written but the disk. */
@@ -527,17 +689,32 @@ function isUnconditional({ operation, condition }: BatchedOperation): boolean {
 
 function checkBatchSize(count: number, bytes: number): void {
   assert(count > 0, 'a batch has operations');
-  if (count > LIMITS.batchOperationsMax) throw new ShiplogError('batch-too-large', `the batch has ${count} operations, expected at most ${LIMITS.batchOperationsMax}`);
-  if (count > 1 && bytes > LIMITS.batchBytesMax) throw new ShiplogError('batch-too-large', `the operations take ${bytes} bytes, expected at most ${LIMITS.batchBytesMax} in one batch`);
+  if (count > LIMITS.batchOperationsMax) {
+    throw new ShiplogError(
+      'batch-too-large',
+      `the batch has ${count} operations, expected at most ${LIMITS.batchOperationsMax}`,
+    );
+  }
+  if (count > 1 && bytes > LIMITS.batchBytesMax) {
+    throw new ShiplogError(
+      'batch-too-large',
+      `the operations take ${bytes} bytes, expected at most ${LIMITS.batchBytesMax} in one batch`,
+    );
+  }
 }
 
 /** A batch of which nothing is left, since the group deletes its keys before it. */
 function whollyAbsent({ operations, resolve, reject }: QueuedBatch): Dependent {
-  return { resolve: (endLsn) => resolve({ outcome: 'written', lsns: operations.map(() => null), endLsn }), reject };
+  return {
+    resolve: (endLsn) => resolve({ outcome: 'written', lsns: operations.map(() => null), endLsn }),
+    reject,
+  };
 }
 
 function unknownOutcome(cause: unknown): ShiplogError {
-  return new ShiplogError('outcome-unknown', `the write may or may not survive: ${messageOf(cause)}`, { cause });
+  return new ShiplogError('outcome-unknown', `the write may or may not survive: ${messageOf(cause)}`, {
+    cause,
+  });
 }
 
 /** Whether the request is among these ids, in either spelling of its idempotency key. */

@@ -1,12 +1,19 @@
 /**
- * What waits in the queue of group commit, and the frames that become of it: encoded once, with whoever is to hear how it went.
+ * What waits in the queue of group commit, and the frames that become of it: encoded once, with whoever is to
+ * hear how it went.
  */
 import type { EpochHistory } from '../base/epoch-history.ts';
 import type { CountRefusal } from '../base/increment.ts';
 import { KIB, LIMITS } from '../base/limits.ts';
 import { type AnswerOutcome, type RepeatableRequest, answerOf } from '../base/first-answer.ts';
 import type { DataOperation, DeleteOperation, Operation, PutOperation } from '../base/operation.ts';
-import { type ByteRange, type EncodedPuts, encodeOperations, encodedSize, encodePut } from '../base/operation-codec.ts';
+import {
+  type ByteRange,
+  type EncodedPuts,
+  encodeOperations,
+  encodedSize,
+  encodePut,
+} from '../base/operation-codec.ts';
 import type { SpareMemory } from '../base/spare-memory.ts';
 import { type WantedOperation, isDerived, standInFor } from '../base/wanted-operation.ts';
 import { type DecidedOperations, writtenOutcome } from './batch-decision.ts';
@@ -15,7 +22,10 @@ import type { Committer } from './committer.ts';
 /** Decides on the LSN of the key's last write (null = no such key) whether the operation may happen. */
 export type CommitCondition = (currentLsn: number | null) => boolean;
 
-/** `count`: what an increment has made of the value. `isReplayed`: this is the first answer to a request that has come again. */
+/**
+ * `count`: what an increment has made of the value. `isReplayed`: this is the first answer to a request that
+ * has come again.
+ */
 export type CommitOutcome =
   | { readonly outcome: 'written'; readonly lsn: number; readonly count?: string; readonly isReplayed?: true }
   /** Answered before the sync, which may still fail: there is no LSN yet. */
@@ -25,7 +35,12 @@ export type CommitOutcome =
 /** Nothing is written. `restsOnLsn`: the state that says so ends there, at most. */
 export type NotWritten =
   | { readonly outcome: 'absent'; readonly restsOnLsn: number; readonly isReplayed?: true }
-  | { readonly outcome: 'precondition-failed'; readonly currentLsn: number | null; readonly restsOnLsn: number; readonly isReplayed?: true }
+  | {
+      readonly outcome: 'precondition-failed';
+      readonly currentLsn: number | null;
+      readonly restsOnLsn: number;
+      readonly isReplayed?: true;
+    }
   | { readonly outcome: 'not-counted'; readonly refusal: CountRefusal; readonly restsOnLsn: number };
 
 export interface PutListener {
@@ -43,14 +58,33 @@ export interface BatchedOperation {
 }
 
 export type BatchOutcome =
-  /** LSN of each operation, null for a delete of what does not exist. The outcome is certain when `endLsn` is. */
-  | { readonly outcome: 'written'; readonly lsns: readonly (number | null)[]; readonly endLsn: number; readonly counts?: Counts; readonly isReplayed?: true }
+  /**
+   * LSN of each operation, null for a delete of what does not exist. The outcome is certain when `endLsn` is.
+   */
+  | {
+      readonly outcome: 'written';
+      readonly lsns: readonly (number | null)[];
+      readonly endLsn: number;
+      readonly counts?: Counts;
+      readonly isReplayed?: true;
+    }
   /** Answered before the sync, which may still fail: there are no LSNs yet. */
   | { readonly outcome: 'taken'; readonly isWritten: readonly boolean[]; readonly counts?: Counts }
   /** Nothing is written: the condition of the operation at `index` does not hold. */
-  | { readonly outcome: 'precondition-failed'; readonly index: number; readonly currentLsn: number | null; readonly restsOnLsn: number; readonly isReplayed?: true }
+  | {
+      readonly outcome: 'precondition-failed';
+      readonly index: number;
+      readonly currentLsn: number | null;
+      readonly restsOnLsn: number;
+      readonly isReplayed?: true;
+    }
   /** Nothing is written: the increment at `index` can't be carried out. */
-  | { readonly outcome: 'not-counted'; readonly index: number; readonly refusal: CountRefusal; readonly restsOnLsn: number };
+  | {
+      readonly outcome: 'not-counted';
+      readonly index: number;
+      readonly refusal: CountRefusal;
+      readonly restsOnLsn: number;
+    };
 
 /** By the index of the increment, what it has made of the value. */
 export type Counts = ReadonlyMap<number, string>;
@@ -83,11 +117,16 @@ export class QueuedWrite implements SharedWrites {
   readonly reject: (error: unknown) => void;
   #count: string | undefined;
 
-  constructor(write: Pick<QueuedWrite, 'operation' | 'condition' | 'awaitsSync' | 'request' | 'resolve' | 'reject'>) {
+  constructor(
+    write: Pick<QueuedWrite, 'operation' | 'condition' | 'awaitsSync' | 'request' | 'resolve' | 'reject'>,
+  ) {
     this.operation = write.operation;
     if (isDerived(write.operation)) {
       this.payload = NOT_ENCODED;
-      this.queuedBytes = standInsFor([write], write.request).reduce((bytes, operation) => bytes + encodedSize(operation), 0);
+      this.queuedBytes = standInsFor([write], write.request).reduce(
+        (bytes, operation) => bytes + encodedSize(operation),
+        0,
+      );
     } else {
       this.payload = encodeWanted([write], write.request);
       this.queuedBytes = this.payload.length;
@@ -111,7 +150,11 @@ export class QueuedWrite implements SharedWrites {
   }
 
   onWritten(lsn: number): void {
-    this.resolve(this.#count === undefined ? { outcome: 'written', lsn } : { outcome: 'written', lsn, count: this.#count });
+    this.resolve(
+      this.#count === undefined
+        ? { outcome: 'written', lsn }
+        : { outcome: 'written', lsn, count: this.#count },
+    );
   }
 }
 
@@ -122,16 +165,30 @@ function countOf(count: string | undefined): { readonly count?: string } {
 }
 
 /** As long as the operations wait, what is to be worked out takes as much room as what can become of it. */
-export function encodeWanted(wanted: readonly Pick<BatchedOperation, 'operation'>[], request: RepeatableRequest | undefined): Buffer {
+export function encodeWanted(
+  wanted: readonly Pick<BatchedOperation, 'operation'>[],
+  request: RepeatableRequest | undefined,
+): Buffer {
   return encodeOperations(standInsFor(wanted, request));
 }
 
-function standInsFor(wanted: readonly Pick<BatchedOperation, 'operation'>[], request: RepeatableRequest | undefined): readonly Operation[] {
-  return withAnswer(wanted.map(({ operation }) => standInFor(operation)), request, {});
+function standInsFor(
+  wanted: readonly Pick<BatchedOperation, 'operation'>[],
+  request: RepeatableRequest | undefined,
+): readonly Operation[] {
+  return withAnswer(
+    wanted.map(({ operation }) => standInFor(operation)),
+    request,
+    {},
+  );
 }
 
 /** What the log gets of a request: one that may come again leaves its answer behind what it has written. */
-function withAnswer(operations: readonly DataOperation[], request: RepeatableRequest | undefined, outcome: AnswerOutcome): readonly Operation[] {
+function withAnswer(
+  operations: readonly DataOperation[],
+  request: RepeatableRequest | undefined,
+  outcome: AnswerOutcome,
+): readonly Operation[] {
   return request === undefined ? operations : [...operations, answerOf(request, outcome)];
 }
 
@@ -142,14 +199,21 @@ export class LoneAnswer implements SharedWrites {
   readonly onWritten: (lsn: number) => void;
   readonly reject: (error: unknown) => void;
 
-  constructor(request: RepeatableRequest, outcome: AnswerOutcome, { onWritten, reject }: Pick<SharedWrites, 'onWritten' | 'reject'>) {
+  constructor(
+    request: RepeatableRequest,
+    outcome: AnswerOutcome,
+    { onWritten, reject }: Pick<SharedWrites, 'onWritten' | 'reject'>,
+  ) {
     this.payload = encodeOperations([answerOf(request, outcome)]);
     this.onWritten = onWritten;
     this.reject = reject;
   }
 }
 
-/** Puts without conditions, of several clients, that came one after another: there may be a hundred thousand a second. */
+/**
+ * Puts without conditions, of several clients, that came one after another: there may be a hundred thousand a
+ * second.
+ */
 export class QueuedPuts implements SharedWrites {
   readonly kind = 'puts';
   readonly #committer: Committer;
@@ -176,9 +240,17 @@ export class QueuedPuts implements SharedWrites {
     return this.#listeners.length < LIMITS.batchOperationsMax && this.#length + bytes <= LIMITS.batchBytesMax;
   }
 
-  add(key: ByteRange, value: ByteRange, expiresAtMs: number | undefined, bytes: number, listener: PutListener): void {
+  add(
+    key: ByteRange,
+    value: ByteRange,
+    expiresAtMs: number | undefined,
+    bytes: number,
+    listener: PutListener,
+  ): void {
     if (this.#length + bytes > this.#bytes.length) {
-      const larger = this.#spare.take(Math.max(this.#length + bytes, Math.min(4 * this.#bytes.length, LIMITS.batchBytesMax)));
+      const larger = this.#spare.take(
+        Math.max(this.#length + bytes, Math.min(4 * this.#bytes.length, LIMITS.batchBytesMax)),
+      );
       this.#bytes.copy(larger, 0, 0, this.#length);
       this.#spare.give(this.#bytes);
       this.#bytes = larger;
@@ -205,7 +277,10 @@ export class QueuedPuts implements SharedWrites {
 
 const PUTS_BYTES_AT_FIRST = 4 * KIB;
 
-/** Keys that somebody has found in the table, to be deleted unless they have changed by the time it is their turn. */
+/**
+ * Keys that somebody has found in the table, to be deleted unless they have changed by the time it is their
+ * turn.
+ */
 export class FoundKeys implements SharedWrites {
   readonly kind = 'found';
   /** Asked of each when its turn comes. */
@@ -215,7 +290,11 @@ export class FoundKeys implements SharedWrites {
   deletes: readonly DeleteOperation[];
   payload: Buffer;
 
-  constructor(deletes: readonly DeleteOperation[], isMeant: (key: string) => boolean, { resolve, reject }: Pick<PromiseWithResolvers<Deletion>, 'resolve' | 'reject'>) {
+  constructor(
+    deletes: readonly DeleteOperation[],
+    isMeant: (key: string) => boolean,
+    { resolve, reject }: Pick<PromiseWithResolvers<Deletion>, 'resolve' | 'reject'>,
+  ) {
     this.deletes = deletes;
     this.isMeant = isMeant;
     this.payload = encodeOperations(this.deletes);
@@ -262,8 +341,8 @@ export interface QueuedBatch extends Encoded {
 }
 
 /**
- * A batch of nothing but puts. Nothing of it has to be judged, so it waits as bytes: thousands of objects that wait for a sync
- * outlive the young generation, and cost more than all else.
+ * A batch of nothing but puts. Nothing of it has to be judged, so it waits as bytes: thousands of objects
+ * that wait for a sync outlive the young generation, and cost more than all else.
  */
 export class QueuedPutBatch implements Encoded {
   readonly kind = 'put-batch';
@@ -274,7 +353,15 @@ export class QueuedPutBatch implements Encoded {
   readonly reject: (error: unknown) => void;
   readonly #awaitsSync: boolean;
 
-  constructor({ payload, operationCount }: EncodedPuts, { request, awaitsSync, resolve, reject }: Pick<QueuedBatch, 'request' | 'awaitsSync' | 'resolve' | 'reject'>) {
+  constructor(
+    { payload, operationCount }: EncodedPuts,
+    {
+      request,
+      awaitsSync,
+      resolve,
+      reject,
+    }: Pick<QueuedBatch, 'request' | 'awaitsSync' | 'resolve' | 'reject'>,
+  ) {
     this.payload = payload;
     this.operationCount = operationCount;
     this.request = request;
@@ -286,14 +373,21 @@ export class QueuedPutBatch implements Encoded {
   /** Its turn has come. */
   take(): Frame {
     const { payload, operationCount, request, reject } = this;
-    if (!this.#awaitsSync) this.resolve({ outcome: 'taken', isWritten: Array.from({ length: operationCount }, () => true) });
+    if (!this.#awaitsSync) {
+      this.resolve({ outcome: 'taken', isWritten: Array.from({ length: operationCount }, () => true) });
+    }
     const resolve = (firstLsn: number): void => {
       const lsns: number[] = [];
       for (let index = 0; index < operationCount; index += 1) lsns.push(firstLsn + index);
       this.resolve({ outcome: 'written', lsns, endLsn: lsns.at(-1)! });
     };
     if (request === undefined) return { operationCount, payloads: [payload], resolve, reject };
-    return { operationCount: operationCount + 1, payloads: [payload, encodeOperations([answerOf(request, { written: '1'.repeat(operationCount) })])], resolve, reject };
+    return {
+      operationCount: operationCount + 1,
+      payloads: [payload, encodeOperations([answerOf(request, { written: '1'.repeat(operationCount) })])],
+      resolve,
+      reject,
+    };
   }
 }
 
@@ -346,11 +440,19 @@ export class BatchFrame implements Frame, Encoded {
     const { request, payload } = batch;
     // Puts alone are written as they were queued, but for the answer behind them.
     const isAsQueued = decided.operations === batch.operations;
-    const changed = isAsQueued ? [] : decided.operations.map(({ operation }) => operation).filter((_, index) => decided.isWritten[index]);
+    const changed = isAsQueued
+      ? []
+      : decided.operations.map(({ operation }) => operation).filter((_, index) => decided.isWritten[index]);
     const rest = request === undefined ? changed : withAnswer(changed, request, writtenOutcome(decided));
     this.operationCount = (isAsQueued ? batch.operationCount : 0) + rest.length;
-    if (!isAsQueued) this.payload = encodeOperations(rest);
-    else this.payload = request === undefined ? payload : Buffer.concat([payload.subarray(0, -encodedSize(answerOf(request, {}))), encodeOperations(rest)]);
+    if (!isAsQueued) {
+      this.payload = encodeOperations(rest);
+    } else {
+      this.payload =
+        request === undefined
+          ? payload
+          : Buffer.concat([payload.subarray(0, -encodedSize(answerOf(request, {}))), encodeOperations(rest)]);
+    }
     this.#batch = batch;
     this.#decided = decided;
   }

@@ -15,15 +15,38 @@ export function replayedWrite(request: RepeatableRequest, first: FirstAnswer): C
 /** @throws as `replayedWrite`. */
 export function replayedBatch(request: RepeatableRequest, first: FirstAnswer): BatchOutcome {
   const { written = '', counts, failed, index } = outcomeFor(request, first);
-  if (failed !== undefined) return { outcome: 'precondition-failed', index: index!, currentLsn: failed, restsOnLsn: first.lsn, isReplayed: true };
+  if (failed !== undefined) {
+    return {
+      outcome: 'precondition-failed',
+      index: index!,
+      currentLsn: failed,
+      restsOnLsn: first.lsn,
+      isReplayed: true,
+    };
+  }
   let lsn = first.lsn - written.replaceAll('0', '').length - 1;
   const lsns = Array.from(written, (each) => (each === '1' ? (lsn += 1) : null));
-  const counted = counts === undefined ? {} : { counts: new Map(Object.entries(counts).map(([at, count]) => [Number(at), count])) };
+  const counted =
+    counts === undefined
+      ? {}
+      : { counts: new Map(Object.entries(counts).map(([at, count]) => [Number(at), count])) };
   // Where nothing was written, the answer rests on its own LSN.
-  return { outcome: 'written', lsns, endLsn: written.includes('1') ? lsn : first.lsn, ...counted, isReplayed: true };
+  return {
+    outcome: 'written',
+    lsns,
+    endLsn: written.includes('1') ? lsn : first.lsn,
+    ...counted,
+    isReplayed: true,
+  };
 }
 
 function outcomeFor({ fingerprint }: RepeatableRequest, first: FirstAnswer): ReturnType<typeof outcomeOf> {
-  if (fingerprint !== first.fingerprint) throw expectedError('idempotency-key-reused', 'another request came under this idempotency key before: nothing is done; give each request a key of its own');
+  if (fingerprint !== first.fingerprint) {
+    throw expectedError(
+      'idempotency-key-reused',
+      'another request came under this idempotency key before: nothing is done; ' +
+        'give each request a key of its own',
+    );
+  }
   return outcomeOf(first);
 }

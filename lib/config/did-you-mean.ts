@@ -8,7 +8,8 @@ export function didYouMean(given: string, known: readonly string[]): string {
   const [nearest] = known
     .map((name) => ({ name, distance: editDistance(plain(given), plain(name)) }))
     .toSorted((left, right) => left.distance - right.distance);
-  const isNear = nearest !== undefined && nearest.distance <= Math.max(1, Math.floor(plain(given).length / 3));
+  const isNear =
+    nearest !== undefined && nearest.distance <= Math.max(1, Math.floor(plain(given).length / 3));
   return isNear ? `; did you mean ${nearest.name}?` : '';
 }
 
@@ -19,7 +20,8 @@ function editDistance(from: string, to: string): number {
     const current = [row];
     for (let column = 1; column <= to.length; column += 1) {
       const replaced = rows[row - 1]![column - 1]! + (from[row - 1] === to[column - 1] ? 0 : 1);
-      const isSwap = row > 1 && column > 1 && from[row - 1] === to[column - 2] && from[row - 2] === to[column - 1];
+      const isSwap =
+        row > 1 && column > 1 && from[row - 1] === to[column - 2] && from[row - 2] === to[column - 1];
       const swapped = isSwap ? rows[row - 2]![column - 2]! + 1 : Infinity;
       current.push(Math.min(replaced, swapped, rows[row - 1]![column]! + 1, current[column - 1]! + 1));
     }

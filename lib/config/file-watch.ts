@@ -90,7 +90,13 @@ export class FileWatch {
     // It was read when the node started, and has nothing more to say.
     if (await this.#options.disk.isStream(this.#options.file)) return;
     const reading = await this.#settledReading();
-    if (this.#stopped.signal.aborted || reading === undefined || (this.#lastTold !== undefined && isSame(reading, this.#lastTold))) return;
+    if (
+      this.#stopped.signal.aborted ||
+      reading === undefined ||
+      (this.#lastTold !== undefined && isSame(reading, this.#lastTold))
+    ) {
+      return;
+    }
     this.#lastTold = reading;
     this.#options.onReading(reading);
   }

@@ -8,7 +8,15 @@ import { readConfigFile } from './config-file.ts';
 import { didYouMean } from './did-you-mean.ts';
 import { Refusal } from './option-types.ts';
 import { parseOptions } from './parse-options.ts';
-import { type Config, OPTIONS, OPTION_NAMES, type OptionName, contradictions, flagOf, variableOf } from './schema.ts';
+import {
+  type Config,
+  OPTIONS,
+  OPTION_NAMES,
+  type OptionName,
+  contradictions,
+  flagOf,
+  variableOf,
+} from './schema.ts';
 import { isServiceVariable } from './service-variables.ts';
 import { shortened, shown } from './shown.ts';
 
@@ -26,19 +34,26 @@ export type ConfigSource = 'flag' | 'environment' | 'file' | 'default';
 export interface LoadedConfig {
   readonly values: Config;
   readonly sources: Readonly<Record<OptionName, ConfigSource>>;
-  /** Names of variables that Kubernetes or Docker set for a service of this name: they say nothing to a node. */
+  /**
+   * Names of variables that Kubernetes or Docker set for a service of this name: they say nothing to a node.
+   */
   readonly passedOver: readonly string[];
 }
 
 /** What people are told of them. */
 export const PASSED_OVER = 'passed over variables that Kubernetes or Docker set for a service of this name';
 
-/** Variables that begin like options but belong to the command line: the file's path, and the client's node. */
+/**
+ * Variables that begin like options but belong to the command line: the file's path, and the client's node.
+ */
 const OTHER_VARIABLES: readonly string[] = ['SHIPLOG_CONFIG', 'SHIPLOG_URL'];
 
 const UNKNOWN_SHOWN_MAX = 5;
 
-/** @throws ShiplogError `bad-config` with one line for each thing that is wrong; `bad-flag` where only flags are. */
+/**
+ * @throws ShiplogError `bad-config` with one line for each thing that is wrong; `bad-flag` where only flags
+ * are.
+ */
 export async function loadConfig(disk: Disk, input: ConfigInput): Promise<LoadedConfig> {
   return composeConfig(input, input.file === undefined ? undefined : await readConfigFile(disk, input.file));
 }
@@ -47,14 +62,16 @@ export async function loadConfig(disk: Disk, input: ConfigInput): Promise<Loaded
 export function composeConfig(input: ConfigInput, fileText: string | undefined): LoadedConfig {
   const fileName = input.file ?? 'configuration';
   const flags = readLayer('flag', input.flags, flagOf, '--');
-  const variables = Object.entries(input.environment).filter(([name]) => name.startsWith('SHIPLOG_') && !OTHER_VARIABLES.includes(name));
-  const passedOver = variables.filter(([name, value]) => isServiceVariable(name, value ?? '')).map(([name]) => name);
+  const variables = Object.entries(input.environment).filter(
+    ([name]) => name.startsWith('SHIPLOG_') && !OTHER_VARIABLES.includes(name),
+  );
+  const passedOver = variables
+    .filter(([name, value]) => isServiceVariable(name, value ?? ''))
+    .map(([name]) => name);
   const layers: readonly Layer[] = [
     flags,
     readEnvironment(variables.filter(([name]) => !passedOver.includes(name))),
-    fileText === undefined
-      ? { source: 'file', values: {}, problems: [] }
-      : readFile(fileName, fileText),
+    fileText === undefined ? { source: 'file', values: {}, problems: [] } : readFile(fileName, fileText),
   ];
 
   const values: Partial<Record<OptionName, unknown>> = {};
@@ -73,7 +90,12 @@ export function composeConfig(input: ConfigInput, fileText: string | undefined):
       problems.push(`${whereOf(name, sources[name]!, fileName)}: ${complaint}`);
     }
   }
-  if (problems.length > 0) throw new ShiplogError(problems.length === flags.problems.length ? 'bad-flag' : 'bad-config', problems.join('\n'));
+  if (problems.length > 0) {
+    throw new ShiplogError(
+      problems.length === flags.problems.length ? 'bad-flag' : 'bad-config',
+      problems.join('\n'),
+    );
+  }
   return { values: config, sources: sources as Record<OptionName, ConfigSource>, passedOver };
 }
 
@@ -93,27 +115,54 @@ function readEnvironment(variables: readonly (readonly [name: string, value: str
   const optionOf = new Map<string, OptionName>(OPTION_NAMES.map((name) => [variableOf(name), name]));
   const unknown = variables.map(([variable]) => variable).filter((variable) => !optionOf.has(variable));
   // An empty variable is how service managers say that it is not set.
-  const values = Object.fromEntries(variables.flatMap(([variable, value]) => (optionOf.has(variable) && value !== '' ? [[optionOf.get(variable), value]] : [])));
+  const values = Object.fromEntries(
+    variables.flatMap(([variable, value]) =>
+      optionOf.has(variable) && value !== '' ? [[optionOf.get(variable), value]] : [],
+    ),
+  );
   const layer = readLayer('environment', values, variableOf, '');
   return { ...layer, problems: [...describeUnknown(unknown, [...optionOf.keys()], ''), ...layer.problems] };
 }
 
-/** Judges what one source says. `where` names an option's place in it, `prefix` stands before a name that is no option. */
-function readLayer(source: ConfigSource, raw: Readonly<Record<string, unknown>>, where: (name: OptionName) => string, prefix: string): Layer {
+/**
+ * Judges what one source says. `where` names an option's place in it, `prefix` stands before a name that is
+ * no option.
+ */
+function readLayer(
+  source: ConfigSource,
+  raw: Readonly<Record<string, unknown>>,
+  where: (name: OptionName) => string,
+  prefix: string,
+): Layer {
   const values: Partial<Record<OptionName, unknown>> = {};
   const names = Object.keys(raw).filter((name) => raw[name] !== undefined);
-  const problems = [...describeUnknown(names.filter((name) => !isOptionName(name)), OPTION_NAMES, prefix)];
+  const problems = [
+    ...describeUnknown(
+      names.filter((name) => !isOptionName(name)),
+      OPTION_NAMES,
+      prefix,
+    ),
+  ];
   for (const name of names.filter(isOptionName)) {
     const value = OPTIONS[name].type(raw[name]);
-    if (value instanceof Refusal) problems.push(`${where(name)}${value.place} is ${shown(value.got)}, expected ${value.expected}`);
-    else values[name] = value;
+    if (value instanceof Refusal) {
+      problems.push(`${where(name)}${value.place} is ${shown(value.got)}, expected ${value.expected}`);
+    } else {
+      values[name] = value;
+    }
   }
   return { source, values: problems.length > 0 ? {} : values, problems };
 }
 
 /** Names the first few: a data file that is taken for a configuration has thousands. */
-function describeUnknown(names: readonly string[], known: readonly string[], prefix: string): readonly string[] {
-  const first = names.slice(0, UNKNOWN_SHOWN_MAX).map((name) => `${prefix}${shortened(name)} is no option${didYouMean(name, known)}`);
+function describeUnknown(
+  names: readonly string[],
+  known: readonly string[],
+  prefix: string,
+): readonly string[] {
+  const first = names
+    .slice(0, UNKNOWN_SHOWN_MAX)
+    .map((name) => `${prefix}${shortened(name)} is no option${didYouMean(name, known)}`);
   const more = names.length - first.length;
   return more === 0 ? first : [...first, `${prefix}${more} more names are no options`];
 }

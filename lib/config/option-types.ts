@@ -53,8 +53,9 @@ const OPTION_UNITS: ReadonlyMap<string, number> = new Map([['', 1], ...DURATION_
 
 /** A number of milliseconds: `5000` or `"5s"`. */
 export function duration(from: number, through: number): OptionType<number> {
-  return optionType(`a duration, e.g. "500ms" or "10m", from ${formatDuration(from)} to ${formatDuration(through)}`, (raw) =>
-    within(withUnit(raw, OPTION_UNITS), from, through),
+  return optionType(
+    `a duration, e.g. "500ms" or "10m", from ${formatDuration(from)} to ${formatDuration(through)}`,
+    (raw) => within(withUnit(raw, OPTION_UNITS), from, through),
   );
 }
 
@@ -67,16 +68,22 @@ export function flag(): OptionType<boolean> {
 }
 
 export function oneOf<const Choice extends string>(...choices: readonly Choice[]): OptionType<Choice> {
-  return optionType(`one of ${choices.join(', ')}`, (raw) => choices.find((choice) => choice === raw) ?? REFUSED);
+  return optionType(
+    `one of ${choices.join(', ')}`,
+    (raw) => choices.find((choice) => choice === raw) ?? REFUSED,
+  );
 }
 
 export function text(expected: string, pattern: RegExp): OptionType<string> {
   return optionType(expected, (raw) => (typeof raw === 'string' && pattern.test(raw) ? raw : REFUSED));
 }
 
-/** What a path must not hold, since it would silently name another place: an empty data directory founds a second cluster. */
+/**
+ * What a path must not hold, since it would silently name another place: an empty data directory founds a
+ * second cluster.
+ */
 const NO_PATHS: readonly (readonly [pattern: RegExp, expected: string])[] = [
-  [/^~/, "without ~, which only a shell replaces (./~ is a directory of that name)"],
+  [/^~/, 'without ~, which only a shell replaces (./~ is a directory of that name)'],
   [/^\$[A-Za-z_{(]/, 'without a variable, which only a shell replaces'],
   [/^(["']).*\1$/, 'without quotes around it'],
   [/^\w+:\/\//, 'not a URL'],
@@ -97,12 +104,16 @@ export function path(what: string): OptionType<string> {
 
 /** `local`, `all`, `1` … */
 export function ackLevel(): OptionType<AckLevel> {
-  return optionType(ACK_LEVEL_EXPECTED, (raw) => (typeof raw === 'string' || typeof raw === 'number' ? (parseAckLevel(String(raw)) ?? REFUSED) : REFUSED));
+  return optionType(ACK_LEVEL_EXPECTED, (raw) =>
+    typeof raw === 'string' || typeof raw === 'number' ? (parseAckLevel(String(raw)) ?? REFUSED) : REFUSED,
+  );
 }
 
 /** The address of a node, without a trailing slash. */
 export function nodeUrl(): OptionType<string> {
-  return optionType('a URL like "http://10.0.0.5:4455"', (raw) => (typeof raw === 'string' ? (parseNodeUrl(raw) ?? REFUSED) : REFUSED));
+  return optionType('a URL like "http://10.0.0.5:4455"', (raw) =>
+    typeof raw === 'string' ? (parseNodeUrl(raw) ?? REFUSED) : REFUSED,
+  );
 }
 
 /** A JSON list, or text with commas between the items. */
@@ -130,7 +141,10 @@ export function formatDuration(ms: number): string {
   return withLargestUnit(ms, DURATION_UNITS, 'ms');
 }
 
-function optionType<Value>(expected: string, parse: (raw: unknown) => Value | typeof REFUSED): OptionType<Value> {
+function optionType<Value>(
+  expected: string,
+  parse: (raw: unknown) => Value | typeof REFUSED,
+): OptionType<Value> {
   return (raw) => {
     const value = parse(raw);
     return value === REFUSED ? new Refusal(expected, raw) : value;
@@ -145,7 +159,9 @@ function withUnit(raw: unknown, units: ReadonlyMap<string, number>): unknown {
 }
 
 function within(value: unknown, from: number, through: number): number | typeof REFUSED {
-  return typeof value === 'number' && Number.isSafeInteger(value) && value >= from && value <= through ? value : REFUSED;
+  return typeof value === 'number' && Number.isSafeInteger(value) && value >= from && value <= through
+    ? value
+    : REFUSED;
 }
 
 function withLargestUnit(value: number, units: ReadonlyMap<string, number>, smallest: string): string {

@@ -12,11 +12,15 @@ const REPEATED_SHOWN_MAX = 5;
 
 export function parseOptions(path: string, text: string): ParsedOptions {
   const refused = (problem: string): ParsedOptions => ({ options: {}, problems: [problem] });
-  // Bytes that are no UTF-8 were decoded as this character. In a path they would name another directory, an empty one.
+  // Bytes that are no UTF-8 were decoded as this character. In a path they would name another directory, an
+  // empty one.
   const wrongIndex = text.indexOf(REPLACEMENT);
   if (wrongIndex >= 0) {
     const before = text.slice(0, wrongIndex);
-    return refused(`${path} is not UTF-8 text at line ${before.split('\n').length} (byte ${Buffer.byteLength(before)} of the file): save it as UTF-8`);
+    return refused(
+      `${path} is not UTF-8 text at line ${before.split('\n').length} (byte ` +
+        `${Buffer.byteLength(before)} of the file): save it as UTF-8`,
+    );
   }
   let content: unknown;
   try {
@@ -24,12 +28,22 @@ export function parseOptions(path: string, text: string): ParsedOptions {
   } catch (error) {
     return refused(`${path} is not JSON: ${messageOf(error)}`);
   }
-  if (typeof content !== 'object' || content === null || Array.isArray(content)) return refused(`${path} is ${shown(content)}, expected a JSON object of options`);
+  if (typeof content !== 'object' || content === null || Array.isArray(content)) {
+    return refused(`${path} is ${shown(content)}, expected a JSON object of options`);
+  }
   const repeated = [...repeatedNames(text)].slice(0, REPEATED_SHOWN_MAX);
-  return { options: content as Record<string, unknown>, problems: repeated.map((name) => `${path}: ${shortened(name)} is there more than once, expected one value`) };
+  return {
+    options: content as Record<string, unknown>,
+    problems: repeated.map(
+      (name) => `${path}: ${shortened(name)} is there more than once, expected one value`,
+    ),
+  };
 }
 
-/** Names that an object has several times. JSON.parse takes the last value, and does not tell. `text` is valid JSON. */
+/**
+ * Names that an object has several times. JSON.parse takes the last value, and does not tell. `text` is valid
+ * JSON.
+ */
 function repeatedNames(text: string): ReadonlySet<string> {
   const seen = new Set<string>();
   const repeated = new Set<string>();

@@ -5,7 +5,19 @@
  */
 import { GIB, LIMITS, MIB } from '../base/limits.ts';
 import { isLoopback } from '../base/node-url.ts';
-import { type OptionType, ackLevel, duration, flag, integer, listOf, nodeUrl, oneOf, path, size, text } from './option-types.ts';
+import {
+  type OptionType,
+  ackLevel,
+  duration,
+  flag,
+  integer,
+  listOf,
+  nodeUrl,
+  oneOf,
+  path,
+  size,
+  text,
+} from './option-types.ts';
 
 const DAY_MS = 86_400_000;
 /** The largest value, its key, and room for how they are written. */
@@ -28,7 +40,12 @@ export const OPTIONS = {
     description: 'directory of the log and the database',
   }),
   host: option({ type: hostName, fallback: '127.0.0.1', group: 'node', description: 'address to listen on' }),
-  port: option({ type: integer(0, 65_535), fallback: 4455, group: 'node', description: 'port to listen on; 0 takes a free one' }),
+  port: option({
+    type: integer(0, 65_535),
+    fallback: 4455,
+    group: 'node',
+    description: 'port to listen on; 0 takes a free one',
+  }),
   advertise: optional({
     type: nodeUrl(),
     group: 'node',
@@ -50,14 +67,22 @@ export const OPTIONS = {
   tokenFile: optional({
     type: filePath,
     group: 'node',
-    description: 'file of the access tokens that this node asks for, read again when it changes (default: none is asked for)',
+    description:
+      'file of the access tokens that this node asks for, read again when it changes (default: ' +
+      'none is asked for)',
   }),
   certFile: optional({
     type: filePath,
     group: 'node',
-    description: 'certificate to serve HTTPS with, PEM, read again when it changes (default: HTTP); other nodes are shown it, too',
+    description:
+      'certificate to serve HTTPS with, PEM, read again when it changes (default: HTTP); ' +
+      'other nodes are shown it, too',
   }),
-  keyFile: optional({ type: filePath, group: 'node', description: 'private key of the certificate, PEM, without a passphrase' }),
+  keyFile: optional({
+    type: filePath,
+    group: 'node',
+    description: 'private key of the certificate, PEM, without a passphrase',
+  }),
   caFile: optional({
     type: filePath,
     group: 'node',
@@ -66,7 +91,9 @@ export const OPTIONS = {
   clientCaFile: optional({
     type: filePath,
     group: 'node',
-    description: 'CAs of client certificates; with it, a connection may do only what the certificate of its client is for',
+    description:
+      'CAs of client certificates; with it, a connection may do only what the certificate of its ' +
+      'client is for',
   }),
   insecure: option({
     type: flag(),
@@ -92,7 +119,9 @@ export const OPTIONS = {
     fallback: 'local',
     group: 'node',
     live: true,
-    description: 'how durable a write has to be where the request does not say: memory, local, step, a number of replicas, or all',
+    description:
+      'how durable a write has to be where the request does not say: memory, local, step, ' +
+      'a number of replicas, or all',
   }),
   ackMinimum: option({
     type: ackLevel(),
@@ -143,7 +172,9 @@ export const OPTIONS = {
     type: duration(0, 30 * DAY_MS),
     fallback: LIMITS.scrubIntervalMs,
     group: 'log',
-    description: 'time between two readings of the whole log and table, which find damage; 0 = none, then replicas are not compared either',
+    description:
+      'time between two readings of the whole log and table, which find damage; 0 = none, ' +
+      'then replicas are not compared either',
   }),
   retentionBytesMin: option({
     type: size(0, 1024 * GIB),
@@ -257,32 +288,55 @@ export function isLive(name: OptionName): boolean {
   return OPTIONS[name].live;
 }
 
-/** What contradicts itself although every single value is acceptable: pairs of an option and what is wrong with it. */
+/**
+ * What contradicts itself although every single value is acceptable: pairs of an option and what is wrong
+ * with it.
+ */
 export function contradictions(config: Config): readonly (readonly [OptionName, string])[] {
   const found: [OptionName, string][] = [];
   const isGuarded = config.tokenFile !== undefined || config.clientCaFile !== undefined;
   if (!isLoopback(config.host) && !isGuarded && !config.insecure) {
     found.push([
       'host',
-      `${config.host} is not loopback, and without access tokens whoever reaches it may read and write everything: ` +
-        'set tokenFile (`shiplog token new` makes tokens), listen on 127.0.0.1, or set insecure if every machine that can connect is trusted',
+      `${config.host} is not loopback, and without access tokens whoever reaches it may read and ` +
+        'write everything: ' +
+        'set tokenFile (`shiplog token new` makes tokens), listen on 127.0.0.1, ' +
+        'or set insecure if every machine that can connect is trusted',
     ]);
   } else if (isEveryAddress(config.host) && config.advertise === undefined) {
-    found.push(['advertise', `host ${config.host} is no address that another node could use: set advertise to the URL under which others reach this node`]);
+    found.push([
+      'advertise',
+      `host ${config.host} is no address that another node could use: ` +
+        'set advertise to the URL under which others reach this node',
+    ]);
   }
   if ((config.certFile === undefined) !== (config.keyFile === undefined)) {
-    const [given, missing] = config.certFile === undefined ? (['keyFile', 'certFile'] as const) : (['certFile', 'keyFile'] as const);
+    const [given, missing] =
+      config.certFile === undefined ? (['keyFile', 'certFile'] as const) : (['certFile', 'keyFile'] as const);
     found.push([given, `a certificate and its key belong together: set ${missing}, too`]);
   } else if (config.clientCaFile !== undefined && config.certFile === undefined) {
-    found.push(['clientCaFile', 'clients are asked for certificates over HTTPS only: set certFile and keyFile, too']);
+    found.push([
+      'clientCaFile',
+      'clients are asked for certificates over HTTPS only: set certFile and keyFile, too',
+    ]);
   } else if (config.certFile !== undefined && config.advertise?.startsWith('http://') === true) {
-    found.push(['advertise', `${config.advertise} is a URL for HTTP, but with a certificate this node speaks HTTPS: expected https://`]);
+    found.push([
+      'advertise',
+      `${config.advertise} is a URL for HTTP, but with a certificate this node speaks HTTPS: ` +
+        'expected https://',
+    ]);
   }
   if (config.retentionBytesMin > config.retentionBytesMax) {
-    found.push(['retentionBytesMin', `${config.retentionBytesMin} bytes is more than retentionBytesMax, ${config.retentionBytesMax} bytes`]);
+    found.push([
+      'retentionBytesMin',
+      `${config.retentionBytesMin} bytes is more than retentionBytesMax, ${config.retentionBytesMax} bytes`,
+    ]);
   }
   if (config.retentionMsMin > config.retentionMsMax) {
-    found.push(['retentionMsMin', `${config.retentionMsMin} ms is more than retentionMsMax, ${config.retentionMsMax} ms`]);
+    found.push([
+      'retentionMsMin',
+      `${config.retentionMsMin} ms is more than retentionMsMax, ${config.retentionMsMax} ms`,
+    ]);
   }
   return found;
 }
@@ -310,11 +364,17 @@ interface OptionalOption<Value> extends Omit<Option<Value>, 'fallback'> {
 }
 
 type ValueOf<Spec> =
-  Spec extends OptionalOption<infer Value> ? Value | undefined : Spec extends Option<infer Value> ? Value : never;
+  Spec extends OptionalOption<infer Value>
+    ? Value | undefined
+    : Spec extends Option<infer Value>
+      ? Value
+      : never;
 
 type Described<Value> = Pick<Option<Value>, 'type' | 'group' | 'description'>;
 
-function option<Value>(spec: Described<Value> & { readonly fallback: NoInfer<Value>; readonly live?: boolean }): Option<Value> {
+function option<Value>(
+  spec: Described<Value> & { readonly fallback: NoInfer<Value>; readonly live?: boolean },
+): Option<Value> {
   return { live: false, ...spec };
 }
 

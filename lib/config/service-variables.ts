@@ -1,6 +1,7 @@
 /**
- * Variables that Kubernetes (for each Service of a namespace) and Docker (for each link) set in every container.
- * A service called `shiplog`, or `shiplog-primary`, gives them names that begin like those of options:
+ * Variables that Kubernetes (for each Service of a namespace) and Docker (for each link) set in every
+ * container. A service called `shiplog`, or `shiplog-primary`, gives them names that begin like those of
+ * options:
  *
  *   SHIPLOG_SERVICE_HOST=10.96.0.7        SHIPLOG_SERVICE_PORT=4455        SHIPLOG_SERVICE_PORT_HTTP=4455
  *   SHIPLOG_PORT=tcp://10.96.0.7:4455     SHIPLOG_PORT_4455_TCP=tcp://…    SHIPLOG_PORT_4455_TCP_ADDR=10.96.0.7

@@ -17,10 +17,17 @@ export async function readTls(disk: Disk, files: TlsFiles): Promise<TlsCredentia
 }
 
 /** @throws as `readTls`. */
-export function parseTls({ certFile, keyFile, caFile, clientCaFile }: TlsFiles, textOf: (file: string) => string): TlsCredentials {
-  const certificatesOf = (file: string | undefined): string | undefined => (file === undefined ? undefined : checkedCertificates(file, textOf(file)));
+export function parseTls(
+  { certFile, keyFile, caFile, clientCaFile }: TlsFiles,
+  textOf: (file: string) => string,
+): TlsCredentials {
+  const certificatesOf = (file: string | undefined): string | undefined =>
+    file === undefined ? undefined : checkedCertificates(file, textOf(file));
   return {
-    identity: certFile === undefined || keyFile === undefined ? undefined : checkedIdentity(certFile, keyFile, { certificates: textOf(certFile), key: textOf(keyFile) }),
+    identity:
+      certFile === undefined || keyFile === undefined
+        ? undefined
+        : checkedIdentity(certFile, keyFile, { certificates: textOf(certFile), key: textOf(keyFile) }),
     serverCas: certificatesOf(caFile),
     clientCas: certificatesOf(clientCaFile),
   };
@@ -43,7 +50,13 @@ export function isForUrl({ certificates }: TlsIdentity, url: string): boolean {
 
 /** When the first of the certificates that are shown ends. */
 export function expiryOf({ certificates }: TlsIdentity): Date {
-  return new Date(Math.min(...certificatesIn(certificates).map((certificate) => new X509Certificate(certificate).validToDate.getTime())));
+  return new Date(
+    Math.min(
+      ...certificatesIn(certificates).map((certificate) =>
+        new X509Certificate(certificate).validToDate.getTime(),
+      ),
+    ),
+  );
 }
 
 function checkedIdentity(certFile: string, keyFile: string, identity: TlsIdentity): TlsIdentity {
@@ -52,19 +65,33 @@ function checkedIdentity(certFile: string, keyFile: string, identity: TlsIdentit
     createSecureContext({ cert: identity.certificates, key: identity.key });
   } catch (error) {
     const reason = (error as { reason?: string }).reason ?? messageOf(error);
-    throw new ShiplogError('bad-config', `${keyFile} is not the key of the certificate in ${certFile}, or one of them is not fit for TLS: ${reason}`, { cause: error });
+    throw new ShiplogError(
+      'bad-config',
+      `${keyFile} is not the key of the certificate in ${certFile}, ` +
+        `or one of them is not fit for TLS: ${reason}`,
+      { cause: error },
+    );
   }
   return identity;
 }
 
 function checkedCertificates(file: string, text: string): string {
   const certificates = certificatesIn(text);
-  if (certificates.length === 0) throw new ShiplogError('bad-config', `${file} has no certificate, expected PEM: lines from -----BEGIN CERTIFICATE----- on`);
+  if (certificates.length === 0) {
+    throw new ShiplogError(
+      'bad-config',
+      `${file} has no certificate, expected PEM: lines from -----BEGIN CERTIFICATE----- on`,
+    );
+  }
   for (const [index, certificate] of certificates.entries()) {
     try {
       void new X509Certificate(certificate);
     } catch (error) {
-      throw new ShiplogError('bad-config', `${file}: certificate ${index + 1} can't be read: ${messageOf(error)}`, { cause: error });
+      throw new ShiplogError(
+        'bad-config',
+        `${file}: certificate ${index + 1} can't be read: ${messageOf(error)}`,
+        { cause: error },
+      );
     }
   }
   return text;

@@ -1,6 +1,7 @@
 /**
  * Takes over certificates and keys that were replaced while a node runs, and says in time when they end. A
- * certificate and its key are two files: whichever changes, all are judged again, and only what fits is handed on.
+ * certificate and its key are two files: whichever changes, all are judged again, and only what fits is
+ * handed on.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Clock, Timer } from '../env/clock.ts';
@@ -32,7 +33,10 @@ export class TlsWatch {
   #credentials: TlsCredentials;
   #lastError = '';
   #complaint: Timer | undefined;
-  /** What each file said when it last held still: one that is just being written anew may lack its end, and a pipe is never read again. */
+  /**
+   * What each file said when it last held still: one that is just being written anew may lack its end, and a
+   * pipe is never read again.
+   */
   readonly #readings = new Map<string, Reading>();
   #timer: Timer | undefined;
 
@@ -41,13 +45,22 @@ export class TlsWatch {
     this.#options = options;
     this.#credentials = credentials;
     const { identity, serverCas, clientCas } = credentials;
-    const texts = [[files.certFile, identity?.certificates], [files.keyFile, identity?.key], [files.caFile, serverCas], [files.clientCaFile, clientCas]] as const;
-    for (const [file, text] of texts) if (file !== undefined && text !== undefined) this.#readings.set(file, { text });
+    const texts = [
+      [files.certFile, identity?.certificates],
+      [files.keyFile, identity?.key],
+      [files.caFile, serverCas],
+      [files.clientCaFile, clientCas],
+    ] as const;
+    for (const [file, text] of texts) {
+      if (file !== undefined && text !== undefined) this.#readings.set(file, { text });
+    }
     const take = (file: string, reading: Reading): void => {
       this.#readings.set(file, reading);
       this.#judge();
     };
-    this.#watches = [...new Set(namesOf(files))].map((file) => new FileWatch({ clock, disk, file, onReading: (reading) => take(file, reading) }));
+    this.#watches = [...new Set(namesOf(files))].map(
+      (file) => new FileWatch({ clock, disk, file, onReading: (reading) => take(file, reading) }),
+    );
     this.#noticeExpiry();
   }
 

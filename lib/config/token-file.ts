@@ -34,16 +34,30 @@ export async function readTokens(disk: Disk, file: string): Promise<readonly Acc
 export function parseTokens(file: string, text: string): readonly AccessToken[] {
   const tokens = linesOf(text).map(({ number, words }): AccessToken => {
     const [scope, secret = '', ...rest] = words;
-    if (!isScope(scope)) throw new ShiplogError('bad-config', `${file}: line ${number} begins with no scope, expected one of ${SCOPES.join(', ')}, a space and the token`);
-    if (!SECRET.test(secret) || rest.length > 0) throw new ShiplogError('bad-config', `${file}: line ${number} has no token behind the scope, expected ${EXPECTED}`);
+    if (!isScope(scope)) {
+      throw new ShiplogError(
+        'bad-config',
+        `${file}: line ${number} begins with no scope, expected one of ${SCOPES.join(', ')}, ` +
+          'a space and the token',
+      );
+    }
+    if (!SECRET.test(secret) || rest.length > 0) {
+      throw new ShiplogError(
+        'bad-config',
+        `${file}: line ${number} has no token behind the scope, expected ${EXPECTED}`,
+      );
+    }
     return { scope, secret };
   });
-  if (tokens.length === 0) throw new ShiplogError('bad-config', `${file} has no token; \`shiplog token new\` makes some`);
+  if (tokens.length === 0) {
+    throw new ShiplogError('bad-config', `${file} has no token; \`shiplog token new\` makes some`);
+  }
   return tokens;
 }
 
 /**
- * The token that a client shows: that of an admin where there are several. A client's file may also hold a token alone.
+ * The token that a client shows: that of an admin where there are several. A client's file may also hold a
+ * token alone.
  * @throws as `readTokens`.
  */
 export function parseClientToken(file: string, text: string): string {
@@ -55,12 +69,16 @@ export function parseClientToken(file: string, text: string): string {
 }
 
 export function countScopes(tokens: readonly AccessToken[]): Readonly<Record<string, number>> {
-  return Object.fromEntries(SCOPES.map((scope) => [scope, tokens.filter((token) => token.scope === scope).length]));
+  return Object.fromEntries(
+    SCOPES.map((scope) => [scope, tokens.filter((token) => token.scope === scope).length]),
+  );
 }
 
 /** `admin 1, replication 1, client-write 2, client-read none, monitor 1` */
 export function describeScopes(tokens: readonly AccessToken[]): string {
-  return Object.entries(countScopes(tokens)).map(([scope, count]) => `${scope} ${count === 0 ? 'none' : count}`).join(', ');
+  return Object.entries(countScopes(tokens))
+    .map(([scope, count]) => `${scope} ${count === 0 ? 'none' : count}`)
+    .join(', ');
 }
 
 const EXPECTED = '32 to 256 letters, digits or -._~+/';

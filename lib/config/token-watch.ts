@@ -16,7 +16,14 @@ export interface TokenWatchOptions {
   readonly onInvalid: (error: Error) => void;
 }
 
-export function watchTokens({ clock, disk, file, tokens, onChange, onInvalid }: TokenWatchOptions): FileWatch {
+export function watchTokens({
+  clock,
+  disk,
+  file,
+  tokens,
+  onChange,
+  onInvalid,
+}: TokenWatchOptions): FileWatch {
   let current = tokens;
   return new FileWatch({
     clock,

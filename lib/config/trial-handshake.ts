@@ -1,35 +1,57 @@
 /**
- * What other nodes of the cluster would make of this node's certificate: they are taken to have the same CAs, and it connects with itself,
- * in memory. So OpenSSL judges all that it will judge then: signatures, dates, names, and what a CA allows a certificate to be used for.
+ * What other nodes of the cluster would make of this node's certificate: they are taken to have the same CAs,
+ * and it connects with itself, in memory. So OpenSSL judges all that it will judge then: signatures, dates,
+ * names, and what a CA allows a certificate to be used for.
  */
 import { duplexPair } from 'node:stream';
 import { type TLSSocket, connect, createSecureContext, createServer, getCACertificates } from 'node:tls';
 import { reasonOf, serverNameOf } from '../env/tls-client.ts';
 import type { TlsCredentials, TlsIdentity } from '../env/tls-credentials.ts';
 
-const NO_CLIENT = 'a CA in clientCaFile has to sign it, for clients, too, and it has to name the scopes replication and client-write';
+const NO_CLIENT =
+  'a CA in clientCaFile has to sign it, for clients, too, ' +
+  'and it has to name the scopes replication and client-write';
 
 export interface TrialOptions {
   readonly identity: TlsIdentity;
   readonly cas: Pick<TlsCredentials, 'serverCas' | 'clientCas'>;
   /** Under which others reach this node. */
   readonly url: string;
-  /** Whether a node lets this connection do what another node needs. Asked only where nodes ask for certificates. */
+  /**
+   * Whether a node lets this connection do what another node needs. Asked only where nodes ask for
+   * certificates.
+   */
   readonly allowsNode: (client: TLSSocket) => boolean;
 }
 
-/** Why others will refuse the certificate: as that of a server, or else as that of a client. Undefined where they won't. */
-export async function refusalOf({ identity, cas: { serverCas, clientCas }, url, allowsNode }: TrialOptions): Promise<string | undefined> {
+/**
+ * Why others will refuse the certificate: as that of a server, or else as that of a client. Undefined where
+ * they won't.
+ */
+export async function refusalOf({
+  identity,
+  cas: { serverCas, clientCas },
+  url,
+  allowsNode,
+}: TrialOptions): Promise<string | undefined> {
   const host = new URL(url).hostname.replace(/^\[|\]$/g, '');
   const shown = { cert: identity.certificates, key: identity.key };
   const [near, far] = duplexPair();
-  const server = createServer({ ...shown, ...(clientCas !== undefined && { ca: clientCas, requestCert: true }), rejectUnauthorized: false });
+  const server = createServer({
+    ...shown,
+    ...(clientCas !== undefined && { ca: clientCas, requestCert: true }),
+    rejectUnauthorized: false,
+  });
   const socket = connect({
     socket: near,
     host,
     servername: serverNameOf(host),
     // Without a caFile nobody knows which CA the others believe: then any will do.
-    secureContext: createSecureContext({ ...shown, ca: [...getCACertificates('system'), serverCas ?? identity.certificates], allowPartialTrustChain: serverCas === undefined }),
+    secureContext: createSecureContext({
+      ...shown,
+      ca: [...getCACertificates('system'), serverCas ?? identity.certificates],
+      allowPartialTrustChain: serverCas === undefined,
+    }),
     rejectUnauthorized: false,
   });
   try {
@@ -54,5 +76,8 @@ export async function refusalOf({ identity, cas: { serverCas, clientCas }, url, 
 /** Node gives the code alone, or the error, whatever its types say. */
 function errorOf({ authorizationError: error }: TLSSocket): unknown {
   if (typeof error !== 'string') return error;
-  return Object.assign(new Error(error === 'INVALID_PURPOSE' ? 'it is not for servers, see its extended key usage' : error), { code: error });
+  return Object.assign(
+    new Error(error === 'INVALID_PURPOSE' ? 'it is not for servers, see its extended key usage' : error),
+    { code: error },
+  );
 }

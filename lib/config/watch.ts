@@ -38,7 +38,12 @@ export class ConfigWatch {
     const { clock, disk, input, config } = options;
     this.#options = options;
     this.#config = config;
-    this.#watch = new FileWatch({ clock, disk, file: input.file, onReading: (reading) => this.#take(reading) });
+    this.#watch = new FileWatch({
+      clock,
+      disk,
+      file: input.file,
+      onReading: (reading) => this.#take(reading),
+    });
   }
 
   /** What the node runs with. */

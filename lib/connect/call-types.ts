@@ -35,14 +35,21 @@ export interface KeysOptions extends KeysRange {
 /** Body of `GET /keys`. */
 export interface KeysDocument {
   readonly position: string;
-  readonly keys: readonly { readonly key: string; readonly position: string; readonly expires?: string; readonly value?: string }[];
+  readonly keys: readonly {
+    readonly key: string;
+    readonly position: string;
+    readonly expires?: string;
+    readonly value?: string;
+  }[];
   readonly prefixes?: readonly string[];
   /** Undefined on the last page. */
   readonly next?: string;
 }
 
 export interface WriteOptions {
-  /** Only if this is the position of the key's last write, or, where it is null, only if there is no such key. */
+  /**
+   * Only if this is the position of the key's last write, or, where it is null, only if there is no such key.
+   */
   readonly ifPosition?: string | null;
   /** What the write has to reach before it is answered; default: as the server's configuration says. */
   readonly ack?: AckLevel | undefined;
@@ -79,7 +86,12 @@ export interface Written {
 }
 
 export type BatchOperation = (
-  | { readonly set: string; readonly value: string; readonly ttl?: string | undefined; readonly expires?: string | undefined }
+  | {
+      readonly set: string;
+      readonly value: string;
+      readonly ttl?: string | undefined;
+      readonly expires?: string | undefined;
+    }
   | { readonly del: string }
   | {
       readonly incr: string;
@@ -92,7 +104,10 @@ export type BatchOperation = (
 
 export interface BatchWritten extends Written {
   /** In the order of the operations. `value` is what an increment has made of its key. */
-  readonly results: readonly ({ readonly outcome: 'written'; readonly position: string | null; readonly value?: string } | { readonly outcome: 'absent' })[];
+  readonly results: readonly (
+    | { readonly outcome: 'written'; readonly position: string | null; readonly value?: string }
+    | { readonly outcome: 'absent' }
+  )[];
 }
 
 export interface Entry<Value = string> extends Omit<ReadValue, 'value'> {

@@ -1,6 +1,23 @@
-/** Each data call as a request, with what its answer means. Nothing here sends anything: programs and the command line share it. */
+/**
+ * Each data call as a request, with what its answer means. Nothing here sends anything: programs and the
+ * command line share it.
+ */
 import { CodedError } from '../base/coded-error.ts';
-import type { BatchOperation, BatchWritten, Counted, Entry, IncrementOptions, KeysDocument, KeysOptions, KeysRange, ReadOptions, ReadValue, SetOptions, WriteOptions, Written } from './call-types.ts';
+import type {
+  BatchOperation,
+  BatchWritten,
+  Counted,
+  Entry,
+  IncrementOptions,
+  KeysDocument,
+  KeysOptions,
+  KeysRange,
+  ReadOptions,
+  ReadValue,
+  SetOptions,
+  WriteOptions,
+  Written,
+} from './call-types.ts';
 
 export interface CallRequest {
   readonly method: string;
@@ -17,31 +34,54 @@ interface AnswerHeaders {
 }
 
 export interface Call<Result> extends CallRequest {
-  /** Reads an answer with status 200. @throws ShiplogError `peer-protocol` where it is not a node's. */
+  /**
+   * Reads an answer with status 200.
+   * @throws ShiplogError `peer-protocol` where it is not a node's.
+   */
   read(text: string, headers: AnswerHeaders): Result;
 }
 
 const SENDS_JSON = { 'content-type': 'application/json' };
 
 export function get(key: string, { min }: ReadOptions = {}): Call<ReadValue | undefined> {
-  const read = (value: string, headers: AnswerHeaders): ReadValue => valueOf({ value, position: positionIn(headers), expires: headers.get('shiplog-expires') });
+  const read = (value: string, headers: AnswerHeaders): ReadValue =>
+    valueOf({ value, position: positionIn(headers), expires: headers.get('shiplog-expires') });
   return { method: 'GET', target: targetOf('get', key, { min }), mayBeAbsent: true, read };
 }
 
 export function getMany(keys: readonly string[]): Call<readonly (ReadValue | undefined)[]> {
-  const read = (text: string): readonly (ReadValue | undefined)[] => (parse(text) as { values: (Entry | { value: null })[] }).values.map((found) => (found.value === null ? undefined : valueOf(found)));
+  const read = (text: string): readonly (ReadValue | undefined)[] =>
+    (parse(text) as { values: (Entry | { value: null })[] }).values.map((found) =>
+      found.value === null ? undefined : valueOf(found),
+    );
   return { method: 'POST', target: '/mget', headers: SENDS_JSON, body: JSON.stringify({ keys }), read };
 }
 
 export function set(key: string, value: string, options: SetOptions): Call<Written> {
   const { ttl, expires, ack } = options;
   // Only a batch takes a deadline as a time.
-  if (expires !== undefined) return { ...batch([{ set: key, value, expires, ...batchCondition(options) }], options), read: writtenIn };
-  return { method: 'POST', target: targetOf('set', key, { ack, ttl }), headers: { 'content-type': 'text/plain; charset=utf-8', ...conditionOf(options) }, body: value, isWrite: true, read: writtenIn };
+  if (expires !== undefined) {
+    return { ...batch([{ set: key, value, expires, ...batchCondition(options) }], options), read: writtenIn };
+  }
+  return {
+    method: 'POST',
+    target: targetOf('set', key, { ack, ttl }),
+    headers: { 'content-type': 'text/plain; charset=utf-8', ...conditionOf(options) },
+    body: value,
+    isWrite: true,
+    read: writtenIn,
+  };
 }
 
 export function del(key: string, options: WriteOptions): Call<Written | undefined> {
-  return { method: 'DELETE', target: targetOf('del', key, { ack: options.ack }), headers: conditionOf(options), isWrite: true, mayBeAbsent: true, read: writtenIn };
+  return {
+    method: 'DELETE',
+    target: targetOf('del', key, { ack: options.ack }),
+    headers: conditionOf(options),
+    isWrite: true,
+    mayBeAbsent: true,
+    read: writtenIn,
+  };
 }
 
 export function touch(key: string, ttl: string, options: WriteOptions): Call<Written | undefined> {
@@ -50,30 +90,63 @@ export function touch(key: string, ttl: string, options: WriteOptions): Call<Wri
 
 export function incr(key: string, options: IncrementOptions): Call<Counted> {
   const { ack, by, max, ttl, window } = options;
-  const read = (text: string, headers: AnswerHeaders): Counted => ({ value: /^-?\d{1,19}$/.test(text) ? BigInt(text) : unexpected(text, 'a number'), ...writtenIn(text, headers) });
+  const read = (text: string, headers: AnswerHeaders): Counted => ({
+    value: /^-?\d{1,19}$/.test(text) ? BigInt(text) : unexpected(text, 'a number'),
+    ...writtenIn(text, headers),
+  });
   const target = targetOf('incr', key, { ack, by, max, ttl, window });
   return { method: 'POST', target, headers: conditionOf(options), isWrite: true, read };
 }
 
 export function batch(operations: readonly BatchOperation[], { ack }: WriteOptions): Call<BatchWritten> {
-  return { method: 'POST', target: `/batch${queryOf({ ack })}`, headers: SENDS_JSON, body: JSON.stringify({ operations }), isWrite: true, read: (text) => parse(text) as BatchWritten };
+  return {
+    method: 'POST',
+    target: `/batch${queryOf({ ack })}`,
+    headers: SENDS_JSON,
+    body: JSON.stringify({ operations }),
+    isWrite: true,
+    read: (text) => parse(text) as BatchWritten,
+  };
 }
 
-export function keys({ prefix, from, before, after, limit, reverse, delimiter, values, min }: KeysOptions): Call<KeysDocument> {
+export function keys({
+  prefix,
+  from,
+  before,
+  after,
+  limit,
+  reverse,
+  delimiter,
+  values,
+  min,
+}: KeysOptions): Call<KeysDocument> {
   return document(`/keys${queryOf({ prefix, from, before, reverse, delimiter, values, min, after, limit })}`);
 }
 
 export function count({ prefix, from, before, min }: KeysRange & ReadOptions): Call<number> {
-  return { ...document(`/keys${queryOf({ prefix, from, before, min, count: true })}`), read: (text) => (parse(text) as { count: number }).count };
+  return {
+    ...document(`/keys${queryOf({ prefix, from, before, min, count: true })}`),
+    read: (text) => (parse(text) as { count: number }).count,
+  };
 }
 
 export function document<Document>(target: string): Call<Document> {
-  return { method: 'GET', target, headers: { accept: 'application/json' }, read: (text) => parse(text) as Document };
+  return {
+    method: 'GET',
+    target,
+    headers: { accept: 'application/json' },
+    read: (text) => parse(text) as Document,
+  };
 }
 
-/** The result of a call that a node has refused: undefined for a key that may be absent. @throws `refusal` otherwise. */
+/**
+ * The result of a call that a node has refused: undefined for a key that may be absent.
+ * @throws `refusal` otherwise.
+ */
 export function refused<Result>(call: Call<Result>, refusal: unknown): Result {
-  if (call.mayBeAbsent === true && refusal instanceof CodedError && refusal.code === 'not-found') return undefined as Result;
+  if (call.mayBeAbsent === true && refusal instanceof CodedError && refusal.code === 'not-found') {
+    return undefined as Result;
+  }
   throw refusal;
 }
 
@@ -81,14 +154,20 @@ export function batchCondition({ ifPosition }: WriteOptions): Pick<BatchOperatio
   return ifPosition === undefined ? {} : ifPosition === null ? { ifAbsent: true } : { ifMatch: ifPosition };
 }
 
-type Parameters = Readonly<Record<string, string | number | bigint | boolean | readonly string[] | undefined>>;
+type Parameters = Readonly<
+  Record<string, string | number | bigint | boolean | readonly string[] | undefined>
+>;
 
 /** With its question mark, or empty. A list repeats its name. */
 export function queryOf(parameters: Parameters): string {
   let query = '';
   for (const name in parameters) {
     const given = parameters[name];
-    if (given !== undefined) for (const value of [given].flat()) query += `${query === '' ? '?' : '&'}${name}=${encodeURIComponent(String(value))}`;
+    if (given !== undefined) {
+      for (const value of [given].flat()) {
+        query += `${query === '' ? '?' : '&'}${name}=${encodeURIComponent(String(value))}`;
+      }
+    }
   }
   return query;
 }
@@ -98,10 +177,18 @@ function targetOf(route: string, key: string, parameters: Parameters): string {
 }
 
 function conditionOf({ ifPosition }: WriteOptions): Readonly<Record<string, string>> {
-  return ifPosition === undefined ? {} : ifPosition === null ? { 'if-none-match': '*' } : { 'if-match': `"${ifPosition}"` };
+  return ifPosition === undefined
+    ? {}
+    : ifPosition === null
+      ? { 'if-none-match': '*' }
+      : { 'if-match': `"${ifPosition}"` };
 }
 
-function valueOf({ value, position, expires }: Omit<ReadValue, 'expires'> & { readonly expires?: string | null | undefined }): ReadValue {
+function valueOf({
+  value,
+  position,
+  expires,
+}: Omit<ReadValue, 'expires'> & { readonly expires?: string | null | undefined }): ReadValue {
   return expires == null ? { value, position } : { value, position, expires };
 }
 
@@ -109,13 +196,25 @@ function writtenIn(_text: string, headers: AnswerHeaders): Written {
   const said = headers.get('shiplog-ack') ?? 'local';
   // What the node shows by then is not where the write will be.
   if (said === 'memory') return { position: null, ack: said };
-  return { position: positionIn(headers), ack: said === 'local' ? said : /^\d{1,4}$/.test(said) ? Number(said) : unexpected(said, 'a level as Shiplog-Ack') };
+  return {
+    position: positionIn(headers),
+    ack:
+      said === 'local'
+        ? said
+        : /^\d{1,4}$/.test(said)
+          ? Number(said)
+          : unexpected(said, 'a level as Shiplog-Ack'),
+  };
 }
 
 /** The ETag is the position of the key's last write, in quotes. */
 function positionIn(headers: AnswerHeaders): string {
   const etag = headers.get('etag') ?? '';
-  return /^(?:W\/)?"(.*)"$/.exec(etag)?.[1] ?? headers.get('shiplog-position') ?? unexpected(etag, 'a position in the headers');
+  return (
+    /^(?:W\/)?"(.*)"$/.exec(etag)?.[1] ??
+    headers.get('shiplog-position') ??
+    unexpected(etag, 'a position in the headers')
+  );
 }
 
 function parse(text: string): unknown {
@@ -127,5 +226,7 @@ function parse(text: string): unknown {
 }
 
 function unexpected(text: string, expected: string): never {
-  throw new CodedError('peer-protocol', `got ${JSON.stringify(text.slice(0, 80))}, expected ${expected}`, { status: 502 });
+  throw new CodedError('peer-protocol', `got ${JSON.stringify(text.slice(0, 80))}, expected ${expected}`, {
+    status: 502,
+  });
 }

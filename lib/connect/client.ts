@@ -3,7 +3,21 @@
  *
  *   Client ─▶ gatherer: the calls of one turn ─▶ session: positions ─▶ nodes: attempts ─▶ fetch
  */
-import type { BatchOperation, BatchWritten, CallOptions, Change, Entry, IncrementOptions, KeysDocument, KeysOptions, KeysRange, ReadValue, SetOptions, WriteOptions, Written } from './call-types.ts';
+import type {
+  BatchOperation,
+  BatchWritten,
+  CallOptions,
+  Change,
+  Entry,
+  IncrementOptions,
+  KeysDocument,
+  KeysOptions,
+  KeysRange,
+  ReadValue,
+  SetOptions,
+  WriteOptions,
+  Written,
+} from './call-types.ts';
 import * as calls from './calls.ts';
 import { OutcomeUnknown, PreconditionFailed } from './errors.ts';
 import { Gatherer } from './gatherer.ts';
@@ -59,7 +73,10 @@ export class Client {
 
   /** @throws PreconditionFailed where `ifPosition` does not hold. */
   set(key: string, value: string, options?: SetOptions & CallOptions): Promise<Written> {
-    const operation = options === undefined ? { set: key, value } : { set: key, value, ttl: options.ttl, expires: options.expires };
+    const operation =
+      options === undefined
+        ? { set: key, value }
+        : { set: key, value, ttl: options.ttl, expires: options.expires };
     return this.#change(operation, `${key}${value}`.length, options) as Promise<Written>;
   }
 
@@ -68,30 +85,57 @@ export class Client {
     return (await this.#change({ del: key }, key.length, options)) !== undefined;
   }
 
-  /** Gives a key another lifetime, or `never`. @returns whether the key was there. */
+  /**
+   * Gives a key another lifetime, or `never`.
+   * @returns whether the key was there.
+   */
   async touch(key: string, ttl: string, options: WriteOptions & CallOptions = {}): Promise<boolean> {
     return (await this.session.run(calls.touch(key, ttl, options), options)) !== undefined;
   }
 
-  /** @returns the new number. @throws LimitReached where it would be above `max`. */
+  /**
+   * @returns the new number.
+   * @throws LimitReached where it would be above `max`.
+   */
   async incr(key: string, options: IncrementOptions & CallOptions = {}): Promise<bigint> {
     return (await this.session.run(calls.incr(key, options), options)).value;
   }
 
-  /** All operations happen, or none. @throws PreconditionFailed. */
-  batch(operations: readonly BatchOperation[], options: Pick<WriteOptions, 'ack'> & CallOptions = {}): Promise<BatchWritten> {
+  /**
+   * All operations happen, or none.
+   * @throws PreconditionFailed.
+   */
+  batch(
+    operations: readonly BatchOperation[],
+    options: Pick<WriteOptions, 'ack'> & CallOptions = {},
+  ): Promise<BatchWritten> {
     return this.session.run(calls.batch(operations, options), options);
   }
 
-  /** Writes what `change` makes of the value, and calls it again if another client was faster. The key keeps its deadline. @returns the new value. */
-  async update(key: string, change: (value: string | undefined) => string | Promise<string>, options: Pick<SetOptions, 'ttl' | 'ack'> & CallOptions = {}): Promise<string> {
+  /**
+   * Writes what `change` makes of the value, and calls it again if another client was faster. The key keeps
+   * its deadline.
+   * @returns the new value.
+   */
+  async update(
+    key: string,
+    change: (value: string | undefined) => string | Promise<string>,
+    options: Pick<SetOptions, 'ttl' | 'ack'> & CallOptions = {},
+  ): Promise<string> {
     const endMs = performance.now() + this.session.nodes.timeoutMsOf(options);
-    const inTime = (): CallOptions => ({ ...options, timeout: `${Math.max(1, Math.ceil(endMs - performance.now()))}ms` });
+    const inTime = (): CallOptions => ({
+      ...options,
+      timeout: `${Math.max(1, Math.ceil(endMs - performance.now()))}ms`,
+    });
     for (let pauseMs = 2; ; pauseMs = Math.min(2 * pauseMs, UPDATE_PAUSE_MS_MAX)) {
       const found = await this.entry(key, inTime());
       const value = await change(found?.value);
       try {
-        await this.set(key, value, { ...inTime(), ttl: options.ttl ?? 'keep', ifPosition: found?.position ?? null });
+        await this.set(key, value, {
+          ...inTime(),
+          ttl: options.ttl ?? 'keep',
+          ifPosition: found?.position ?? null,
+        });
         return value;
       } catch (error) {
         if (!(error instanceof PreconditionFailed) || performance.now() + pauseMs > endMs) throw error;
@@ -118,11 +162,23 @@ export class Client {
     return this.session.run(calls.count(options), options);
   }
 
-  /** Deletes all keys in a range, in many batches. `timeout` is for each sign of progress. @returns how many. @throws OutcomeUnknown where it breaks off. */
+  /**
+   * Deletes all keys in a range, in many batches. `timeout` is for each sign of progress.
+   * @returns how many.
+   * @throws OutcomeUnknown where it breaks off.
+   */
   async clear(options: KeysRange & { readonly all?: boolean } & CallOptions): Promise<number> {
     const { prefix, from, before, all } = options;
-    const request = { method: 'DELETE', target: `/keys${calls.queryOf({ prefix, from, before, all: all === true ? 'yes' : undefined })}`, isWrite: true } as const;
-    const lines = await this.session.lines<{ type: string; deleted: number; position: string }>(request, options, this.session.nodes.timeoutMsOf(options));
+    const request = {
+      method: 'DELETE',
+      target: `/keys${calls.queryOf({ prefix, from, before, all: all === true ? 'yes' : undefined })}`,
+      isWrite: true,
+    } as const;
+    const lines = await this.session.lines<{ type: string; deleted: number; position: string }>(
+      request,
+      options,
+      this.session.nodes.timeoutMsOf(options),
+    );
     let cause: unknown;
     try {
       for await (const line of lines) {
@@ -133,15 +189,24 @@ export class Client {
     } catch (error) {
       cause = error;
     }
-    throw new OutcomeUnknown('outcome-unknown', 'the deletion broke off: run it again', { status: 504, cause });
+    throw new OutcomeUnknown('outcome-unknown', 'the deletion broke off: run it again', {
+      status: 504,
+      cause,
+    });
   }
 
-  /** Changes in the order of the log, each once, from whichever node answers. @throws PositionLost, PositionCompacted. */
+  /**
+   * Changes in the order of the log, each once, from whichever node answers.
+   * @throws PositionLost, PositionCompacted.
+   */
   watch(options: WatchOptions = {}): AsyncGenerator<Change, void> {
     return watch(this.session, options);
   }
 
-  /** Waits for the key `lock/NAME`, and renews it until it is released. @throws ShiplogError `timeout`. */
+  /**
+   * Waits for the key `lock/NAME`, and renews it until it is released.
+   * @throws ShiplogError `timeout`.
+   */
   async lock(name: string, options: LockOptions = {}): Promise<Lock> {
     const patience = new Deadline(this.session.nodes.timeoutMsOf(options), options.signal);
     return takeLock(this, `lock/${name}`, options, patience.signal).finally(() => patience.cancel());
@@ -152,8 +217,13 @@ export class Client {
   }
 
   async *#pages(options: ListOptions, values: boolean): AsyncGenerator<KeysDocument['keys'][number], void> {
-    for (let { after, limit = Infinity } = options; limit > 0; ) {
-      const { keys, next } = await this.page({ ...options, after, values, limit: Math.min(limit, PAGE_KEYS) });
+    for (let { after, limit = Infinity } = options; limit > 0;) {
+      const { keys, next } = await this.page({
+        ...options,
+        after,
+        values,
+        limit: Math.min(limit, PAGE_KEYS),
+      });
       yield* keys;
       if (next === undefined) return;
       after = next;
@@ -162,27 +232,51 @@ export class Client {
   }
 
   async #read(keys: readonly string[], options: CallOptions): Promise<readonly (ReadValue | undefined)[]> {
-    return keys.length === 1 && fitsUrl(keys[0]!) ? [await this.session.run(calls.get(keys[0]!), options)] : this.session.run(calls.getMany(keys), options);
+    return keys.length === 1 && fitsUrl(keys[0]!)
+      ? [await this.session.run(calls.get(keys[0]!), options)]
+      : this.session.run(calls.getMany(keys), options);
   }
 
-  #change(operation: BatchOperation, length: number, options: (WriteOptions & CallOptions) | undefined): Promise<Written | undefined> {
-    return mayShare(options) ? this.#writes.add(operation, length) : this.#write([{ ...operation, ...calls.batchCondition(options!) }], options!).then(first);
+  #change(
+    operation: BatchOperation,
+    length: number,
+    options: (WriteOptions & CallOptions) | undefined,
+  ): Promise<Written | undefined> {
+    return mayShare(options)
+      ? this.#writes.add(operation, length)
+      : this.#write([{ ...operation, ...calls.batchCondition(options!) }], options!).then(first);
   }
 
   /** @returns undefined for deletes of what was not there. */
-  async #write(operations: readonly BatchOperation[], options: WriteOptions & CallOptions): Promise<readonly (Written | undefined)[]> {
+  async #write(
+    operations: readonly BatchOperation[],
+    options: WriteOptions & CallOptions,
+  ): Promise<readonly (Written | undefined)[]> {
     const only = operations[0]!;
-    if (operations.length === 1 && 'set' in only && fitsUrl(only.set) && isText(only.value) && only.expires === undefined) {
-      return [await this.session.run(calls.set(only.set, only.value, { ...options, ttl: only.ttl }), options)];
+    if (
+      operations.length === 1 &&
+      'set' in only &&
+      fitsUrl(only.set) &&
+      isText(only.value) &&
+      only.expires === undefined
+    ) {
+      return [
+        await this.session.run(calls.set(only.set, only.value, { ...options, ttl: only.ttl }), options),
+      ];
     }
     const { results, ack } = await this.batch(operations, options);
-    return results.map((result) => (result.outcome === 'absent' ? undefined : { position: result.position, ack }));
+    return results.map((result) =>
+      result.outcome === 'absent' ? undefined : { position: result.position, ack },
+    );
   }
 }
 
 /** Whether a call asks for nothing that would hold for all others in its request. */
 function mayShare(options: (WriteOptions & CallOptions) | undefined): boolean {
-  return options === undefined || (options.signal ?? options.timeout ?? options.ack ?? options.ifPosition) === undefined;
+  return (
+    options === undefined ||
+    (options.signal ?? options.timeout ?? options.ack ?? options.ifPosition) === undefined
+  );
 }
 
 /** `fetch` takes `.` and `..` for steps in the path. */

@@ -1,10 +1,18 @@
-/** The errors that programs handle have classes of their own. All others are a ShiplogError with their `code`. */
+/**
+ * The errors that programs handle have classes of their own. All others are a ShiplogError with their `code`.
+ */
 import { CodedError } from '../base/coded-error.ts';
 import type { ErrorCode } from '../base/errors.ts';
 
-/** A failover lost this position. For a watch, `extra.fork` is the last position that survived, if the node knows it. */
+/**
+ * A failover lost this position. For a watch, `extra.fork` is the last position that survived, if the node
+ * knows it.
+ */
 export class PositionLost extends CodedError {}
-/** The log no longer has the changes after this position. `extra.oldest` is the first that a watch can begin after. */
+/**
+ * The log no longer has the changes after this position. `extra.oldest` is the first that a watch can begin
+ * after.
+ */
 export class PositionCompacted extends CodedError {}
 export class PreconditionFailed extends CodedError {}
 export class LimitReached extends CodedError {}
@@ -21,8 +29,21 @@ const CLASSES: Partial<Record<ErrorCode, typeof CodedError>> = {
 /** The error that a problem document tells of; `peer-protocol` for any other body. */
 export function refusalOf(status: number, body: string, retryAfter?: string | null): CodedError {
   try {
-    const { code, detail, type: _type, title: _title, status: _status, ...extra } = JSON.parse(body) as { code?: ErrorCode; [member: string]: unknown };
-    if (code && typeof detail === 'string') return new (CLASSES[code] ?? CodedError)(code, detail, { status, extra, retryAfterS: Number(retryAfter) || undefined });
+    const {
+      code,
+      detail,
+      type: _type,
+      title: _title,
+      status: _status,
+      ...extra
+    } = JSON.parse(body) as { code?: ErrorCode; [member: string]: unknown };
+    if (code && typeof detail === 'string') {
+      return new (CLASSES[code] ?? CodedError)(code, detail, {
+        status,
+        extra,
+        retryAfterS: Number(retryAfter) || undefined,
+      });
+    }
   } catch {
     // A proxy has answered.
   }

@@ -40,7 +40,8 @@ export class Gatherer<Item, Result> {
       calls.forEach(({ resolve }, index) => resolve(results[index]!));
     } catch (error) {
       // One wrong key, or an answer that would be too large, must not fail the others.
-      const isOfSome = calls.length > 1 && error instanceof CodedError && (error.status === 400 || error.status === 413);
+      const isOfSome =
+        calls.length > 1 && error instanceof CodedError && (error.status === 400 || error.status === 413);
       if (!isOfSome) return calls.forEach(({ reject }) => reject(error));
       const half = calls.length >> 1;
       await Promise.all([this.#settle(calls.slice(0, half)), this.#settle(calls.slice(half))]);

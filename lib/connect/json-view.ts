@@ -2,7 +2,10 @@ import type { CallOptions, Change, Entry, SetOptions, WriteOptions, Written } fr
 import type { Client, ListOptions } from './client.ts';
 import type { WatchOptions } from './watch.ts';
 
-/** The keys under one prefix, named without it, with values as JSON. Nothing checks that a stored value is a `Value`. */
+/**
+ * The keys under one prefix, named without it, with values as JSON. Nothing checks that a stored value is a
+ * `Value`.
+ */
 export class JsonView<Value> {
   readonly #db: Client;
   readonly #prefix: string;
@@ -25,8 +28,18 @@ export class JsonView<Value> {
   }
 
   /** As `Client.update`. */
-  async update(key: string, change: (value: Value | undefined) => Value | Promise<Value>, options?: Parameters<Client['update']>[2]): Promise<Value> {
-    return this.#parse(await this.#db.update(this.#prefix + key, async (text) => JSON.stringify(await change(this.#parse(text))), options))!;
+  async update(
+    key: string,
+    change: (value: Value | undefined) => Value | Promise<Value>,
+    options?: Parameters<Client['update']>[2],
+  ): Promise<Value> {
+    return this.#parse(
+      await this.#db.update(
+        this.#prefix + key,
+        async (text) => JSON.stringify(await change(this.#parse(text))),
+        options,
+      ),
+    )!;
   }
 
   list(options: Omit<ListOptions, 'from' | 'before' | 'after'> = {}): AsyncGenerator<Entry<Value>, void> {
@@ -38,7 +51,13 @@ export class JsonView<Value> {
   }
 
   async *#parseAll<Parsed>(all: AsyncIterable<Change>): AsyncGenerator<Parsed, void> {
-    for await (const each of all) yield { ...each, key: each.key.slice(this.#prefix.length), ...(each.value !== undefined && { value: this.#parse(each.value) }) } as Parsed;
+    for await (const each of all) {
+      yield {
+        ...each,
+        key: each.key.slice(this.#prefix.length),
+        ...(each.value !== undefined && { value: this.#parse(each.value) }),
+      } as Parsed;
+    }
   }
 
   #parse(text: string | undefined): Value | undefined {

@@ -1,4 +1,7 @@
-/** A lock is a key that expires. Its holder writes it again and again, each time on the condition that its own last write is still there. */
+/**
+ * A lock is a key that expires. Its holder writes it again and again, each time on the condition that its own
+ * last write is still there.
+ */
 import { CodedError } from '../base/coded-error.ts';
 import type { CallOptions, WriteOptions } from './call-types.ts';
 import type { Client } from './client.ts';
@@ -23,10 +26,18 @@ export interface Lock extends AsyncDisposable {
 const SURE_SHARE = 0.95;
 
 /** @param patience ends the wait. */
-export async function takeLock(db: Client, key: string, { ttl = '30s', ack }: LockOptions, patience: AbortSignal): Promise<Lock> {
+export async function takeLock(
+  db: Client,
+  key: string,
+  { ttl = '30s', ack }: LockOptions,
+  patience: AbortSignal,
+): Promise<Lock> {
   const ttlMs = msOf(ttl);
   /** @returns the position, and for how long the key is certain to stay. */
-  const write = async (ifPosition: string | null, signal: AbortSignal): Promise<readonly [string, number]> => {
+  const write = async (
+    ifPosition: string | null,
+    signal: AbortSignal,
+  ): Promise<readonly [string, number]> => {
     const sentMs = performance.now();
     const { position } = await db.set(key, 'held', { ttl, ack, ifPosition, signal, timeout: '1d' });
     if (!position) throw new CodedError('bad-request', 'no lock at ack=memory');
@@ -39,7 +50,9 @@ export async function takeLock(db: Client, key: string, { ttl = '30s', ack }: Lo
       // Its own position: other calls of the client move theirs beyond the delete.
       const own = db.at(db.position);
       if ((await own.get(key, { signal: patience })) === undefined) continue;
-      for await (const { deleted } of own.watch({ key, after: own.position, signal: patience })) if (deleted !== undefined) break;
+      for await (const { deleted } of own.watch({ key, after: own.position, signal: patience })) {
+        if (deleted !== undefined) break;
+      }
     }
   };
 

@@ -1,6 +1,7 @@
 /**
- * The nodes that a client knows, and the attempts of one request on them. Reads stay with one node until it fails. Writes go to the primary
- * once that is found; until then any node forwards them. A write has the same idempotency key in all attempts, so it happens once.
+ * The nodes that a client knows, and the attempts of one request on them. Reads stay with one node until it
+ * fails. Writes go to the primary once that is found; until then any node forwards them. A write has the same
+ * idempotency key in all attempts, so it happens once.
  */
 import { CodedError } from '../base/coded-error.ts';
 import { textOf } from './body.ts';
@@ -12,7 +13,10 @@ import { Deadline, msOf, sleep } from './time.ts';
 export interface NodesOptions {
   /** An access token, without its scope. */
   readonly token?: string | undefined;
-  /** A file with one token, as `shiplog token` writes it. It is read again when a node refuses the token. Not in browsers. */
+  /**
+   * A file with one token, as `shiplog token` writes it. It is read again when a node refuses the token. Not
+   * in browsers.
+   */
   readonly tokenFile?: string | undefined;
   /** The deadline of each call, with all its attempts. Default: `15s`. */
   readonly timeout?: string | undefined;
@@ -20,7 +24,10 @@ export interface NodesOptions {
   readonly fetch?: ((url: string, init: RequestInit) => Promise<Response>) | undefined;
 }
 
-/** Reads an answer with status 200 or 404. The deadline ends the exchange: this function cancels it when that is over. */
+/**
+ * Reads an answer with status 200 or 404. The deadline ends the exchange: this function cancels it when that
+ * is over.
+ */
 type Take<Result> = (response: Response, deadline: Deadline) => Result | Promise<Result>;
 
 /** A node that says nothing for so long is left for the next one, which gets twice the time. */
@@ -40,7 +47,9 @@ export class Nodes {
   #token: string | undefined;
 
   constructor(urls: readonly string[], options: NodesOptions) {
-    if (urls.length === 0 || !urls.every((url) => /^https?:\/\/./.test(url))) throw new CodedError('bad-config', 'expected URLs like http://127.0.0.1:4455');
+    if (urls.length === 0 || !urls.every((url) => /^https?:\/\/./.test(url))) {
+      throw new CodedError('bad-config', 'expected URLs like http://127.0.0.1:4455');
+    }
     this.#urls = urls.map((url) => url.replace(/\/$/, ''));
     this.#options = options;
     this.#timeoutMs = msOf(options.timeout ?? '15s');
@@ -53,10 +62,17 @@ export class Nodes {
   }
 
   /**
-   * Tries until a node answers or refuses for good. @param min the position that a read has to show.
-   * @throws the refusal, or the signal's reason. At the deadline: OutcomeUnknown, else the last refusal, else `timeout`.
+   * Tries until a node answers or refuses for good.
+   * @param min the position that a read has to show.
+   * @throws the refusal, or the signal's reason. At the deadline: OutcomeUnknown, else the last refusal, else
+   * `timeout`.
    */
-  async send<Result>(request: CallRequest, options: CallOptions, min: string | undefined, take: Take<Result>): Promise<Result> {
+  async send<Result>(
+    request: CallRequest,
+    options: CallOptions,
+    min: string | undefined,
+    take: Take<Result>,
+  ): Promise<Result> {
     const { signal } = options;
     const { isWrite } = request;
     const endMs = performance.now() + this.timeoutMsOf(options);
@@ -78,14 +94,36 @@ export class Nodes {
         deadline.cancel();
         signal?.throwIfAborted();
         if (deadline.signal.aborted) patienceMs *= 2;
-        const error = cause instanceof CodedError ? cause : new CodedError('timeout', `no answer from ${url}: ${String((cause as Error).cause ?? cause)}`, { status: 504, cause });
+        const error =
+          cause instanceof CodedError
+            ? cause
+            : new CodedError('timeout', `no answer from ${url}: ${String((cause as Error).cause ?? cause)}`, {
+                status: 504,
+                cause,
+              });
         // A write that a failover has lost is in no history any more, and neither is its idempotency key.
-        const isPassing = (error.status >= 500 && error.code !== 'disk-full') || error.status === 408 || (isWrite && error.code === 'position-lost');
+        const isPassing =
+          (error.status >= 500 && error.code !== 'disk-full') ||
+          error.status === 408 ||
+          (isWrite && error.code === 'position-lost');
         if (!isPassing && !(error.status === 401 && (await this.#readToken()) !== token)) throw error;
-        mayBeWritten ||= error.status >= 500 && error.status !== 503 && (cause as { cause?: { code?: string } }).cause?.code !== 'ECONNREFUSED';
+        mayBeWritten ||=
+          error.status >= 500 &&
+          error.status !== 503 &&
+          (cause as { cause?: { code?: string } }).cause?.code !== 'ECONNREFUSED';
         this.leave(url, isWrite);
-        const pauseMs = attempt % this.#urls.length === 0 ? Math.min(PAUSE_MS_MAX, 20 * attempt) * (0.5 + Math.random()) : 0;
-        if (performance.now() + pauseMs + 1 >= endMs) throw isWrite && mayBeWritten ? new OutcomeUnknown('outcome-unknown', `the write may have happened: ${error.message}`, { status: 504, cause }) : error;
+        const pauseMs =
+          attempt % this.#urls.length === 0
+            ? Math.min(PAUSE_MS_MAX, 20 * attempt) * (0.5 + Math.random())
+            : 0;
+        if (performance.now() + pauseMs + 1 >= endMs) {
+          throw isWrite && mayBeWritten
+            ? new OutcomeUnknown('outcome-unknown', `the write may have happened: ${error.message}`, {
+                status: 504,
+                cause,
+              })
+            : error;
+        }
         if (pauseMs > 0) await sleep(pauseMs, signal);
       }
     }
@@ -105,13 +143,33 @@ export class Nodes {
     if (this.#urls.length === 1 || performance.now() - this.#searchedMs < PAUSE_MS_MAX) return;
     this.#searchedMs = performance.now();
     for (const url of this.#urls) {
-      (this.#options.fetch ?? fetch)(`${url}/primary`, { method: 'HEAD', signal: AbortSignal.timeout(PAUSE_MS_MAX) }).then(({ ok }) => ok && (this.#writer = url), () => {});
+      (this.#options.fetch ?? fetch)(`${url}/primary`, {
+        method: 'HEAD',
+        signal: AbortSignal.timeout(PAUSE_MS_MAX),
+      }).then(
+        ({ ok }) => ok && (this.#writer = url),
+        () => {},
+      );
     }
   }
 
-  async #attempt(url: string, { method, target, body }: CallRequest, headers: Record<string, string>, signal: AbortSignal, attempt: number): Promise<Response> {
-    // `fetch` drops the token at a redirect, so those are followed here. A request that allows none saves it a copy of the body.
-    const response = await (this.#options.fetch ?? fetch)(url + target, { method, headers, body: body ?? null, signal, window: null, redirect: attempt === 1 ? 'error' : 'manual' });
+  async #attempt(
+    url: string,
+    { method, target, body }: CallRequest,
+    headers: Record<string, string>,
+    signal: AbortSignal,
+    attempt: number,
+  ): Promise<Response> {
+    // `fetch` drops the token at a redirect, so those are followed here. A request that allows none saves it
+    // a copy of the body.
+    const response = await (this.#options.fetch ?? fetch)(url + target, {
+      method,
+      headers,
+      body: body ?? null,
+      signal,
+      window: null,
+      redirect: attempt === 1 ? 'error' : 'manual',
+    });
     const { status } = response;
     if (status === 200 || status === 404) return response;
     const text = await textOf(response, signal);

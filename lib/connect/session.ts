@@ -1,4 +1,7 @@
-/** Sends calls, and remembers the latest position that their answers named. Every read asks for at least that one. */
+/**
+ * Sends calls, and remembers the latest position that their answers named. Every read asks for at least that
+ * one.
+ */
 import { parsePosition } from '../base/position.ts';
 import { CodedError } from '../base/coded-error.ts';
 import { piecesOf, textOf } from './body.ts';
@@ -7,10 +10,15 @@ import { type Call, type CallRequest, refused } from './calls.ts';
 import { PositionLost, refusalOf } from './errors.ts';
 import type { Nodes } from './nodes.ts';
 
-/** Below 0 if `one` is the earlier position of a cluster, 0 if they are equal, else above 0. @throws ShiplogError `bad-request`. */
+/**
+ * Below 0 if `one` is the earlier position of a cluster, 0 if they are equal, else above 0.
+ * @throws ShiplogError `bad-request`.
+ */
 export function comparePositions(one: string, other: string): number {
   const [first, second] = [parsePosition(one), parsePosition(other)];
-  if (first === undefined || second === undefined) throw new CodedError('bad-request', `got ${first ? other : one}, expected a position`);
+  if (first === undefined || second === undefined) {
+    throw new CodedError('bad-request', `got ${first ? other : one}, expected a position`);
+  }
   return first.epochNumber - second.epochNumber || first.lsn - second.lsn;
 }
 
@@ -49,19 +57,29 @@ export class Session {
       const text = await textOf(response, deadline.signal);
       deadline.cancel();
       this.note(response.headers.get('shiplog-position'));
-      return response.ok ? call.read(text, response.headers) : refused(call, refusalOf(response.status, text));
+      return response.ok
+        ? call.read(text, response.headers)
+        : refused(call, refusalOf(response.status, text));
     });
     return running.catch(this.#fail);
   }
 
-  /** The documents of an answer that grows, one a line. It fails when the node is silent for `silentMs` while the caller waits. */
-  async lines<Line>(request: CallRequest, options: CallOptions, silentMs: number, min?: string): Promise<AsyncGenerator<Line, void>> {
+  /**
+   * The documents of an answer that grows, one a line. It fails when the node is silent for `silentMs` while
+   * the caller waits.
+   */
+  async lines<Line>(
+    request: CallRequest,
+    options: CallOptions,
+    silentMs: number,
+    min?: string,
+  ): Promise<AsyncGenerator<Line, void>> {
     const opening = this.nodes.send(request, options, min, async (response, deadline) => {
       if (!response.ok) throw refusalOf(response.status, await textOf(response, deadline.signal));
       const next = piecesOf(response.body!.pipeThrough(new TextDecoderStream()), deadline.signal);
       return (async function* () {
         try {
-          for (let rest = ''; ; ) {
+          for (let rest = ''; ;) {
             deadline.set(silentMs);
             const value = await next();
             deadline.set();

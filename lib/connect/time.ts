@@ -7,7 +7,9 @@ const TIMER_MS_MAX = 2 ** 31 - 1;
 /** @throws ShiplogError `bad-request`. */
 export function msOf(duration: string): number {
   const ms = parseDuration(duration);
-  if (typeof ms === 'string') throw new CodedError('bad-request', `got ${duration}, expected a duration like 30s${ms}`);
+  if (typeof ms === 'string') {
+    throw new CodedError('bad-request', `got ${duration}, expected a duration like 30s${ms}`);
+  }
   return Math.min(ms, TIMER_MS_MAX);
 }
 
@@ -31,7 +33,12 @@ export class Deadline {
     // Node.js then keeps its list of such timers for the next call, which saves a twentieth of a `get`.
     (this.#timer as { unref?: () => void } | undefined)?.unref?.();
     clearTimeout(this.#timer);
-    if (ms !== undefined) this.#timer = setTimeout(() => this.abort(new CodedError('timeout', 'the time is up', { status: 504 })), ms);
+    if (ms !== undefined) {
+      this.#timer = setTimeout(
+        () => this.abort(new CodedError('timeout', 'the time is up', { status: 504 })),
+        ms,
+      );
+    }
   }
 
   /** It will never abort. */

@@ -11,12 +11,18 @@ export interface WatchOptions extends CallOptions {
   /** Without any prefix or key: all keys. */
   readonly prefix?: string | readonly string[] | undefined;
   readonly key?: string | readonly string[] | undefined;
-  /** The position of a change that was handled. Default: from the moment at which the loop over the watch has reached a node. */
+  /**
+   * The position of a change that was handled. Default: from the moment at which the loop over the watch has
+   * reached a node.
+   */
   readonly after?: string | undefined;
   /** Without `after`: first all keys as they are now. */
   readonly initial?: boolean | undefined;
   readonly values?: boolean | undefined;
-  /** Hears where the watch is when it begins, and while no key changes. A position that is saved then does not fall out of the log. */
+  /**
+   * Hears where the watch is when it begins, and while no key changes. A position that is saved then does not
+   * fall out of the log.
+   */
   readonly onPosition?: ((position: string) => unknown) | undefined;
 }
 
@@ -37,10 +43,19 @@ export async function* watch(session: Session, options: WatchOptions): AsyncGene
     // Held until their batch is whole: the next node would send them again.
     const changes: Change[] = [];
     let isFirst = true;
-    for await (const line of untilBroken(await session.lines<Line>({ method: 'GET', target }, options, SILENT_MS, after ? undefined : session.position))) {
+    for await (const line of untilBroken(
+      await session.lines<Line>(
+        { method: 'GET', target },
+        options,
+        SILENT_MS,
+        after ? undefined : session.position,
+      ),
+    )) {
       const { step, ...change } = line;
       const { position, status } = line;
-      if (status && (status < 500 || (status === 500 && (failures += 1) > FAILURES_MAX))) throw refusalOf(status, JSON.stringify(line));
+      if (status && (status < 500 || (status === 500 && (failures += 1) > FAILURES_MAX))) {
+        throw refusalOf(status, JSON.stringify(line));
+      }
       if (line.key !== undefined) changes.push(change as Change);
       if (position === undefined) continue;
       if (position !== after) failures = 0;

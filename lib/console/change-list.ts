@@ -26,7 +26,9 @@ export class ChangeList {
     button.textContent = 'Stop';
     this.#list.replaceChildren();
     try {
-      for await (const change of this.#access.db.watch({ prefix, values: false, signal, onPosition })) this.#add(change);
+      for await (const change of this.#access.db.watch({ prefix, values: false, signal, onPosition })) {
+        this.#add(change);
+      }
     } catch (error) {
       if (signal.aborted) say(note, 'Stopped.');
       else this.#access.report(note, error);
@@ -44,7 +46,15 @@ export class ChangeList {
     const time = new Date().toLocaleTimeString('en-GB');
     for (const { key, deleted } of this.#unpainted.splice(0)) {
       const verb = deleted === undefined ? 'set' : deleted === 'expired' ? 'expired' : 'deleted';
-      this.#list.prepend(element('li', {}, element('time', {}, time), element('span', {}, verb), keyButton(key, () => this.#open(key))));
+      this.#list.prepend(
+        element(
+          'li',
+          {},
+          element('time', {}, time),
+          element('span', {}, verb),
+          keyButton(key, () => this.#open(key)),
+        ),
+      );
     }
     while (this.#list.children.length > SHOWN_MAX) this.#list.lastChild!.remove();
   }

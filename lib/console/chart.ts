@@ -12,15 +12,25 @@ export class Chart {
 
   constructor(place: HTMLElement, captions: readonly HTMLElement[]) {
     const color = (name: string) => (): string => getComputedStyle(place).getPropertyValue(`--${name}`);
-    const axis = { stroke: color('quiet'), grid: { stroke: color('line'), width: 1 }, ticks: { show: false } };
+    const axis = {
+      stroke: color('quiet'),
+      grid: { stroke: color('line'), width: 1 },
+      ticks: { show: false },
+    };
     const options: uPlot.Options = {
       width: place.clientWidth,
       height: HEIGHT,
       legend: { show: false },
       cursor: { show: false },
       scales: { y: { range: (_plot, _min, max) => [0, Math.max(10, 1.1 * max)] } },
-      axes: [{ ...axis, size: 24, space: 90, values: '{HH}:{mm}:{ss}' }, { ...axis, size: 44, space: 24, values: (_plot, ticks) => ticks.map((tick) => NUMBER.format(tick)) }],
-      series: [{}, ...captions.map(({ className }) => ({ stroke: color(className), width: 2, points: { show: false } }))],
+      axes: [
+        { ...axis, size: 24, space: 90, values: '{HH}:{mm}:{ss}' },
+        { ...axis, size: 44, space: 24, values: (_plot, ticks) => ticks.map((tick) => NUMBER.format(tick)) },
+      ],
+      series: [
+        {},
+        ...captions.map(({ className }) => ({ stroke: color(className), width: 2, points: { show: false } })),
+      ],
     };
     this.#captions = captions;
     this.#plot = new uPlot(options, [[], ...captions.map(() => [])], place);
@@ -31,9 +41,20 @@ export class Chart {
   /** @param values null where one is not known. */
   add(values: readonly (number | null)[]): void {
     const nowS = Date.now() / 1_000;
-    const samples = (this.#samples = [...this.#samples.filter(({ timeS }) => timeS > nowS - SPAN_S && timeS < nowS), { timeS: nowS, values }]);
-    this.#plot.setData([samples.map(({ timeS }) => timeS), ...values.map((_, line) => samples.map((sample) => sample.values[line]))], false);
+    const samples = (this.#samples = [
+      ...this.#samples.filter(({ timeS }) => timeS > nowS - SPAN_S && timeS < nowS),
+      { timeS: nowS, values },
+    ]);
+    this.#plot.setData(
+      [
+        samples.map(({ timeS }) => timeS),
+        ...values.map((_, line) => samples.map((sample) => sample.values[line])),
+      ],
+      false,
+    );
     this.#plot.setScale('x', { min: Math.min(samples[0]!.timeS, nowS - 10), max: nowS });
-    for (const [line, value] of values.entries()) this.#captions[line]!.textContent = value === null ? '–' : NUMBER.format(value);
+    for (const [line, value] of values.entries()) {
+      this.#captions[line]!.textContent = value === null ? '–' : NUMBER.format(value);
+    }
   }
 }

@@ -24,19 +24,33 @@ export class ClusterView {
     this.#load.add([rateOf('reads', status, this.#last), rateOf('writes', status, this.#last)]);
     this.#lag.add([status === undefined ? null : lagMsOf(status)]);
     // Links to the others are needed most when this node is gone.
-    this.#showMembers(status === undefined ? this.#members.map((member) => ({ ...member, role: 'unknown', lag: '–', tone: '' })) : memberRows(status));
+    this.#showMembers(
+      status === undefined
+        ? this.#members.map((member) => ({ ...member, role: 'unknown', lag: '–', tone: '' }))
+        : memberRows(status),
+    );
     this.#last = status;
     if (status === undefined) return;
     document.title = `${status.name} · Shiplog`;
-    say(byId('p', 'node'), `${status.name} · position ${status.positions.visible} · version ${status.version}`);
+    say(
+      byId('p', 'node'),
+      `${status.name} · position ${status.positions.visible} · version ${status.version}`,
+    );
     say(trouble, troubleOf(status).join('\n'), 'bad');
   }
 
   /** Rows stay while the members do: a link may have the focus. */
   #showMembers(members: readonly MemberRow[]): void {
     const body = byId('tbody', 'members');
-    const namesOf = (rows: readonly MemberRow[]): string => rows.map(({ name, url }) => `${name} ${url}`).join();
-    if (namesOf(members) !== namesOf(this.#members)) body.replaceChildren(...members.map((member) => element('tr', {}, element('td', {}, nameOf(member)), element('td', {}), element('td', {}))));
+    const namesOf = (rows: readonly MemberRow[]): string =>
+      rows.map(({ name, url }) => `${name} ${url}`).join();
+    if (namesOf(members) !== namesOf(this.#members)) {
+      body.replaceChildren(
+        ...members.map((member) =>
+          element('tr', {}, element('td', {}, nameOf(member)), element('td', {}), element('td', {})),
+        ),
+      );
+    }
     this.#members = members;
     for (const [index, { role, lag, tone }] of members.entries()) {
       const { cells } = body.rows[index]!;
@@ -51,7 +65,18 @@ function nameOf({ name, url, isOwn }: MemberRow): Node | string {
 }
 
 /** Per second. Null where the node was away in between. */
-function rateOf(name: keyof NodeStatus['counts'], now: NodeStatus | undefined, before: NodeStatus | undefined): number | null {
-  if (now === undefined || before === undefined || now.uptimeMs <= before.uptimeMs || now.counts[name] < before.counts[name]) return null;
+function rateOf(
+  name: keyof NodeStatus['counts'],
+  now: NodeStatus | undefined,
+  before: NodeStatus | undefined,
+): number | null {
+  if (
+    now === undefined ||
+    before === undefined ||
+    now.uptimeMs <= before.uptimeMs ||
+    now.counts[name] < before.counts[name]
+  ) {
+    return null;
+  }
   return (1_000 * (now.counts[name] - before.counts[name])) / (now.uptimeMs - before.uptimeMs);
 }

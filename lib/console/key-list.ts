@@ -20,10 +20,19 @@ export class KeyList {
     this.#access = access;
     this.#open = open;
     this.#input.addEventListener('input', () => void this.#goTo(this.#input.value));
-    byId('button', 'up').addEventListener('click', () => void this.#goTo(this.prefix.replace(/[^/]*\/?$/, '')));
+    byId('button', 'up').addEventListener(
+      'click',
+      () => void this.#goTo(this.prefix.replace(/[^/]*\/?$/, '')),
+    );
     byId('button', 'refresh').addEventListener('click', () => void this.refresh());
-    byId('button', 'next').addEventListener('click', () => void this.#enter(this.prefix, [...new Set([...this.#pageEnds, this.#next!])]));
-    byId('button', 'previous').addEventListener('click', () => void this.#enter(this.prefix, this.#pageEnds.slice(0, -1)));
+    byId('button', 'next').addEventListener(
+      'click',
+      () => void this.#enter(this.prefix, [...new Set([...this.#pageEnds, this.#next!])]),
+    );
+    byId('button', 'previous').addEventListener(
+      'click',
+      () => void this.#enter(this.prefix, this.#pageEnds.slice(0, -1)),
+    );
     this.#list.addEventListener('keydown', (event) => this.#move(event));
   }
 
@@ -32,15 +41,31 @@ export class KeyList {
     this.#asking.abort();
     const { signal } = (this.#asking = new AbortController());
     try {
-      const { keys, prefixes = [], next } = await this.#access.db.page({ prefix: this.prefix, delimiter: '/', limit: PAGE_ENTRIES, after: this.#pageEnds.at(-1), signal });
-      const buttons = [...prefixes.map((prefix) => keyButton(prefix, () => void this.#enter(prefix), 'first')), ...keys.map(({ key }) => keyButton(key, () => this.#open(key)))];
+      const {
+        keys,
+        prefixes = [],
+        next,
+      } = await this.#access.db.page({
+        prefix: this.prefix,
+        delimiter: '/',
+        limit: PAGE_ENTRIES,
+        after: this.#pageEnds.at(-1),
+        signal,
+      });
+      const buttons = [
+        ...prefixes.map((prefix) => keyButton(prefix, () => void this.#enter(prefix), 'first')),
+        ...keys.map(({ key }) => keyButton(key, () => this.#open(key))),
+      ];
       for (const button of buttons.slice(1)) button.tabIndex = -1;
       this.#list.replaceChildren(...buttons.map((button) => element('li', {}, button)));
       this.#next = next;
       byId('button', 'next').hidden = next === undefined;
       byId('button', 'previous').hidden = this.#pageEnds.length === 0;
       const before = this.#pageEnds.length * PAGE_ENTRIES;
-      say(note, buttons.length === 0 ? 'No keys here.' : `Entries ${before + 1} to ${before + buttons.length}`);
+      say(
+        note,
+        buttons.length === 0 ? 'No keys here.' : `Entries ${before + 1} to ${before + buttons.length}`,
+      );
     } catch (error) {
       if (!signal.aborted) this.#access.report(note, error);
     }
@@ -62,7 +87,12 @@ export class KeyList {
   /** Tab passes the list in one step; arrows move within it. */
   #move(event: KeyboardEvent): void {
     const entry = (event.target as HTMLElement).closest('li');
-    const neighbour = event.key === 'ArrowDown' ? entry?.nextElementSibling : event.key === 'ArrowUp' ? entry?.previousElementSibling : undefined;
+    const neighbour =
+      event.key === 'ArrowDown'
+        ? entry?.nextElementSibling
+        : event.key === 'ArrowUp'
+          ? entry?.previousElementSibling
+          : undefined;
     if (neighbour == null) return;
     event.preventDefault();
     neighbour.querySelector('button')!.focus();

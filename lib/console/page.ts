@@ -1,10 +1,20 @@
-/** Elements of the page. Users' text only ever becomes text nodes, and the content security policy allows no other way. */
+/**
+ * Elements of the page. Users' text only ever becomes text nodes, and the content security policy allows no
+ * other way.
+ */
 
-export function byId<Tag extends keyof HTMLElementTagNameMap>(tag: Tag, id: string): HTMLElementTagNameMap[Tag] {
+export function byId<Tag extends keyof HTMLElementTagNameMap>(
+  tag: Tag,
+  id: string,
+): HTMLElementTagNameMap[Tag] {
   return document.querySelector(`${tag}#${id}`)!;
 }
 
-export function element<Tag extends keyof HTMLElementTagNameMap>(tag: Tag, properties: Partial<HTMLElementTagNameMap[Tag]>, ...children: readonly (Node | string)[]): HTMLElementTagNameMap[Tag] {
+export function element<Tag extends keyof HTMLElementTagNameMap>(
+  tag: Tag,
+  properties: Partial<HTMLElementTagNameMap[Tag]>,
+  ...children: readonly (Node | string)[]
+): HTMLElementTagNameMap[Tag] {
   const made = Object.assign(document.createElement(tag), properties);
   made.append(...children);
   return made;
@@ -18,7 +28,10 @@ export function say(note: HTMLElement, text: string, tone: 'good' | 'bad' | '' =
 
 /** Spells out control characters, and marks that would turn the text around them. */
 export function visible(key: string): string {
-  return key.replaceAll(/[\p{Cc}\p{Bidi_Control}]/gu, (mark) => `\\u${mark.charCodeAt(0).toString(16).padStart(4, '0')}`);
+  return key.replaceAll(
+    /[\p{Cc}\p{Bidi_Control}]/gu,
+    (mark) => `\\u${mark.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
 }
 
 export function keyButton(key: string, onclick: () => void, className = ''): HTMLButtonElement {
@@ -32,5 +45,7 @@ export function ask(question: string, verb: string): Promise<boolean> {
   byId('button', 'agree').textContent = verb;
   dialog.returnValue = '';
   dialog.showModal();
-  return new Promise((resolve) => dialog.addEventListener('close', () => resolve(dialog.returnValue === 'yes'), { once: true }));
+  return new Promise((resolve) =>
+    dialog.addEventListener('close', () => resolve(dialog.returnValue === 'yes'), { once: true }),
+  );
 }

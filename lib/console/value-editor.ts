@@ -56,12 +56,21 @@ export class ValueEditor {
   #inTurn(work: () => Promise<void>): Promise<void> {
     return (this.#work = this.#work.then(work).catch((error: unknown) => {
       if (!(error instanceof PreconditionFailed)) return this.#access.report(this.#note, error);
-      say(this.#note, `Nothing was written: ${this.#entry === undefined ? 'this key exists already.' : 'the key has changed since you opened it. Copy your text, then reload.'}`, 'bad');
+      say(
+        this.#note,
+        'Nothing was written: ' +
+          (this.#entry === undefined
+            ? 'this key exists already.'
+            : 'the key has changed since you opened it. Copy your text, then reload.'),
+        'bad',
+      );
     }));
   }
 
   get #isChanged(): boolean {
-    return this.#form.hidden === false && !this.#text.readOnly && this.#text.value !== (this.#entry?.value ?? '');
+    return (
+      this.#form.hidden === false && !this.#text.readOnly && this.#text.value !== (this.#entry?.value ?? '')
+    );
   }
 
   async #mayLeave(): Promise<boolean> {
@@ -72,7 +81,10 @@ export class ValueEditor {
     const key = this.#entry?.key ?? this.#key.value;
     const { value } = this.#text;
     say(this.#note, 'Saving …');
-    const { position } = await this.#access.db.set(key, value, { ifPosition: this.#entry?.position ?? null, ttl: 'keep' });
+    const { position } = await this.#access.db.set(key, value, {
+      ifPosition: this.#entry?.position ?? null,
+      ttl: 'keep',
+    });
     // With `ackDefault: "memory"` the answer has no position, and the next write would have no condition.
     if (position === null) this.#form.hidden = true;
     else this.#showFacts(key, { ...this.#entry, key, value, position });
@@ -92,7 +104,12 @@ export class ValueEditor {
 
   #show(key: string, entry: Entry | undefined): void {
     const value = entry?.value ?? '';
-    const obstacle = value.length > SHOWN_LENGTH_MAX ? 'Only the beginning is shown.' : value.includes('\r') ? 'A browser would drop its carriage returns.' : undefined;
+    const obstacle =
+      value.length > SHOWN_LENGTH_MAX
+        ? 'Only the beginning is shown.'
+        : value.includes('\r')
+          ? 'A browser would drop its carriage returns.'
+          : undefined;
     this.#text.value = value.slice(0, SHOWN_LENGTH_MAX);
     this.#text.setSelectionRange(0, 0);
     this.#text.readOnly = byId('button', 'save').hidden = obstacle !== undefined;
@@ -112,7 +129,10 @@ export class ValueEditor {
 
 function factsOf({ value, position, expires }: Entry): string {
   const { size } = new Blob([value]);
-  return `${size.toLocaleString('en')} ${size === 1 ? 'byte' : 'bytes'} · position ${position} · ${expires === undefined ? 'does not expire' : `expires ${new Date(expires).toLocaleString()}`}`;
+  return (
+    `${size.toLocaleString('en')} ${size === 1 ? 'byte' : 'bytes'} · position ${position} · ` +
+    (expires === undefined ? 'does not expire' : `expires ${new Date(expires).toLocaleString()}`)
+  );
 }
 
 function download({ key, value }: Entry): void {

@@ -10,7 +10,10 @@ interface OwnNode extends Pick<Replica, 'url' | 'failed' | 'close'> {
   readonly node: NodeApi;
 }
 
-/** A client that reads single keys from the copy in this process. All other calls, and reads that have to wait, go over HTTP. */
+/**
+ * A client that reads single keys from the copy in this process. All other calls, and reads that have to
+ * wait, go over HTTP.
+ */
 export class Replica extends Client implements AsyncDisposable {
   /** Where this node listens. */
   readonly url: string;
@@ -40,7 +43,9 @@ export class Replica extends Client implements AsyncDisposable {
     const visible = node.visiblePosition();
     const shown = formatPosition(visible);
     const { position: min = shown } = this;
-    if (!key.isWellFormed() || !isShown(node, min === shown ? visible : parsePosition(min)!)) return super.entry(key, options);
+    if (!key.isWellFormed() || !isShown(node, min === shown ? visible : parsePosition(min)!)) {
+      return super.entry(key, options);
+    }
     const row = node.read(key);
     const waiting = node.step.untilEverywhere(row?.position.lsn, key);
     if (waiting !== undefined) await waiting;

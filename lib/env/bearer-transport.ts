@@ -2,8 +2,8 @@ import { LIMITS } from '../base/limits.ts';
 import { type Transport, type TransportRequest, type TransportResponse, readBody } from './transport.ts';
 
 /**
- * A transport whose requests bear an access token. While tokens are replaced, nodes know different ones: each peer is
- * shown the one that it took last, and where it refuses that, the next one.
+ * A transport whose requests bear an access token. While tokens are replaced, nodes know different ones: each
+ * peer is shown the one that it took last, and where it refuses that, the next one.
  */
 export class BearerTransport implements Transport {
   readonly #transport: Transport;
@@ -25,7 +25,10 @@ export class BearerTransport implements Transport {
     for (let tries = 1; ; tries += 1) {
       const refusals = this.#refusals.get(baseUrl) ?? 0;
       const authorization = `Bearer ${tokens[refusals % tokens.length]}`;
-      const response = await this.#transport.request(baseUrl, { ...request, headers: { ...request.headers, authorization } });
+      const response = await this.#transport.request(baseUrl, {
+        ...request,
+        headers: { ...request.headers, authorization },
+      });
       if (response.status !== 401) return response;
       // A peer may name addresses without end.
       if (this.#refusals.size >= LIMITS.membersMax) this.#refusals.clear();

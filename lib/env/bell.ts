@@ -1,7 +1,9 @@
 import type { Clock } from './clock.ts';
 import { SharedTimer, type TimedWaiter } from './shared-timer.ts';
 
-/** For a loop that waits until there is something to do, and goes on by itself when it has waited long enough. */
+/**
+ * For a loop that waits until there is something to do, and goes on by itself when it has waited long enough.
+ */
 export class Bell implements TimedWaiter {
   deadlineMs = 0;
   readonly #clock: Clock;

@@ -1,6 +1,6 @@
 /**
- * The files of the console, by their paths below `/console/`: its page, and the modules that it imports. In a checkout they lose their types
- * here, so there is nothing to build. No request ever names a file to read.
+ * The files of the console, by their paths below `/console/`: its page, and the modules that it imports. In a
+ * checkout they lose their types here, so there is nothing to build. No request ever names a file to read.
  */
 import { readFile } from 'node:fs/promises';
 import { createRequire, stripTypeScriptTypes } from 'node:module';
@@ -12,7 +12,8 @@ const IMPORT = /^((?:import|export)\s[\w\s{},*$]*?\sfrom )['"](.+?)(?:\.[jt]s)?[
 
 export async function readConsoleFiles(): Promise<ReadonlyMap<string, string>> {
   const own = (path: string): Promise<string> => readFile(new URL(`../${path}`, import.meta.url), 'utf8');
-  const ofUplot = (name: string): Promise<string> => readFile(createRequire(import.meta.url).resolve(`uplot/dist/${name}`), 'utf8');
+  const ofUplot = (name: string): Promise<string> =>
+    readFile(createRequire(import.meta.url).resolve(`uplot/dist/${name}`), 'utf8');
   const files = new Map([
     ['index.html', await own('console/index.html')],
     ['console/style.css', await own('console/style.css')],

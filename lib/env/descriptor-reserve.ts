@@ -1,6 +1,6 @@
 /**
- * File descriptors that are held back for files. Connections and files share one limit, and clients can use all
- * of it: the log could then not begin its next segment, which would be the end of the node.
+ * File descriptors that are held back for files. Connections and files share one limit, and clients can use
+ * all of it: the log could then not begin its next segment, which would be the end of the node.
  */
 import { closeSync, openSync } from 'node:fs';
 
@@ -22,7 +22,10 @@ class DescriptorReserve {
     }
   }
 
-  /** Opens a file in the place of one that is held back: in the same turn, or a connection would take it. @throws the system's error. */
+  /**
+   * Opens a file in the place of one that is held back: in the same turn, or a connection would take it.
+   * @throws the system's error.
+   */
   open(path: string, flags: number, mode: number): number {
     const held = this.#held.pop();
     if (held !== undefined) closeSync(held);

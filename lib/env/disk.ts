@@ -9,9 +9,15 @@ export interface Disk {
   /** Names in a directory, sorted; an empty list where the directory does not exist. */
   list(directory: string): Promise<string[]>;
   exists(path: string): Promise<boolean>;
-  /** Whether this is a pipe, a socket or a terminal: it can be read once only, from its beginning. False where nothing is there. */
+  /**
+   * Whether this is a pipe, a socket or a terminal: it can be read once only, from its beginning. False where
+   * nothing is there.
+   */
   isStream(path: string): Promise<boolean>;
-  /** All that a file holds, or a stream says until it ends; at most `bytesMax` bytes and the first one beyond. Asks for no size: a stream has none. */
+  /**
+   * All that a file holds, or a stream says until it ends; at most `bytesMax` bytes and the first one beyond.
+   * Asks for no size: a stream has none.
+   */
   readAll(path: string, bytesMax: number): Promise<Buffer>;
   /** Creates a directory and its parents; the caller syncs the parent. */
   makeDirectory(path: string): Promise<void>;
@@ -30,7 +36,10 @@ export interface Disk {
 }
 
 export interface OpenOptions {
-  /** `read` opens what exists; `write` opens what exists for both; `create` makes it, empty, where it is missing. */
+  /**
+   * `read` opens what exists; `write` opens what exists for both; `create` makes it, empty, where it is
+   * missing.
+   */
   readonly mode: 'read' | 'write' | 'create';
   /** Every write is on the device before it returns (O_DSYNC). */
   readonly dataSync?: boolean;
@@ -39,10 +48,14 @@ export interface OpenOptions {
 export interface DiskFile {
   /**
    * Writes the buffers one after another at `offset`. May write less than asked: the caller loops.
-   * @returns bytes written. @throws DiskFullError, or the system's error.
+   * @returns bytes written.
+   * @throws DiskFullError, or the system's error.
    */
   writeAt(offset: number, buffers: readonly Uint8Array[]): Promise<number>;
-  /** Reads up to `into.length` bytes; fewer only at the end of the file. @returns bytes read. */
+  /**
+   * Reads up to `into.length` bytes; fewer only at the end of the file.
+   * @returns bytes read.
+   */
   readAt(offset: number, into: Uint8Array): Promise<number>;
   size(): Promise<number>;
   truncate(sizeBytes: number): Promise<void>;
@@ -52,9 +65,15 @@ export interface DiskFile {
 }
 
 export interface DiskLock {
-  /** Tells the locked file from its copies, which have other marks. A rename or a restart of the machine changes nothing. */
+  /**
+   * Tells the locked file from its copies, which have other marks. A rename or a restart of the machine
+   * changes nothing.
+   */
   readonly fileMark: string;
-  /** False once the locked file is not at its path any more: it, or a directory above it, was removed, renamed, unmounted or replaced. */
+  /**
+   * False once the locked file is not at its path any more: it, or a directory above it, was removed,
+   * renamed, unmounted or replaced.
+   */
   isInPlace(): Promise<boolean>;
   release(): Promise<void>;
 }
@@ -67,17 +86,26 @@ export class DiskFullError extends Error {
   }
 }
 
-/** EIO, EBADMSG, EUCLEAN: Node has no names for the last two, with which file systems report a wrong checksum. */
+/**
+ * EIO, EBADMSG, EUCLEAN: Node has no names for the last two, with which file systems report a wrong checksum.
+ */
 const UNREADABLE: readonly unknown[] = [-5, -74, -117];
 
-/** Whether this is the answer of a disk that has lost what is asked of it, rather than of a process that has too many files open. */
+/**
+ * Whether this is the answer of a disk that has lost what is asked of it, rather than of a process that has
+ * too many files open.
+ */
 export function isUnreadable(error: unknown): boolean {
   const { code, errno } = error as NodeJS.ErrnoException;
   return code === 'EIO' || UNREADABLE.includes(errno);
 }
 
 /** Writes all of it, one buffer behind the other, looping over short writes. */
-export async function writeFully(file: DiskFile, offset: number, ...buffers: readonly Uint8Array[]): Promise<void> {
+export async function writeFully(
+  file: DiskFile,
+  offset: number,
+  ...buffers: readonly Uint8Array[]
+): Promise<void> {
   let at = offset;
   let rest = buffers.filter(({ length }) => length > 0);
   while (rest.length > 0) {

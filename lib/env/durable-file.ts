@@ -15,7 +15,10 @@ export class DurableJsonFile {
   readonly #disk: Disk;
   readonly #directory: string;
   readonly #name: string;
-  /** Told first where a write fails for more than a lack of space or descriptors: the disk can't be trusted any more, whatever its caller makes of it. */
+  /**
+   * Told first where a write fails for more than a lack of space or descriptors: the disk can't be trusted
+   * any more, whatever its caller makes of it.
+   */
   onDiskFailed: (error: unknown) => void = () => {};
   #writing: Promise<void> = Promise.resolve();
   #isClosed = false;
@@ -27,20 +30,27 @@ export class DurableJsonFile {
   }
 
   /**
-   * One write after another: two renames of one file must not overtake each other. `content` is asked when its turn has come
-   * (undefined: nothing to write), and `onDurable` told before the next one's.
+   * One write after another: two renames of one file must not overtake each other. `content` is asked when
+   * its turn has come (undefined: nothing to write), and `onDurable` told before the next one's.
    * @throws DiskFullError, other errors of the disk; ShiplogError `stopping` after `close`.
    */
-  write<Content extends object>(content: () => Content | undefined, onDurable: (content: Content) => void): Promise<void> {
+  write<Content extends object>(
+    content: () => Content | undefined,
+    onDurable: (content: Content) => void,
+  ): Promise<void> {
     const writing = this.#writing.then(async () => {
       // Asked in any case: who is asked takes note of its turn.
       const value = content();
       if (value === undefined) return;
-      if (this.#isClosed) throw new ShiplogError('stopping', `this node has stopped: ${this.#name} stays as it is`);
+      if (this.#isClosed) {
+        throw new ShiplogError('stopping', `this node has stopped: ${this.#name} stays as it is`);
+      }
       try {
         await writeDurableJson(this.#disk, this.#directory, this.#name, value);
       } catch (error) {
-        if (!(error instanceof DiskFullError) && !isOutOfDescriptors(error as NodeJS.ErrnoException)) this.onDiskFailed(error);
+        if (!(error instanceof DiskFullError) && !isOutOfDescriptors(error as NodeJS.ErrnoException)) {
+          this.onDiskFailed(error);
+        }
         throw error;
       }
       onDurable(value);
@@ -56,7 +66,12 @@ export class DurableJsonFile {
   }
 }
 
-export async function writeDurableJson(disk: Disk, directory: string, name: string, value: object): Promise<void> {
+export async function writeDurableJson(
+  disk: Disk,
+  directory: string,
+  name: string,
+  value: object,
+): Promise<void> {
   const text = `${JSON.stringify({ format: FORMAT, ...value }, null, 2)}\n`;
   const content = Buffer.from(`${text}crc32:${checksumOf(text)}\n`);
   const temporary = `${directory}/${name}.tmp`;
@@ -72,19 +87,31 @@ export async function writeDurableJson(disk: Disk, directory: string, name: stri
   await disk.syncDirectory(directory);
 }
 
-/** Returns undefined where there is no such file. @throws ShiplogError `data-directory-invalid` where it is damaged, or of a newer format. */
+/**
+ * Returns undefined where there is no such file.
+ * @throws ShiplogError `data-directory-invalid` where it is damaged, or of a newer format.
+ */
 export async function readDurableJson(disk: Disk, directory: string, name: string): Promise<unknown> {
   const path = `${directory}/${name}`;
   if (!(await disk.exists(path))) return undefined;
   const content = (await readWhole(disk, path)).toString('utf8');
   const match = /^([\s\S]*\n)crc32:([0-9a-f]{8})\n$/.exec(content);
   if (match === null || checksumOf(match[1]!) !== match[2]) {
-    throw new ShiplogError('data-directory-invalid', `${path} is damaged: its checksum line does not fit its content; put back a copy of the file, or restore the node from a snapshot`);
+    throw new ShiplogError(
+      'data-directory-invalid',
+      `${path} is damaged: its checksum line does not fit its content; put back a copy of the file, ` +
+        'or restore the node from a snapshot',
+    );
   }
   const value = JSON.parse(match[1]!) as { readonly format?: unknown };
   // Lists of members and promises did not say it up to 0.2.
   const { format = FORMAT } = value;
-  if (format !== FORMAT) throw new ShiplogError('data-directory-invalid', `${path} has format ${String(format)}, this program reads ${FORMAT}: it needs a newer Shiplog`);
+  if (format !== FORMAT) {
+    throw new ShiplogError(
+      'data-directory-invalid',
+      `${path} has format ${String(format)}, this program reads ${FORMAT}: it needs a newer Shiplog`,
+    );
+  }
   return value;
 }
 

@@ -1,8 +1,15 @@
 import { statSync, type StatsFs, statfsSync } from 'node:fs';
 import { dirname } from 'node:path';
 
-/** That an unprivileged writer can use. Counted in blocks of `frsize`; `bsize` is what the file system likes to be read in. Older Node.js tells only the latter. */
-export function freeBytesOf({ bavail, bsize, frsize }: Partial<StatsFs> & Pick<StatsFs, 'bavail' | 'bsize'>): number {
+/**
+ * That an unprivileged writer can use. Counted in blocks of `frsize`; `bsize` is what the file system likes
+ * to be read in. Older Node.js tells only the latter.
+ */
+export function freeBytesOf({
+  bavail,
+  bsize,
+  frsize,
+}: Partial<StatsFs> & Pick<StatsFs, 'bavail' | 'bsize'>): number {
   return bavail * (frsize ?? bsize);
 }
 

@@ -1,6 +1,6 @@
 /**
- * The body of a long answer, read past node:http. That makes two buffers for each 64 KiB, and with a heap like a
- * node's, collecting them took as much time as all the rest of a transfer.
+ * The body of a long answer, read past node:http. That makes two buffers for each 64 KiB, and with a heap
+ * like a node's, collecting them took as much time as all the rest of a transfer.
  *
  *   socket ─▶ one buffer for all reads ─┬─▶ node:http, up to the head of the answer and what came with it
  *                                       └─▶ two buffers by turns: one is lent to the reader, the other one fills
@@ -53,7 +53,9 @@ export class LentBody implements AsyncIterator<Uint8Array> {
     // What came together with the head, before anything is read from the socket again.
     message.on('data', (bytes: Buffer) => void this.#take(bytes));
     message.once('error', (error) => this.#end(error));
-    message.once('close', () => this.#end(new Error('the connection was closed in the middle of the answer')));
+    message.once('close', () =>
+      this.#end(new Error('the connection was closed in the middle of the answer')),
+    );
     return true;
   }
 

@@ -1,6 +1,7 @@
 /**
- * The clock by which clients are cut. Those who came together are also late together, and to cut hundreds of them at once
- * would keep everybody else waiting: so of the timers that are due, each turn of the event loop calls back one.
+ * The clock by which clients are cut. Those who came together are also late together, and to cut hundreds of
+ * them at once would keep everybody else waiting: so of the timers that are due, each turn of the event loop
+ * calls back one.
  */
 import type { Clock, Timer } from './clock.ts';
 

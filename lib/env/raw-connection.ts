@@ -3,7 +3,10 @@
  * what it measures, and every layer costs. Only TLS can't be left out where the node speaks HTTPS.
  */
 export interface RawConnection {
-  /** Sent in this order, where possible with one call of the system. The bytes must stay as they are until they are on their way. */
+  /**
+   * Sent in this order, where possible with one call of the system. The bytes must stay as they are until
+   * they are on their way.
+   */
   write(buffers: readonly Uint8Array[]): void;
   /** No handler is called any more. */
   close(): void;

@@ -71,7 +71,9 @@ async function makeFile(path: string): Promise<void> {
     // `wx` fails without opening where the file exists: opening and closing it would drop our own lock.
     await (await open(path, 'wx', 0o600)).close();
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw describeSystemError(error as Error, 'make the lock file', path);
+    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') {
+      throw describeSystemError(error as Error, 'make the lock file', path);
+    }
   }
 }
 
@@ -93,20 +95,25 @@ function describeLockError(error: unknown, path: string): Error {
   if (code.startsWith('SQLITE_BUSY') || code.startsWith('SQLITE_LOCKED')) {
     return new ShiplogError(
       'data-directory-in-use',
-      `another process holds ${path}; stop it (fuser -v ${path} names it), or give this node another data directory`,
+      `another process holds ${path}; stop it (fuser -v ${path} names it), ` +
+        'or give this node another data directory',
       { cause: error },
     );
   }
   if (code === 'SQLITE_NOTADB' || code.startsWith('SQLITE_CORRUPT')) {
     return new ShiplogError(
       'data-directory-invalid',
-      `${path} is not a lock file of this program; if no node runs on this directory, remove it and start again`,
+      `${path} is not a lock file of this program; if no node runs on this directory, ` +
+        'remove it and start again',
       { cause: error },
     );
   }
-  if (code.startsWith('SQLITE_IOERR')) return new Error(`can not lock ${path}: ${messageOf(error)} (${code})`, { cause: error });
+  if (code.startsWith('SQLITE_IOERR')) {
+    return new Error(`can not lock ${path}: ${messageOf(error)} (${code})`, { cause: error });
+  }
   return new Error(
-    `can not lock ${path}: ${messageOf(error)}; let the user of this process read and write it, or name another place`,
+    `can not lock ${path}: ${messageOf(error)}; let the user of this process read and write it, ` +
+      'or name another place',
     { cause: error },
   );
 }

@@ -105,7 +105,9 @@ export class RealDisk implements Disk {
     const descriptor = await openDescriptor(path, O_RDONLY | O_DIRECTORY, 'open the directory');
     try {
       await new Promise<void>((resolve, reject) => {
-        fs.fsync(descriptor, (error) => (error === null ? resolve() : reject(describeSyncError(error, path))));
+        fs.fsync(descriptor, (error) =>
+          error === null ? resolve() : reject(describeSyncError(error, path)),
+        );
       });
     } finally {
       await closeDescriptor(descriptor, path);
@@ -155,7 +157,8 @@ class RealDiskFile implements DiskFile {
     this.#begin('read');
     return new Promise((resolve, reject) => {
       let filled = 0;
-      const readOn = (): void => fs.read(this.#descriptor, into, filled, into.length - filled, offset + filled, done);
+      const readOn = (): void =>
+        fs.read(this.#descriptor, into, filled, into.length - filled, offset + filled, done);
       const done = (error: NodeJS.ErrnoException | null, readBytes: number): void => {
         filled += readBytes;
         // The system may cut a read short anywhere; only zero bytes mean the end of the file.

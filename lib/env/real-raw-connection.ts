@@ -11,7 +11,10 @@ const CONNECT_TIMEOUT_MS = 3_000;
 /** Many small answers, or a piece of a large one. */
 const READ_BUFFER_BYTES = 16 * 1024;
 
-/** @param tls asked once, before the first connection to an https:// URL. It may throw. Default: the system's CAs alone. */
+/**
+ * @param tls asked once, before the first connection to an https:// URL. It may throw. Default: the system's
+ * CAs alone.
+ */
 export function realRawConnect(clock: Clock, tls: () => TlsCredentials = () => NO_TLS): RawConnect {
   let context: SecureContext | undefined;
   return async (baseUrl, handlers) => {
@@ -19,7 +22,9 @@ export function realRawConnect(clock: Clock, tls: () => TlsCredentials = () => N
     assert(isSecure || baseUrl.startsWith('http:'), `expected http:// or https:// instead of ${baseUrl}`);
     if (isSecure) context ??= contextOf(tls());
     const connection = new RealRawConnection(baseUrl, handlers, isSecure ? context : undefined);
-    const timer = clock.setTimer(CONNECT_TIMEOUT_MS, () => connection.giveUp(new Error(`no connection within ${CONNECT_TIMEOUT_MS} ms`)));
+    const timer = clock.setTimer(CONNECT_TIMEOUT_MS, () =>
+      connection.giveUp(new Error(`no connection within ${CONNECT_TIMEOUT_MS} ms`)),
+    );
     try {
       await connection.opened;
     } catch (error) {
@@ -56,7 +61,10 @@ class RealRawConnection implements RawConnection {
         },
       },
     };
-    this.#socket = context === undefined ? connect(options) : connectSecurely({ ...options, servername: serverNameOf(host), secureContext: context });
+    this.#socket =
+      context === undefined
+        ? connect(options)
+        : connectSecurely({ ...options, servername: serverNameOf(host), secureContext: context });
     let failure: Error | undefined;
     // Whoever has not proved its name is sent nothing.
     this.#socket.once(context === undefined ? 'connect' : 'secureConnect', () => this.#opening.resolve());

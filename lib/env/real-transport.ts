@@ -17,11 +17,19 @@ import { LentBody } from './lent-body.ts';
 import { http, https } from './node-http.ts';
 import { contextOf, reasonOf, serverNameOf } from './tls-client.ts';
 import { NO_TLS, type TlsCredentials } from './tls-credentials.ts';
-import { type Transport, TransportError, type TransportRequest, type TransportResponse } from './transport.ts';
+import {
+  type Transport,
+  TransportError,
+  type TransportRequest,
+  type TransportResponse,
+} from './transport.ts';
 
 /** Connections kept for the next request, per peer. */
 const IDLE_CONNECTIONS_MAX = 16;
-/** Below the 75 s of a node. Without a limit of its own Node's agent does not heed the server's, and a write could meet its close. */
+/**
+ * Below the 75 s of a node. Without a limit of its own Node's agent does not heed the server's, and a write
+ * could meet its close.
+ */
 const IDLE_MS_MAX = 60_000;
 
 /** A peer in the same data centre answers a SYN within milliseconds; this leaves room for two lost ones. */
@@ -31,7 +39,10 @@ export interface RealTransportOptions {
   readonly clock: Clock;
   /** Name look-up and handshakes together. Default: 3 s. */
   readonly connectTimeoutMs?: number;
-  /** Asked for each request to an https:// URL, and may throw; another object is for new connections. Default: the system's CAs alone. */
+  /**
+   * Asked for each request to an https:// URL, and may throw; another object is for new connections. Default:
+   * the system's CAs alone.
+   */
   readonly tls?: () => TlsCredentials;
 }
 
@@ -62,12 +73,26 @@ export class RealTransport implements Transport {
     const isSecure = baseUrl.startsWith('https:');
     // What comes over TLS is made anew by decrypting it: there is nothing to be had.
     const lent = request.borrowsBody === true && !isSecure ? new LentBody() : undefined;
-    const agent = isSecure ? this.#agentOf(this.#tls()) : request.leavesUnread === true ? this.#unhurriedAgent : this.#agent;
+    const agent = isSecure
+      ? this.#agentOf(this.#tls())
+      : request.leavesUnread === true
+        ? this.#unhurriedAgent
+        : this.#agent;
     let outgoing: ClientRequest;
     try {
-      const options = { ...addressOf(baseUrl, request.target), method: request.method, headers: headersOf(request) };
-      if (lent !== undefined) outgoing = http.request({ ...options, createConnection: ({ host, port }) => lent.connect({ host: host!, port: Number(port) }) });
-      else outgoing = isSecure ? https.request({ ...options, agent }) : http.request({ ...options, agent });
+      const options = {
+        ...addressOf(baseUrl, request.target),
+        method: request.method,
+        headers: headersOf(request),
+      };
+      if (lent !== undefined) {
+        outgoing = http.request({
+          ...options,
+          createConnection: ({ host, port }) => lent.connect({ host: host!, port: Number(port) }),
+        });
+      } else {
+        outgoing = isSecure ? https.request({ ...options, agent }) : http.request({ ...options, agent });
+      }
     } catch (error) {
       throw notSent(label, error);
     }
@@ -82,7 +107,9 @@ export class RealTransport implements Transport {
   /** Breaks off what is under way; resolves when all connections are gone. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    await Promise.all([...this.#exchanges].map((exchange) => exchange.breakOff(new Error('the transport is closed'))));
+    await Promise.all(
+      [...this.#exchanges].map((exchange) => exchange.breakOff(new Error('the transport is closed'))),
+    );
     this.#agent.destroy();
     this.#unhurriedAgent.destroy();
     this.#secureAgent?.agent.destroy();
@@ -91,7 +118,10 @@ export class RealTransport implements Transport {
   #agentOf(credentials: TlsCredentials): SecureAgent {
     if (this.#secureAgent?.credentials !== credentials) {
       // What the one before has open is used to its end; its idle connections are closed by their peers.
-      this.#secureAgent = { agent: new https.Agent({ ...AGENT_OPTIONS, secureContext: contextOf(credentials) }), credentials };
+      this.#secureAgent = {
+        agent: new https.Agent({ ...AGENT_OPTIONS, secureContext: contextOf(credentials) }),
+        credentials,
+      };
     }
     return this.#secureAgent.agent;
   }
@@ -106,7 +136,8 @@ const AGENT_OPTIONS = {
   timeout: IDLE_MS_MAX,
 } as const;
 
-const WITHOUT_ANSWER = 'it closed the connection without an answer; maybe it speaks HTTPS (then its URL begins with https://)';
+const WITHOUT_ANSWER =
+  'it closed the connection without an answer; maybe it speaks HTTPS (then its URL begins with https://)';
 
 /** One request and its response, from the first byte to the last of both. */
 class Exchange {
@@ -132,8 +163,11 @@ class Exchange {
 
     outgoing.on('socket', (socket) => {
       // A request to a server that has not proved its name yet stays here.
-      if (socket.connecting) socket.once(outgoing.protocol === 'https:' ? 'secureConnect' : 'connect', () => this.#connected());
-      else this.#connected();
+      if (socket.connecting) {
+        socket.once(outgoing.protocol === 'https:' ? 'secureConnect' : 'connect', () => this.#connected());
+      } else {
+        this.#connected();
+      }
     });
     outgoing.on('response', (message) => this.#incoming.resolve(this.#accept(message)));
     // After the head has arrived this changes nothing; the body reports its own end.
@@ -177,9 +211,9 @@ class Exchange {
   }
 
   /**
-   * A socket that is closed leaves the kernel with what the peer has not taken yet. After a break in the network that
-   * would arrive minutes later, when a client has long been told to look what became of its write, and has looked. A
-   * reset drops it.
+   * A socket that is closed leaves the kernel with what the peer has not taken yet. After a break in the
+   * network that would arrive minutes later, when a client has long been told to look what became of its
+   * write, and has looked. A reset drops it.
    */
   #takeBack(): void {
     const socket: (Socket & { resetAndClosing?: boolean }) | null = this.#outgoing.socket;
@@ -193,13 +227,20 @@ class Exchange {
   describe(error: unknown): TransportError {
     const cause = this.#brokenOffBy ?? error;
     // Node keeps the whole request back until there is a connection.
-    return new TransportError(`${this.#label}: ${this.#isWithoutAnswer(cause) ? WITHOUT_ANSWER : reasonOf(cause)}`, { cause, mayHaveArrived: this.#isConnected });
+    return new TransportError(
+      `${this.#label}: ${this.#isWithoutAnswer(cause) ? WITHOUT_ANSWER : reasonOf(cause)}`,
+      { cause, mayHaveArrived: this.#isConnected },
+    );
   }
 
   /** A server that expects TLS goes so, and says nothing. Node calls it a `socket hang up`. */
   #isWithoutAnswer(cause: unknown): boolean {
     const { code } = (cause ?? {}) as NodeJS.ErrnoException;
-    return (code === 'ECONNRESET' || code === 'EPIPE') && this.#outgoing.protocol === 'http:' && this.#outgoing.socket?.bytesRead === 0;
+    return (
+      (code === 'ECONNRESET' || code === 'EPIPE') &&
+      this.#outgoing.protocol === 'http:' &&
+      this.#outgoing.socket?.bytesRead === 0
+    );
   }
 
   #connected(): void {
@@ -211,12 +252,17 @@ class Exchange {
     this.#isAnswered = true;
     message.once('end', () => {
       // The peer has said all it had to say. To go on sending would hold the connection for ever.
-      if (!this.#isRequestComplete) void this.breakOff(new Error('the peer answered without reading the whole request'));
+      if (!this.#isRequestComplete) {
+        void this.breakOff(new Error('the peer answered without reading the whole request'));
+      }
     });
-    const chunks = this.#lent?.take(message) === true ? this.#lent : message.iterator({ destroyOnReturn: true });
+    const chunks =
+      this.#lent?.take(message) === true ? this.#lent : message.iterator({ destroyOnReturn: true });
     return {
       status: message.statusCode!,
-      headers: Object.fromEntries(Object.entries(message.headers).map(([name, value]) => [name, String(value)])),
+      headers: Object.fromEntries(
+        Object.entries(message.headers).map(([name, value]) => [name, String(value)]),
+      ),
       body: new ResponseBody(message, chunks, this),
     };
   }
@@ -270,13 +316,19 @@ class Exchange {
   }
 }
 
-/** A TCP connection as Node has it inside. `close` and `reset` call back when it is closed; a reset that fails does not. */
+/**
+ * A TCP connection as Node has it inside. `close` and `reset` call back when it is closed; a reset that fails
+ * does not.
+ */
 interface TcpHandle {
   close: (done?: () => void) => void;
   readonly reset: (done?: () => void) => number;
 }
 
-/** TLS has no reset, but the connection below it, which it closes in the end. Where a Node does not show that one, it is closed as ever. */
+/**
+ * TLS has no reset, but the connection below it, which it closes in the end. Where a Node does not show that
+ * one, it is closed as ever.
+ */
 function resetAtClose(socket: TLSSocket): void {
   const tcp = (socket as { _handle?: { _parent?: Partial<TcpHandle> } | null })._handle?._parent;
   if (typeof tcp?.reset !== 'function' || typeof tcp.close !== 'function') return;
@@ -314,7 +366,9 @@ class ResponseBody implements AsyncIterable<Uint8Array> {
       },
       return: async () => {
         // A body that was read to its end leaves its connection to the next request.
-        if (!this.#message.readableEnded) await this.#exchange.breakOff(new Error('the reader left the body early'));
+        if (!this.#message.readableEnded) {
+          await this.#exchange.breakOff(new Error('the reader left the body early'));
+        }
         return { done: true, value: undefined };
       },
     };
@@ -325,8 +379,12 @@ class ResponseBody implements AsyncIterable<Uint8Array> {
 function addressOf(baseUrl: string, target: string): RequestOptions {
   assert(target.startsWith('/'), `target ${target} does not begin with /`);
   const url = URL.parse(baseUrl);
-  if (url === null) throw new Error(`${JSON.stringify(baseUrl)} is not a URL; expected one like http://host:4455`);
-  if (url.protocol !== 'http:' && url.protocol !== 'https:') throw new Error(`${url.protocol}// is not supported; expected http:// or https://`);
+  if (url === null) {
+    throw new Error(`${JSON.stringify(baseUrl)} is not a URL; expected one like http://host:4455`);
+  }
+  if (url.protocol !== 'http:' && url.protocol !== 'https:') {
+    throw new Error(`${url.protocol}// is not supported; expected http:// or https://`);
+  }
   // A URL writes an IPv6 address in brackets, a socket wants it without.
   const hostname = url.hostname.replace(/^\[(.*)\]$/, '$1');
   return {

@@ -17,12 +17,14 @@ export function createSecureServer(options: ServerOptions, credentials: TlsCrede
     // Until then there is no head to wait for.
     handshakeTimeout: options.headersTimeout,
     requestCert: credentials.clientCas !== undefined,
-    // By the application, which knows what each request needs (see certificate-guard.ts): probes can't always show a certificate, and an
-    // answer says why a client is refused, which a failed handshake does not.
+    // By the application, which knows what each request needs (see certificate-guard.ts): probes can't always
+    // show a certificate, and an answer says why a client is refused, which a failed handshake does not.
     rejectUnauthorized: false,
   });
   // node:https would hand it on as if it were bad HTTP, to be answered.
-  return server.removeAllListeners('tlsClientError').on('tlsClientError', (_error, socket) => socket.destroy());
+  return server
+    .removeAllListeners('tlsClientError')
+    .on('tlsClientError', (_error, socket) => socket.destroy());
 }
 
 /** For new connections. */
@@ -32,5 +34,9 @@ export function replaceCredentials(server: Server, credentials: TlsCredentials):
 
 function contextOf({ identity, clientCas }: TlsCredentials): SecureContextOptions {
   assert(identity !== undefined, 'a server needs a certificate');
-  return { cert: identity.certificates, key: identity.key, ...(clientCas !== undefined && { ca: clientCas }) };
+  return {
+    cert: identity.certificates,
+    key: identity.key,
+    ...(clientCas !== undefined && { ca: clientCas }),
+  };
 }

@@ -1,4 +1,7 @@
-/** One timer for many who wait, of whom hardly any ever waits to the end. It is set for the earliest deadline that there was then. */
+/**
+ * One timer for many who wait, of whom hardly any ever waits to the end. It is set for the earliest deadline
+ * that there was then.
+ */
 import type { Clock, Timer } from './clock.ts';
 
 export interface TimedWaiter {
@@ -12,7 +15,10 @@ export class SharedTimer<Waiter extends TimedWaiter> {
   readonly #onLate: (late: readonly Waiter[]) => void;
   #next: { readonly timer: Timer; readonly atMs: number } | undefined;
 
-  /** @param waiters all who wait now. @param onLate told of those whose deadline has passed, maybe of none; they are to wait no longer. */
+  /**
+   * @param waiters all who wait now.
+   * @param onLate told of those whose deadline has passed, maybe of none; they are to wait no longer.
+   */
   constructor(clock: Clock, waiters: () => Iterable<Waiter>, onLate: (late: readonly Waiter[]) => void) {
     this.#clock = clock;
     this.#waiters = waiters;
@@ -23,7 +29,10 @@ export class SharedTimer<Waiter extends TimedWaiter> {
   watch(deadlineMs: number): void {
     if (this.#next !== undefined && this.#next.atMs <= deadlineMs) return;
     this.cancel();
-    this.#next = { atMs: deadlineMs, timer: this.#clock.setTimer(deadlineMs - this.#clock.monotonicMs(), () => this.#look()) };
+    this.#next = {
+      atMs: deadlineMs,
+      timer: this.#clock.setTimer(deadlineMs - this.#clock.monotonicMs(), () => this.#look()),
+    };
   }
 
   /** Nobody waits any more. */

@@ -22,7 +22,10 @@ export class SystemError extends Error {
   }
 }
 
-/** `action` completes "can not …": `open for writing`. @returns DiskFullError for ENOSPC and EDQUOT, else a SystemError. */
+/**
+ * `action` completes "can not …": `open for writing`.
+ * @returns DiskFullError for ENOSPC and EDQUOT, else a SystemError.
+ */
 export function describeSystemError(cause: NodeJS.ErrnoException, action: string, path: string): Error {
   if (isDiskFull(cause)) return new DiskFullError(`can not ${action} ${path}: ${reasonOf(cause)}`, { cause });
   return new SystemError(`can not ${action} ${path}: ${reasonOf(cause)}`, cause, path);
@@ -56,7 +59,10 @@ function reasonOf(error: NodeJS.ErrnoException): string {
   switch (systemCodeOf(error)) {
     case 'EACCES':
     case 'EPERM':
-      return `permission denied (${error.code}); let the user of this process read and write it, or name another place`;
+      return (
+        `permission denied (${error.code}); let the user of this process read and write it, ` +
+        'or name another place'
+      );
     case 'EROFS':
       return 'the file system is read-only (EROFS); remount it for writing, or name another place';
     case 'ENOSPC':

@@ -1,4 +1,7 @@
-/** What is common to all who talk TLS to a server: whom they believe, what they show, and how they say what is wrong. */
+/**
+ * What is common to all who talk TLS to a server: whom they believe, what they show, and how they say what is
+ * wrong.
+ */
 import { isIP } from 'node:net';
 import { type SecureContext, createSecureContext, getCACertificates } from 'node:tls';
 import { messageOf } from '../base/errors.ts';
@@ -8,7 +11,10 @@ import type { TlsCredentials } from './tls-credentials.ts';
 export function contextOf({ identity, serverCas }: TlsCredentials): SecureContext {
   // The system's list may name a CA several times.
   const ca = [...new Set(getCACertificates('system')), ...(serverCas === undefined ? [] : [serverCas])];
-  return createSecureContext({ ca, ...(identity !== undefined && { cert: identity.certificates, key: identity.key }) });
+  return createSecureContext({
+    ca,
+    ...(identity !== undefined && { cert: identity.certificates, key: identity.key }),
+  });
 }
 
 /** What the server is told that it is asked for: an address is no name that could be sent. */
@@ -16,7 +22,8 @@ export function serverNameOf(host: string): string {
   return isIP(host) === 0 ? host : '';
 }
 
-const UNKNOWN_CA = 'no trusted CA has signed its certificate; to trust another CA, name its file in caFile (SHIPLOG_CA_FILE)';
+const UNKNOWN_CA =
+  'no trusted CA has signed its certificate; to trust another CA, name its file in caFile (SHIPLOG_CA_FILE)';
 /** What OpenSSL and Node say of it takes a specialist. */
 const TLS_REASONS: Readonly<Record<string, string>> = {
   DEPTH_ZERO_SELF_SIGNED_CERT: UNKNOWN_CA,

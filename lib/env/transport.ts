@@ -12,11 +12,14 @@ export interface TransportRequest {
   /** Client side: aborts the exchange. Server side: aborted when the peer is gone. */
   readonly signal?: AbortSignal;
   /**
-   * Client side, for answers of many megabytes: a chunk of the answer is only lent, its memory is used again once the
-   * next one is asked for.
+   * Client side, for answers of many megabytes: a chunk of the answer is only lent, its memory is used again
+   * once the next one is asked for.
    */
   readonly borrowsBody?: true;
-  /** Client side, for answers in many small pieces: what comes before it is asked for stays with the system, and is then read at once. */
+  /**
+   * Client side, for answers in many small pieces: what comes before it is asked for stays with the system,
+   * and is then read at once.
+   */
   readonly leavesUnread?: true;
 }
 
@@ -25,8 +28,8 @@ export interface TransportResponse {
   /** Names in lower case. */
   readonly headers: Readonly<Record<string, string>>;
   /**
-   * Leaving a `for await` over it early drops the connection. On the server side, and where the request says so, the memory of
-   * a chunk may be used again once the next one is asked for.
+   * Leaving a `for await` over it early drops the connection. On the server side, and where the request says
+   * so, the memory of a chunk may be used again once the next one is asked for.
    */
   readonly body: AsyncIterable<Uint8Array>;
   /** Server side: when aborted, the connection is dropped even while the peer reads nothing. */
@@ -67,13 +70,18 @@ export async function* bodyOf(...chunks: readonly Uint8Array[]): AsyncGenerator<
   yield* chunks;
 }
 
-/** Collects a body that is expected to be small. @throws TransportError above `bytesMax`. */
+/**
+ * Collects a body that is expected to be small.
+ * @throws TransportError above `bytesMax`.
+ */
 export async function readBody(body: AsyncIterable<Uint8Array>, bytesMax: number): Promise<Buffer> {
   const chunks: Buffer[] = [];
   let size = 0;
   for await (const chunk of body) {
     size += chunk.length;
-    if (size > bytesMax) throw new TransportError(`the body is larger than ${bytesMax} bytes`, { mayHaveArrived: true });
+    if (size > bytesMax) {
+      throw new TransportError(`the body is larger than ${bytesMax} bytes`, { mayHaveArrived: true });
+    }
     chunks.push(Buffer.from(chunk));
   }
   return chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks);

@@ -28,7 +28,10 @@ export class ChangeLock {
     return this.#holder;
   }
 
-  /** Runs `work` under the lock. @throws the busy error if the lock is taken. */
+  /**
+   * Runs `work` under the lock.
+   * @throws the busy error if the lock is taken.
+   */
   async run<Value>(change: RoleChange, work: () => Promise<Value>): Promise<Value> {
     if (this.#holder !== undefined) throw this.#busyError(this.#holder);
     this.#holder = change;

@@ -18,7 +18,9 @@ export interface FailoverHost {
   /** Where other nodes may be: as the configuration names them, and where this one was before. */
   readonly peerUrls: readonly string[];
   readonly upstreamUrl: string | null;
-  /** The upstream was the primary: it is left when it is not any more. Else it is a replica that was given. */
+  /**
+   * The upstream was the primary: it is left when it is not any more. Else it is a replica that was given.
+   */
   readonly followsPrimary: boolean;
   /** It follows the primary, and its upstream has become a replica. */
   readonly isLeftBehind: boolean;
@@ -36,7 +38,10 @@ export interface FailoverHost {
   readonly tableDamage: string | null;
   /** Whether writes wait for replicas in step, by this node's configuration. */
   readonly keepsStep: boolean;
-  /** Operations beyond the fork may be set aside, whoever wrote them: an operator has said so, or nobody can have counted on them. */
+  /**
+   * Operations beyond the fork may be set aside, whoever wrote them: an operator has said so, or nobody can
+   * have counted on them.
+   */
   readonly isRejoinAllowed: boolean;
   peerState(): PeerState;
   /** Is a stream to this follower alive? */
@@ -48,7 +53,10 @@ export interface FailoverHost {
   /** Durable position that a follower confirmed last. */
   confirmedLsn(nodeId: string): number | null;
 
-  /** Another node has said by which time keys expire: this one may have started with a clock that was set meanwhile. */
+  /**
+   * Another node has said by which time keys expire: this one may have started with a clock that was set
+   * meanwhile.
+   */
   hearTime(timeMs: number): void;
   /** Takes a node from the list that nobody will ever hear of again. */
   dropMember(nodeId: string): Promise<void>;
@@ -56,14 +64,18 @@ export interface FailoverHost {
   saveAgain(): void;
   /** At once: acknowledges nothing more and drops its followers. */
   fence(kind: FenceKind, reason: string): void;
-  /** Resolves when no write is on its way to the log any more: only then it is known where a fenced node's log ends. */
+  /**
+   * Resolves when no write is on its way to the log any more: only then it is known where a fenced node's log
+   * ends.
+   */
   untilIdle(): Promise<void>;
   /** Stops following, and waits for an operator. */
   diverge(reason: string): Promise<void>;
   /** Follows this primary, durably; serves reads. What it holds must be contained there. */
   follow(primary: PeerState): Promise<void>;
   /**
-   * Follows another primary with this node's id, from here on under another id. @returns false where that one has to give way.
+   * Follows another primary with this node's id, from here on under another id.
+   * @returns false where that one has to give way.
    * `isFollowed`: the other nodes follow it, so there is nothing to find out.
    */
   giveWay(twin: PeerState, isFollowed: boolean): Promise<boolean>;
@@ -78,12 +90,28 @@ export interface FailoverHost {
    * `openedEpoch`: the one that survives from there on, where it is known.
    */
   setAside(forkLsn: number, url: string, openedEpoch: EpochRef | undefined): Promise<void>;
-  /** Replaces the data with a snapshot of `url`, whose log has other content in the same epochs; what follows the last common operation goes into a salvage file. */
+  /**
+   * Replaces the data with a snapshot of `url`, whose log has other content in the same epochs; what follows
+   * the last common operation goes into a salvage file.
+   */
   replaceDamaged(url: string): Promise<void>;
-  /** Finishes the writes that were taken and ends the epoch. @throws ShiplogError where nothing was ended. */
+  /**
+   * Finishes the writes that were taken and ends the epoch.
+   * @throws ShiplogError where nothing was ended.
+   */
   endEpoch(targetNodeId: string, nextEpoch: EpochRef): Promise<LogPoint>;
-  /** Resolves when the log ends with a record that hands over to `epochId`. Rejects with the signal's reason. */
+  /**
+   * Resolves when the log ends with a record that hands over to `epochId`. Rejects with the signal's reason.
+   */
   untilEnded(epochId: string, signal: AbortSignal): Promise<void>;
-  /** Opens an epoch at the end of the log; from then on this node is the primary. `onWaiting`: what it has to wait for meanwhile. */
-  openEpoch(begin: EpochBeginKind, epoch: EpochRef, acceptedLoss: number | null, onWaiting?: (reason: string) => void): Promise<LogPoint>;
+  /**
+   * Opens an epoch at the end of the log; from then on this node is the primary. `onWaiting`: what it has to
+   * wait for meanwhile.
+   */
+  openEpoch(
+    begin: EpochBeginKind,
+    epoch: EpochRef,
+    acceptedLoss: number | null,
+    onWaiting?: (reason: string) => void,
+  ): Promise<LogPoint>;
 }

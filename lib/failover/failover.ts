@@ -26,7 +26,14 @@ import { isPrimary, isTwin, mayGiveWay } from './find-twin.ts';
 import { judgePeer, sharedWith } from './judge-peer.ts';
 import { peerAnswer, readPeerCall } from './peer-calls.ts';
 import { PeerQuestions } from './peer-questions.ts';
-import { type PeerState, encodePeerState, hasForgotten, hasHeardLess, parsePeerState, parsePromise } from './peer-state.ts';
+import {
+  type PeerState,
+  encodePeerState,
+  hasForgotten,
+  hasHeardLess,
+  parsePeerState,
+  parsePromise,
+} from './peer-state.ts';
 import type { EpochPromise, PromiseBook } from './promise-book.ts';
 import { SWITCHOVER_BEHIND_MAX } from './promotion-plan.ts';
 
@@ -96,7 +103,8 @@ export class Failover {
   #schedule(): void {
     const { clock, random } = this.#host.environment;
     // Jittered, so that nodes that lost the same primary don't ask in step.
-    const intervalMs = this.#host.state === 'handed-over' ? HANDED_OVER_INTERVAL_MS : LIMITS.heartbeatIntervalMs;
+    const intervalMs =
+      this.#host.state === 'handed-over' ? HANDED_OVER_INTERVAL_MS : LIMITS.heartbeatIntervalMs;
     this.#timer = clock.setTimer(intervalMs * (0.75 + random.uniform() / 2), () => {
       this.#host.saveAgain();
       this.wake();
@@ -129,7 +137,10 @@ export class Failover {
   async #look(): Promise<void> {
     // A withdrawal counts only in an answer to a question asked after the promise: older words of the
     // target, still on their way, know nothing of it.
-    const before: Before = { promiseIds: this.#book.promises.map(({ epoch }) => epoch.id), endedId: this.#host.ended?.nextEpoch.id };
+    const before: Before = {
+      promiseIds: this.#book.promises.map(({ epoch }) => epoch.id),
+      endedId: this.#host.ended?.nextEpoch.id,
+    };
     const { promise: enough, resolve } = Promise.withResolvers<void>();
     this.#stopAsking = resolve;
     const asked = await this.peers.askAround(this.#told, enough);
@@ -164,12 +175,20 @@ export class Failover {
     }
   }
 
-  /** Before this node answers writes that no other one has: is it still the primary? Whoever is gone is not waited for. */
+  /**
+   * Before this node answers writes that no other one has: is it still the primary? Whoever is gone is not
+   * waited for.
+   */
   async askBriefly(): Promise<void> {
-    await this.announce(sleep(this.#host.environment.clock, BRIEFLY_MS)).catch((error: unknown) => this.#trouble.note(error));
+    await this.announce(sleep(this.#host.environment.clock, BRIEFLY_MS)).catch((error: unknown) =>
+      this.#trouble.note(error),
+    );
   }
 
-  /** Tells all members what has happened here, wherever they are. @param enough as of `PeerQuestions.askAround` */
+  /**
+   * Tells all members what has happened here, wherever they are.
+   * @param enough as of `PeerQuestions.askAround`
+   */
   async announce(enough?: Promise<void>): Promise<void> {
     const { members, nodeId, peerUrls } = this.#host;
     const memberUrls = members.all.filter((member) => member.nodeId !== nodeId).map((member) => member.url);
@@ -181,17 +200,22 @@ export class Failover {
   #noteTold(state: PeerState): void {
     setLast(this.#told, state.nodeId, state);
     const isKnown = this.#host.members.all.some(({ nodeId }) => nodeId === state.nodeId);
-    if (!isKnown) setLast(this.#strangers, state.nodeId, { state, heardMs: this.#host.environment.clock.monotonicMs() });
+    if (!isKnown) {
+      setLast(this.#strangers, state.nodeId, { state, heardMs: this.#host.environment.clock.monotonicMs() });
+    }
   }
 
   /**
-   * Nodes of this cluster that look for the primary, too, and became members while this one was away. One that has heard less of
-   * the primary than this node is none of them: it was forgotten itself, and so may those be whom it knows.
+   * Nodes of this cluster that look for the primary, too, and became members while this one was away. One
+   * that has heard less of the primary than this node is none of them: it was forgotten itself, and so may
+   * those be whom it knows.
    */
   get strangers(): readonly PeerState[] {
     const sinceMs = this.#host.environment.clock.monotonicMs() - LIMITS.peerSilentMs;
     const own = this.#host.peerState();
-    return [...this.#strangers.values()].flatMap(({ state, heardMs }) => (heardMs >= sinceMs && state.clusterId === own.clusterId && !hasHeardLess(state, own) ? [state] : []));
+    return [...this.#strangers.values()].flatMap(({ state, heardMs }) =>
+      heardMs >= sinceMs && state.clusterId === own.clusterId && !hasHeardLess(state, own) ? [state] : [],
+    );
   }
 
   // ——— what others' states mean ———
@@ -206,10 +230,10 @@ export class Failover {
   }
 
   /**
-   * A node that was emptied comes back in its old place with another id. For the old one nobody will ever answer, and until it
-   * is forgotten no newcomer counts and no failover is sure. Its disk may come back all the same, with the members of that time:
-   * one of them, beside the primary that it does not ask, has to know who took its place, or it could be promoted without a word
-   * of that one.
+   * A node that was emptied comes back in its old place with another id. For the old one nobody will ever
+   * answer, and until it is forgotten no newcomer counts and no failover is sure. Its disk may come back all
+   * the same, with the members of that time: one of them, beside the primary that it does not ask, has to
+   * know who took its place, or it could be promoted without a word of that one.
    */
   async #dropReplaced(peers: readonly PeerState[]): Promise<void> {
     const { members, logger } = this.#host;
@@ -217,24 +241,38 @@ export class Failover {
     const own = this.#host.peerState();
     const reignLsn = this.#reignLsn(own);
     // One that is settled has known all the others: it is none of them, whatever they are called.
-    const isNew = (peer: PeerState): boolean => members.all.some(({ nodeId, isSettled }) => nodeId === peer.nodeId && isSettled !== true);
+    const isNew = (peer: PeerState): boolean =>
+      members.all.some(({ nodeId, isSettled }) => nodeId === peer.nodeId && isSettled !== true);
     const present = [own, ...peers.filter((peer) => peer.isReady && peer.isFollowing)].filter(isNew);
     for (const { nodeId, name, url } of members.all) {
-      const holdsAll = (peer: PeerState | undefined): boolean => peer !== undefined && peer.end.lsn >= (this.#host.confirmedLsn(nodeId) ?? reignLsn);
-      const successor = present.find((peer) => peer.nodeId !== nodeId && peer.name === name && peer.url === url && holdsAll(peer));
+      const holdsAll = (peer: PeerState | undefined): boolean =>
+        peer !== undefined && peer.end.lsn >= (this.#host.confirmedLsn(nodeId) ?? reignLsn);
+      const successor = present.find(
+        (peer) => peer.nodeId !== nodeId && peer.name === name && peer.url === url && holdsAll(peer),
+      );
       if (successor === undefined) continue;
-      const witnesses = members.all.filter((member) => member.isSettled === true && member.nodeId !== nodeId && member.nodeId !== successor.nodeId);
+      const witnesses = members.all.filter(
+        (member) =>
+          member.isSettled === true && member.nodeId !== nodeId && member.nodeId !== successor.nodeId,
+      );
       if (witnesses.length < 2) continue;
       // What it says of itself is not enough: it has to answer there.
       if (successor !== own && !holdsAll((await this.peers.askStates([url])).get(successor.nodeId))) continue;
       // Who has lost its address may be alive, and confirm what nobody else has.
       if (this.#host.state !== 'primary' || this.#host.isStreamingTo(nodeId)) continue;
-      logger.info('a member has come back with a new node id: its former id is removed from the members', { member: name, url, formerNodeId: nodeId });
+      logger.info('a member has come back with a new node id: its former id is removed from the members', {
+        member: name,
+        url,
+        formerNodeId: nodeId,
+      });
       await this.#host.dropMember(nodeId);
     }
   }
 
-  /** Whoever has not been heard since this node became the primary, or started, has confirmed nothing beyond this. */
+  /**
+   * Whoever has not been heard since this node became the primary, or started, has confirmed nothing beyond
+   * this.
+   */
   #reignLsn({ end }: PeerState): number {
     const { reignEpochId: epochId } = this.#host;
     const reign = this.#reign?.epochId === epochId ? this.#reign : { epochId, lsn: end.lsn };
@@ -246,7 +284,14 @@ export class Failover {
   #noteOwnId(answer: PeerState): void {
     const { state } = this.#host;
     const own = this.#host.peerState();
-    if ((!commitsWrites(state) && state !== 'fenced') || !isPrimary(answer) || !isTwin(own, answer) || !mayGiveWay(own, answer)) return;
+    if (
+      (!commitsWrites(state) && state !== 'fenced') ||
+      !isPrimary(answer) ||
+      !isTwin(own, answer) ||
+      !mayGiveWay(own, answer)
+    ) {
+      return;
+    }
     this.#twin = answer;
     this.wake();
   }
@@ -264,13 +309,26 @@ export class Failover {
     const who = `${peer.name} (${peer.url})`;
     switch (verdict.kind) {
       case 'superseded':
-        this.#fence('superseded', `${who} holds epoch ${peer.history.current!.number}, which was opened after LSN ${verdict.forkLsn} of this node's history`);
+        this.#fence(
+          'superseded',
+          `${who} holds epoch ${peer.history.current!.number}, ` +
+            `which was opened after LSN ${verdict.forkLsn} of this node's history`,
+        );
         return true;
       case 'conflict':
-        this.#fence('conflict', `${who} and this node each have an epoch ${peer.history.current!.number} of their own: promote one of the two`);
+        this.#fence(
+          'conflict',
+          `${who} and this node each have an epoch ${peer.history.current!.number} of their own: ` +
+            'promote one of the two',
+        );
         return true;
       case 'ahead':
-        this.#fence('lost-data', `${who} holds epoch ${own.history.current!.number} up to LSN ${peer.end.lsn}, this node, its primary, only up to ${own.end.lsn}: this node has lost durable data; promote ${peer.url}`);
+        this.#fence(
+          'lost-data',
+          `${who} holds epoch ${own.history.current!.number} up to LSN ${peer.end.lsn}, this node, ` +
+            `its primary, only up to ${own.end.lsn}: this node has lost durable data; ` +
+            `promote ${peer.url}`,
+        );
         return true;
       case 'foreign':
       case 'same-epoch':
@@ -284,7 +342,11 @@ export class Failover {
     this.wake();
   }
 
-  async #decide(peers: readonly PeerState[], asked: ReadonlyMap<string, PeerState>, before: Before): Promise<void> {
+  async #decide(
+    peers: readonly PeerState[],
+    asked: ReadonlyMap<string, PeerState>,
+    before: Before,
+  ): Promise<void> {
     const { state } = this.#host;
     switch (state) {
       case 'following':
@@ -328,13 +390,23 @@ export class Failover {
     // One that is younger than the question was made and left since: its time is the next round.
     if (promise === undefined || !before.promiseIds.includes(promise.epoch.id)) return;
     if (state === 'starting' || state === 'stopping' || state === 'failed') return;
-    if ((state === 'following' || state === 'promised') && ended?.nextEpoch.id === promise.epoch.id && !this.#isOvertaken(peers)) {
-      this.#host.logger.warn('finishing a promotion of this node that was interrupted', { epoch: promise.epoch.number });
+    if (
+      (state === 'following' || state === 'promised') &&
+      ended?.nextEpoch.id === promise.epoch.id &&
+      !this.#isOvertaken(peers)
+    ) {
+      this.#host.logger.warn('finishing a promotion of this node that was interrupted', {
+        epoch: promise.epoch.number,
+      });
       await this.#host.openEpoch('switchover', promise.epoch, 0);
       void this.announce();
       return;
     }
-    if (this.#host.peerState().history.find(promise.epoch.id) === undefined) this.#host.logger.warn('giving up a promotion of this node that was interrupted', { epoch: promise.epoch.number });
+    if (this.#host.peerState().history.find(promise.epoch.id) === undefined) {
+      this.#host.logger.warn('giving up a promotion of this node that was interrupted', {
+        epoch: promise.epoch.number,
+      });
+    }
     await this.giveUp(promise);
   }
 
@@ -369,20 +441,35 @@ export class Failover {
   }
 
   #mayFollow(epoch: EpochRef): boolean {
-    return this.#book.promises.every((promise) => promise.kind === 'switchover' || epoch.id === promise.epoch.id || epoch.number > promise.epoch.number);
+    return this.#book.promises.every(
+      (promise) =>
+        promise.kind === 'switchover' || epoch.id === promise.epoch.id || epoch.number > promise.epoch.number,
+    );
   }
 
-  async #turnTo(primary: PeerState, peers: readonly PeerState[], asked: ReadonlyMap<string, PeerState>): Promise<void> {
+  async #turnTo(
+    primary: PeerState,
+    peers: readonly PeerState[],
+    asked: ReadonlyMap<string, PeerState>,
+  ): Promise<void> {
     const { state, isRejoinAllowed, isDamaged, upstreamUrl, followsPrimary } = this.#host;
     const own = this.#host.peerState();
     const isSameEpoch = primary.history.current!.id === own.history.current?.id;
     // What made it stop is in this very epoch: only a later one, or an operator, can mend that.
     if (state === 'diverged' && isSameEpoch) return;
     const forkLsn = sharedWith(own, primary);
-    if (state === 'following' && this.#keepsUpstream(isSameEpoch, forkLsn >= own.end.lsn)) return this.#host.followAgain();
+    if (state === 'following' && this.#keepsUpstream(isSameEpoch, forkLsn >= own.end.lsn)) {
+      return this.#host.followAgain();
+    }
     // Only its own word says where it is.
     if (primary.url === own.url && !asked.has(primary.nodeId)) {
-      if (!own.isFollowing) this.#addressTrouble.note(`${primary.name} is the primary, and gives ${primary.url} as its address, which is this node's own: correct advertise there, or add a URL to peers here that leads to ${primary.name}`);
+      if (!own.isFollowing) {
+        this.#addressTrouble.note(
+          `${primary.name} is the primary, and gives ${primary.url} as its address, ` +
+            `which is this node's own: correct advertise there, ` +
+            `or add a URL to peers here that leads to ${primary.name}`,
+        );
+      }
       return;
     }
     this.#addressTrouble.end();
@@ -400,31 +487,50 @@ export class Failover {
     }
     const beyond = own.history.epochs.filter((epoch) => (epoch.lastLsn ?? own.end.lsn) > forkLsn);
     if (isRejoinAllowed || beyond.every((epoch) => this.#isOwnReign(own, epoch))) {
-      if (state !== 'fenced') this.#fence('superseded', `${primary.name} (${primary.url}) has opened epoch ${primary.history.current!.number} after LSN ${forkLsn}`);
+      if (state !== 'fenced') {
+        this.#fence(
+          'superseded',
+          `${primary.name} (${primary.url}) has opened epoch ${primary.history.current!.number} after ` +
+            `LSN ${forkLsn}`,
+        );
+      }
       const opened = primary.history.epochs.find((epoch) => epoch.firstLsn === forkLsn + 1);
       await this.#host.setAside(forkLsn, primary.url, opened);
       return;
     }
     if (state === 'diverged') return;
     await this.#host.diverge(
-      `this node holds operations from LSN ${forkLsn + 1} through ${own.end.lsn} that ${primary.name} (${primary.url}) does not have, and that this node did not write as a primary: to set them aside and follow, run shiplog rejoin ${own.url}`,
+      `this node holds operations from LSN ${forkLsn + 1} through ${own.end.lsn} that ${primary.name} ` +
+        `(${primary.url}) does not have, and that this node did not write as a primary: ` +
+        `to set them aside and follow, run shiplog rejoin ${own.url}`,
     );
   }
 
-  /** Was this node the primary all through this epoch? It may have opened others since: for a handover that came to nothing, or to settle a promise. */
+  /**
+   * Was this node the primary all through this epoch? It may have opened others since: for a handover that
+   * came to nothing, or to settle a promise.
+   */
   #isOwnReign({ history }: PeerState, { firstLsn }: Epoch): boolean {
     const { reignBeganIn, reignEpochId } = this.#host;
     const first = reignBeganIn === null ? undefined : history.find(reignBeganIn);
     const last = reignEpochId === null ? undefined : history.find(reignEpochId);
-    return first !== undefined && last !== undefined && firstLsn >= first.firstLsn && firstLsn <= last.firstLsn;
+    return (
+      first !== undefined && last !== undefined && firstLsn >= first.firstLsn && firstLsn <= last.firstLsn
+    );
   }
 
-  /** Following again would only be refused again. Which log is damaged nobody can tell from here: an operator decides. */
+  /**
+   * Following again would only be refused again. Which log is damaged nobody can tell from here: an operator
+   * decides.
+   */
   async #replaceDamaged(primary: PeerState): Promise<void> {
     if (this.#host.isRejoinAllowed) await this.#host.replaceDamaged(primary.url);
   }
 
-  /** A link that is down for a moment is no reason to leave an upstream, and for one that was given nor is a new primary. */
+  /**
+   * A link that is down for a moment is no reason to leave an upstream, and for one that was given nor is a
+   * new primary.
+   */
   #keepsUpstream(isSameEpoch: boolean, isContained: boolean): boolean {
     const { isLeftBehind, followsPrimary } = this.#host;
     if (isLeftBehind || this.#host.upstreamSilentMs() >= LIMITS.peerSilentMs) return false;
@@ -435,13 +541,24 @@ export class Failover {
     for (const promise of this.#book.promises) {
       const target = asked.get(promise.targetNodeId);
       if (target === undefined || !before.promiseIds.includes(promise.epoch.id)) continue;
-      if (target.promises.some(({ epoch }) => epoch.id === promise.epoch.id) || !this.#isGivenUp(promise.epoch, target, asked)) continue;
-      this.#host.logger.info('the promotion that this node was promised to was given up', { epoch: promise.epoch.number, target: promise.targetUrl });
+      if (
+        target.promises.some(({ epoch }) => epoch.id === promise.epoch.id) ||
+        !this.#isGivenUp(promise.epoch, target, asked)
+      ) {
+        continue;
+      }
+      this.#host.logger.info('the promotion that this node was promised to was given up', {
+        epoch: promise.epoch.number,
+        target: promise.targetUrl,
+      });
       await this.giveUp(promise);
     }
   }
 
-  /** Is nothing left of an epoch that its target is no longer promised to? Its own word is enough, unless it has forgotten: then all others have to say so. */
+  /**
+   * Is nothing left of an epoch that its target is no longer promised to? Its own word is enough, unless it
+   * has forgotten: then all others have to say so.
+   */
   #isGivenUp(epoch: EpochRef, target: PeerState, asked: ReadonlyMap<string, PeerState>): boolean {
     const knowsNothing = (peer: PeerState | undefined): boolean => {
       // A peer that starts has not read its log yet, and the same may hold in an unknown state.
@@ -450,7 +567,10 @@ export class Failover {
     };
     if (!knowsNothing(target)) return false;
     const { members, nodeId } = this.#host;
-    return !hasForgotten(target, epoch) || members.all.every((member) => member.nodeId === nodeId || knowsNothing(asked.get(member.nodeId)));
+    return (
+      !hasForgotten(target, epoch) ||
+      members.all.every((member) => member.nodeId === nodeId || knowsNothing(asked.get(member.nodeId)))
+    );
   }
 
   /** The target has durably given up the epoch that we ended ours for: we go on in another one. */
@@ -458,11 +578,20 @@ export class Failover {
     const { ended } = this.#host;
     if (ended === undefined || ended.nextEpoch.id !== before.endedId || this.#book.promise !== null) return;
     const target = asked.get(ended.targetNodeId);
-    if (target === undefined || target.promises.length > 0 || !this.#isGivenUp(ended.nextEpoch, target, asked)) return;
-    // The number that was given up, and none beyond: whoever was promoted meanwhile without a word of this node has the target's
-    // promise for a later one, and must not be overruled.
+    if (
+      target === undefined ||
+      target.promises.length > 0 ||
+      !this.#isGivenUp(ended.nextEpoch, target, asked)
+    ) {
+      return;
+    }
+    // The number that was given up, and none beyond: whoever was promoted meanwhile without a word of this
+    // node has the target's promise for a later one, and must not be overruled.
     const { number } = ended.nextEpoch;
-    this.#host.logger.warn('the target has given up the switchover: this node takes writes again', { target: target.url, epoch: number });
+    this.#host.logger.warn('the target has given up the switchover: this node takes writes again', {
+      target: target.url,
+      epoch: number,
+    });
     await this.#host.openEpoch('switchover', { number, id: randomId(this.#host.environment.random) }, 0);
     void this.announce();
   }
@@ -525,11 +654,22 @@ export class Failover {
   async #servePromise(content: Readonly<Record<string, unknown>>): Promise<TransportResponse> {
     const { clusterId, promise: wanted, isForced } = content;
     const promise = parsePromise(wanted);
-    if (promise.targetNodeId === this.#host.nodeId) throw new ShiplogError('duplicate-node', 'this node has asked itself: the member that it looks for is somewhere else');
+    if (promise.targetNodeId === this.#host.nodeId) {
+      throw new ShiplogError(
+        'duplicate-node',
+        'this node has asked itself: the member that it looks for is somewhere else',
+      );
+    }
     const activity = `promising itself to ${promise.targetUrl}`;
     return this.exclusivelySoon({ kind: 'other', activity }, async () => {
       const own = this.#host.peerState();
-      if (clusterId !== own.clusterId) throw new ShiplogError('other-cluster', `this node belongs to cluster ${own.clusterId}, the promotion to ${isId(clusterId) ? clusterId : 'none'}`);
+      if (clusterId !== own.clusterId) {
+        throw new ShiplogError(
+          'other-cluster',
+          `this node belongs to cluster ${own.clusterId}, ` +
+            `the promotion to ${isId(clusterId) ? clusterId : 'none'}`,
+        );
+      }
       if (!this.#book.promises.some(({ epoch }) => epoch.id === promise.epoch.id)) {
         this.#refusePromise(own, promise, isForced === true);
         // Durable first, then nothing more is confirmed, and only then we say where we are.
@@ -543,25 +683,47 @@ export class Failover {
   #refusePromise(own: PeerState, promise: EpochPromise, isForced: boolean): void {
     const { state } = this.#host;
     const refuse = (why: string, code: ErrorCode = 'promotion-refused'): never => {
-      throw new ShiplogError(code, `${own.name} (${own.url}) ${why}`, { extra: { state: encodePeerState(own) } });
+      throw new ShiplogError(code, `${own.name} (${own.url}) ${why}`, {
+        extra: { state: encodePeerState(own) },
+      });
     };
-    if (state === 'primary' || state === 'handing-over') refuse(`is the primary of epoch ${own.history.current?.number}`);
+    if (state === 'primary' || state === 'handing-over') {
+      refuse(`is the primary of epoch ${own.history.current?.number}`);
+    }
     if (state === 'starting' || state === 'stopping' || state === 'failed') refuse(`is ${state}`);
     const highest = this.#numberMax;
     // Made since the target chose its number, or given up since: the next number may do.
-    if (promise.epoch.number <= highest) refuse(`has promised itself to epoch ${highest} already, asked for ${promise.epoch.number}: try again`, 'promotion-under-way');
-    if (!isWithinReach(promise.epoch.number, highest)) refuse(`knows of epoch ${highest}, and does not believe in an epoch ${promise.epoch.number}`);
-    if (this.#book.promises.length >= PROMISES_MAX) refuse(`has promised itself to ${PROMISES_MAX} promotions that came to no end`);
+    if (promise.epoch.number <= highest) {
+      refuse(
+        `has promised itself to epoch ${highest} already, asked for ${promise.epoch.number}: try again`,
+        'promotion-under-way',
+      );
+    }
+    if (!isWithinReach(promise.epoch.number, highest)) {
+      refuse(`knows of epoch ${highest}, and does not believe in an epoch ${promise.epoch.number}`);
+    }
+    if (this.#book.promises.length >= PROMISES_MAX) {
+      refuse(`has promised itself to ${PROMISES_MAX} promotions that came to no end`);
+    }
     // A primary that promotes itself asks those that follow it.
     const isFromPrimary = own.heard?.primaryNodeId === promise.targetNodeId;
-    if (own.isFollowing && state === 'following' && !isFromPrimary && !isForced) refuse('still has a live stream from the primary: if that is gone, try again in a few seconds', 'promotion-under-way');
+    if (own.isFollowing && state === 'following' && !isFromPrimary && !isForced) {
+      refuse(
+        'still has a live stream from the primary: if that is gone, try again in a few seconds',
+        'promotion-under-way',
+      );
+    }
   }
 
   async #serveWithdraw(content: Readonly<Record<string, unknown>>): Promise<TransportResponse> {
     const { epoch, nodeId } = content;
-    if (!isEpochRef(epoch) || !isId(nodeId)) throw new ShiplogError('bad-request', 'a withdrawal names an epoch and the target');
+    if (!isEpochRef(epoch) || !isId(nodeId)) {
+      throw new ShiplogError('bad-request', 'a withdrawal names an epoch and the target');
+    }
     await this.exclusivelySoon({ kind: 'other', activity: 'ending a promise' }, async () => {
-      const promise = this.#book.promises.find((each) => each.epoch.id === epoch.id && each.targetNodeId === nodeId);
+      const promise = this.#book.promises.find(
+        (each) => each.epoch.id === epoch.id && each.targetNodeId === nodeId,
+      );
       if (promise !== undefined) await this.giveUp(promise);
     });
     return peerAnswer({});
@@ -578,22 +740,39 @@ export class Failover {
       const refuse = (why: string): never => {
         throw new ShiplogError('promotion-refused', `${own.name} (${own.url}) ${why}`);
       };
-      if (clusterId !== own.clusterId) throw new ShiplogError('other-cluster', `this node belongs to cluster ${own.clusterId}`);
+      if (clusterId !== own.clusterId) {
+        throw new ShiplogError('other-cluster', `this node belongs to cluster ${own.clusterId}`);
+      }
       if (this.#host.state !== 'primary') refuse(`is ${this.#host.state}, not the primary`);
-      if (!this.#host.members.all.some((member) => member.nodeId === state.nodeId)) refuse(`does not know ${state.name} as a member`);
+      if (!this.#host.members.all.some((member) => member.nodeId === state.nodeId)) {
+        refuse(`does not know ${state.name} as a member`);
+      }
       if (epoch.number <= this.#numberMax) refuse(`is beyond epoch ${epoch.number} already`);
-      if (!isWithinReach(epoch.number, this.#numberMax)) refuse(`is in epoch ${own.history.current?.number}, and does not believe in an epoch ${epoch.number}`);
+      if (!isWithinReach(epoch.number, this.#numberMax)) {
+        refuse(
+          `is in epoch ${own.history.current?.number}, and does not believe in an epoch ${epoch.number}`,
+        );
+      }
       const behind = own.end.lsn - (this.#host.confirmedLsn(state.nodeId) ?? state.end.lsn);
-      if (behind > SWITCHOVER_BEHIND_MAX) refuse(`finds ${state.name} ${behind} operations behind: wait until it has caught up`);
+      if (behind > SWITCHOVER_BEHIND_MAX) {
+        refuse(`finds ${state.name} ${behind} operations behind: wait until it has caught up`);
+      }
       return this.#host.endEpoch(state.nodeId, nextEpoch);
     });
     this.wake();
     return peerAnswer({ end });
   }
 
-  /** Highest number of an epoch that this node has opened, seen or promised itself to, or for which its log was ended: its target may have opened that one. */
+  /**
+   * Highest number of an epoch that this node has opened, seen or promised itself to, or for which its log
+   * was ended: its target may have opened that one.
+   */
   get #numberMax(): number {
-    return Math.max(numberMaxOf(this.#host.peerState()), this.#book.numberMax, this.#host.ended?.nextEpoch.number ?? 0);
+    return Math.max(
+      numberMaxOf(this.#host.peerState()),
+      this.#book.numberMax,
+      this.#host.ended?.nextEpoch.number ?? 0,
+    );
   }
 
   // ——— what the target of a promotion asks ———

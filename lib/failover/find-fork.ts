@@ -1,6 +1,7 @@
 /**
- * Where two logs part that say they are one: a copy of a primary's data directory has gone on beside it, in the same epoch. The
- * histories agree, only the chains tell. So the other node is asked for its chain at the ends of our batches, as a follower asks.
+ * Where two logs part that say they are one: a copy of a primary's data directory has gone on beside it, in
+ * the same epoch. The histories agree, only the chains tell. So the other node is asked for its chain at the
+ * ends of our batches, as a follower asks.
  */
 import type { LogPoint } from '../base/epoch-history.ts';
 import { ShiplogError } from '../base/errors.ts';
@@ -13,8 +14,15 @@ const ANSWER_MS_MAX = 5_000;
 /** Of the batches' ends that are in question, so many are looked at in one pass through the log. */
 const POINTS_MAX = 4_096;
 
-/** @returns the last LSN that both share; where the other log begins later than that, the LSN before our first one. */
-export async function findFork(wal: Wal, url: string, env: { readonly transport: Transport; readonly clock: Clock }): Promise<number> {
+/**
+ * @returns the last LSN that both share; where the other log begins later than that, the LSN before our first
+ * one.
+ */
+export async function findFork(
+  wal: Wal,
+  url: string,
+  env: { readonly transport: Transport; readonly clock: Clock },
+): Promise<number> {
   if ((await ask(wal, wal.end, url, env)) === 'same') return wal.end.lsn;
   let same = wal.start;
   let otherLsn = wal.end.lsn;
@@ -50,12 +58,30 @@ async function pointsBetween(wal: Wal, afterLsn: number, beforeLsn: number): Pro
   return points;
 }
 
-async function ask(wal: Wal, { lsn, chain }: LogPoint, url: string, { transport, clock }: { readonly transport: Transport; readonly clock: Clock }): Promise<'same' | 'other' | 'gone'> {
+async function ask(
+  wal: Wal,
+  { lsn, chain }: LogPoint,
+  url: string,
+  { transport, clock }: { readonly transport: Transport; readonly clock: Clock },
+): Promise<'same' | 'other' | 'gone'> {
   const epochId = wal.history.epochAt(lsn)?.id;
-  const query = new URLSearchParams({ after: String(lsn), chain: hex32(chain), ...(epochId !== undefined && { epoch: epochId }) });
-  const deadline = deadlineAfter(clock, ANSWER_MS_MAX, () => new Error(`no answer within ${ANSWER_MS_MAX} ms`));
+  const query = new URLSearchParams({
+    after: String(lsn),
+    chain: hex32(chain),
+    ...(epochId !== undefined && { epoch: epochId }),
+  });
+  const deadline = deadlineAfter(
+    clock,
+    ANSWER_MS_MAX,
+    () => new Error(`no answer within ${ANSWER_MS_MAX} ms`),
+  );
   try {
-    const { status, body } = await transport.request(url, { method: 'HEAD', target: `/wal?${query.toString()}`, headers: {}, signal: deadline.signal });
+    const { status, body } = await transport.request(url, {
+      method: 'HEAD',
+      target: `/wal?${query.toString()}`,
+      headers: {},
+      signal: deadline.signal,
+    });
     await readBody(body, 0).catch(() => {});
     if (status === 200) return 'same';
     if (status === 409) return 'other';

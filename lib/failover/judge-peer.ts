@@ -31,9 +31,13 @@ export function judgePeer(own: JudgedLog, peer: JudgedLog): PeerVerdict {
   if (ownLast === undefined || peerLast === undefined) return { kind: 'foreign' };
   const forkLsn = forkPoint(own.history, own.end.lsn, peer.history, peer.end.lsn);
   if (forkLsn === 0) return { kind: 'foreign' };
-  if (ownLast.id === peerLast.id) return peer.end.lsn > own.end.lsn ? { kind: 'ahead' } : { kind: 'same-epoch' };
+  if (ownLast.id === peerLast.id) {
+    return peer.end.lsn > own.end.lsn ? { kind: 'ahead' } : { kind: 'same-epoch' };
+  }
   if (own.history.find(peerLast.id) !== undefined) return { kind: 'behind', forkLsn };
-  if (peerLast.number > ownLast.number || peer.history.find(ownLast.id) !== undefined) return { kind: 'superseded', forkLsn };
+  if (peerLast.number > ownLast.number || peer.history.find(ownLast.id) !== undefined) {
+    return { kind: 'superseded', forkLsn };
+  }
   return peerLast.number === ownLast.number ? { kind: 'conflict', forkLsn } : { kind: 'behind', forkLsn };
 }
 

@@ -8,7 +8,13 @@ import { hex32 } from '../base/integers.ts';
 import { LIMITS } from '../base/limits.ts';
 import { errorFromProblem } from '../base/problem.ts';
 import { type Clock, deadlineAfter } from '../env/clock.ts';
-import { type Transport, type TransportRequest, type TransportResponse, bodyOf, readBody } from '../env/transport.ts';
+import {
+  type Transport,
+  type TransportRequest,
+  type TransportResponse,
+  bodyOf,
+  readBody,
+} from '../env/transport.ts';
 
 const CHECKSUM_HEADER = 'shiplog-crc32';
 
@@ -23,13 +29,21 @@ export class PeerCalls {
 
   /** @throws TransportError where the peer can't be reached, ShiplogError where it refuses. */
   async ask(url: string, target: string, content: unknown, timeoutMs: number): Promise<unknown> {
-    const deadline = deadlineAfter(this.#clock, timeoutMs, () => new Error(`no answer within ${timeoutMs} ms`));
+    const deadline = deadlineAfter(
+      this.#clock,
+      timeoutMs,
+      () => new Error(`no answer within ${timeoutMs} ms`),
+    );
     const body = Buffer.from(JSON.stringify(content));
     try {
       const response = await this.#transport.request(url, {
         method: 'POST',
         target,
-        headers: { 'content-type': 'application/json', 'content-length': String(body.length), [CHECKSUM_HEADER]: checksumOf(body) },
+        headers: {
+          'content-type': 'application/json',
+          'content-length': String(body.length),
+          [CHECKSUM_HEADER]: checksumOf(body),
+        },
         body,
         signal: deadline.signal,
       });
@@ -42,24 +56,45 @@ export class PeerCalls {
   }
 }
 
-/** Reads what a peer asks: an object, whose members are for the caller to judge. @throws ShiplogError `bad-request`, `peer-protocol`. */
+/**
+ * Reads what a peer asks: an object, whose members are for the caller to judge.
+ * @throws ShiplogError `bad-request`, `peer-protocol`.
+ */
 export async function readPeerCall(request: TransportRequest): Promise<Readonly<Record<string, unknown>>> {
   const { body } = request;
-  if (request.method !== 'POST' || body === undefined) throw new ShiplogError('bad-request', 'nodes ask with POST and a JSON body');
-  const bytes = body instanceof Uint8Array ? Buffer.from(body) : await readBody(body, LIMITS.controlPayloadBytesMax);
+  if (request.method !== 'POST' || body === undefined) {
+    throw new ShiplogError('bad-request', 'nodes ask with POST and a JSON body');
+  }
+  const bytes =
+    body instanceof Uint8Array ? Buffer.from(body) : await readBody(body, LIMITS.controlPayloadBytesMax);
   const content = checked(bytes, request.headers);
-  if (typeof content !== 'object' || content === null) throw new ShiplogError('peer-protocol', 'the peer sent a document that is not an object');
+  if (typeof content !== 'object' || content === null) {
+    throw new ShiplogError('peer-protocol', 'the peer sent a document that is not an object');
+  }
   return content as Readonly<Record<string, unknown>>;
 }
 
 export function peerAnswer(content: unknown): TransportResponse {
   const body = Buffer.from(JSON.stringify(content));
-  return { status: 200, headers: { 'content-type': 'application/json', 'cache-control': 'no-store', [CHECKSUM_HEADER]: checksumOf(body) }, body: bodyOf(body) };
+  return {
+    status: 200,
+    headers: {
+      'content-type': 'application/json',
+      'cache-control': 'no-store',
+      [CHECKSUM_HEADER]: checksumOf(body),
+    },
+    body: bodyOf(body),
+  };
 }
 
 function checked(bytes: Buffer, headers: Readonly<Record<string, string>>): unknown {
   const expected = headers[CHECKSUM_HEADER];
-  if (expected !== checksumOf(bytes)) throw new ShiplogError('peer-protocol', `the peer's document has checksum ${checksumOf(bytes)}, its head says ${String(expected)}`);
+  if (expected !== checksumOf(bytes)) {
+    throw new ShiplogError(
+      'peer-protocol',
+      `the peer's document has checksum ${checksumOf(bytes)}, its head says ${String(expected)}`,
+    );
+  }
   try {
     return JSON.parse(bytes.toString('utf8')) as unknown;
   } catch (error) {

@@ -28,7 +28,10 @@ export interface PeerState {
   /** True while a stream from its upstream is alive, and the primary's heartbeats come through it. */
   readonly isFollowing: boolean;
   readonly promises: readonly EpochPromise[];
-  /** Highest number that it has ever promised itself for, or that others have promised to it. Infinite where an older version does not say. */
+  /**
+   * Highest number that it has ever promised itself for, or that others have promised to it. Infinite where
+   * an older version does not say.
+   */
   readonly promisedMax: number;
   readonly heard: HeardPosition | null;
   readonly members: readonly Member[];
@@ -41,17 +44,23 @@ export interface PeerState {
 }
 
 /**
- * Has the target of a promise lost what it knew of that epoch? It has written the number down before anybody promised it anything, so its disk is an
- * older copy by now. The epoch may have been opened, and others may hold what it confirmed.
+ * Has the target of a promise lost what it knew of that epoch? It has written the number down before anybody
+ * promised it anything, so its disk is an older copy by now. The epoch may have been opened, and others may
+ * hold what it confirmed.
  */
 export function hasForgotten(target: PeerState, epoch: EpochRef): boolean {
   return target.promisedMax < epoch.number && target.history.find(epoch.id) === undefined;
 }
 
-/** Of these nodes, those which have forgotten an epoch that one of them is promised to them for. Who answered before such a promise was made may be among them. */
+/**
+ * Of these nodes, those which have forgotten an epoch that one of them is promised to them for. Who answered
+ * before such a promise was made may be among them.
+ */
 export function forgetfulTargets(peers: readonly PeerState[]): readonly PeerState[] {
   const promises = peers.flatMap((peer) => peer.promises.filter(({ kind }) => kind === 'failover'));
-  return peers.filter((peer) => promises.some(({ epoch, targetNodeId }) => targetNodeId === peer.nodeId && hasForgotten(peer, epoch)));
+  return peers.filter((peer) =>
+    promises.some(({ epoch, targetNodeId }) => targetNodeId === peer.nodeId && hasForgotten(peer, epoch)),
+  );
 }
 
 /** Does the first know only of an earlier position of the primary than the second? */
@@ -64,7 +73,10 @@ export function hasHeardLess(first: PeerState, second: PeerState): boolean {
 function lastHeard({ history, end, heard }: PeerState): { readonly number: number; readonly lsn: number } {
   const number = history.current?.number ?? 0;
   if (heard === null || heard.epoch.number < number) return { number, lsn: end.lsn };
-  return { number: heard.epoch.number, lsn: heard.epoch.number > number ? heard.lsn : Math.max(heard.lsn, end.lsn) };
+  return {
+    number: heard.epoch.number,
+    lsn: heard.epoch.number > number ? heard.lsn : Math.max(heard.lsn, end.lsn),
+  };
 }
 
 export function encodePeerState(state: PeerState): Record<string, unknown> {
@@ -76,7 +88,9 @@ export function parsePeerState(value: unknown): PeerState {
   const state = value as Record<string, unknown> | null;
   if (typeof state !== 'object' || state === null) throw wrong('an object');
   const { nodeId, name, url, clusterId, history, end } = state;
-  if (!isId(nodeId) || !isName(name) || !isUrl(url) || typeof state['state'] !== 'string') throw wrong('who it is');
+  if (!isId(nodeId) || !isName(name) || !isUrl(url) || typeof state['state'] !== 'string') {
+    throw wrong('who it is');
+  }
   if (clusterId !== null && !isId(clusterId)) throw wrong('its cluster');
   const members = parseMembers(state['members']);
   if (members === undefined) throw wrong('its members');
@@ -112,15 +126,28 @@ export function parseHistory(value: unknown): EpochHistory {
 
 function parseEpoch(value: unknown): Epoch {
   const { firstLsn, lastLsn, endChain } = value as Partial<Record<keyof Epoch, unknown>>;
-  const isWhole = isEpochRef(value) && isLsn(firstLsn) && (lastLsn === null || isLsn(lastLsn)) && (endChain === null || Number.isSafeInteger(endChain));
+  const isWhole =
+    isEpochRef(value) &&
+    isLsn(firstLsn) &&
+    (lastLsn === null || isLsn(lastLsn)) &&
+    (endChain === null || Number.isSafeInteger(endChain));
   if (!isWhole) throw wrong('its epochs');
   return { number: value.number, id: value.id, firstLsn, lastLsn, endChain: endChain as number | null };
 }
 
 /** What it is made of and nothing else: it goes to the disk, and to others. */
 export function parsePromise(value: unknown): EpochPromise {
-  const { kind, epoch, targetNodeId, targetUrl } = (value ?? {}) as Partial<Record<keyof EpochPromise, unknown>>;
-  if ((kind !== 'failover' && kind !== 'switchover') || !isEpochRef(epoch) || !isId(targetNodeId) || !isUrl(targetUrl)) throw wrong('a promise');
+  const { kind, epoch, targetNodeId, targetUrl } = (value ?? {}) as Partial<
+    Record<keyof EpochPromise, unknown>
+  >;
+  if (
+    (kind !== 'failover' && kind !== 'switchover') ||
+    !isEpochRef(epoch) ||
+    !isId(targetNodeId) ||
+    !isUrl(targetUrl)
+  ) {
+    throw wrong('a promise');
+  }
   return { kind, epoch: { number: epoch.number, id: epoch.id }, targetNodeId, targetUrl };
 }
 
@@ -149,7 +176,12 @@ function isLsn(value: unknown): value is number {
 
 function isLogPoint(value: unknown): value is LogPoint {
   const point = value as Partial<LogPoint> | null | undefined;
-  return typeof point === 'object' && point !== null && Number.isSafeInteger(point.lsn) && Number.isSafeInteger(point.chain);
+  return (
+    typeof point === 'object' &&
+    point !== null &&
+    Number.isSafeInteger(point.lsn) &&
+    Number.isSafeInteger(point.chain)
+  );
 }
 
 function wrong(what: string): ShiplogError {

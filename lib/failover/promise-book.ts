@@ -55,7 +55,11 @@ export class PromiseBook {
 
   static async load(disk: Disk, directory: string, nodeId: string): Promise<PromiseBook> {
     const stored = (await readDurableJson(disk, directory, FILE_NAME)) as Content | undefined;
-    return new PromiseBook(new DurableJsonFile(disk, directory, FILE_NAME), nodeId, stored ?? { promises: [], heard: null, numberMax: 0 });
+    return new PromiseBook(
+      new DurableJsonFile(disk, directory, FILE_NAME),
+      nodeId,
+      stored ?? { promises: [], heard: null, numberMax: 0 },
+    );
   }
 
   get promises(): readonly EpochPromise[] {
@@ -99,14 +103,20 @@ export class PromiseBook {
   }
 
   /**
-   * This node's log is in epoch `number`, and with that has all that others were promised up to there. Not earlier: who has
-   * only turned to a new primary holds nothing yet that would keep it from confirming what the old one writes.
+   * This node's log is in epoch `number`, and with that has all that others were promised up to there. Not
+   * earlier: who has only turned to a new primary holds nothing yet that would keep it from confirming what
+   * the old one writes.
    */
   async fulfil(number: number): Promise<void> {
-    await this.#withdraw(({ epoch, targetNodeId }) => targetNodeId !== this.#nodeId && epoch.number <= number);
+    await this.#withdraw(
+      ({ epoch, targetNodeId }) => targetNodeId !== this.#nodeId && epoch.number <= number,
+    );
   }
 
-  /** This node has another id from here on: what was promised under the former one is for the node that keeps it. */
+  /**
+   * This node has another id from here on: what was promised under the former one is for the node that keeps
+   * it.
+   */
   async beginAs(nodeId: string): Promise<void> {
     this.#nodeId = nodeId;
     await this.withdrawAll();
@@ -123,12 +133,19 @@ export class PromiseBook {
   }
 
   /**
-   * Remembers an announced position; a lower one of the same epoch changes nothing. Those that come while the file is
-   * being written share its next version, however fast a peer announces them.
+   * Remembers an announced position; a lower one of the same epoch changes nothing. Those that come while the
+   * file is being written share its next version, however fast a peer announces them.
    */
   hear(heard: HeardPosition): Promise<void> {
     const known = this.#announced ?? this.#content.heard;
-    if (known !== null && known.epoch.id === heard.epoch.id && known.primaryNodeId === heard.primaryNodeId && known.lsn >= heard.lsn) return this.#hearing;
+    if (
+      known !== null &&
+      known.epoch.id === heard.epoch.id &&
+      known.primaryNodeId === heard.primaryNodeId &&
+      known.lsn >= heard.lsn
+    ) {
+      return this.#hearing;
+    }
     if (known !== null && known.epoch.number > heard.epoch.number) return this.#hearing;
     const isOnItsWay = this.#announced !== undefined;
     this.#announced = heard;

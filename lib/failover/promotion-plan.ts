@@ -12,7 +12,13 @@ import { isPrimary } from './find-twin.ts';
 import { judgePeer } from './judge-peer.ts';
 import { type PeerState, forgetfulTargets } from './peer-state.ts';
 import type { EpochPromise } from './promise-book.ts';
-import type { PlannedMember, PromotionKind, PromotionPlan, PromotionRefusal, PromoteOptions } from '../base/promotion-document.ts';
+import type {
+  PlannedMember,
+  PromotionKind,
+  PromotionPlan,
+  PromotionRefusal,
+  PromoteOptions,
+} from '../base/promotion-document.ts';
 
 export interface PromotionFacts {
   readonly own: PeerState;
@@ -23,14 +29,19 @@ export interface PromotionFacts {
   readonly newcomers: readonly PeerState[];
   /** The primary of the last epoch, as far as this node knows. */
   readonly primaryNodeId: string | null;
-  /** Why this node is fenced or diverged, if it is: evidence of another history, also where its witnesses are gone. */
+  /**
+   * Why this node is fenced or diverged, if it is: evidence of another history, also where its witnesses are
+   * gone.
+   */
   readonly fenceReason: string | null;
   /** What is wrong with the rows of this node's table, where something is. */
   readonly tableDamage?: string | null;
   /** Whether writes wait for replicas in step. */
   readonly keepsStep: boolean;
   readonly options: PromoteOptions;
-  /** True once the answers were given after a promise: a stream that was alive before is no reason any more. */
+  /**
+   * True once the answers were given after a promise: a stream that was alive before is no reason any more.
+   */
   readonly havePromised: boolean;
 }
 
@@ -40,9 +51,15 @@ export interface JudgedPromotion {
   readonly kind: PromotionKind;
   /** The live primary of a switchover. */
   readonly primary: PeerState | undefined;
-  /** LSN up to which operations are known to have been announced; at most this node's end where nothing is given up. */
+  /**
+   * LSN up to which operations are known to have been announced; at most this node's end where nothing is
+   * given up.
+   */
   readonly announcedLsn: number;
-  /** All that stands against it is that another replica still has a stream: where the primary is gone, that one notices within seconds. */
+  /**
+   * All that stands against it is that another replica still has a stream: where the primary is gone, that
+   * one notices within seconds.
+   */
   readonly waitsForSilence: boolean;
 }
 
@@ -63,7 +80,11 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
     case 'unknown':
     case 'bootstrapping':
       kind = 'failover';
-      refusal = refuse('not-ready', `${own.name} is ${own.state}: it can't be promoted until it has a consistent state${own.state === 'bootstrapping' ? '. Where no snapshot will come, a restart opens the data that it had, if any' : ''}`);
+      refusal = refuse(
+        'not-ready',
+        `${own.name} is ${own.state}: it can't be promoted until it has a consistent ` +
+          `state${own.state === 'bootstrapping' ? '. Where no snapshot will come, a restart opens the data that it had, if any' : ''}`,
+      );
       break;
     case 'handing-over':
       kind = 'none';
@@ -73,7 +94,12 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
       // Somebody has promised itself beyond this epoch, to a target that is gone: a later epoch settles it.
       kind = hasLaterPromise(facts) ? 'failover' : 'none';
       refusal = kind === 'none' ? null : judgeFailover(facts, announcedLsn, warnings);
-      if (kind === 'none' && facts.answers.size === 0 && facts.members.length > 1) warnings.push(`no other member answers: if one of them was promoted meanwhile, what is written to ${own.name} will be lost to the cluster`);
+      if (kind === 'none' && facts.answers.size === 0 && facts.members.length > 1) {
+        warnings.push(
+          'no other member answers: if one of them was promoted meanwhile, ' +
+            `what is written to ${own.name} will be lost to the cluster`,
+        );
+      }
       break;
     case 'handed-over':
     case 'following':
@@ -100,14 +126,25 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
     refusal = verdict;
   }
   if (kind !== 'none' && facts.tableDamage != null) {
-    warnings.push(`the table of ${own.name} is damaged: ${facts.tableDamage}. Once it is the primary, all others are compared with it: first find out which table is right (shiplog verify DIRECTORY, while a node is stopped)`);
+    warnings.push(
+      `the table of ${own.name} is damaged: ${facts.tableDamage}. Once it is the primary, ` +
+        'all others are compared with it: first find out which table is right (shiplog verify ' +
+        'DIRECTORY, while a node is stopped)',
+    );
   }
   return {
     kind,
     primary,
     announcedLsn,
     waitsForSilence: refusal !== null && kind === 'failover' && stillStreaming(facts) !== undefined,
-    plan: { kind, target: planned(own, facts), primary: primary === undefined ? plannedById(facts.primaryNodeId, facts) : planned(primary, facts), members: plannedMembers(facts), refusal, warnings },
+    plan: {
+      kind,
+      target: planned(own, facts),
+      primary: primary === undefined ? plannedById(facts.primaryNodeId, facts) : planned(primary, facts),
+      members: plannedMembers(facts),
+      refusal,
+      warnings,
+    },
   };
 }
 
@@ -125,52 +162,123 @@ function livePrimaryOf({ own, answers }: PromotionFacts): PeerState | undefined 
 
 function judgeSwitchover({ own }: PromotionFacts, primary: PeerState): PromotionRefusal | null {
   if (own.state === 'fenced' || own.state === 'diverged') {
-    return refuse('promotion-refused', `${own.name} is ${own.state}: it has to rejoin before it can be promoted`);
+    return refuse(
+      'promotion-refused',
+      `${own.name} is ${own.state}: it has to rejoin before it can be promoted`,
+    );
   }
-  if (primary.state === 'handing-over') return { ...refuse('promotion-under-way', `${primary.name} is handing over to another node at this moment`), command: `${COMMANDS.promote} ${own.url}` };
+  if (primary.state === 'handing-over') {
+    return {
+      ...refuse('promotion-under-way', `${primary.name} is handing over to another node at this moment`),
+      command: `${COMMANDS.promote} ${own.url}`,
+    };
+  }
   const behind = primary.end.lsn - own.end.lsn;
   const obstacle = own.isFollowing ? undefined : promiseAgainst(own, primary);
   if (obstacle !== undefined) {
-    const what = `${own.name} has promised itself to ${obstacle.targetUrl} for epoch ${obstacle.epoch.number}, and can't follow ${primary.name}, the running primary, until that promotion has ended`;
-    return { ...refuse('promotion-refused', `${what}: wait for ${obstacle.targetUrl}, or end it by promoting ${primary.name} again`), command: `${COMMANDS.promote} ${primary.url}` };
+    const what =
+      `${own.name} has promised itself to ${obstacle.targetUrl} for epoch ${obstacle.epoch.number}, ` +
+      `and can't follow ${primary.name}, the running primary, until that promotion has ended`;
+    return {
+      ...refuse(
+        'promotion-refused',
+        `${what}: wait for ${obstacle.targetUrl}, or end it by promoting ${primary.name} again`,
+      ),
+      command: `${COMMANDS.promote} ${primary.url}`,
+    };
   }
-  if (!own.isFollowing) return refuse('promotion-refused', `${own.name} has no stream from ${primary.name}, which is alive: wait until it follows`);
+  if (!own.isFollowing) {
+    return refuse(
+      'promotion-refused',
+      `${own.name} has no stream from ${primary.name}, which is alive: wait until it follows`,
+    );
+  }
   if (primary.members.every(({ nodeId }) => nodeId !== own.nodeId)) {
-    return refuse('promotion-refused', `${primary.name} does not know ${own.name} as a member: if ${own.name} follows another replica, start it with --follow ${primary.url}, then run this again`);
+    return refuse(
+      'promotion-refused',
+      `${primary.name} does not know ${own.name} as a member: if ${own.name} follows another replica, ` +
+        `start it with --follow ${primary.url}, then run this again`,
+    );
   }
-  if (behind > SWITCHOVER_BEHIND_MAX) return refuse('promotion-refused', `${own.name} is ${behind} operations behind ${primary.name}: wait until it has caught up`);
+  if (behind > SWITCHOVER_BEHIND_MAX) {
+    return refuse(
+      'promotion-refused',
+      `${own.name} is ${behind} operations behind ${primary.name}: wait until it has caught up`,
+    );
+  }
   return null;
 }
 
-/** One that forbids following this primary: waiting for a stream would be in vain while its target is away. */
+/**
+ * One that forbids following this primary: waiting for a stream would be in vain while its target is away.
+ */
 function promiseAgainst(own: PeerState, { history }: PeerState): EpochPromise | undefined {
   const { id, number } = history.current!;
-  return own.promises.find(({ kind, epoch, targetNodeId }) => kind === 'failover' && targetNodeId !== own.nodeId && epoch.id !== id && epoch.number >= number);
+  return own.promises.find(
+    ({ kind, epoch, targetNodeId }) =>
+      kind === 'failover' && targetNodeId !== own.nodeId && epoch.id !== id && epoch.number >= number,
+  );
 }
 
-function judgeFailover(facts: PromotionFacts, announcedLsn: number, warnings: string[]): PromotionRefusal | null {
+function judgeFailover(
+  facts: PromotionFacts,
+  announcedLsn: number,
+  warnings: string[],
+): PromotionRefusal | null {
   const { own, answers, primaryNodeId } = facts;
   if (own.history.current === undefined) return refuse('not-ready', `${own.name} holds no data yet`);
-  const unlessForced = (why: string): PromotionRefusal => ({ ...refuse('promotion-refused', why), command: forceCommand(facts, announcedLsn) });
+  const unlessForced = (why: string): PromotionRefusal => ({
+    ...refuse('promotion-refused', why),
+    command: forceCommand(facts, announcedLsn),
+  });
   const better = furthest(facts);
   if (better !== undefined) {
-    const at = `${better.name} (${better.url}) is at ${positionOf(better, better.end.lsn)}, ${own.name} at ${positionOf(own, own.end.lsn)}`;
-    if (!better.isReady) return { ...unlessForced(`${at}, but ${better.name} has no consistent state yet: wait until it has`), betterUrl: better.url };
-    return { code: 'promotion-refused', message: `${at}: promote ${better.name}`, betterUrl: better.url, command: `${COMMANDS.promote} ${better.url}` };
+    const at =
+      `${better.name} (${better.url}) is at ${positionOf(better, better.end.lsn)}, ` +
+      `${own.name} at ${positionOf(own, own.end.lsn)}`;
+    if (!better.isReady) {
+      return {
+        ...unlessForced(`${at}, but ${better.name} has no consistent state yet: wait until it has`),
+        betterUrl: better.url,
+      };
+    }
+    return {
+      code: 'promotion-refused',
+      message: `${at}: promote ${better.name}`,
+      betterUrl: better.url,
+      command: `${COMMANDS.promote} ${better.url}`,
+    };
   }
   const uncounted = whyUncounted(facts);
   if (uncounted !== null) return unlessForced(uncounted);
-  // By force all that came over it is counted all the same: whoever has it ends it with its promise, and then says where it is.
+  // By force all that came over it is counted all the same: whoever has it ends it with its promise, and then
+  // says where it is.
   const streaming = stillStreaming(facts);
-  if (streaming !== undefined) return unlessForced(`${streaming.name} (${streaming.url}) still follows the primary, which ${own.name} can't reach`);
+  if (streaming !== undefined) {
+    return unlessForced(
+      `${streaming.name} (${streaming.url}) still follows the primary, which ${own.name} can't reach`,
+    );
+  }
   if (announcedLsn > own.end.lsn) {
-    return unlessForced(`the primary has announced ${positionOf(own, announcedLsn)}, ${own.name} ends at ${positionOf(own, own.end.lsn)}: ${counted(announcedLsn - own.end.lsn, 'operation')} would be given up`);
+    return unlessForced(
+      `the primary has announced ${positionOf(own, announcedLsn)}, ` +
+        `${own.name} ends at ${positionOf(own, own.end.lsn)}: ` +
+        `${counted(announcedLsn - own.end.lsn, 'operation')} would be given up`,
+    );
   }
   if (facts.members.some((member) => isFormerSelf(facts, member))) {
-    warnings.push(`${own.name} lost its data once, and has taken the primary's since. What it was before is still a member: afterwards, run shiplog forget ${own.name}`);
+    warnings.push(
+      `${own.name} lost its data once, and has taken the primary's since. ` +
+        `What it was before is still a member: afterwards, run shiplog forget ${own.name}`,
+    );
   }
   if (primaryNodeId !== null && !answers.has(primaryNodeId) && primaryNodeId !== own.nodeId) {
-    if (facts.keepsStep) warnings.push(`this loses nothing that was answered at ack=step without "Shiplog-Step: alone": a replica in step has each such write, and no replica has more than ${own.name}`);
+    if (facts.keepsStep) {
+      warnings.push(
+        'this loses nothing that was answered at ack=step without "Shiplog-Step: alone": ' +
+          `a replica in step has each such write, and no replica has more than ${own.name}`,
+      );
+    }
     warnings.push('writes that only the old primary has will be in its salvage file when it comes back');
   }
   return null;
@@ -184,40 +292,87 @@ function stillStreaming(facts: PromotionFacts): PeerState | undefined {
   return [...facts.answers.values()].find((peer) => mayConfirm(peer) && !isOwnFollower(facts, peer));
 }
 
-/** Why there may be operations that nobody has told of, so that no number says how many are given up; null where there is no reason. */
+/**
+ * Why there may be operations that nobody has told of, so that no number says how many are given up; null
+ * where there is no reason.
+ */
 function whyUncounted(facts: PromotionFacts): string | null {
   const { own, answers, members, primaryNodeId, fenceReason } = facts;
-  if (!isListed(facts)) return `${own.name} has no list of members from the primary yet: members that it does not know may hold operations that it lacks`;
+  if (!isListed(facts)) {
+    return (
+      `${own.name} has no list of members from the primary yet: ` +
+      'members that it does not know may hold operations that it lacks'
+    );
+  }
   const peers = [...answers.values()];
   const rival = peers.find((peer) => judgePeer(own, peer).kind === 'conflict');
-  if (rival !== undefined) return `${rival.name} (${rival.url}) and ${own.name} each have an epoch ${rival.history.current!.number} of their own: the writes of one of them will be lost`;
+  if (rival !== undefined) {
+    return (
+      `${rival.name} (${rival.url}) and ${own.name} each have an epoch ${rival.history.current!.number} ` +
+      'of their own: the writes of one of them will be lost'
+    );
+  }
   if (fenceReason !== null) return `${own.name} is ${own.state}: ${fenceReason}`;
   // Where one of the two nodes that had what was acknowledged has lost it, nobody may be left out.
   const isSure = forgetfulTargets([own, ...peers]).length === 0;
-  const unheard = members.filter((member) => member.nodeId !== own.nodeId && !answers.has(member.nodeId) && !(isSure && member.nodeId === primaryNodeId));
-  // All that this node ever held it has taken from the primary since, if nobody else was there to take it from.
+  const unheard = members.filter(
+    (member) =>
+      member.nodeId !== own.nodeId &&
+      !answers.has(member.nodeId) &&
+      !(isSure && member.nodeId === primaryNodeId),
+  );
+  // All that this node ever held it has taken from the primary since, if nobody else was there to take it
+  // from.
   const silent = answers.size === 0 && unheard.every((member) => isFormerSelf(facts, member)) ? [] : unheard;
-  // One may be left out, since what is acknowledged is on two. Where that is not the primary, since it is the target, it is somebody whom
-  // it was told to forget: others are still promised to that one, and this is to end their waiting.
-  const isForgotten = isSure && own.state === 'primary' && silent.length === 1 && own.members.every(({ nodeId }) => nodeId !== silent[0]!.nodeId);
+  // One may be left out, since what is acknowledged is on two. Where that is not the primary, since it is the
+  // target, it is somebody whom it was told to forget: others are still promised to that one, and this is to
+  // end their waiting.
+  const isForgotten =
+    isSure &&
+    own.state === 'primary' &&
+    silent.length === 1 &&
+    own.members.every(({ nodeId }) => nodeId !== silent[0]!.nodeId);
   if (silent.length > 0 && !isForgotten) {
     const nodes = [own, ...peers, ...facts.newcomers];
-    const names = silent.map((member) => (nodes.some((node) => isInPlaceOf(node, member)) ? `what ${member.name} (${member.url}) was before it lost its data` : `${member.name} (${member.url})`)).join(', ');
-    return `${names} can't be asked, and may hold operations that ${own.name} lacks: bring ${silent.length === 1 ? 'it' : 'them'} back and run this again, which loses nothing`;
+    const names = silent
+      .map((member) =>
+        nodes.some((node) => isInPlaceOf(node, member))
+          ? `what ${member.name} (${member.url}) was before it lost its data`
+          : `${member.name} (${member.url})`,
+      )
+      .join(', ');
+    return (
+      `${names} can't be asked, and may hold operations that ${own.name} lacks: ` +
+      `bring ${silent.length === 1 ? 'it' : 'them'} back and run this again, which loses nothing`
+    );
   }
-  const heardLater = [own, ...peers].find((peer) => peer.heard !== null && peer.heard.epoch.number > own.history.current!.number);
-  if (heardLater !== undefined) return `${heardLater.name} has heard of epoch ${heardLater.heard!.epoch.number}, of which ${own.name} holds nothing`;
+  const heardLater = [own, ...peers].find(
+    (peer) => peer.heard !== null && peer.heard.epoch.number > own.history.current!.number,
+  );
+  if (heardLater !== undefined) {
+    return (
+      `${heardLater.name} has heard of epoch ${heardLater.heard!.epoch.number}, ` +
+      `of which ${own.name} holds nothing`
+    );
+  }
   return null;
 }
 
-/** A node that lost its data comes back in its place with another id, and its former one stays a member for a while. */
+/**
+ * A node that lost its data comes back in its place with another id, and its former one stays a member for a
+ * while.
+ */
 function isInPlaceOf(node: PeerState, former: Member): boolean {
   return node.nodeId !== former.nodeId && node.name === former.name && node.url === former.url;
 }
 
 /** Where both are settled, they have known each other: two nodes that call themselves the same. */
 function isFormerSelf({ own, primaryNodeId }: PromotionFacts, member: Member): boolean {
-  return member.nodeId !== primaryNodeId && isInPlaceOf(own, member) && own.members.some(({ nodeId, isSettled }) => nodeId === own.nodeId && isSettled !== true);
+  return (
+    member.nodeId !== primaryNodeId &&
+    isInPlaceOf(own, member) &&
+    own.members.some(({ nodeId, isSettled }) => nodeId === own.nodeId && isSettled !== true)
+  );
 }
 
 /**
@@ -262,16 +417,27 @@ function highestAnnounced({ own, answers }: PromotionFacts): number {
 
 function hasLaterPromise({ own, answers }: PromotionFacts): boolean {
   const number = own.history.current?.number ?? 0;
-  return [...answers.values()].some((peer) => peer.clusterId === own.clusterId && peer.promises.some(({ kind, epoch }) => kind === 'failover' && epoch.number > number));
+  return [...answers.values()].some(
+    (peer) =>
+      peer.clusterId === own.clusterId &&
+      peer.promises.some(({ kind, epoch }) => kind === 'failover' && epoch.number > number),
+  );
 }
 
 /** Null where the operator's word is enough. */
-function judgeForce(facts: PromotionFacts, announcedLsn: number, refusal: PromotionRefusal): PromotionRefusal | null {
+function judgeForce(
+  facts: PromotionFacts,
+  announcedLsn: number,
+  refusal: PromotionRefusal,
+): PromotionRefusal | null {
   const { acceptLoss } = facts.options;
   if (refusal.code === 'not-ready' || refusal.code === 'promotion-under-way') return refusal;
   const loss = lossByForce(facts, announcedLsn);
   if (isAccepted(loss, acceptLoss)) return null;
-  const why = loss === 'unknown' ? 'how many operations would be given up by force can not be counted' : `${counted(loss, 'operation')} would be given up, --accept-loss allows ${acceptLoss ?? 'none'}`;
+  const why =
+    loss === 'unknown'
+      ? 'how many operations would be given up by force can not be counted'
+      : `${counted(loss, 'operation')} would be given up, --accept-loss allows ${acceptLoss ?? 'none'}`;
   return { ...refusal, message: `${refusal.message}; ${why}`, command: forceCommand(facts, announcedLsn) };
 }
 
@@ -287,9 +453,14 @@ function forcedWarnings(facts: PromotionFacts, overridden: PromotionRefusal): st
   const warnings = [`overridden: ${overridden.message}`];
   if (asked.length < replicas.length) {
     // One of those who confirmed such a write was asked: it is safe where the target has all that they have.
-    const hasMost = [...answers.values()].every((peer) => !['ahead', 'superseded', 'conflict'].includes(judgePeer(own, peer).kind));
+    const hasMost = [...answers.values()].every(
+      (peer) => !['ahead', 'superseded', 'conflict'].includes(judgePeer(own, peer).kind),
+    );
     const safe = hasMost ? `: writes at ack > ${replicas.length - asked.length} are safe` : '';
-    warnings.push(`${asked.length} of ${replicas.length} replicas answered${safe}; other writes after ${positionOf(own, own.end.lsn)} may be only on nodes that did not answer`);
+    warnings.push(
+      `${asked.length} of ${replicas.length} replicas answered${safe}; ` +
+        `other writes after ${positionOf(own, own.end.lsn)} may be only on nodes that did not answer`,
+    );
   }
   return warnings;
 }
@@ -302,7 +473,9 @@ function forceCommand(facts: PromotionFacts, announcedLsn: number): string {
 function lossByForce(facts: PromotionFacts, announcedLsn: number): number | 'unknown' {
   const { own } = facts;
   const better = furthest(facts);
-  const isCounted = (better === undefined || better.history.current!.id === own.history.current!.id) && whyUncounted(facts) === null;
+  const isCounted =
+    (better === undefined || better.history.current!.id === own.history.current!.id) &&
+    whyUncounted(facts) === null;
   return isCounted ? announcedLsn - own.end.lsn : 'unknown';
 }
 
@@ -312,11 +485,17 @@ function refuse(code: string, message: string): PromotionRefusal {
 
 export function positionOf(peer: PeerState, lsn: number): string {
   const epoch = peer.history.epochAt(lsn) ?? peer.history.current;
-  return epoch === undefined ? 'nothing' : formatPosition({ epochNumber: epoch.number, epochTag: epochTagOf(epoch.id), lsn });
+  return epoch === undefined
+    ? 'nothing'
+    : formatPosition({ epochNumber: epoch.number, epochTag: epochTagOf(epoch.id), lsn });
 }
 
 function plannedMembers(facts: PromotionFacts): readonly PlannedMember[] {
-  return facts.members.map((member) => (member.nodeId === facts.own.nodeId ? planned(facts.own, facts) : (plannedById(member.nodeId, facts) ?? unanswered(member))));
+  return facts.members.map((member) =>
+    member.nodeId === facts.own.nodeId
+      ? planned(facts.own, facts)
+      : (plannedById(member.nodeId, facts) ?? unanswered(member)),
+  );
 }
 
 function plannedById(nodeId: string | null, facts: PromotionFacts): PlannedMember | null {
@@ -328,7 +507,15 @@ function plannedById(nodeId: string | null, facts: PromotionFacts): PlannedMembe
 }
 
 function unanswered(member: Member): PlannedMember {
-  return { nodeId: member.nodeId, name: member.name, url: member.url, role: null, state: null, position: null, behindTarget: null };
+  return {
+    nodeId: member.nodeId,
+    name: member.name,
+    url: member.url,
+    role: null,
+    state: null,
+    position: null,
+    behindTarget: null,
+  };
 }
 
 function planned(peer: PeerState, { own }: PromotionFacts): PlannedMember {

@@ -21,8 +21,21 @@ import type { FailoverHost } from './failover-host.ts';
 import type { Failover } from './failover.ts';
 import { type PeerState, forgetfulTargets, parsePeerState } from './peer-state.ts';
 import type { EpochPromise } from './promise-book.ts';
-import type { PromoteEvent, PromoteOptions, PromotionKind, PromotionOutcome, PromotionRefusal, PromotionStep } from '../base/promotion-document.ts';
-import { type JudgedPromotion, type PromotionFacts, isAccepted, judgePromotion, positionOf } from './promotion-plan.ts';
+import type {
+  PromoteEvent,
+  PromoteOptions,
+  PromotionKind,
+  PromotionOutcome,
+  PromotionRefusal,
+  PromotionStep,
+} from '../base/promotion-document.ts';
+import {
+  type JudgedPromotion,
+  type PromotionFacts,
+  isAccepted,
+  judgePromotion,
+  positionOf,
+} from './promotion-plan.ts';
 
 /** For the record that ends the epoch to arrive here, with writes waiting. */
 const CATCH_UP_TIMEOUT_MS = 10_000;
@@ -35,7 +48,12 @@ const ASK_AGAIN_MS = 100;
 const PROMOTING: RoleChange = { kind: 'promotion', activity: 'promoting itself' };
 
 const RISK: Readonly<Record<PromotionKind, number>> = { none: 0, switchover: 1, failover: 2, forced: 3 };
-const WORDS: Readonly<Record<PromotionKind, string>> = { none: 'no change', switchover: 'a switchover', failover: 'a failover', forced: 'a forced failover' };
+const WORDS: Readonly<Record<PromotionKind, string>> = {
+  none: 'no change',
+  switchover: 'a switchover',
+  failover: 'a failover',
+  forced: 'a forced failover',
+};
 
 export class Promotion {
   readonly #host: FailoverHost;
@@ -43,7 +61,12 @@ export class Promotion {
   readonly #options: PromoteOptions;
   readonly #emit: (event: PromoteEvent) => void;
 
-  constructor(host: FailoverHost, failover: Failover, options: PromoteOptions, emit: (event: PromoteEvent) => void) {
+  constructor(
+    host: FailoverHost,
+    failover: Failover,
+    options: PromoteOptions,
+    emit: (event: PromoteEvent) => void,
+  ) {
     this.#host = host;
     this.#failover = failover;
     this.#options = options;
@@ -70,11 +93,15 @@ export class Promotion {
   }
 
   async #plan(): Promise<JudgedPromotion> {
-    // What can be seen in the middle of another promotion of this node is no reason for anything: that one decides.
+    // What can be seen in the middle of another promotion of this node is no reason for anything: that one
+    // decides.
     const isUnderWay = this.#failover.changeUnderWay?.kind === 'promotion';
     const judged = await this.#judgeAfterSilence();
     if (!isUnderWay || judged.plan.refusal === null) return judged;
-    return { ...judged, plan: { ...judged.plan, refusal: this.#refusalFrom(this.#failover.busyWith(PROMOTING)) } };
+    return {
+      ...judged,
+      plan: { ...judged.plan, refusal: this.#refusalFrom(this.#failover.busyWith(PROMOTING)) },
+    };
   }
 
   /** A primary that has just died still seems to be there to those whose connections have not broken. */
@@ -89,8 +116,8 @@ export class Promotion {
   }
 
   /**
-   * Also members that only others know: a primary may have taken one in while we were cut off. Each is looked for at all addresses
-   * that may be its own, and named with the one where it answered.
+   * Also members that only others know: a primary may have taken one in while we were cut off. Each is looked
+   * for at all addresses that may be its own, and named with the one where it answered.
    */
   async #askEveryone(): Promise<Asked> {
     const { peerUrls, upstreamUrl, nodeId } = this.#host;
@@ -100,28 +127,51 @@ export class Promotion {
     for (const state of [peerState, ...this.#failover.strangers]) this.#addMembers(members, state);
     const heard = new Map<string, PeerState>();
     const askedUrls = new Set<string>();
-    for (let knownCount = 0; knownCount < members.size; ) {
+    for (let knownCount = 0; knownCount < members.size;) {
       knownCount = members.size;
-      const memberUrls = [...members.values()].flatMap((member) => (member.nodeId === nodeId ? [] : [member.url]));
-      const urls = [...memberUrls, ...peerUrls, ...(upstreamUrl === null ? [] : [upstreamUrl])].filter((url) => !askedUrls.has(url));
+      const memberUrls = [...members.values()].flatMap((member) =>
+        member.nodeId === nodeId ? [] : [member.url],
+      );
+      const urls = [...memberUrls, ...peerUrls, ...(upstreamUrl === null ? [] : [upstreamUrl])].filter(
+        (url) => !askedUrls.has(url),
+      );
       for (const url of urls) askedUrls.add(url);
-      for (const answer of (await this.#failover.peers.askStates(urls)).values()) heard.set(answer.nodeId, answer);
-      for (const answer of heard.values()) if (members.has(answer.nodeId) && answer.clusterId === peerState.clusterId) this.#addMembers(members, answer);
+      for (const answer of (await this.#failover.peers.askStates(urls)).values()) {
+        heard.set(answer.nodeId, answer);
+      }
+      for (const answer of heard.values()) {
+        if (members.has(answer.nodeId) && answer.clusterId === peerState.clusterId) {
+          this.#addMembers(members, answer);
+        }
+      }
     }
-    const answers = new Map([...heard].filter(([each, { clusterId }]) => members.has(each) && clusterId === peerState.clusterId));
+    const answers = new Map(
+      [...heard].filter(([each, { clusterId }]) => members.has(each) && clusterId === peerState.clusterId),
+    );
     // Another promotion may have begun since they answered.
     const forgetful = forgetfulTargets([this.#host.peerState(), ...answers.values()]);
     for (const answer of (await this.#failover.peers.askStates(forgetful.map(({ url }) => url))).values()) {
       if (answers.has(answer.nodeId)) answers.set(answer.nodeId, answer);
     }
-    return { members: [...members.values()].map((member) => ({ ...member, url: answers.get(member.nodeId)?.url ?? member.url })), answers, newcomers: [...heard.values()].filter(({ clusterId }) => clusterId === null) };
+    return {
+      members: [...members.values()].map((member) => ({
+        ...member,
+        url: answers.get(member.nodeId)?.url ?? member.url,
+      })),
+      answers,
+      newcomers: [...heard.values()].filter(({ clusterId }) => clusterId === null),
+    };
   }
 
   /** Whom a node knows. No more than there can be. */
   #addMembers(members: Map<string, Member>, { members: listed, promises }: PeerState): void {
     // To whom a node is promised may have opened its epoch, also where no list names it any more.
     const kept = promises.filter(({ kind }) => kind === 'failover');
-    const targets = kept.map(({ targetNodeId, targetUrl }) => ({ nodeId: targetNodeId, name: targetUrl.replace(/^https?:\/\//, ''), url: targetUrl }));
+    const targets = kept.map(({ targetNodeId, targetUrl }) => ({
+      nodeId: targetNodeId,
+      name: targetUrl.replace(/^https?:\/\//, ''),
+      url: targetUrl,
+    }));
     for (const member of [...listed, ...targets]) {
       if (members.size < LIMITS.membersMax && !members.has(member.nodeId)) members.set(member.nodeId, member);
     }
@@ -129,16 +179,31 @@ export class Promotion {
 
   #judge(asked: Asked, havePromised: boolean): JudgedPromotion {
     const own = this.#host.peerState();
-    return judgePromotion({ own, ...asked, primaryNodeId: this.#primaryNodeId(own, asked.answers), fenceReason: this.#host.fenceReason, tableDamage: this.#host.tableDamage, keepsStep: this.#host.keepsStep, options: this.#options, havePromised });
+    return judgePromotion({
+      own,
+      ...asked,
+      primaryNodeId: this.#primaryNodeId(own, asked.answers),
+      fenceReason: this.#host.fenceReason,
+      tableDamage: this.#host.tableDamage,
+      keepsStep: this.#host.keepsStep,
+      options: this.#options,
+      havePromised,
+    });
   }
 
   /** The primary of the last epoch that anybody heard of: the one that need not promise when it is gone. */
   #primaryNodeId(own: PeerState, answers: ReadonlyMap<string, PeerState>): string | null {
-    if (own.history.current !== undefined && this.#host.reignEpochId === own.history.current.id) return own.nodeId;
+    if (own.history.current !== undefined && this.#host.reignEpochId === own.history.current.id) {
+      return own.nodeId;
+    }
     let heard = own.heard;
     for (const peer of answers.values()) {
-      if (peer.state === 'primary' && peer.history.current?.number === own.history.current?.number) return peer.nodeId;
-      if (peer.heard !== null && (heard === null || peer.heard.epoch.number > heard.epoch.number)) heard = peer.heard;
+      if (peer.state === 'primary' && peer.history.current?.number === own.history.current?.number) {
+        return peer.nodeId;
+      }
+      if (peer.heard !== null && (heard === null || peer.heard.epoch.number > heard.epoch.number)) {
+        heard = peer.heard;
+      }
     }
     return heard?.primaryNodeId ?? null;
   }
@@ -157,7 +222,9 @@ export class Promotion {
         return this.#switchOver(judged.primary!, asked);
       case 'failover':
       case 'forced':
-        if (this.#ownEndedEpoch() !== undefined) return this.#open('switchover', this.#ownEndedEpoch()!, null, []);
+        if (this.#ownEndedEpoch() !== undefined) {
+          return this.#open('switchover', this.#ownEndedEpoch()!, null, []);
+        }
         return this.#failOver(asked);
     }
   }
@@ -166,7 +233,9 @@ export class Promotion {
   #ownEndedEpoch(): EpochRef | undefined {
     const { ended, nodeId } = this.#host;
     const { own } = this.#failover.book;
-    return ended !== undefined && ended.targetNodeId === nodeId && own?.epoch.id === ended.nextEpoch.id ? ended.nextEpoch : undefined;
+    return ended !== undefined && ended.targetNodeId === nodeId && own?.epoch.id === ended.nextEpoch.id
+      ? ended.nextEpoch
+      : undefined;
   }
 
   async #switchOver(primary: PeerState, { members, answers }: Asked): Promise<void> {
@@ -181,18 +250,32 @@ export class Promotion {
         await this.#giveUp(promise, []);
         return this.#refuse(this.#refusalFrom(error));
       }
-      this.#host.logger.warn('no answer to the handover; waiting for the end of the epoch in the log', { reason: messageOf(error) });
+      this.#host.logger.warn('no answer to the handover; waiting for the end of the epoch in the log', {
+        reason: messageOf(error),
+      });
     }
     this.#step('catching-up', 'taking what is left of the log');
     if (!(await this.#isEndedInTime(promise.epoch.id))) {
       await this.#giveUp(promise, members);
-      return this.#refuse({ code: 'promotion-refused', message: `${primary.name} did not hand over within ${CATCH_UP_TIMEOUT_MS} ms: the switchover is cancelled, and ${primary.name} takes writes again as soon as it hears of that`, betterUrl: null, command: `${COMMANDS.promote} ${this.#host.peerState().url}` });
+      return this.#refuse({
+        code: 'promotion-refused',
+        message:
+          `${primary.name} did not hand over within ${CATCH_UP_TIMEOUT_MS} ms: ` +
+          `the switchover is cancelled, and ${primary.name} takes writes again as soon as it hears of ` +
+          'that',
+        betterUrl: null,
+        command: `${COMMANDS.promote} ${this.#host.peerState().url}`,
+      });
     }
     await this.#open('switchover', promise.epoch, null, []);
   }
 
   async #isEndedInTime(epochId: string): Promise<boolean> {
-    const deadline = deadlineAfter(this.#host.environment.clock, CATCH_UP_TIMEOUT_MS, () => new Error('the deadline'));
+    const deadline = deadlineAfter(
+      this.#host.environment.clock,
+      CATCH_UP_TIMEOUT_MS,
+      () => new Error('the deadline'),
+    );
     try {
       await this.#host.untilEnded(epochId, deadline.signal);
       return true;
@@ -215,22 +298,45 @@ export class Promotion {
     if (refusal !== null) {
       await this.#giveUp(promise, members);
       // Who is busy can be asked in a moment: no reason to force anything.
-      return this.#refuse(busy === undefined || refusal.betterUrl !== null ? refusal : this.#refusalFrom(busy));
+      return this.#refuse(
+        busy === undefined || refusal.betterUrl !== null ? refusal : this.#refusalFrom(busy),
+      );
     }
     const own = this.#host.peerState();
     const isLoss = judged.announcedLsn > own.end.lsn;
-    const lost = isLoss ? { afterPosition: positionOf(own, own.end.lsn), throughPosition: positionOf(own, judged.announcedLsn), operations: judged.announcedLsn - own.end.lsn } : null;
-    await this.#open(judged.kind === 'forced' || refusals.length > 0 ? 'forced' : 'failover', promise.epoch, lost, judged.plan.warnings);
+    const lost = isLoss
+      ? {
+          afterPosition: positionOf(own, own.end.lsn),
+          throughPosition: positionOf(own, judged.announcedLsn),
+          operations: judged.announcedLsn - own.end.lsn,
+        }
+      : null;
+    await this.#open(
+      judged.kind === 'forced' || refusals.length > 0 ? 'forced' : 'failover',
+      promise.epoch,
+      lost,
+      judged.plan.warnings,
+    );
   }
 
   /** `refusals`: why others would not promise themselves. */
   #refusalOf({ plan, kind }: JudgedPromotion, refusals: readonly string[]): PromotionRefusal | null {
     if (refusals.length === 0) return plan.refusal ?? this.#refuseRiskier(kind);
-    if (plan.refusal !== null) return { ...plan.refusal, message: [plan.refusal.message, ...refusals].join('; ') };
-    // Whoever has made no promise may go on confirming writes of the old primary; where that is this node, it holds them itself.
+    if (plan.refusal !== null) {
+      return { ...plan.refusal, message: [plan.refusal.message, ...refusals].join('; ') };
+    }
+    // Whoever has made no promise may go on confirming writes of the old primary; where that is this node, it
+    // holds them itself.
     const loss = this.#host.state === 'primary' ? 0 : 'unknown';
-    if (this.#options.force && isAccepted(loss, this.#options.acceptLoss)) return this.#refuseRiskier('forced');
-    return { code: 'promotion-refused', message: refusals.join('; '), betterUrl: null, command: `${COMMANDS.promote} ${this.#host.peerState().url} --force --accept-loss ${loss}` };
+    if (this.#options.force && isAccepted(loss, this.#options.acceptLoss)) {
+      return this.#refuseRiskier('forced');
+    }
+    return {
+      code: 'promotion-refused',
+      message: refusals.join('; '),
+      betterUrl: null,
+      command: `${COMMANDS.promote} ${this.#host.peerState().url} --force --accept-loss ${loss}`,
+    };
   }
 
   /** Between the plan that somebody said yes to and now, the primary may have died. */
@@ -249,11 +355,20 @@ export class Promotion {
   }
 
   /**
-   * Everybody who answers with a promise; the reasons of those who refused; one of those who only could not at this moment. A newcomer
-   * may have got into the lists of members since `known` were asked, and confirm writes alone from then on. Whoever has promised
-   * confirms no list any more, so what the lists say now is all.
+   * Everybody who answers with a promise; the reasons of those who refused; one of those who only could not
+   * at this moment. A newcomer may have got into the lists of members since `known` were asked, and confirm
+   * writes alone from then on. Whoever has promised confirms no list any more, so what the lists say now is
+   * all.
    */
-  async #collect(known: readonly Member[], promise: EpochPromise): Promise<{ members: readonly Member[]; answers: Map<string, PeerState>; refusals: string[]; busy: ShiplogError | undefined }> {
+  async #collect(
+    known: readonly Member[],
+    promise: EpochPromise,
+  ): Promise<{
+    members: readonly Member[];
+    answers: Map<string, PeerState>;
+    refusals: string[];
+    busy: ShiplogError | undefined;
+  }> {
     const members = new Map(known.map((member) => [member.nodeId, member]));
     const asked = new Set([this.#host.nodeId]);
     const answers = new Map<string, PeerState>();
@@ -262,11 +377,14 @@ export class Promotion {
     const ask = async (member: Member): Promise<void> => {
       try {
         const state = await this.#failover.peers.askPromise(member, promise, this.#options.force);
-        if (state.nodeId === member.nodeId && state.promises.at(-1)?.epoch.id === promise.epoch.id) answers.set(member.nodeId, state);
+        if (state.nodeId === member.nodeId && state.promises.at(-1)?.epoch.id === promise.epoch.id) {
+          answers.set(member.nodeId, state);
+        }
       } catch (error) {
         // It answered, but gave no promise: where it is still counts, as a reason against.
         if (!isShiplogError(error) || error.code === 'peer-protocol') return;
-        // Somebody else answers at that URL, for instance a node on an empty disk, or this one: the member itself is silent.
+        // Somebody else answers at that URL, for instance a node on an empty disk, or this one: the member
+        // itself is silent.
         if (error.code === 'other-cluster' || error.code === 'duplicate-node') return;
         refusals.push(messageOf(error));
         if (error.code === 'promotion-under-way') busy = error;
@@ -279,19 +397,31 @@ export class Promotion {
       const unasked = [...members.values()].filter(({ nodeId }) => !asked.has(nodeId));
       if (unasked.length === 0) return { members: [...members.values()], answers, refusals, busy };
       for (const { nodeId } of unasked) asked.add(nodeId);
-      // Where a node was emptied, two members have one address: while it answers for the one, it is busy for the other.
-      await Promise.all([...Map.groupBy(unasked, ({ url }) => url).values()].map(async (sharing) => {
-        for (const member of sharing) await ask(member);
-      }));
+      // Where a node was emptied, two members have one address: while it answers for the one, it is busy for
+      // the other.
+      await Promise.all(
+        [...Map.groupBy(unasked, ({ url }) => url).values()].map(async (sharing) => {
+          for (const member of sharing) await ask(member);
+        }),
+      );
     }
   }
 
   #newPromise(kind: EpochPromise['kind'], answers: ReadonlyMap<string, PeerState>): EpochPromise {
     const own = this.#host.peerState();
     // Where a log was ended, its target may have opened the next epoch, and be gone.
-    const numbers = [own, ...answers.values()].flatMap((peer) => [(peer.history.current?.number ?? 0) + (peer.isEnded ? 1 : 0), ...peer.promises.map(({ epoch }) => epoch.number), peer.heard?.epoch.number ?? 0]);
+    const numbers = [own, ...answers.values()].flatMap((peer) => [
+      (peer.history.current?.number ?? 0) + (peer.isEnded ? 1 : 0),
+      ...peer.promises.map(({ epoch }) => epoch.number),
+      peer.heard?.epoch.number ?? 0,
+    ]);
     const number = this.#failover.nextNumber(numbers);
-    return { kind, epoch: { number, id: randomId(this.#host.environment.random) }, targetNodeId: own.nodeId, targetUrl: own.url };
+    return {
+      kind,
+      epoch: { number, id: randomId(this.#host.environment.random) },
+      targetNodeId: own.nodeId,
+      targetUrl: own.url,
+    };
   }
 
   /** Durable before anybody is told: from here on nothing can come of the promise. */
@@ -301,13 +431,31 @@ export class Promotion {
     await Promise.all(others.map((member) => this.#failover.peers.askWithdraw(member, promise.epoch)));
   }
 
-  async #open(kind: Exclude<PromotionKind, 'none'>, epoch: EpochRef, lost: PromotionOutcome['lost'], warnings: readonly string[]): Promise<void> {
+  async #open(
+    kind: Exclude<PromotionKind, 'none'>,
+    epoch: EpochRef,
+    lost: PromotionOutcome['lost'],
+    warnings: readonly string[],
+  ): Promise<void> {
     this.#step('opening', `opening epoch ${epoch.number}`);
     const { acceptLoss } = this.#options;
     const afterLsn = this.#host.peerState().end.lsn;
-    // In the log also where nobody hears the end of the promotion: what was given up, and what the promises cover.
-    this.#host.logger.info('opening an epoch', { kind, epoch: epoch.number, epochId: epoch.id, afterLsn, announcedLsn: afterLsn + (lost?.operations ?? 0), warnings: warnings.join('; ') });
-    await this.#host.openEpoch(kind, epoch, kind !== 'forced' ? 0 : acceptLoss === 'unknown' ? null : acceptLoss, (reason) => this.#step('opening', reason));
+    // In the log also where nobody hears the end of the promotion: what was given up, and what the promises
+    // cover.
+    this.#host.logger.info('opening an epoch', {
+      kind,
+      epoch: epoch.number,
+      epochId: epoch.id,
+      afterLsn,
+      announcedLsn: afterLsn + (lost?.operations ?? 0),
+      warnings: warnings.join('; '),
+    });
+    await this.#host.openEpoch(
+      kind,
+      epoch,
+      kind !== 'forced' ? 0 : acceptLoss === 'unknown' ? null : acceptLoss,
+      (reason) => this.#step('opening', reason),
+    );
     // Said at once: whether the others can be told does not change it, and they are told until they know.
     this.#step('announcing', 'telling the members');
     void this.#failover.announce();
@@ -318,8 +466,21 @@ export class Promotion {
     const own = this.#host.peerState();
     const epoch = own.history.current;
     if (epoch === undefined) throw new ShiplogError('not-ready', 'this node holds no data');
-    const position = formatPosition({ epochNumber: epoch.number, epochTag: epochTagOf(epoch.id), lsn: epoch.firstLsn });
-    this.#emit({ type: 'promoted', kind, epoch: { number: epoch.number, id: epoch.id }, position, nodeId: own.nodeId, url: own.url, lost, warnings });
+    const position = formatPosition({
+      epochNumber: epoch.number,
+      epochTag: epochTagOf(epoch.id),
+      lsn: epoch.firstLsn,
+    });
+    this.#emit({
+      type: 'promoted',
+      kind,
+      epoch: { number: epoch.number, id: epoch.id },
+      position,
+      nodeId: own.nodeId,
+      url: own.url,
+      lost,
+      warnings,
+    });
   }
 
   #step(step: PromotionStep, message: string): void {
@@ -328,7 +489,9 @@ export class Promotion {
   }
 
   #refusalFrom(error: unknown): PromotionRefusal {
-    const command = isShiplogError(error, 'promotion-under-way') ? `${COMMANDS.promote} ${this.#host.peerState().url}` : null;
+    const command = isShiplogError(error, 'promotion-under-way')
+      ? `${COMMANDS.promote} ${this.#host.peerState().url}`
+      : null;
     return { code: codeOf(error), message: messageOf(error), betterUrl: null, command };
   }
 
@@ -338,7 +501,10 @@ export class Promotion {
   }
 }
 
-/** What a node that refused says of itself; undefined where that makes no sense: the refusal stands without it. */
+/**
+ * What a node that refused says of itself; undefined where that makes no sense: the refusal stands without
+ * it.
+ */
 function toldState(refusal: ShiplogError): PeerState | undefined {
   try {
     return parsePeerState(refusal.extra['state']);

@@ -42,10 +42,16 @@ export function salvagePath(dataDirectory: string, name: string): string {
   return `${dataDirectory}/${SALVAGE_DIRECTORY}/${name}`;
 }
 
-/** Moves a file to those that are decided. @returns its new path. @throws ShiplogError `not-found`. */
+/**
+ * Moves a file to those that are decided.
+ * @returns its new path.
+ * @throws ShiplogError `not-found`.
+ */
 export async function markSalvageDone(disk: Disk, dataDirectory: string, name: string): Promise<string> {
   const from = salvagePath(dataDirectory, name);
-  if (!isSalvageName(name) || !(await disk.exists(from))) throw new ShiplogError('not-found', `there is no salvage file ${from}`);
+  if (!isSalvageName(name) || !(await disk.exists(from))) {
+    throw new ShiplogError('not-found', `there is no salvage file ${from}`);
+  }
   const directory = `${dataDirectory}/${SALVAGE_DIRECTORY}`;
   const done = `${directory}/${DONE_DIRECTORY}`;
   await disk.makeDirectory(done);

@@ -48,16 +48,27 @@ export interface SalvageHeader {
   readonly completeAfterPosition: string;
   /** Why they were set aside, for people. */
   readonly reason: string | null;
-  /** Name of the directory, beside the one of salvage files, in which the node's data of that time is kept. */
+  /**
+   * Name of the directory, beside the one of salvage files, in which the node's data of that time is kept.
+   */
   readonly generation: string;
   readonly writtenAtMs: number;
 }
 
 export type SalvagedOperation =
   | ({ readonly kind: 'put'; readonly position: string; readonly wallMs: number | null } & RowDocument)
-  | { readonly kind: 'delete'; readonly position: string; readonly wallMs: number | null; readonly key: string }
+  | {
+      readonly kind: 'delete';
+      readonly position: string;
+      readonly wallMs: number | null;
+      readonly key: string;
+    }
   /** Control records are only named. */
-  | { readonly kind: 'answer' | 'epoch-begin' | 'epoch-end'; readonly position: string; readonly wallMs: number | null };
+  | {
+      readonly kind: 'answer' | 'epoch-begin' | 'epoch-end';
+      readonly position: string;
+      readonly wallMs: number | null;
+    };
 
 /** What a client once asked for. */
 export type SalvagedWrite = Extract<SalvagedOperation, { readonly key: string }>;
@@ -70,7 +81,9 @@ export interface SalvageFooter {
 }
 
 /** What a line after the header may be. */
-export type SalvageLine = { readonly type: 'operation'; readonly operation: SalvagedOperation } | { readonly type: 'footer'; readonly footer: SalvageFooter };
+export type SalvageLine =
+  | { readonly type: 'operation'; readonly operation: SalvagedOperation }
+  | { readonly type: 'footer'; readonly footer: SalvageFooter };
 
 export function salvageNameOf(throughPosition: Position): string {
   return `${formatPosition(throughPosition)}${NAME_ENDING}`;
@@ -81,7 +94,11 @@ export function isSalvageName(name: string): boolean {
   return name.endsWith(NAME_ENDING) && parsePosition(name.slice(0, -NAME_ENDING.length)) !== undefined;
 }
 
-export function salvagedOperation(operation: Operation, position: string, wallMs: number | null): SalvagedOperation {
+export function salvagedOperation(
+  operation: Operation,
+  position: string,
+  wallMs: number | null,
+): SalvagedOperation {
   switch (operation.kind) {
     case 'put':
       return { position, wallMs, kind: 'put', ...documentOf(operation) };
@@ -97,7 +114,8 @@ export function salvagedOperation(operation: Operation, position: string, wallMs
 export function salvageDamaged(path: string, what: string, cause?: unknown): ShiplogError {
   return new ShiplogError(
     'data-directory-invalid',
-    `${path} is damaged: ${what}; nothing of it was used. Look for a copy, or for the operations themselves in the generation that the node kept (\`shiplog wal dump\`)`,
+    `${path} is damaged: ${what}; nothing of it was used. Look for a copy, ` +
+      `or for the operations themselves in the generation that the node kept (\`shiplog wal dump\`)`,
     { cause },
   );
 }
@@ -106,14 +124,33 @@ export function salvageDamaged(path: string, what: string, cause?: unknown): Shi
 export function parseSalvageHeader(path: string, line: string): SalvageHeader {
   const header = parseLine(path, 'the header', line);
   if (typeof header['format'] === 'number' && header['format'] > SALVAGE_FORMAT) {
-    throw new ShiplogError('data-directory-invalid', `${path} has format ${header['format']}, this version of Shiplog reads ${SALVAGE_FORMAT}: run the newer Shiplog that wrote it`);
+    throw new ShiplogError(
+      'data-directory-invalid',
+      `${path} has format ${header['format']}, this version of Shiplog reads ${SALVAGE_FORMAT}: ` +
+        'run the newer Shiplog that wrote it',
+    );
   }
-  const { clusterId, nodeId, forkPosition, throughPosition, epochs, openedEpoch, operations, isComplete, completeAfterPosition, reason, generation, writtenAtMs } = header;
+  const {
+    clusterId,
+    nodeId,
+    forkPosition,
+    throughPosition,
+    epochs,
+    openedEpoch,
+    operations,
+    isComplete,
+    completeAfterPosition,
+    reason,
+    generation,
+    writtenAtMs,
+  } = header;
   const isWhole =
     header['format'] === SALVAGE_FORMAT &&
     typeof clusterId === 'string' &&
     typeof nodeId === 'string' &&
-    [forkPosition, throughPosition, completeAfterPosition].every((each) => typeof each === 'string' && parsePosition(each) !== undefined) &&
+    [forkPosition, throughPosition, completeAfterPosition].every(
+      (each) => typeof each === 'string' && parsePosition(each) !== undefined,
+    ) &&
     Array.isArray(epochs) &&
     (openedEpoch === null || typeof (openedEpoch as EpochRef | undefined)?.id === 'string') &&
     (operations === null || typeof operations === 'number') &&
@@ -121,12 +158,20 @@ export function parseSalvageHeader(path: string, line: string): SalvageHeader {
     (reason === null || typeof reason === 'string') &&
     typeof generation === 'string' &&
     typeof writtenAtMs === 'number';
-  if (!isWhole) throw salvageDamaged(path, `its first line is ${JSON.stringify(line.slice(0, 80))}, expected a header of format ${SALVAGE_FORMAT}`);
+  if (!isWhole) {
+    throw salvageDamaged(
+      path,
+      `its first line is ${JSON.stringify(line.slice(0, 80))}, expected a header of format ${SALVAGE_FORMAT}`,
+    );
+  }
   salvageHistoryOf(path, header as unknown as SalvageHeader);
   return header as unknown as SalvageHeader;
 }
 
-/** The history that was given up. @throws ShiplogError `data-directory-invalid` where it is none. */
+/**
+ * The history that was given up.
+ * @throws ShiplogError `data-directory-invalid` where it is none.
+ */
 export function salvageHistoryOf(path: string, header: SalvageHeader): EpochHistory {
   try {
     return new EpochHistory(header.epochs);
@@ -140,7 +185,9 @@ export function parseSalvageLine(path: string, lineNumber: number, line: string)
   const what = `line ${lineNumber}`;
   const document = parseLine(path, what, line);
   if (document['footer'] === true) {
-    if (typeof document['operations'] !== 'number' || typeof document['crc32'] !== 'string') throw salvageDamaged(path, `its footer is ${JSON.stringify(line.slice(0, 80))}`);
+    if (typeof document['operations'] !== 'number' || typeof document['crc32'] !== 'string') {
+      throw salvageDamaged(path, `its footer is ${JSON.stringify(line.slice(0, 80))}`);
+    }
     return { type: 'footer', footer: document as unknown as SalvageFooter };
   }
   const { kind, position, key, value, expires } = document;
@@ -148,8 +195,12 @@ export function parseSalvageLine(path: string, lineNumber: number, line: string)
   const isWhole =
     typeof position === 'string' &&
     parsePosition(position) !== undefined &&
-    (isWrite ? typeof key === 'string' && (kind === 'delete' || (typeof value === 'string' && isDeadline(expires))) : kind === 'answer' || kind === 'epoch-begin' || kind === 'epoch-end');
-  if (!isWhole) throw salvageDamaged(path, `${what} is ${JSON.stringify(line.slice(0, 80))}, expected an operation`);
+    (isWrite
+      ? typeof key === 'string' && (kind === 'delete' || (typeof value === 'string' && isDeadline(expires)))
+      : kind === 'answer' || kind === 'epoch-begin' || kind === 'epoch-end');
+  if (!isWhole) {
+    throw salvageDamaged(path, `${what} is ${JSON.stringify(line.slice(0, 80))}, expected an operation`);
+  }
   return { type: 'operation', operation: document as unknown as SalvagedOperation };
 }
 
@@ -161,7 +212,9 @@ function isDeadline(expires: unknown): boolean {
 function parseLine(path: string, what: string, line: string): Record<string, unknown> {
   try {
     const document = JSON.parse(line) as unknown;
-    if (typeof document === 'object' && document !== null && !Array.isArray(document)) return document as Record<string, unknown>;
+    if (typeof document === 'object' && document !== null && !Array.isArray(document)) {
+      return document as Record<string, unknown>;
+    }
   } catch (error) {
     throw salvageDamaged(path, `${what} is no JSON: ${JSON.stringify(line.slice(0, 80))}`, error);
   }

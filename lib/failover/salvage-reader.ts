@@ -7,7 +7,15 @@ import type { EpochHistory } from '../base/epoch-history.ts';
 import { hex32 } from '../base/integers.ts';
 import { KIB, LIMITS, MIB } from '../base/limits.ts';
 import type { Disk } from '../env/disk.ts';
-import { type SalvageFooter, type SalvageHeader, type SalvagedOperation, parseSalvageHeader, parseSalvageLine, salvageDamaged, salvageHistoryOf } from './salvage-file.ts';
+import {
+  type SalvageFooter,
+  type SalvageHeader,
+  type SalvagedOperation,
+  parseSalvageHeader,
+  parseSalvageLine,
+  salvageDamaged,
+  salvageHistoryOf,
+} from './salvage-file.ts';
 
 const CHUNK_BYTES = 256 * KIB;
 /** JSON writes one byte as up to six. A header holds an epoch in about 150. */
@@ -36,7 +44,13 @@ export class SalvageReader {
   readonly operationCount: number;
   readonly #disk: Disk;
 
-  private constructor(disk: Disk, path: string, header: SalvageHeader, sizeBytes: number, operationCount: number) {
+  private constructor(
+    disk: Disk,
+    path: string,
+    header: SalvageHeader,
+    sizeBytes: number,
+    operationCount: number,
+  ) {
     this.#disk = disk;
     this.path = path;
     this.header = header;
@@ -73,9 +87,21 @@ export class SalvageReader {
       checksum = crc32(bytes, checksum);
     }
     if (header === undefined) throw salvageDamaged(path, 'it is empty');
-    if (footer === undefined) throw salvageDamaged(path, `it ends without a footer, after ${operationCount} operations: it was cut`);
-    if (footer.operations !== operationCount) throw salvageDamaged(path, `it holds ${operationCount} operations, its footer says ${footer.operations}`);
-    if (footer.crc32 !== hex32(checksum)) throw salvageDamaged(path, `its lines have the checksum ${hex32(checksum)}, its footer says ${footer.crc32}`);
+    if (footer === undefined) {
+      throw salvageDamaged(path, `it ends without a footer, after ${operationCount} operations: it was cut`);
+    }
+    if (footer.operations !== operationCount) {
+      throw salvageDamaged(
+        path,
+        `it holds ${operationCount} operations, its footer says ${footer.operations}`,
+      );
+    }
+    if (footer.crc32 !== hex32(checksum)) {
+      throw salvageDamaged(
+        path,
+        `its lines have the checksum ${hex32(checksum)}, its footer says ${footer.crc32}`,
+      );
+    }
     return new SalvageReader(disk, path, header, sizeBytes, operationCount);
   }
 
@@ -95,7 +121,10 @@ export class SalvageReader {
  * Header and footer alone, however large the file is: enough for a list.
  * @throws ShiplogError `data-directory-invalid`, naming the file, where one of them is missing or damaged.
  */
-export async function readSalvageEnds(disk: Disk, path: string): Promise<{ readonly header: SalvageHeader; readonly footer: SalvageFooter; readonly sizeBytes: number }> {
+export async function readSalvageEnds(
+  disk: Disk,
+  path: string,
+): Promise<{ readonly header: SalvageHeader; readonly footer: SalvageFooter; readonly sizeBytes: number }> {
   let header: SalvageHeader | undefined;
   for await (const { bytes } of linesOf(disk, path)) {
     header = parseSalvageHeader(path, bytes.toString('utf8'));
@@ -111,7 +140,10 @@ export async function readSalvageEnds(disk: Disk, path: string): Promise<{ reado
 
 const TAIL_BYTES = 512;
 
-async function readTail(disk: Disk, path: string): Promise<{ readonly tail: string; readonly sizeBytes: number }> {
+async function readTail(
+  disk: Disk,
+  path: string,
+): Promise<{ readonly tail: string; readonly sizeBytes: number }> {
   const file = await disk.open(path, { mode: 'read' });
   try {
     const sizeBytes = await file.size();
@@ -139,13 +171,21 @@ async function* linesOf(disk: Disk, path: string): AsyncGenerator<Line, void> {
     // Of the line that is not complete yet. Joined once: a line can have hundreds of chunks.
     let pieces: Buffer[] = [];
     let pieceBytes = 0;
-    for (let offset = 0; ; ) {
+    for (let offset = 0; ;) {
       const count = await file.readAt(offset, chunk);
       if (count === 0) break;
       let start = 0;
-      for (let newline = chunk.indexOf(NEWLINE); newline !== -1 && newline < count; newline = chunk.indexOf(NEWLINE, start)) {
+      for (
+        let newline = chunk.indexOf(NEWLINE);
+        newline !== -1 && newline < count;
+        newline = chunk.indexOf(NEWLINE, start)
+      ) {
         const end = newline + 1;
-        yield { bytes: Buffer.concat([...pieces, chunk.subarray(start, end)]), endOffset: offset + end, fileBytes };
+        yield {
+          bytes: Buffer.concat([...pieces, chunk.subarray(start, end)]),
+          endOffset: offset + end,
+          fileBytes,
+        };
         pieces = [];
         pieceBytes = 0;
         start = end;
@@ -153,7 +193,9 @@ async function* linesOf(disk: Disk, path: string): AsyncGenerator<Line, void> {
       if (start < count) {
         pieces.push(Buffer.from(chunk.subarray(start, count)));
         pieceBytes += count - start;
-        if (pieceBytes > LINE_BYTES_MAX) throw salvageDamaged(path, `it has a line of more than ${LINE_BYTES_MAX} bytes`);
+        if (pieceBytes > LINE_BYTES_MAX) {
+          throw salvageDamaged(path, `it has a line of more than ${LINE_BYTES_MAX} bytes`);
+        }
       }
       offset += count;
     }

@@ -17,7 +17,15 @@ import { documentOf } from '../base/row.ts';
 import { type Disk, type DiskFile, writeFully } from '../env/disk.ts';
 import type { Store } from '../table/store.ts';
 import type { Wal } from '../wal/wal.ts';
-import { SALVAGE_DIRECTORY, SALVAGE_FORMAT, type SalvageFooter, type SalvageHeader, type SalvagedOperation, salvageNameOf, salvagedOperation } from './salvage-file.ts';
+import {
+  SALVAGE_DIRECTORY,
+  SALVAGE_FORMAT,
+  type SalvageFooter,
+  type SalvageHeader,
+  type SalvagedOperation,
+  salvageNameOf,
+  salvagedOperation,
+} from './salvage-file.ts';
 
 export interface SalvageInput {
   readonly disk: Disk;
@@ -43,7 +51,8 @@ export interface SalvageInput {
 const CHUNK_BYTES = 256 * KIB;
 
 /**
- * Writes all operations after `forkLsn`. @returns the file's name.
+ * Writes all operations after `forkLsn`.
+ * @returns the file's name.
  * @throws ShiplogError `position-gone`, `log-damaged` where neither log nor table has the operations; the
  * disk's errors. Nothing may be removed then: the operations are nowhere else.
  */
@@ -72,11 +81,21 @@ export async function writeSalvage(input: SalvageInput): Promise<string> {
   return name;
 }
 
-/** @returns undefined once it is written; where a segment is damaged, the LSN after which the log can be read. */
-async function writeAside(input: SalvageInput, path: string, logAfterLsn: number): Promise<number | undefined> {
+/**
+ * @returns undefined once it is written; where a segment is damaged, the LSN after which the log can be read.
+ */
+async function writeAside(
+  input: SalvageInput,
+  path: string,
+  logAfterLsn: number,
+): Promise<number | undefined> {
   const { disk, wal, store, forkLsn } = input;
   if (logAfterLsn > forkLsn && store.applied.lsn < logAfterLsn) {
-    throw new ShiplogError('position-gone', `the log begins after LSN ${logAfterLsn}, the table ends at LSN ${store.applied.lsn}, operations to set aside begin after LSN ${forkLsn}`);
+    throw new ShiplogError(
+      'position-gone',
+      `the log begins after LSN ${logAfterLsn}, the table ends at LSN ${store.applied.lsn}, ` +
+        `operations to set aside begin after LSN ${forkLsn}`,
+    );
   }
   await disk.remove(path);
   const file = await disk.open(path, { mode: 'create' });
@@ -95,35 +114,60 @@ async function writeAside(input: SalvageInput, path: string, logAfterLsn: number
 }
 
 /** Rows stand for the operations that the log lacks: each key's last one, unless it was a delete. */
-async function addRows({ store, wal, forkLsn }: SalvageInput, lines: SalvageLines, throughLsn: number): Promise<void> {
+async function addRows(
+  { store, wal, forkLsn }: SalvageInput,
+  lines: SalvageLines,
+  throughLsn: number,
+): Promise<void> {
   for await (const row of store.rowsAfter(forkLsn)) {
     // What was written after that, the log tells.
     if (row.lsn > throughLsn) continue;
-    await lines.addOperation({ position: formatPosition(wal.history.positionOf(row.lsn)), wallMs: null, kind: 'put', ...documentOf(row) });
+    await lines.addOperation({
+      position: formatPosition(wal.history.positionOf(row.lsn)),
+      wallMs: null,
+      kind: 'put',
+      ...documentOf(row),
+    });
   }
 }
 
-/** @returns undefined at the log's end; before damage, the LSN after which the log can be read, if the table has what is before. */
-async function addLog(wal: Wal, lines: SalvageLines, afterLsn: number, appliedLsn: number): Promise<number | undefined> {
+/**
+ * @returns undefined at the log's end; before damage, the LSN after which the log can be read, if the table
+ * has what is before.
+ */
+async function addLog(
+  wal: Wal,
+  lines: SalvageLines,
+  afterLsn: number,
+  appliedLsn: number,
+): Promise<number | undefined> {
   let readLsn = afterLsn;
   try {
     for await (const batch of wal.readBatches(afterLsn)) {
       for (const [index, operation] of operationsOf(batch).entries()) {
         const lsn = batch.firstLsn + index;
-        if (lsn > afterLsn) await lines.addOperation(salvagedOperation(operation, formatPosition(wal.history.positionOf(lsn)), batch.wallMs));
+        if (lsn > afterLsn) {
+          await lines.addOperation(
+            salvagedOperation(operation, formatPosition(wal.history.positionOf(lsn)), batch.wallMs),
+          );
+        }
       }
       readLsn = batch.lastLsn;
     }
     return undefined;
   } catch (error) {
     if (!isShiplogError(error, 'log-damaged')) throw error;
-    const nextStartLsn = wal.segments.find(({ header }) => header.before.lsn > readLsn)?.header.before.lsn ?? wal.end.lsn;
+    const nextStartLsn =
+      wal.segments.find(({ header }) => header.before.lsn > readLsn)?.header.before.lsn ?? wal.end.lsn;
     if (nextStartLsn > appliedLsn) throw error;
     return nextStartLsn;
   }
 }
 
-function headerOf({ wal, clusterId, nodeId, forkLsn, openedEpoch, reason, generation, writtenAtMs }: SalvageInput, logAfterLsn: number): SalvageHeader {
+function headerOf(
+  { wal, clusterId, nodeId, forkLsn, openedEpoch, reason, generation, writtenAtMs }: SalvageInput,
+  logAfterLsn: number,
+): SalvageHeader {
   const { history, end } = wal;
   const positionOf = (lsn: number): string => formatPosition(history.positionOf(lsn));
   const isComplete = logAfterLsn === forkLsn;

@@ -29,7 +29,10 @@ import { addWatchRoute } from './routes/watch.ts';
 import { assertScopes } from './access/route-scopes.ts';
 import { WriteGuard } from './access/write-guard.ts';
 
-/** By `require`: what the package has for `import` imports Node's HTTP in the way that costs a twentieth of a start (env/node-http). */
+/**
+ * By `require`: what the package has for `import` imports Node's HTTP in the way that costs a twentieth of a
+ * start (env/node-http).
+ */
 const { Router } = createRequire(import.meta.url)('@koa/router') as typeof KoaRouter;
 
 export interface AppOptions extends Omit<RouteOptions, 'bodyIdleMs' | 'stallMs' | 'lingerMs'> {
@@ -40,13 +43,28 @@ export interface AppOptions extends Omit<RouteOptions, 'bodyIdleMs' | 'stallMs' 
   readonly allowedHosts?: readonly string[];
   /** A body that brings next to nothing for so long is given up. */
   readonly bodyIdleMs?: number;
-  /** A large answer of which nothing is taken for so long is given up. The system says so late: when a third of its buffer is empty, which may have 4 MiB. */
+  /**
+   * A large answer of which nothing is taken for so long is given up. The system says so late: when a third
+   * of its buffer is empty, which may have 4 MiB.
+   */
   readonly answerIdleMs?: number;
   readonly lingerMs?: number;
 }
 
-export function createApp({ allowedHosts = [], bodyIdleMs = LIMITS.bodyIdleMs, answerIdleMs = LIMITS.answerIdleMs, lingerMs = LINGER_MS, ...shared }: AppOptions): Koa<HttpState> {
-  const options: RouteOptions = { ...shared, clock: new PacedClock(shared.clock), bodyIdleMs, stallMs: answerIdleMs, lingerMs };
+export function createApp({
+  allowedHosts = [],
+  bodyIdleMs = LIMITS.bodyIdleMs,
+  answerIdleMs = LIMITS.answerIdleMs,
+  lingerMs = LINGER_MS,
+  ...shared
+}: AppOptions): Koa<HttpState> {
+  const options: RouteOptions = {
+    ...shared,
+    clock: new PacedClock(shared.clock),
+    bodyIdleMs,
+    stallMs: answerIdleMs,
+    lingerMs,
+  };
 
   const router = new Router<HttpState>({ sensitive: true, strict: true });
   for (const addRoutes of ROUTES) addRoutes(router, options);
@@ -58,9 +76,21 @@ export function createApp({ allowedHosts = [], bodyIdleMs = LIMITS.bodyIdleMs, a
   app.use(router.routes());
   app.use(unrouted);
   // Koa reports broken connections here, and would print them otherwise.
-  app.on('error', (error: unknown) => options.logger.debug('a connection broke', { error: messageOf(error) }));
+  app.on('error', (error: unknown) =>
+    options.logger.debug('a connection broke', { error: messageOf(error) }),
+  );
   return app;
 }
 
-const ROUTES = [addDataRoutes, addExportRoute, addKeysRoute, addWatchRoute, addImportRoutes, addStatusRoutes, addConsoleRoute, addNodeRoutes, addOperationRoutes];
+const ROUTES = [
+  addDataRoutes,
+  addExportRoute,
+  addKeysRoute,
+  addWatchRoute,
+  addImportRoutes,
+  addStatusRoutes,
+  addConsoleRoute,
+  addNodeRoutes,
+  addOperationRoutes,
+];
 const LINGER_MS = 5_000;

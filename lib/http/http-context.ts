@@ -16,7 +16,10 @@ export interface HttpState {
   target: RequestTarget;
   /** Also set there, for whoever lets a request wait: by then its token may be gone. */
   access: () => AccessGuard;
-  /** Set there where a proxy may read the request differently, and with it where the next one begins: its answer is the last. */
+  /**
+   * Set there where a proxy may read the request differently, and with it where the next one begins: its
+   * answer is the last.
+   */
   isAmbiguous?: true;
 }
 

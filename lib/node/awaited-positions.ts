@@ -1,4 +1,7 @@
-/** Those who wait until reads on this node show a position. One look at what is visible, or at a change of history, serves them all. */
+/**
+ * Those who wait until reads on this node show a position. One look at what is visible, or at a change of
+ * history, serves them all.
+ */
 import type { EpochHistory } from '../base/epoch-history.ts';
 import { ShiplogError } from '../base/errors.ts';
 import { type Position, formatPosition } from '../base/position.ts';
@@ -72,12 +75,17 @@ export class AwaitedPositions {
     this.#isWatching = false;
   }
 
-  /** There may be hundreds who wait for what is not visible yet: only another history or role says more about that. */
+  /**
+   * There may be hundreds who wait for what is not visible yet: only another history or role says more about
+   * that.
+   */
   #look(): void {
     const engine = servesReads(this.#core.state) ? this.#core.engine : undefined;
     const judgesAll = engine === undefined || engine.history !== this.#history;
     this.#history = engine?.history;
-    for (const waiter of this.#waiters) if (judgesAll || waiter.awaited.lsn <= engine.table.visible.lsn) this.#judge(waiter);
+    for (const waiter of this.#waiters) {
+      if (judgesAll || waiter.awaited.lsn <= engine.table.visible.lsn) this.#judge(waiter);
+    }
   }
 
   /** Resolves when more is visible, or history or role have changed. */
@@ -98,9 +106,15 @@ export class AwaitedPositions {
       const verdict = judgePosition(awaited, { history, visibleLsn: table.visible.lsn });
       if (verdict === 'possible') return;
       if (verdict === 'lost') {
-        throw new ShiplogError('position-lost', `${formatPosition(awaited)} is not in the history of this cluster, for instance because a failover lost it: this node is at ${formatPosition(history.positionOf(table.visible.lsn))}`, {
-          extra: { position: formatPosition(awaited) },
-        });
+        throw new ShiplogError(
+          'position-lost',
+          `${formatPosition(awaited)} is not in the history of this cluster, ` +
+            'for instance because a failover lost it: ' +
+            `this node is at ${formatPosition(history.positionOf(table.visible.lsn))}`,
+          {
+            extra: { position: formatPosition(awaited) },
+          },
+        );
       }
     } catch (error) {
       this.#waiters.delete(waiter);

@@ -61,7 +61,11 @@ export class Bootstrap {
 
   get tasks(): readonly TaskStatus[] {
     const progress = this.#download?.progress;
-    return [progress === undefined ? { name: 'bootstrap', doneBytes: 0, totalBytes: null, bytesPerS: 0, etaS: null } : { name: 'bootstrap', ...progress }];
+    return [
+      progress === undefined
+        ? { name: 'bootstrap', doneBytes: 0, totalBytes: null, bytesPerS: 0, etaS: null }
+        : { name: 'bootstrap', ...progress },
+    ];
   }
 
   /** Why no snapshot comes at the moment. */
@@ -71,7 +75,8 @@ export class Bootstrap {
 
   /**
    * Tries until it has a complete generation; undefined when stopped.
-   * @throws ShiplogError for what asking again does not mend: another cluster, a history that lacks what this node holds.
+   * @throws ShiplogError for what asking again does not mend: another cluster, a history that lacks what this
+   * node holds.
    */
   run(): Promise<Current | undefined> {
     const running = this.#tryUntilDone();
@@ -89,7 +94,11 @@ export class Bootstrap {
         if (isShiplogError(error, 'other-cluster') || isShiplogError(error, 'history-diverged')) throw error;
         // A download that gave up has told why at each of its attempts.
         if (!isShiplogError(error, 'timeout')) this.#noteTrouble(messageOf(error), error);
-        await sleep(environment.clock, RETRY_MS * (0.5 + environment.random.uniform()), this.#stopping.signal).catch(() => {});
+        await sleep(
+          environment.clock,
+          RETRY_MS * (0.5 + environment.random.uniform()),
+          this.#stopping.signal,
+        ).catch(() => {});
       }
     }
     return undefined;
@@ -111,7 +120,9 @@ export class Bootstrap {
     this.#download = new SnapshotDownload({
       baseUrl: upstreamUrl,
       // What a node shares with the primary it does not give away for less: see #refuseForeign.
-      ...(own?.salvagedAfterLsn != null && { min: formatPosition(own.history.positionOf(own.salvagedAfterLsn)) }),
+      ...(own?.salvagedAfterLsn != null && {
+        min: formatPosition(own.history.positionOf(own.salvagedAfterLsn)),
+      }),
       path: generation.databasePath,
       ...environment,
       logger,
@@ -121,7 +132,11 @@ export class Bootstrap {
         this.#refuseOtherCluster(description.clusterId, upstreamUrl);
         this.#refuseOlder(description, description.epoch, upstreamUrl);
         await this.#stored?.end();
-        this.#stored = await StoredStream.begin({ ...this.#options, upstreamUrl, generation }, description, (error) => attempt.abort(error));
+        this.#stored = await StoredStream.begin(
+          { ...this.#options, upstreamUrl, generation },
+          description,
+          (error) => attempt.abort(error),
+        );
       },
     });
     const verifier = node.stores.newVerifier();
@@ -134,11 +149,23 @@ export class Bootstrap {
       this.#stored = undefined;
       // Whoever takes a snapshot that nothing follows into use has to take another one at once.
       attempt.signal.throwIfAborted();
-      return { generation, clusterId: applied.clusterId, base: { lsn: applied.lsn, chain: applied.chain }, history: applied.history, kept: this.#kept() };
+      return {
+        generation,
+        clusterId: applied.clusterId,
+        base: { lsn: applied.lsn, chain: applied.chain },
+        history: applied.history,
+        kept: this.#kept(),
+      };
     } catch (error) {
       await this.#stored?.end();
       this.#stored = undefined;
-      if (isShiplogError(error, 'position-lost')) throw new ShiplogError('history-diverged', `${upstreamUrl} lacks what this node holds: ${error.message}`, { cause: error });
+      if (isShiplogError(error, 'position-lost')) {
+        throw new ShiplogError(
+          'history-diverged',
+          `${upstreamUrl} lacks what this node holds: ${error.message}`,
+          { cause: error },
+        );
+      }
       throw attempt.signal.aborted ? attempt.signal.reason : error;
     } finally {
       await verifier.close();
@@ -149,21 +176,33 @@ export class Bootstrap {
   #refuseOtherCluster(clusterId: string, upstreamUrl: string): void {
     const { own } = this.#options;
     if (own === undefined || own.clusterId === clusterId) return;
-    throw new ShiplogError('other-cluster', `${upstreamUrl} belongs to cluster ${clusterId}, this node's data to ${own.clusterId}`);
+    throw new ShiplogError(
+      'other-cluster',
+      `${upstreamUrl} belongs to cluster ${clusterId}, this node's data to ${own.clusterId}`,
+    );
   }
 
   /** A node never lets an empty, older or foreign history overwrite its data. */
-  #refuseForeign(snapshot: { readonly clusterId: string; readonly lsn: number; readonly history: EpochHistory }, upstreamUrl: string): void {
+  #refuseForeign(
+    snapshot: { readonly clusterId: string; readonly lsn: number; readonly history: EpochHistory },
+    upstreamUrl: string,
+  ): void {
     const { own } = this.#options;
     if (own === undefined) return;
     this.#refuseOtherCluster(snapshot.clusterId, upstreamUrl);
     const endLsn = own.salvagedAfterLsn ?? own.end.lsn;
     const epoch = own.history.epochAt(endLsn);
     const theirs = epoch === undefined ? undefined : snapshot.history.find(epoch.id);
-    const isContained = endLsn <= snapshot.lsn && (epoch === undefined || (theirs !== undefined && endLsn <= (theirs.lastLsn ?? snapshot.lsn)));
+    const isContained =
+      endLsn <= snapshot.lsn &&
+      (epoch === undefined || (theirs !== undefined && endLsn <= (theirs.lastLsn ?? snapshot.lsn)));
     if (isContained) return;
     this.#refuseOlder(snapshot, snapshot.history.current, upstreamUrl);
-    throw new ShiplogError('history-diverged', `this node holds operations up to LSN ${endLsn} that the snapshot of ${upstreamUrl} at LSN ${snapshot.lsn} does not contain`);
+    throw new ShiplogError(
+      'history-diverged',
+      `this node holds operations up to LSN ${endLsn} that the snapshot of ${upstreamUrl} at LSN ` +
+        `${snapshot.lsn} does not contain`,
+    );
   }
 
   /**
@@ -175,14 +214,20 @@ export class Bootstrap {
     if (own === undefined || own.salvagedAfterLsn === null || lsn >= own.salvagedAfterLsn) return;
     const held = last === undefined ? undefined : own.history.find(last.id);
     if (held === undefined || lsn > (held.lastLsn ?? own.end.lsn)) return;
-    throw new ShiplogError('not-ready', `the snapshot of ${upstreamUrl} at LSN ${lsn} is older than what this node shares with it, up to LSN ${own.salvagedAfterLsn}`);
+    throw new ShiplogError(
+      'not-ready',
+      `the snapshot of ${upstreamUrl} at LSN ${lsn} is older than what this node shares with it, ` +
+        `up to LSN ${own.salvagedAfterLsn}`,
+    );
   }
 
   #kept(): readonly string[] {
     const { directory, own } = this.#options;
     const current = directory.current;
     if (current === undefined) return [];
-    return own === undefined || own.salvagedAfterLsn === null ? current.kept : [...current.kept, current.generation.name];
+    return own === undefined || own.salvagedAfterLsn === null
+      ? current.kept
+      : [...current.kept, current.generation.name];
   }
 
   async stop(): Promise<void> {
@@ -206,7 +251,11 @@ class StoredStream {
     this.#receiver = receiver;
   }
 
-  static async begin(options: StoredStreamOptions, description: SnapshotDescription, onFailed: (error: unknown) => void): Promise<StoredStream> {
+  static async begin(
+    options: StoredStreamOptions,
+    description: SnapshotDescription,
+    onFailed: (error: unknown) => void,
+  ): Promise<StoredStream> {
     const { node, upstreamUrl, directory, generation } = options;
     const { environment, logger, metrics } = node;
     const { disk } = environment;
@@ -225,7 +274,12 @@ class StoredStream {
       clusterId: description.clusterId,
       base,
       // Earlier epochs are in the snapshot; to judge what follows, the last one is enough.
-      applied: { ...base, history: new EpochHistory([{ ...description.epoch, firstLsn: description.lsn, lastLsn: null, endChain: null }]) },
+      applied: {
+        ...base,
+        history: new EpochHistory([
+          { ...description.epoch, firstLsn: description.lsn, lastLsn: null, endChain: null },
+        ]),
+      },
       segmentBytes: node.segmentBytes,
       tailBytesMax: 0,
     });
@@ -255,8 +309,14 @@ class StoredStream {
       advertiseUrl: node.advertiseUrl,
       onMembers: () => {},
       onHeartbeat: options.onHeartbeat,
-      // It says something about the snapshot, whose upstream has changed since, and nothing about what this node holds.
-      onRefused: (error) => onFailed(new ShiplogError('not-ready', `${upstreamUrl} refused to continue its snapshot: ${error.message}`, { cause: error })),
+      // It says something about the snapshot, whose upstream has changed since, and nothing about what this
+      // node holds.
+      onRefused: (error) =>
+        onFailed(
+          new ShiplogError('not-ready', `${upstreamUrl} refused to continue its snapshot: ${error.message}`, {
+            cause: error,
+          }),
+        ),
       onSinkFailed: onFailed,
     });
     receiver.start();

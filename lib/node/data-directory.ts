@@ -30,7 +30,10 @@ export interface Identity {
   readonly role: NodeRole | null;
   /** A replica's upstream as it last was. */
   readonly upstreamUrl: string | null;
-  /** What the configuration said of `follow` when the upstream was chosen: a later change counts, an old file does not. */
+  /**
+   * What the configuration said of `follow` when the upstream was chosen: a later change counts, an old file
+   * does not.
+   */
   readonly configuredFollow: string | null;
   /**
    * Has this upstream been the primary while it was followed? Then it is left when it is not any more:
@@ -39,26 +42,52 @@ export interface Identity {
   readonly followsPrimary: boolean;
   /** Id of the last epoch in which this node was the primary: operations of it are its own to set aside. */
   readonly reignEpochId: string | null;
-  /** Id of the epoch with which that reign began, where this node has opened others since without following anybody between. */
+  /**
+   * Id of the epoch with which that reign began, where this node has opened others since without following
+   * anybody between.
+   */
   readonly reignBeganIn?: string | undefined;
   /** Why this node must not take part as it was, also after a restart. */
   readonly fence: Fence | null;
-  /** Id of the epoch to which this node was promised when its data was installed: what it holds beyond that may be set aside. */
+  /**
+   * Id of the epoch to which this node was promised when its data was installed: what it holds beyond that
+   * may be set aside.
+   */
   readonly installedUnder?: string | undefined;
-  /** Mark of the lock file beside this one: where another lies there, the directory is a copy. Absent in files of older versions. */
+  /**
+   * Mark of the lock file beside this one: where another lies there, the directory is a copy. Absent in files
+   * of older versions.
+   */
   readonly lockMark?: string;
   /** See `PeerState.copiedMs`. */
   readonly copiedMs?: number | undefined;
-  /** So far is the clock of this machine ahead of the time of the cluster; absent where that has never mattered. */
+  /**
+   * So far is the clock of this machine ahead of the time of the cluster; absent where that has never
+   * mattered.
+   */
   readonly clockAheadMs?: number | undefined;
   /** Mark of the table that a clean stop has left: see `StoreProvider.markOf`. */
   readonly closedTable?: string | undefined;
-  /** Mark of the table's file: where it is another one, it came from a backup. Absent in files of older versions. */
+  /**
+   * Mark of the table's file: where it is another one, it came from a backup. Absent in files of older
+   * versions.
+   */
   readonly tableFile?: string | undefined;
 }
 
 /** What a node starts with that has done nothing yet. */
-const BLANK = { role: null, upstreamUrl: null, configuredFollow: null, followsPrimary: false, reignEpochId: null, reignBeganIn: undefined, fence: null, installedUnder: undefined, copiedMs: undefined, closedTable: undefined } as const;
+const BLANK = {
+  role: null,
+  upstreamUrl: null,
+  configuredFollow: null,
+  followsPrimary: false,
+  reignEpochId: null,
+  reignBeganIn: undefined,
+  fence: null,
+  installedUnder: undefined,
+  copiedMs: undefined,
+  closedTable: undefined,
+} as const;
 
 export interface Fence {
   readonly kind: 'superseded' | 'conflict' | 'lost-data' | 'diverged';
@@ -99,7 +128,14 @@ export class DataDirectory {
   #savedIdentity: Identity;
   #current: Current | undefined;
 
-  private constructor(disk: Disk, logger: Logger, path: string, lock: DiskLock, identity: Identity, current: Current | undefined) {
+  private constructor(
+    disk: Disk,
+    logger: Logger,
+    path: string,
+    lock: DiskLock,
+    identity: Identity,
+    current: Current | undefined,
+  ) {
     this.#disk = disk;
     this.#logger = logger;
     this.path = path;
@@ -115,12 +151,21 @@ export class DataDirectory {
    * Takes the directory for this process and reads what it says; makes it where it is missing.
    * @throws ShiplogError `data-directory-in-use`, `data-directory-invalid`.
    */
-  static async open(options: { disk: Disk; logger: Logger; path: string; newNodeId: () => string }): Promise<DataDirectory> {
+  static async open(options: {
+    disk: Disk;
+    logger: Logger;
+    path: string;
+    newNodeId: () => string;
+  }): Promise<DataDirectory> {
     const { disk, path } = options;
     try {
       await makeDurableDirectory(disk, path);
     } catch (error) {
-      throw new ShiplogError('data-directory-invalid', `the data directory ${path} can not be used: ${messageOf(error)}`, { cause: error });
+      throw new ShiplogError(
+        'data-directory-invalid',
+        `the data directory ${path} can not be used: ${messageOf(error)}`,
+        { cause: error },
+      );
     }
     await refuseForeignContent(disk, path);
     const lock = await disk.lock(`${path}/lock`);
@@ -130,11 +175,15 @@ export class DataDirectory {
       const directory = new DataDirectory(disk, options.logger, path, lock, identity, current);
       // Also shows that the directory can be written, before anything depends on it.
       if (identity.role !== null) {
-        await directory.setIdentity(directory.isCopy ? {} : { closedTable: undefined }).catch((error: unknown) => {
-          // What is there can still be read.
-          if (!(error instanceof DiskFullError)) throw error;
-          options.logger.warn('the disk is full: this node starts with what it has', { reason: error.message });
-        });
+        await directory
+          .setIdentity(directory.isCopy ? {} : { closedTable: undefined })
+          .catch((error: unknown) => {
+            // What is there can still be read.
+            if (!(error instanceof DiskFullError)) throw error;
+            options.logger.warn('the disk is full: this node starts with what it has', {
+              reason: error.message,
+            });
+          });
       }
       return directory;
     } catch (error) {
@@ -159,7 +208,10 @@ export class DataDirectory {
     await this.setIdentity({ lockMark: this.#lock.fileMark, copiedMs, closedTable: undefined });
   }
 
-  /** The node that this is a copy of goes on elsewhere: here, a replica without a past begins, which has the data already. */
+  /**
+   * The node that this is a copy of goes on elsewhere: here, a replica without a past begins, which has the
+   * data already.
+   */
   async beginAs(nodeId: string): Promise<void> {
     await this.setIdentity({ ...BLANK, role: 'replica', nodeId });
   }
@@ -183,7 +235,9 @@ export class DataDirectory {
 
   /** Does the file say so already? */
   hasSaved(part: Partial<Identity>): boolean {
-    return Object.entries(part).every(([name, value]) => this.#savedIdentity[name as keyof Identity] === value);
+    return Object.entries(part).every(
+      ([name, value]) => this.#savedIdentity[name as keyof Identity] === value,
+    );
   }
 
   /** Makes a change of role durable. From here on it wins over the configuration. */
@@ -203,7 +257,10 @@ export class DataDirectory {
     // A bootstrap that gets no snapshot comes by here every second.
     await this.#removeOtherGenerations('debug');
     // Those that are kept hold their names too, also where CURRENT has moved on.
-    const names = [...(await this.#generationNames()), ...(this.#current === undefined ? [] : [this.#current.generation.name])];
+    const names = [
+      ...(await this.#generationNames()),
+      ...(this.#current === undefined ? [] : [this.#current.generation.name]),
+    ];
     const last = Math.max(0, ...names.map((name) => Number(name.slice('gen-'.length))));
     const generation = generationNamed(this.path, `gen-${String(last + 1).padStart(6, '0')}`);
     await this.#disk.makeDirectory(generation.walDirectory);
@@ -212,7 +269,10 @@ export class DataDirectory {
     return generation;
   }
 
-  /** The switch: after it, the generation is the data. Its files must be synced. Whoever calls this has to have ended before `close`. */
+  /**
+   * The switch: after it, the generation is the data. Its files must be synced. Whoever calls this has to
+   * have ended before `close`.
+   */
   async setCurrent(current: Current): Promise<void> {
     await this.#disk.syncDirectory(current.generation.directory);
     await writeDurableJson(this.#disk, this.path, CURRENT_FILE, {
@@ -252,7 +312,9 @@ export class DataDirectory {
     return (await this.#disk.list(this.path)).filter((name) => /^gen-\d{6}$/.test(name));
   }
 
-  /** @returns the path at which something else is by now, or nothing: this directory's or its generation's. */
+  /**
+   * @returns the path at which something else is by now, or nothing: this directory's or its generation's.
+   */
   async findMissing(): Promise<string | undefined> {
     if (!(await this.#lock.isInPlace())) return this.path;
     const current = this.#current;
@@ -267,10 +329,15 @@ export class DataDirectory {
   }
 }
 
-/** Its name, and those of parents that are missing too, are durable afterwards: what is acknowledged lies below them. */
+/**
+ * Its name, and those of parents that are missing too, are durable afterwards: what is acknowledged lies
+ * below them.
+ */
 async function makeDurableDirectory(disk: Disk, path: string): Promise<void> {
   const parents: string[] = [];
-  for (let each = path; !(await disk.exists(each)) && dirname(each) !== each; each = dirname(each)) parents.push(dirname(each));
+  for (let each = path; !(await disk.exists(each)) && dirname(each) !== each; each = dirname(each)) {
+    parents.push(dirname(each));
+  }
   await disk.makeDirectory(path);
   for (const parent of parents) await disk.syncDirectory(parent);
 }
@@ -280,8 +347,14 @@ export function generationNamed(path: string, name: string): Generation {
   return { name, directory, databasePath: `${directory}/store.sqlite`, walDirectory: `${directory}/wal` };
 }
 
-/** What a start finds there, and refuses as a start does, without taking the directory. @throws ShiplogError `data-directory-invalid`. */
-export async function readDataDirectory(disk: Disk, path: string): Promise<{ readonly identity: Identity | undefined; readonly current: Current | undefined }> {
+/**
+ * What a start finds there, and refuses as a start does, without taking the directory.
+ * @throws ShiplogError `data-directory-invalid`.
+ */
+export async function readDataDirectory(
+  disk: Disk,
+  path: string,
+): Promise<{ readonly identity: Identity | undefined; readonly current: Current | undefined }> {
   const identity = await readIdentity(disk, path);
   const current = await readCurrent(disk, path);
   await refuseLostFile(disk, path, identity?.role ?? null, current);
@@ -299,13 +372,17 @@ export async function readCurrent(disk: Disk, path: string): Promise<Current | u
 }
 
 /** What a data directory may hold; also what mkfs makes, and dot files. */
-const OWN_NAME = /^(\..*|lost\+found|lock|snapshots|salvage|gen-\d{6}|(node\.json|CURRENT|members\.json|promises\.json)(\.tmp)?)$/;
+const OWN_NAME =
+  /^(\..*|lost\+found|lock|snapshots|salvage|gen-\d{6}|(node\.json|CURRENT|members\.json|promises\.json)(\.tmp)?)$/;
 
 /** A slip in a path must not turn somebody's directory into a data directory. */
 async function refuseForeignContent(disk: Disk, path: string): Promise<void> {
   const foreign = (await disk.list(path)).find((name) => !OWN_NAME.test(name));
   if (foreign === undefined || (await disk.exists(`${path}/${NODE_FILE}`))) return;
-  throw new ShiplogError('data-directory-invalid', `${path} holds ${foreign}, but no data of Shiplog: name an empty directory`);
+  throw new ShiplogError(
+    'data-directory-invalid',
+    `${path} holds ${foreign}, but no data of Shiplog: name an empty directory`,
+  );
 }
 
 /**
@@ -313,7 +390,12 @@ async function refuseForeignContent(disk: Disk, path: string): Promise<void> {
  * role from the configuration. A founding or restore that was interrupted leaves neither a role nor a
  * segment behind; a replica's data can be had again.
  */
-async function refuseLostFile(disk: Disk, path: string, role: NodeRole | null, current: Current | undefined): Promise<void> {
+async function refuseLostFile(
+  disk: Disk,
+  path: string,
+  role: NodeRole | null,
+  current: Current | undefined,
+): Promise<void> {
   if (current !== undefined ? role !== null : role === 'replica') return;
   let hasSegments = false;
   for (const name of await disk.list(path)) {
@@ -323,14 +405,36 @@ async function refuseLostFile(disk: Disk, path: string, role: NodeRole | null, c
   }
   if (!hasSegments && role === null) return;
   const missing = current === undefined ? CURRENT_FILE : NODE_FILE;
-  throw new ShiplogError('data-directory-invalid', `${path} holds data, but its ${missing} file is missing: put back a copy of the file, or restore the node from a snapshot`);
+  throw new ShiplogError(
+    'data-directory-invalid',
+    `${path} holds data, but its ${missing} file is missing: put back a copy of the file, ` +
+      'or restore the node from a snapshot',
+  );
 }
 
 function parseIdentity(path: string, stored: unknown): Identity | undefined {
   if (stored === undefined) return undefined;
-  const { nodeId, role, upstreamUrl, configuredFollow, followsPrimary, reignEpochId, reignBeganIn, fence, installedUnder, lockMark, copiedMs, clockAheadMs, closedTable, tableFile } = stored as Record<string, unknown>;
+  const {
+    nodeId,
+    role,
+    upstreamUrl,
+    configuredFollow,
+    followsPrimary,
+    reignEpochId,
+    reignBeganIn,
+    fence,
+    installedUnder,
+    lockMark,
+    copiedMs,
+    clockAheadMs,
+    closedTable,
+    tableFile,
+  } = stored as Record<string, unknown>;
   if (typeof nodeId !== 'string' || (role !== 'primary' && role !== 'replica' && role !== null)) {
-    throw new ShiplogError('data-directory-invalid', `${path}/${NODE_FILE} lacks a node id or has an unknown role`);
+    throw new ShiplogError(
+      'data-directory-invalid',
+      `${path}/${NODE_FILE} lacks a node id or has an unknown role`,
+    );
   }
   return {
     nodeId,
@@ -357,8 +461,23 @@ function textOrNull(value: unknown): string | null {
 function parseCurrent(path: string, stored: unknown): Current | undefined {
   if (stored === undefined) return undefined;
   const { generation, clusterId, lsn, chain, history, kept } = stored as Record<string, unknown>;
-  if (typeof generation !== 'string' || !/^gen-\d{6}$/.test(generation) || typeof clusterId !== 'string' || typeof lsn !== 'number' || typeof chain !== 'number') {
-    throw new ShiplogError('data-directory-invalid', `${path}/${CURRENT_FILE} lacks a generation, cluster id or position`);
+  if (
+    typeof generation !== 'string' ||
+    !/^gen-\d{6}$/.test(generation) ||
+    typeof clusterId !== 'string' ||
+    typeof lsn !== 'number' ||
+    typeof chain !== 'number'
+  ) {
+    throw new ShiplogError(
+      'data-directory-invalid',
+      `${path}/${CURRENT_FILE} lacks a generation, cluster id or position`,
+    );
   }
-  return { generation: generationNamed(path, generation), clusterId, base: { lsn, chain }, history: new EpochHistory(history as readonly Epoch[]), kept: Array.isArray(kept) ? kept.filter((name) => typeof name === 'string') : [] };
+  return {
+    generation: generationNamed(path, generation),
+    clusterId,
+    base: { lsn, chain },
+    history: new EpochHistory(history as readonly Epoch[]),
+    kept: Array.isArray(kept) ? kept.filter((name) => typeof name === 'string') : [],
+  };
 }

@@ -1,6 +1,7 @@
 /**
- * How a node comes by other data than its log has led to: a snapshot of the primary, because it has none yet, because
- * its position is gone, or because what it holds is in no surviving history, or damaged. What it held is set aside first.
+ * How a node comes by other data than its log has led to: a snapshot of the primary, because it has none yet,
+ * because its position is gone, or because what it holds is in no surviving history, or damaged. What it held
+ * is set aside first.
  */
 import type { EpochRef } from '../base/epoch-history.ts';
 import { ShiplogError, isShiplogError } from '../base/errors.ts';
@@ -75,18 +76,31 @@ export class DataReplacement {
       generation: directory.current!.generation.name,
       writtenAtMs: options.environment.clock.wallMs(),
     });
-    options.logger.warn('operations that are in no surviving history were set aside', { file: `salvage/${name}`, afterLsn: forkLsn, throughLsn: engine.wal.end.lsn });
+    options.logger.warn('operations that are in no surviving history were set aside', {
+      file: `salvage/${name}`,
+      afterLsn: forkLsn,
+      throughLsn: engine.wal.end.lsn,
+    });
     await this.listSalvage();
   }
 
   /** See `FailoverHost.replaceDamaged`. */
-  async replaceDamaged(url: string, forkLsn: number, beforeLeaving: () => Promise<void> = () => Promise.resolve()): Promise<void> {
+  async replaceDamaged(
+    url: string,
+    forkLsn: number,
+    beforeLeaving: () => Promise<void> = () => Promise.resolve(),
+  ): Promise<void> {
     const { options, directory } = this.#core;
     const engine = this.#core.engine!;
     const { end } = engine.wal;
-    options.logger.warn('this node\'s content differs from the primary\'s: it fetches the primary\'s data, and keeps its old data aside', { generation: directory.current!.generation.name, url });
+    options.logger.warn(
+      "this node's content differs from the primary's: it fetches the primary's data, " +
+        'and keeps its old data aside',
+      { generation: directory.current!.generation.name, url },
+    );
     if (forkLsn < end.lsn) await this.#writeSalvage(forkLsn, undefined);
-    // From here on nobody may hear of the rest: it is in the primary's own epoch, and the primary would believe that it has lost it.
+    // From here on nobody may hear of the rest: it is in the primary's own epoch, and the primary would
+    // believe that it has lost it.
     this.#own = { ...ownDataOf(engine, forkLsn), end: { lsn: forkLsn, chain: end.chain } };
     try {
       await beforeLeaving();
@@ -104,16 +118,29 @@ export class DataReplacement {
     this.#core.apply('reseed');
   }
 
-  /** As for a damaged log: all that this node holds is in the primary's history, and the generation is kept. */
+  /**
+   * As for a damaged log: all that this node holds is in the primary's history, and the generation is kept.
+   */
   async replaceTable(): Promise<void> {
     const { options, directory } = this.#core;
     // Until the snapshot is there this node answers nothing, and can't be promoted.
-    if (!this.#core.upstream.isFollowingPrimary) throw new ShiplogError('no-primary', 'this node has no connection to the primary, so it keeps its own data; try again when the primary is back');
+    if (!this.#core.upstream.isFollowingPrimary) {
+      throw new ShiplogError(
+        'no-primary',
+        'this node has no connection to the primary, so it keeps its own data; ' +
+          'try again when the primary is back',
+      );
+    }
     await this.#core.upstream.stop();
     // Whatever has happened meanwhile begins a stream of its own.
-    if (this.#core.state !== 'following') throw new ShiplogError('bad-request', `this node is ${this.#core.state} by now`);
+    if (this.#core.state !== 'following') {
+      throw new ShiplogError('bad-request', `this node is ${this.#core.state} by now`);
+    }
     const engine = this.#core.engine!;
-    options.logger.warn("this node's table is damaged: it fetches the primary's data, and keeps its old data aside", { generation: directory.current!.generation.name });
+    options.logger.warn(
+      "this node's table is damaged: it fetches the primary's data, and keeps its old data aside",
+      { generation: directory.current!.generation.name },
+    );
     this.#own = ownDataOf(engine, engine.wal.end.lsn);
     this.#core.apply('reseed');
   }
@@ -127,12 +154,19 @@ export class DataReplacement {
   /** Fetches a snapshot, stores the stream beside it, and begins anew from both. */
   async #run(): Promise<void> {
     const { options, directory, book, engine } = this.#core;
-    const own = this.#own ?? (engine === undefined ? unopenedData(directory.current) : ownDataOf(engine, null));
+    const own =
+      this.#own ?? (engine === undefined ? unopenedData(directory.current) : ownDataOf(engine, null));
     this.#own = own;
     await this.#core.upstream.stop();
     await this.#core.closeGeneration('this node fetches a snapshot');
     if (this.#isOver) return;
-    this.#bootstrap = new Bootstrap({ node: options, directory, upstreamUrl: () => this.#core.upstreamUrl!, own, onHeartbeat: (heartbeat) => this.#core.noteUpstream(heartbeat) });
+    this.#bootstrap = new Bootstrap({
+      node: options,
+      directory,
+      upstreamUrl: () => this.#core.upstreamUrl!,
+      own,
+      onHeartbeat: (heartbeat) => this.#core.noteUpstream(heartbeat),
+    });
     const current = await this.#bootstrap.run().finally(() => (this.#bootstrap = undefined));
     if (current === undefined || this.#isOver) return;
     await this.#core.whenThereIsRoom('take the snapshot into use', async () => {
@@ -146,8 +180,8 @@ export class DataReplacement {
       await this.#core.fulfilPromises();
       if (book.isPromised) await directory.setIdentity({ installedUnder: book.promise!.epoch.id });
     });
-    // What it promised from the position that it had before, and has now, may be more than the new primary got: nobody ever
-    // counted on that here, so it may be set aside.
+    // What it promised from the position that it had before, and has now, may be more than the new primary
+    // got: nobody ever counted on that here, so it may be set aside.
     this.#core.isRejoinAllowed = book.isPromised;
     if (this.#isOver) return;
     // Promised meanwhile: from then on it confirms nothing, also of the history that it has now.
@@ -164,7 +198,10 @@ export class DataReplacement {
     this.#own = undefined;
   }
 
-  /** With what belongs to another history nothing is replaced: the node opens what it had, and waits for an operator. */
+  /**
+   * With what belongs to another history nothing is replaced: the node opens what it had, and waits for an
+   * operator.
+   */
   async #failed(error: unknown): Promise<void> {
     const isForeign = isShiplogError(error, 'history-diverged') || isShiplogError(error, 'other-cluster');
     if (!isForeign || this.#isOver) return this.#failUnlessStopping(error);
@@ -189,7 +226,14 @@ export class DataReplacement {
 
 /** Nobody can tell what a bad copy holds, but for the cluster and the position that it began with. */
 function unopenedData(current: Current | undefined): OwnData | undefined {
-  return current && { clusterId: current.clusterId, history: current.history, end: current.base, salvagedAfterLsn: null };
+  return (
+    current && {
+      clusterId: current.clusterId,
+      history: current.history,
+      end: current.base,
+      salvagedAfterLsn: null,
+    }
+  );
 }
 
 function ownDataOf({ clusterId, history, wal }: Engine, salvagedAfterLsn: number | null): OwnData {

@@ -12,14 +12,26 @@ import type { Engine } from './engine.ts';
 const WAIT_MS_MAX = 5_000;
 
 /**
- * The table is also read by itself and held against what was written: `isSound`, null where that could not be done.
+ * The table is also read by itself and held against what was written: `isSound`, null where that could not be
+ * done.
  * @throws ShiplogError `timeout` where that position did not come: nothing is written at the moment.
  */
-export async function serveDigest(request: TransportRequest, engine: Engine, clock: Clock): Promise<TransportResponse> {
+export async function serveDigest(
+  request: TransportRequest,
+  engine: Engine,
+  clock: Clock,
+): Promise<TransportResponse> {
   const at = queryOf(request.target).get('at') ?? '0';
-  if (!/^\d{1,15}$/.test(at)) throw new ShiplogError('bad-request', `at must be an LSN, got ${JSON.stringify(at)}`);
-  // Ends the wait for the position. Of a digest that has begun, which may take minutes, nobody listens to it any more.
-  const deadline = deadlineAfter(clock, WAIT_MS_MAX, () => new ShiplogError('timeout', `this node did not reach LSN ${at} within ${WAIT_MS_MAX} ms`));
+  if (!/^\d{1,15}$/.test(at)) {
+    throw new ShiplogError('bad-request', `at must be an LSN, got ${JSON.stringify(at)}`);
+  }
+  // Ends the wait for the position. Of a digest that has begun, which may take minutes, nobody listens to it
+  // any more.
+  const deadline = deadlineAfter(
+    clock,
+    WAIT_MS_MAX,
+    () => new ShiplogError('timeout', `this node did not reach LSN ${at} within ${WAIT_MS_MAX} ms`),
+  );
   const digest = await engine.table.digestAt(Number(at), deadline.signal).finally(deadline.cancel);
   const isSound = await engine.tableWatch.check().catch(() => null);
   const { lsn, chain, rowCount, sha256 } = digest;

@@ -1,6 +1,6 @@
 /**
- * Notices that the data directory, or the generation in it, is gone: removed, renamed, unmounted or replaced. A node has its
- * files open and could go on writing to them, but the next start would find nothing of that.
+ * Notices that the data directory, or the generation in it, is gone: removed, renamed, unmounted or replaced.
+ * A node has its files open and could go on writing to them, but the next start would find nothing of that.
  */
 import { ShiplogError, messageOf } from '../base/errors.ts';
 import type { Clock, Timer } from '../env/clock.ts';
@@ -31,7 +31,10 @@ export class DirectoryWatch {
 
   constructor(options: DirectoryWatchOptions) {
     this.#options = options;
-    this.#trouble = new Trouble(options.logger, 'can not tell whether the data directory is still in its place');
+    this.#trouble = new Trouble(
+      options.logger,
+      'can not tell whether the data directory is still in its place',
+    );
   }
 
   start(): void {
@@ -49,7 +52,10 @@ export class DirectoryWatch {
     this.#timer?.cancel();
   }
 
-  /** Log or database may notice it first, and report a missing file. @returns the reason for `failure`, or `failure` itself. */
+  /**
+   * Log or database may notice it first, and report a missing file.
+   * @returns the reason for `failure`, or `failure` itself.
+   */
   async reasonFor(failure: Error): Promise<Error> {
     const patience = Promise.withResolvers<undefined>();
     const timer = this.#options.clock.setTimer(LAST_LOOK_MS_MAX, () => patience.resolve(undefined));
@@ -62,7 +68,11 @@ export class DirectoryWatch {
     const gone = await this.#look();
     if (gone === undefined) return undefined;
     await this.#options.mark.leave().catch((error: unknown) => {
-      this.#options.logger.warn('nothing beside the data directory will tell the next start that this one is gone: without follow or peers it would found a new cluster there', { reason: messageOf(error) });
+      this.#options.logger.warn(
+        'nothing beside the data directory will tell the next start that this one is gone: ' +
+          'without follow or peers it would found a new cluster there',
+        { reason: messageOf(error) },
+      );
     });
     return gone;
   }
@@ -73,7 +83,11 @@ export class DirectoryWatch {
       const path = await directory.findMissing();
       this.#trouble.end();
       if (path === undefined) return undefined;
-      return new ShiplogError('log-poisoned', `${path} was removed, renamed, unmounted or replaced while this node was running: put it back before you start the node again`);
+      return new ShiplogError(
+        'log-poisoned',
+        `${path} was removed, renamed, unmounted or replaced while this node was running: ` +
+          'put it back before you start the node again',
+      );
     } catch (error) {
       // Whether the disk still takes writes, the next write shows.
       this.#trouble.note(error);

@@ -44,7 +44,10 @@ export interface EngineOptions {
 }
 
 const RETENTION_INTERVAL_MS = 60_000;
-/** What a running node may have shown that the store lacked: the last group begins below the bound, and is shown whole. */
+/**
+ * What a running node may have shown that the store lacked: the last group begins below the bound, and is
+ * shown whole.
+ */
 const REPLAYED_BYTES_MAX = LIMITS.unappliedBytesMax + LIMITS.batchBytesMax + LIMITS.framePayloadBytesMax;
 
 export class Engine implements HotReads {
@@ -98,7 +101,13 @@ export class Engine implements HotReads {
       onCheckpointed: (point) => this.#checkpointed(point),
       onFailed: options.onFailed,
     });
-    this.#renewer = new TableRenewer({ store, clock: environment.clock, logger, freeBytes: this.#freeBytes, onMoved: options.onTableMoved });
+    this.#renewer = new TableRenewer({
+      store,
+      clock: environment.clock,
+      logger,
+      freeBytes: this.#freeBytes,
+      onMoved: options.onTableMoved,
+    });
     this.committer = new Committer({
       wal,
       table: this.table,
@@ -108,10 +117,28 @@ export class Engine implements HotReads {
       // Of the log itself something may go.
       onDiskFull: () => this.#retain(),
     });
-    this.diskRoom = new DiskRoom({ store, table: this.table, freeBytes: this.#freeBytes, onShort: () => this.#retain() });
+    this.diskRoom = new DiskRoom({
+      store,
+      table: this.table,
+      freeBytes: this.#freeBytes,
+      onShort: () => this.#retain(),
+    });
     const { scrubIntervalMs } = options.node;
-    this.#scrubber = new Scrubber({ wal, disk: environment.disk, clock: environment.clock, logger, intervalMs: scrubIntervalMs, onFailed: options.onFailed });
-    this.tableWatch = new TableWatch({ store, clock: environment.clock, logger, scrubIntervalMs, history: () => wal.history });
+    this.#scrubber = new Scrubber({
+      wal,
+      disk: environment.disk,
+      clock: environment.clock,
+      logger,
+      intervalMs: scrubIntervalMs,
+      onFailed: options.onFailed,
+    });
+    this.tableWatch = new TableWatch({
+      store,
+      clock: environment.clock,
+      logger,
+      scrubIntervalMs,
+      history: () => wal.history,
+    });
   }
 
   /**
@@ -166,7 +193,12 @@ export class Engine implements HotReads {
     }
     // Whoever starts wants to know whether the store takes it.
     void this.table.appliedThrough(this.wal.end.lsn);
-    if (this.wal.end.lsn > fromLsn) this.#options.node.logger.info('replayed the log', { fromLsn: fromLsn + 1, throughLsn: this.wal.end.lsn });
+    if (this.wal.end.lsn > fromLsn) {
+      this.#options.node.logger.info('replayed the log', {
+        fromLsn: fromLsn + 1,
+        throughLsn: this.wal.end.lsn,
+      });
+    }
   }
 
   /** Nobody is there yet who could be told that the disk is full: the start waits for space. */

@@ -4,8 +4,9 @@
  *   http/ ─▶ Forwarding ─┬─▶ WriteChannel ══ POST /peer/writes ══▶ WriteIntake ─▶ http/ of the primary
  *                        └─▶ a request of its own: where the channel is not open, and for large bodies
  *
- * It is sent at most once, unless it is certain that nobody carries it out. Its answer comes when reads on this node show it.
- * It stops waiting for a primary that is silent and has been replaced: see former-primaries.
+ * It is sent at most once, unless it is certain that nobody carries it out. Its answer comes when reads on
+ * this node show it. It stops waiting for a primary that is silent and has been replaced: see
+ * former-primaries.
  */
 import { ERROR_KINDS, ShiplogError, isShiplogError, messageOf } from '../base/errors.ts';
 import { COMMANDS } from '../base/installation.ts';
@@ -36,8 +37,15 @@ export interface ForwardingOptions {
   readonly epochId: () => string | undefined;
   /** Tells whether a new write would be forwarded to this URL. */
   readonly forwardsTo: (url: string) => boolean;
-  /** Where writes go once `formerUrl` is known not to be the primary of that epoch any more, to which one was sent at `sentMs`; undefined where that is not heard in time. */
-  readonly routeAfter: (formerUrl: string, epochId: string | undefined, sentMs: number) => Promise<WriteRoute | undefined>;
+  /**
+   * Where writes go once `formerUrl` is known not to be the primary of that epoch any more, to which one was
+   * sent at `sentMs`; undefined where that is not heard in time.
+   */
+  readonly routeAfter: (
+    formerUrl: string,
+    epochId: string | undefined,
+    sentMs: number,
+  ) => Promise<WriteRoute | undefined>;
 }
 
 /** Between two attempts to open a channel, which may be refused at once. */
@@ -57,7 +65,11 @@ export class Forwarding {
 
   constructor(options: ForwardingOptions) {
     this.options = options;
-    this.#timer = new SharedTimer(options.clock, () => this.#underWay, (late) => late.forEach((write) => write.onLate()));
+    this.#timer = new SharedTimer(
+      options.clock,
+      () => this.#underWay,
+      (late) => late.forEach((write) => write.onLate()),
+    );
     this.#formerPrimaries = new FormerPrimaries({
       clock: options.clock,
       transport: options.peerTransport,
@@ -95,7 +107,13 @@ export class Forwarding {
     const clusterId = this.options.clusterId();
     if (clusterId === null || clock.monotonicMs() - this.#openedMs < CHANNEL_INTERVAL_MS) return undefined;
     this.#channel?.finish();
-    const channel = new WriteChannel({ transport: peerTransport, clock, primaryUrl, nodeId: nodeId(), clusterId });
+    const channel = new WriteChannel({
+      transport: peerTransport,
+      clock,
+      primaryUrl,
+      nodeId: nodeId(),
+      clusterId,
+    });
     this.#openedMs = clock.monotonicMs();
     this.#channel = channel;
     this.#channels.add(channel);
@@ -132,7 +150,13 @@ class ForwardedWrite implements PassedWriteListener, PositionWaiter {
   #number = 0;
   #isAbandoned = false;
 
-  constructor(forwarding: Forwarding, primaryUrl: string, write: PassedWrite, timeoutMs: number, listener: ForwardListener) {
+  constructor(
+    forwarding: Forwarding,
+    primaryUrl: string,
+    write: PassedWrite,
+    timeoutMs: number,
+    listener: ForwardListener,
+  ) {
     this.#forwarding = forwarding;
     this.primaryUrl = primaryUrl;
     this.#write = write;
@@ -164,12 +188,23 @@ class ForwardedWrite implements PassedWriteListener, PositionWaiter {
         method,
         target,
         ...(body !== undefined && { body }),
-        headers: { ...headers, 'shiplog-forwarded': nodeId(), ...(cluster !== null && { 'shiplog-cluster': cluster }) },
+        headers: {
+          ...headers,
+          'shiplog-forwarded': nodeId(),
+          ...(cluster !== null && { 'shiplog-cluster': cluster }),
+        },
         signal: this.#connection.signal,
       })
       // The largest true answer is that to a full batch: 4,096 positions.
-      .then(async (response) => ({ status: response.status, headers: response.headers, body: await readBody(response.body, LIMITS.controlPayloadBytesMax) }))
-      .then((response) => this.onAnswer(response), (error: unknown) => this.#onNoAnswer(error));
+      .then(async (response) => ({
+        status: response.status,
+        headers: response.headers,
+        body: await readBody(response.body, LIMITS.controlPayloadBytesMax),
+      }))
+      .then(
+        (response) => this.onAnswer(response),
+        (error: unknown) => this.#onNoAnswer(error),
+      );
   }
 
   onLost(error: TransportError): void {
@@ -184,16 +219,26 @@ class ForwardedWrite implements PassedWriteListener, PositionWaiter {
 
   onAnswer(response: ForwardedResponse): void {
     if (response.status === ERROR_KINDS['other-cluster'].status) {
-      this.#fail(new ShiplogError('no-primary', `nothing was written: a node of another cluster answers at ${this.primaryUrl}, where the primary was`));
+      this.#fail(
+        new ShiplogError(
+          'no-primary',
+          `nothing was written: a node of another cluster answers at ${this.primaryUrl}, ` +
+            'where the primary was',
+        ),
+      );
       return;
     }
-    if (response.status === ERROR_KINDS['not-primary'].status && isShiplogError(errorFromProblem(response.status, response.body), 'not-primary')) {
+    if (
+      response.status === ERROR_KINDS['not-primary'].status &&
+      isShiplogError(errorFromProblem(response.status, response.body), 'not-primary')
+    ) {
       if (this.#forwarding.end(this)) void this.#sendToNext(() => this.#listener.onAnswer(response));
       return;
     }
     this.#answer = response;
     // Also a refusal tells of the primary's state, which the client may then look for here.
-    const position = response.status < 500 ? parsePosition(response.headers['shiplog-position'] ?? '') : undefined;
+    const position =
+      response.status < 500 ? parsePosition(response.headers['shiplog-position'] ?? '') : undefined;
     if (position === undefined) this.onShown();
     else this.#awaitShown(position);
   }
@@ -243,9 +288,18 @@ class ForwardedWrite implements PassedWriteListener, PositionWaiter {
   onNeverShown(cause: Error): void {
     const answer = this.#answer!;
     if (answer === 'put') this.#fail(notShown(formatPosition(this.awaited), cause));
-    else if (answer.status >= 300) this.onShown();
+    else if (answer.status >= 300) {
+      this.onShown();
+    }
     // Of a write that has no position yet there is only what the primary showed when it took it.
-    else this.#fail(notShown(answer.headers['shiplog-ack'] === 'memory' ? undefined : answer.headers['shiplog-position'], cause));
+    else {
+      this.#fail(
+        notShown(
+          answer.headers['shiplog-ack'] === 'memory' ? undefined : answer.headers['shiplog-position'],
+          cause,
+        ),
+      );
+    }
   }
 
   onLate(): void {
@@ -261,12 +315,27 @@ class ForwardedWrite implements PassedWriteListener, PositionWaiter {
   }
 
   #fail(error: unknown): void {
-    if (this.#forwarding.end(this)) this.#listener.onFailed(error instanceof TransportError ? this.#describe(error) : error);
+    if (this.#forwarding.end(this)) {
+      this.#listener.onFailed(error instanceof TransportError ? this.#describe(error) : error);
+    }
   }
 
   #describe(error: TransportError): ShiplogError {
-    if (error.mayHaveArrived) return new ShiplogError('outcome-unknown', `the write was sent to ${this.primaryUrl}, but the answer did not come: ${messageOf(error)}; read the key to see`, { cause: error });
-    return new ShiplogError('no-primary', `nothing was written: the primary ${this.primaryUrl} can't be reached (${error.message}); try again, or if the primary is gone for good, promote this replica: ${COMMANDS.promote} ${this.#forwarding.options.ownUrl}`, { cause: error, retryAfterS: 1 });
+    if (error.mayHaveArrived) {
+      return new ShiplogError(
+        'outcome-unknown',
+        `the write was sent to ${this.primaryUrl}, but the answer did not come: ${messageOf(error)}; ` +
+          'read the key to see',
+        { cause: error },
+      );
+    }
+    return new ShiplogError(
+      'no-primary',
+      `nothing was written: the primary ${this.primaryUrl} can't be reached (${error.message}); ` +
+        'try again, or if the primary is gone for good, promote this replica: ' +
+        `${COMMANDS.promote} ${this.#forwarding.options.ownUrl}`,
+      { cause: error, retryAfterS: 1 },
+    );
   }
 }
 
@@ -274,10 +343,30 @@ class ForwardedWrite implements PassedWriteListener, PositionWaiter {
 function notShown(position: string | undefined, cause: unknown): ShiplogError {
   const isLost = isShiplogError(cause, 'position-lost');
   if (position === undefined) {
-    if (isLost) return new ShiplogError('position-lost', 'the primary took the write, but a failover has lost it since', { cause });
-    return new ShiplogError('not-shown-yet', 'the primary took the write, but this replica does not show the writes before it yet', { cause });
+    if (isLost) {
+      return new ShiplogError(
+        'position-lost',
+        'the primary took the write, but a failover has lost it since',
+        { cause },
+      );
+    }
+    return new ShiplogError(
+      'not-shown-yet',
+      'the primary took the write, but this replica does not show the writes before it yet',
+      { cause },
+    );
   }
   const extra = { position };
-  if (isLost) return new ShiplogError('position-lost', `the primary stored the write at ${position}, but a failover has lost it since`, { cause, extra });
-  return new ShiplogError('not-shown-yet', `the primary stored the write at ${position}, but this replica does not show it yet`, { cause, extra });
+  if (isLost) {
+    return new ShiplogError(
+      'position-lost',
+      `the primary stored the write at ${position}, but a failover has lost it since`,
+      { cause, extra },
+    );
+  }
+  return new ShiplogError(
+    'not-shown-yet',
+    `the primary stored the write at ${position}, but this replica does not show it yet`,
+    { cause, extra },
+  );
 }

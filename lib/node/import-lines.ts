@@ -1,13 +1,25 @@
-/** What the lines of an import say, one after another: operations, or an export from its header to its footer. */
+/**
+ * What the lines of an import say, one after another: operations, or an export from its header to its footer.
+ */
 import { counted } from '../base/counted.ts';
 import { ShiplogError } from '../base/errors.ts';
 import { EXPORT_FORMAT } from '../base/export-document.ts';
 import { KIB } from '../base/limits.ts';
-import { type DocumentShape, type JsonObject, checkFields, checkKey, checkValue, parseJsonObject } from '../base/json-document.ts';
+import {
+  type DocumentShape,
+  type JsonObject,
+  checkFields,
+  checkKey,
+  checkValue,
+  parseJsonObject,
+} from '../base/json-document.ts';
 import { EXPIRY_FIELDS, type WantedOperation, putIn } from '../base/wanted-operation.ts';
 
 const EXPECTED = '{"key":"…","value":"…"} or {"del":"…"}';
-/** More fields than any line has, the header of an export included: a line of a hundred megabytes could have ten million. */
+/**
+ * More fields than any line has, the header of an export included: a line of a hundred megabytes could have
+ * ten million.
+ */
 const LINE_SHAPE: DocumentShape = { depthMax: 1, entriesMax: 32 };
 /** A longer line of white space is left to the parser's bounds. */
 const EMPTY_LINE_BYTES_MAX = 1 * KIB;
@@ -23,7 +35,10 @@ export class ImportLines {
   #isExport = false;
   #hasFooter = false;
 
-  /** The first `skip` lines are in the cluster already: they are counted, and not read, but for the header and the footer of an export. */
+  /**
+   * The first `skip` lines are in the cluster already: they are counted, and not read, but for the header and
+   * the footer of an export.
+   */
   constructor(skip: number) {
     this.#skip = skip;
   }
@@ -33,7 +48,10 @@ export class ImportLines {
     return this.#line;
   }
 
-  /** The operation of the next line; undefined where it has none, or is skipped. @throws ShiplogError saying what is wrong with it. */
+  /**
+   * The operation of the next line; undefined where it has none, or is skipped.
+   * @throws ShiplogError saying what is wrong with it.
+   */
   take(line: Buffer): WantedOperation | undefined {
     this.#line += 1;
     const bytes = withoutMark(line);
@@ -46,7 +64,9 @@ export class ImportLines {
       else if (this.#isExport) this.#hasFooter = bytes.includes('"footer"') && typeOf(bytes) === 'footer';
       return undefined;
     }
-    if (this.#hasFooter) throw new ShiplogError('bad-request', 'a line follows the footer of an export, expected nothing more');
+    if (this.#hasFooter) {
+      throw new ShiplogError('bad-request', 'a line follows the footer of an export, expected nothing more');
+    }
     const fields = parseJsonObject(bytes, 'the line', LINE_SHAPE);
     if ('type' in fields) {
       this.#takeFrame(fields);
@@ -55,10 +75,24 @@ export class ImportLines {
     return operationOf(fields);
   }
 
-  /** After the last line. @throws ShiplogError `export-incomplete`, `bad-request` where there were fewer lines than were to be skipped. */
+  /**
+   * After the last line.
+   * @throws ShiplogError `export-incomplete`, `bad-request` where there were fewer lines than were to be
+   * skipped.
+   */
   end(): void {
-    if (this.#line < this.#skip) throw new ShiplogError('bad-request', `the body has ${counted(this.#line, 'line')}, ${this.#skip} were to be skipped: is it the same file?`);
-    if (this.#isExport && !this.#hasFooter) throw new ShiplogError('export-incomplete', 'the export has no footer, so its end is missing; the lines that came were imported');
+    if (this.#line < this.#skip) {
+      throw new ShiplogError(
+        'bad-request',
+        `the body has ${counted(this.#line, 'line')}, ${this.#skip} were to be skipped: is it the same file?`,
+      );
+    }
+    if (this.#isExport && !this.#hasFooter) {
+      throw new ShiplogError(
+        'export-incomplete',
+        'the export has no footer, so its end is missing; the lines that came were imported',
+      );
+    }
   }
 
   /** Of the lines that are not empty. */
@@ -70,30 +104,61 @@ export class ImportLines {
     const keys = this.#line - this.#emptyLines - 2;
     switch (type) {
       case 'header':
-        if (!this.#isFirst()) throw new ShiplogError('bad-request', 'the header of an export stands here, expected it as the first line only');
-        if (format !== EXPORT_FORMAT) throw new ShiplogError('bad-request', `the export has the format ${shown(format)}, this version takes ${EXPORT_FORMAT}`);
+        if (!this.#isFirst()) {
+          throw new ShiplogError(
+            'bad-request',
+            'the header of an export stands here, expected it as the first line only',
+          );
+        }
+        if (format !== EXPORT_FORMAT) {
+          throw new ShiplogError(
+            'bad-request',
+            `the export has the format ${shown(format)}, this version takes ${EXPORT_FORMAT}`,
+          );
+        }
         this.#isExport = true;
         return;
       case 'footer':
-        if (!this.#isExport) throw new ShiplogError('bad-request', 'the footer of an export stands here, but the first line is no header of one');
-        if (count !== keys) throw new ShiplogError('export-incomplete', `the export counts ${shown(count)} keys, here are ${keys}: lines are missing, or were added`);
+        if (!this.#isExport) {
+          throw new ShiplogError(
+            'bad-request',
+            'the footer of an export stands here, but the first line is no header of one',
+          );
+        }
+        if (count !== keys) {
+          throw new ShiplogError(
+            'export-incomplete',
+            `the export counts ${shown(count)} keys, here are ${keys}: lines are missing, or were added`,
+          );
+        }
         this.#hasFooter = true;
         return;
       case 'failed':
-        throw new ShiplogError('export-incomplete', `the export broke off when it was made: ${shown(message)}`);
+        throw new ShiplogError(
+          'export-incomplete',
+          `the export broke off when it was made: ${shown(message)}`,
+        );
       default:
-        throw new ShiplogError('bad-request', `type is ${shown(type)}, expected header, footer, or a line like ${EXPECTED}`);
+        throw new ShiplogError(
+          'bad-request',
+          `type is ${shown(type)}, expected header, footer, or a line like ${EXPECTED}`,
+        );
     }
   }
 }
 
 /** At any line: several files may have been joined. */
 function withoutMark(line: Buffer): Buffer {
-  return line[0] === BYTE_ORDER_MARK[0] && line.subarray(0, BYTE_ORDER_MARK.length).equals(BYTE_ORDER_MARK) ? line.subarray(BYTE_ORDER_MARK.length) : line;
+  return line[0] === BYTE_ORDER_MARK[0] && line.subarray(0, BYTE_ORDER_MARK.length).equals(BYTE_ORDER_MARK)
+    ? line.subarray(BYTE_ORDER_MARK.length)
+    : line;
 }
 
 function isEmpty(bytes: Buffer): boolean {
-  return bytes.length <= EMPTY_LINE_BYTES_MAX && bytes.every((byte) => byte === SPACE || byte === TAB || byte === CARRIAGE_RETURN);
+  return (
+    bytes.length <= EMPTY_LINE_BYTES_MAX &&
+    bytes.every((byte) => byte === SPACE || byte === TAB || byte === CARRIAGE_RETURN)
+  );
 }
 
 function typeOf(bytes: Buffer): unknown {
@@ -106,10 +171,18 @@ function typeOf(bytes: Buffer): unknown {
 }
 
 function operationOf(fields: JsonObject): WantedOperation {
-  if ('key' in fields === 'del' in fields) throw new ShiplogError('bad-request', `the line has ${'key' in fields ? 'both key and del' : 'neither key nor del'}, expected ${EXPECTED}`);
+  if ('key' in fields === 'del' in fields) {
+    throw new ShiplogError(
+      'bad-request',
+      `the line has ${'key' in fields ? 'both key and del' : 'neither key nor del'}, expected ${EXPECTED}`,
+    );
+  }
   if ('key' in fields) {
     checkFields(fields, ['key', 'value', ...EXPIRY_FIELDS], 'the line');
-    return putIn(fields, { key: checkKey(fields['key'], 'key'), value: checkValue(fields['value'], 'value') });
+    return putIn(fields, {
+      key: checkKey(fields['key'], 'key'),
+      value: checkValue(fields['value'], 'value'),
+    });
   }
   checkFields(fields, ['del'], 'the line');
   return { kind: 'delete', key: checkKey(fields['del'], 'del') };

@@ -27,11 +27,17 @@ interface ImportFailure {
   readonly error: unknown;
   /** The line that is to blame, where one is. */
   readonly line?: number;
-  /** Lines behind those that are durable up to this one may be in the cluster, too: a batch was sent on and not confirmed. */
+  /**
+   * Lines behind those that are durable up to this one may be in the cluster, too: a batch was sent on and
+   * not confirmed.
+   */
   readonly uncertainThroughLine?: number;
 }
 
-/** Counted for a delete. It has to look for its key, and a batch of thousands would hold up all reads meanwhile. */
+/**
+ * Counted for a delete. It has to look for its key, and a batch of thousands would hold up all reads
+ * meanwhile.
+ */
 const DELETE_BYTES = 8 * KIB;
 
 export type ImportingNode = Pick<NodeApi, 'writeBatch' | 'visiblePosition'>;
@@ -62,7 +68,10 @@ export class ImportRun implements RunningImport {
     this.#options = options;
     this.#lines = new ImportLines(options.skip);
     this.#memory = options.budget.open();
-    this.#splitter = new LineSplitter({ lineBytesMax: LIMITS.importLineBytesMax, reserve: (bytes) => this.#reserve(bytes) });
+    this.#splitter = new LineSplitter({
+      lineBytesMax: LIMITS.importLineBytesMax,
+      reserve: (bytes) => this.#reserve(bytes),
+    });
     this.#durableLines = options.skip;
     this.#position = node.visiblePosition();
     this.ended = this.#run();
@@ -93,7 +102,10 @@ export class ImportRun implements RunningImport {
 
   /** Says with the reason what is in the cluster, and from where to go on. */
   #errorOf({ error, line, uncertainThroughLine }: ImportFailure): ShiplogError {
-    const known = isShiplogError(error) && error.status !== 500 ? error : new ShiplogError('internal', 'the node failed; its log says why', { cause: error });
+    const known =
+      isShiplogError(error) && error.status !== 500
+        ? error
+        : new ShiplogError('internal', 'the node failed; its log says why', { cause: error });
     const extra = {
       ...known.extra,
       lines: this.#durableLines,
@@ -101,7 +113,11 @@ export class ImportRun implements RunningImport {
       ...(line !== undefined && { line }),
       ...(uncertainThroughLine !== undefined && { uncertainThroughLine }),
     };
-    return new ShiplogError(known.code, line === undefined ? known.message : `line ${line}: ${known.message}`, { cause: error, extra, ...(known.retryAfterS !== undefined && { retryAfterS: known.retryAfterS }) });
+    return new ShiplogError(
+      known.code,
+      line === undefined ? known.message : `line ${line}: ${known.message}`,
+      { cause: error, extra, ...(known.retryAfterS !== undefined && { retryAfterS: known.retryAfterS }) },
+    );
   }
 
   async #read(): Promise<void> {
@@ -134,7 +150,9 @@ export class ImportRun implements RunningImport {
       if (this.#lines.line > this.#options.skip) this.#gathered.throughLine = this.#lines.line;
       return undefined;
     }
-    if (!this.#hasRoomFor(line.length)) return this.#room(line.length).then(() => this.#gather(operation, line.length));
+    if (!this.#hasRoomFor(line.length)) {
+      return this.#room(line.length).then(() => this.#gather(operation, line.length));
+    }
     this.#gather(operation, line.length);
     return undefined;
   }
@@ -161,7 +179,10 @@ export class ImportRun implements RunningImport {
 
   #hasRoomFor(bytes: number): boolean {
     const { writes, bytes: gatheredBytes } = this.#gathered;
-    return writes.length === 0 || (writes.length < LIMITS.importBatchOperations && gatheredBytes + bytes <= LIMITS.importBatchBytes);
+    return (
+      writes.length === 0 ||
+      (writes.length < LIMITS.importBatchOperations && gatheredBytes + bytes <= LIMITS.importBatchBytes)
+    );
   }
 
   async #commitAll(): Promise<void> {
@@ -180,7 +201,10 @@ export class ImportRun implements RunningImport {
         if (position !== null) this.#position = position;
         this.#noteDurable(batch.throughLine);
       } catch (error) {
-        const isUncertain = isShiplogError(error, 'ack-timeout') || isShiplogError(error, 'outcome-unknown') || !isShiplogError(error);
+        const isUncertain =
+          isShiplogError(error, 'ack-timeout') ||
+          isShiplogError(error, 'outcome-unknown') ||
+          !isShiplogError(error);
         if (isUncertain) this.#position = positionIn(error) ?? this.#position;
         // Whatever the reader has found meanwhile lies behind this.
         this.#failure = { error, ...(isUncertain && { uncertainThroughLine: batch.throughLine }) };
@@ -200,12 +224,21 @@ export class ImportRun implements RunningImport {
   }
 
   async #commit(writes: readonly BatchWrite[]): Promise<Position | null> {
-    const result = await whileOverloaded(this.#clock, () => this.#node.writeBatch(writes, this.#options.durability, { awaitsSync: true }), this.#stopped.signal);
-    if (result.outcome !== 'written') throw new ShiplogError('internal', 'a batch without conditions was refused by one');
+    const result = await whileOverloaded(
+      this.#clock,
+      () => this.#node.writeBatch(writes, this.#options.durability, { awaitsSync: true }),
+      this.#stopped.signal,
+    );
+    if (result.outcome !== 'written') {
+      throw new ShiplogError('internal', 'a batch without conditions was refused by one');
+    }
     return result.position;
   }
 
-  /** What came first counts. The reader ends; what it had gathered before a line that is wrong is still written. */
+  /**
+   * What came first counts. The reader ends; what it had gathered before a line that is wrong is still
+   * written.
+   */
   #fail(failure: ImportFailure): void {
     this.#failure ??= failure;
     this.#options.body.stop(this.#failure.error as Error);
@@ -213,11 +246,18 @@ export class ImportRun implements RunningImport {
     this.#wakeCommitter();
   }
 
-  /** Counts what is in memory, with a piece of a line of `lineBytes`. @throws ShiplogError `overloaded`. */
+  /**
+   * Counts what is in memory, with a piece of a line of `lineBytes`.
+   * @throws ShiplogError `overloaded`.
+   */
   #reserve(lineBytes: number): void {
     const bytes = lineBytes + this.#gathered.bytes + this.#onItsWayBytes;
     if (!this.#memory.resizeTo(bytes)) {
-      throw new ShiplogError('overloaded', 'the bodies of other requests fill the memory that is set aside for them; go on later', { retryAfterS: 1 });
+      throw new ShiplogError(
+        'overloaded',
+        'the bodies of other requests fill the memory that is set aside for them; go on later',
+        { retryAfterS: 1 },
+      );
     }
     this.#lineBytes = lineBytes;
   }

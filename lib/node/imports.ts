@@ -1,6 +1,7 @@
 /**
- * Imports into this node, and what became of those that were given a name. An answer that is lost with its connection would leave the
- * client with the last progress that it heard of; here it can ask how far its lines really came. Kept in memory, the latest ones.
+ * Imports into this node, and what became of those that were given a name. An answer that is lost with its
+ * connection would leave the client with the last progress that it heard of; here it can ask how far its
+ * lines really came. Kept in memory, the latest ones.
  */
 import { ShiplogError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
@@ -14,7 +15,10 @@ export class Imports implements NodeImports {
   readonly #clock: Clock;
   /** The oldest first. */
   readonly #named = new Map<string, NamedImport>();
-  /** Of those that wait for an earlier import to end, the latest for each name, by the reason that it came with. */
+  /**
+   * Of those that wait for an earlier import to end, the latest for each name, by the reason that it came
+   * with.
+   */
   readonly #latest = new Map<string, Error>();
 
   constructor(node: ImportingNode, clock: Clock) {
@@ -32,7 +36,10 @@ export class Imports implements NodeImports {
     return this.#named.get(id)?.account();
   }
 
-  /** Whoever begins again has given up what was before, and a late line of that must not come after the lines of this. */
+  /**
+   * Whoever begins again has given up what was before, and a late line of that must not come after the lines
+   * of this.
+   */
   async supersede(id: string): Promise<void> {
     const reason = new ShiplogError('stopping', 'another import with this id has begun');
     this.#latest.set(id, reason);
@@ -56,7 +63,9 @@ export class Imports implements NodeImports {
 
 class NamedImport {
   readonly ended: Promise<void>;
-  /** Undefined when it has ended: an account is kept for long, and a run holds the line that it was reading. */
+  /**
+   * Undefined when it has ended: an account is kept for long, and a run holds the line that it was reading.
+   */
   run: ImportRun | undefined;
   #account: ImportAccount | undefined;
 
@@ -64,12 +73,22 @@ class NamedImport {
     this.run = run;
     this.ended = run.ended.then((failure) => {
       const uncertain = failure?.extra['uncertainThroughLine'];
-      this.#account = { ...this.account(), state: failure === undefined ? 'done' : 'failed', ...(uncertain !== undefined && { uncertainThroughLine: uncertain as number }) };
+      this.#account = {
+        ...this.account(),
+        state: failure === undefined ? 'done' : 'failed',
+        ...(uncertain !== undefined && { uncertainThroughLine: uncertain as number }),
+      };
       this.run = undefined;
     });
   }
 
   account(): ImportAccount {
-    return this.#account ?? { state: 'running', lines: this.run!.durableLines, position: formatPosition(this.run!.position) };
+    return (
+      this.#account ?? {
+        state: 'running',
+        lines: this.run!.durableLines,
+        position: formatPosition(this.run!.position),
+      }
+    );
   }
 }

@@ -10,7 +10,10 @@ export type PositionVerdict =
   /** This history went on without it. */
   | 'lost';
 
-export function judgePosition(position: Position, log: { readonly history: EpochHistory; readonly visibleLsn: number }): PositionVerdict {
+export function judgePosition(
+  position: Position,
+  log: { readonly history: EpochHistory; readonly visibleLsn: number },
+): PositionVerdict {
   const { history, visibleLsn } = log;
   if (position.lsn === 0) return 'reached';
   const own = history.epochs.find((epoch) => epoch.number === position.epochNumber);

@@ -2,7 +2,9 @@ import type { Clock } from '../env/clock.ts';
 import type { Engine } from './engine.ts';
 import { countKeys, listedOf } from './key-listing.ts';
 
-/** A count walks all keys, and lists of keys wait meanwhile. So the pause after it is this many times as long. */
+/**
+ * A count walks all keys, and lists of keys wait meanwhile. So the pause after it is this many times as long.
+ */
 const PAUSE_FACTOR = 200;
 
 /** The number of keys, for metrics. */
@@ -21,7 +23,10 @@ export class KeyCensus {
     const beganMs = this.#clock.monotonicMs();
     if (engine === undefined || beganMs < this.#dueMs) return;
     this.#dueMs = Infinity;
-    this.count = await countKeys({ ...listedOf(engine), nowMs: undefined }, {}).then(({ count }) => count, () => null);
+    this.count = await countKeys({ ...listedOf(engine), nowMs: undefined }, {}).then(
+      ({ count }) => count,
+      () => null,
+    );
     this.#dueMs = beganMs + PAUSE_FACTOR * (this.#clock.monotonicMs() - beganMs);
   }
 }

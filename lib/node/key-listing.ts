@@ -21,10 +21,21 @@ export function listedOf({ store, history, table }: Engine): Listed {
 
 export async function listKeys({ store, history, nowMs }: Listed, request: KeyListRequest): Promise<KeyList> {
   const { limit, detail, isReverse = false, prefix = '', delimiter } = request;
-  const { lsn, entries, isLast } = await store.keyPage({ bounds: boundsOf(request), nowMs, limit, detail, isReverse, prefix, delimiter, bytesMax: LIMITS.readBytesMax });
+  const { lsn, entries, isLast } = await store.keyPage({
+    bounds: boundsOf(request),
+    nowMs,
+    limit,
+    detail,
+    isReverse,
+    prefix,
+    delimiter,
+    bytesMax: LIMITS.readBytesMax,
+  });
   return {
     position: history.positionOf(lsn),
-    entries: entries.map(({ lsn: keyLsn, ...entry }) => (keyLsn === undefined ? entry : { ...entry, position: history.positionOf(keyLsn) })),
+    entries: entries.map(({ lsn: keyLsn, ...entry }) =>
+      keyLsn === undefined ? entry : { ...entry, position: history.positionOf(keyLsn) },
+    ),
     isLast,
   };
 }

@@ -1,6 +1,7 @@
 /**
- * Deletes all keys in a range, beside traffic: a page of keys is read in the store's thread while those of the page before are on their
- * way to the disk, some hundred behind the others. The cursor only goes forward, so it ends whatever is written meanwhile.
+ * Deletes all keys in a range, beside traffic: a page of keys is read in the store's thread while those of
+ * the page before are on their way to the disk, some hundred behind the others. The cursor only goes forward,
+ * so it ends whatever is written meanwhile.
  *
  * Log and store take turns. Together they would fill two cores, and reads would have to wait for one.
  */
@@ -43,7 +44,9 @@ export async function* deleteKeys(parts: RemovalParts, range: KeyRange): AsyncGe
   const underWay: Promise<KeyRemoval>[] = [];
   const endFirst = async (): Promise<KeyRemoval> => (progress = sumOf(progress, await underWay.shift()!));
   for await (const { keys, foundAtLsn } of batchesOf(parts, range)) {
-    const deletion = whileOverloaded(clock, () => deleteFound(keys, (key) => !table.hasChanged(key, foundAtLsn)));
+    const deletion = whileOverloaded(clock, () =>
+      deleteFound(keys, (key) => !table.hasChanged(key, foundAtLsn)),
+    );
     // Where one before it fails, nobody asks for it any more.
     deletion.catch(() => {});
     underWay.push(deletion);
@@ -56,7 +59,17 @@ async function* batchesOf(parts: RemovalParts, range: KeyRange): AsyncGenerator<
   const { store, nowMs } = parts.listed;
   const pageAfter = (after?: string, throughLsn?: number): Promise<KeyPage> => {
     const bounds = boundsOf({ ...range, ...(after !== undefined && { after }) });
-    return store.keyPage({ bounds, nowMs, throughLsn, limit: PAGE_KEYS, isReverse: false, detail: 'key', bytesMax: 0, prefix: '', delimiter: undefined });
+    return store.keyPage({
+      bounds,
+      nowMs,
+      throughLsn,
+      limit: PAGE_KEYS,
+      isReverse: false,
+      detail: 'key',
+      bytesMax: 0,
+      prefix: '',
+      delimiter: undefined,
+    });
   };
   let page = await pageAfter();
   // What is written later stays.
@@ -67,7 +80,9 @@ async function* batchesOf(parts: RemovalParts, range: KeyRange): AsyncGenerator<
     const next = isLast || pageCount % PAGES_PER_TURN === 0 ? undefined : readNext();
     // Where a delete fails first, nobody asks for it any more.
     next?.catch(() => {});
-    for (let at = 0; at < entries.length; at += BATCH_KEYS) yield { keys: entries.slice(at, at + BATCH_KEYS).map(({ key }) => key), foundAtLsn: lsn };
+    for (let at = 0; at < entries.length; at += BATCH_KEYS) {
+      yield { keys: entries.slice(at, at + BATCH_KEYS).map(({ key }) => key), foundAtLsn: lsn };
+    }
     if (isLast) return;
     page = await (next ?? giveStoreItsTurn(parts).then(readNext));
   }

@@ -7,7 +7,10 @@ const CAPACITY_MIN = 4 * KIB;
 
 export interface LineSplitterOptions {
   readonly lineBytesMax: number;
-  /** Asked before the buffer grows to `bytes`, and told when it is gone (0). @throws where there is no memory for it. */
+  /**
+   * Asked before the buffer grows to `bytes`, and told when it is gone (0).
+   * @throws where there is no memory for it.
+   */
   readonly reserve: (bytes: number) => void;
 }
 
@@ -50,7 +53,10 @@ export class LineSplitter {
     const size = this.#restBytes + piece.length;
     this.#check(size);
     if (size > this.#rest.length) {
-      const capacity = Math.min(this.#options.lineBytesMax, Math.max(CAPACITY_MIN, size, 2 * this.#rest.length));
+      const capacity = Math.min(
+        this.#options.lineBytesMax,
+        Math.max(CAPACITY_MIN, size, 2 * this.#rest.length),
+      );
       this.#options.reserve(capacity);
       const grown = Buffer.allocUnsafeSlow(capacity);
       this.#rest.copy(grown, 0, 0, this.#restBytes);
@@ -70,7 +76,12 @@ export class LineSplitter {
 
   #check(size: number): void {
     const { lineBytesMax } = this.#options;
-    if (size > lineBytesMax) throw new ShiplogError('value-too-large', `the line has more than ${lineBytesMax} bytes, more than any key and value take`);
+    if (size > lineBytesMax) {
+      throw new ShiplogError(
+        'value-too-large',
+        `the line has more than ${lineBytesMax} bytes, more than any key and value take`,
+      );
+    }
   }
 }
 

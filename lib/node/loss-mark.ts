@@ -1,6 +1,6 @@
 /**
- * A file that a node leaves beside its data directory when that goes away under it. The next start finds an empty place there, and
- * must not found a cluster in it: the data may only be renamed or unmounted.
+ * A file that a node leaves beside its data directory when that goes away under it. The next start finds an
+ * empty place there, and must not found a cluster in it: the data may only be renamed or unmounted.
  */
 import { basename, dirname, join, relative } from 'node:path';
 import { ShiplogError } from '../base/errors.ts';
@@ -29,11 +29,18 @@ export class LossMark {
   async refuseEmptyPlace(): Promise<void> {
     const mark = await this.#find();
     if (mark === undefined) return;
-    throw new ShiplogError('data-directory-invalid', `there is no data in ${this.#path}, which was removed, renamed or unmounted while a node was running there: put it back, or mount its disk. If the data is gone for good, delete ${mark}, and the next start founds a new cluster`);
+    throw new ShiplogError(
+      'data-directory-invalid',
+      `there is no data in ${this.#path}, which was removed, ` +
+        'renamed or unmounted while a node was running there: put it back, or mount its disk. ' +
+        `If the data is gone for good, delete ${mark}, and the next start founds a new cluster`,
+    );
   }
 
   async clear(): Promise<void> {
-    for (let mark = await this.#find(); mark !== undefined; mark = await this.#find()) await this.#disk.remove(mark);
+    for (let mark = await this.#find(); mark !== undefined; mark = await this.#find()) {
+      await this.#disk.remove(mark);
+    }
   }
 
   async #find(): Promise<string | undefined> {

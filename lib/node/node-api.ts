@@ -24,13 +24,19 @@ export interface ReadResult {
   readonly expiresAtMs?: number | null;
 }
 
-/** Rows in memory, found by the bytes of their keys. What a place says is valid until the next `find`, and within this turn. */
+/**
+ * Rows in memory, found by the bytes of their keys. What a place says is valid until the next `find`, and
+ * within this turn.
+ */
 export interface CachedRows {
   /** Keys and values, UTF-8. */
   readonly bytes: Buffer;
   /** @returns the place of the row whose key is `source[start, end)`; undefined where it has to be read. */
   find(source: Uint8Array, start: number, end: number): number | undefined;
-  /** Brings the rows of `count` keys into the processor's cache, for `find`. Key `i` is `keys[ends[i], ends[i + 1])`. */
+  /**
+   * Brings the rows of `count` keys into the processor's cache, for `find`. Key `i` is
+   * `keys[ends[i], ends[i + 1])`.
+   */
   prefetch(keys: Uint8Array, ends: Uint32Array, count: number): void;
   /** There is no such key. */
   isAbsentAt(place: number): boolean;
@@ -72,16 +78,31 @@ export type { ReachedAck };
 export type { WantedOperation };
 
 /** `isReplayed`: the request has come before, and this is its first answer. */
-/** A refusal waits until the state that it rests on is acknowledged, and later writes may become visible meanwhile. */
+/**
+ * A refusal waits until the state that it rests on is acknowledged, and later writes may become visible
+ * meanwhile.
+ */
 interface Refused {
-  /** The position of the state that the refusal rests on. It is left out while that is still the visible position. */
+  /**
+   * The position of the state that the refusal rests on. It is left out while that is still the visible
+   * position.
+   */
   readonly decidedAt?: Position;
   readonly isReplayed?: true;
 }
 
 export type WriteResult =
-  /** `position` is the write's own; null where it was answered before it had one. `count`: what an increment has made of the value. */
-  | { readonly outcome: 'written'; readonly position: Position | null; readonly ack: ReachedAck; readonly count?: string; readonly isReplayed?: true }
+  /**
+   * `position` is the write's own; null where it was answered before it had one. `count`: what an increment
+   * has made of the value.
+   */
+  | {
+      readonly outcome: 'written';
+      readonly position: Position | null;
+      readonly ack: ReachedAck;
+      readonly count?: string;
+      readonly isReplayed?: true;
+    }
   /** A delete of a key that does not exist: nothing was written. */
   | ({ readonly outcome: 'absent' } & Refused)
   /** The condition did not hold; `current` is the key's position, or null where it does not exist. */
@@ -112,10 +133,23 @@ export type BatchWriteOutcome =
   | { readonly outcome: 'absent' };
 
 export type BatchResult =
-  /** `position` is that of the last operation, or what the answer rests on where nothing was written; null as above. */
-  | { readonly outcome: 'written'; readonly position: Position | null; readonly ack: ReachedAck; readonly results: readonly BatchWriteOutcome[]; readonly isReplayed?: true }
+  /**
+   * `position` is that of the last operation, or what the answer rests on where nothing was written; null as
+   * above.
+   */
+  | {
+      readonly outcome: 'written';
+      readonly position: Position | null;
+      readonly ack: ReachedAck;
+      readonly results: readonly BatchWriteOutcome[];
+      readonly isReplayed?: true;
+    }
   /** Nothing was written: the condition of the operation at `index` does not hold. */
-  | ({ readonly outcome: 'precondition-failed'; readonly index: number; readonly current: Position | null } & Refused);
+  | ({
+      readonly outcome: 'precondition-failed';
+      readonly index: number;
+      readonly current: Position | null;
+    } & Refused);
 
 /** All keys at one position. */
 export interface TableExport {
@@ -134,7 +168,9 @@ export interface ImportOptions {
   readonly durability: WriteDurability;
   /** The first so many lines are in the cluster already. */
   readonly skip: number;
-  /** Where chunks of the body come from, undefined at its end; `stop` makes the one that is waited for reject. */
+  /**
+   * Where chunks of the body come from, undefined at its end; `stop` makes the one that is waited for reject.
+   */
   readonly body: { next(): Promise<Buffer | undefined>; stop(reason: Error): void };
   readonly budget: BodyBudget;
   /** Called after each batch that is durable. */
@@ -146,7 +182,10 @@ export interface RunningImport {
   readonly durableLines: number;
   /** Of the last operation that is stored, also where too few replicas have confirmed it. */
   readonly position: Position;
-  /** Resolves when nothing is on its way any more: undefined where the whole body is durable, else why not, with what is. Never rejects. */
+  /**
+   * Resolves when nothing is on its way any more: undefined where the whole body is durable, else why not,
+   * with what is. Never rejects.
+   */
   readonly ended: Promise<ShiplogError | undefined>;
   /** Ends it: what is on its way is finished, what was gathered is dropped. */
   stop(reason: Error): void;
@@ -163,7 +202,10 @@ export interface ImportAccount {
 export interface NodeImports {
   /** One of the same name has to have ended. */
   begin(options: ImportOptions): RunningImport;
-  /** Ends the import that has this name, and resolves when nothing of it is on its way any more. @throws ShiplogError `stopping` where yet another one has come meanwhile. */
+  /**
+   * Ends the import that has this name, and resolves when nothing of it is on its way any more.
+   * @throws ShiplogError `stopping` where yet another one has come meanwhile.
+   */
   supersede(id: string): Promise<void>;
   account(id: string): ImportAccount | undefined;
 }
@@ -211,7 +253,10 @@ export type WriteRoute =
   | { readonly kind: 'forward'; readonly primaryUrl: string }
   | { readonly kind: 'redirect'; readonly primaryUrl: string };
 
-/** Why reads may show less than was answered: a replica is behind, or a primary hears of no replica, and another one may have taken its place. */
+/**
+ * Why reads may show less than was answered: a replica is behind, or a primary hears of no replica, and
+ * another one may have taken its place.
+ */
 export type StepDoubt = 'behind' | 'alone';
 
 /** See replication/step-lease. */
@@ -224,8 +269,10 @@ export interface StepReadsApi {
   untilSure(waitMs: number, signal?: AbortSignal): Promise<void>;
   notSure(): ShiplogError;
   /**
-   * For what a read has found: resolves when every node in step shows it, too. Undefined where there is nothing to wait for.
-   * @param lsn of the row; undefined where there is none. @param key whose row that is
+   * For what a read has found: resolves when every node in step shows it, too. Undefined where there is
+   * nothing to wait for.
+   * @param lsn of the row; undefined where there is none.
+   * @param key whose row that is
    */
   untilEverywhere(lsn: number | undefined, key: string | ByteRange): Promise<void> | undefined;
 }
@@ -251,19 +298,25 @@ export interface NodeApi {
    * Several reads of one state, in the order of the keys. `onValue` may throw: nothing more is read then.
    * @throws ShiplogError as `read`.
    */
-  readAll(keys: readonly string[], onValue?: (value: string, index: number) => void): readonly (ReadResult | undefined)[];
+  readAll(
+    keys: readonly string[],
+    onValue?: (value: string, index: number) => void,
+  ): readonly (ReadResult | undefined)[];
 
   /**
    * Keys as reads show them when it is called, or later. Fewer than `limit` where their values are large.
    * @throws ShiplogError `not-ready`, `disk-full`, `position-not-reached` where the database is far behind.
    */
   listKeys(request: KeyListRequest): Promise<KeyList>;
-  /** Takes as long as there are keys in the range. @throws ShiplogError as `listKeys`. */
+  /**
+   * Takes as long as there are keys in the range.
+   * @throws ShiplogError as `listKeys`.
+   */
   countKeys(range: KeyRange): Promise<KeyCount>;
 
   /**
-   * Deletes the keys in a range that are there when it is called; what is written meanwhile stays. Tells how far it is after each of
-   * many batches, in the order of the keys. Whoever leaves early ends it there, or
+   * Deletes the keys in a range that are there when it is called; what is written meanwhile stays. Tells how
+   * far it is after each of many batches, in the order of the keys. Whoever leaves early ends it there, or
    * some batches later.
    * @throws ShiplogError as `writeBatch` and `listKeys`: the keys up to there are deleted.
    */
@@ -271,14 +324,15 @@ export interface NodeApi {
 
   /**
    * Changes of keys in the order of the log, each once, until the signal aborts.
-   * @throws ShiplogError `position-compacted` with `oldest`, `position-lost` with `fork`, or as `waitFor` and `listKeys`.
+   * @throws ShiplogError `position-compacted` with `oldest`, `position-lost` with `fork`, or as `waitFor` and
+   * `listKeys`.
    */
   watch(request: WatchRequest, signal: AbortSignal): Promise<Watch>;
 
   /**
    * Resolves once reads here show `position`, in whatever history it is by then.
-   * @throws ShiplogError `position-lost` where no surviving history has it, `position-not-reached` after `waitMs`,
-   * `not-ready` while there is no consistent state. Rejects with the signal's reason when aborted.
+   * @throws ShiplogError `position-lost` where no surviving history has it, `position-not-reached` after
+   * `waitMs`, `not-ready` while there is no consistent state. Rejects with the signal's reason when aborted.
    */
   waitFor(position: Position, waitMs: number, signal?: AbortSignal): Promise<void>;
 
@@ -291,50 +345,81 @@ export interface NodeApi {
   /**
    * Commits one operation on the primary; resolves once it is as durable as asked for. That nothing was
    * written is answered no earlier: the state that it rests on has to be as durable.
-   * @throws ShiplogError `not-primary`, `overloaded`, `disk-full`, `stopping`, `too-few-members`, `too-few-replicas`:
-   * not written. `not-a-number`, `out-of-range`, `limit-reached`: the same, of an increment. `ack-timeout`: written, but too few replicas
-   * have confirmed it. `outcome-unknown`.
-   * @param request where it may come again: it is carried out once, and its answer given again. `idempotency-key-reused`: it is another one.
+   * @throws ShiplogError `not-primary`, `overloaded`, `disk-full`, `stopping`, `too-few-members`,
+   * `too-few-replicas`: not written. `not-a-number`, `out-of-range`, `limit-reached`: the same, of an
+   * increment. `ack-timeout`: written, but too few replicas have confirmed it. `outcome-unknown`.
+   * @param request where it may come again: it is carried out once, and its answer given again.
+   * `idempotency-key-reused`: it is another one.
    */
-  write(operation: WantedOperation, condition: WriteCondition, durability?: WriteDurability, request?: RepeatableRequest): Promise<WriteResult>;
+  write(
+    operation: WantedOperation,
+    condition: WriteCondition,
+    durability?: WriteDurability,
+    request?: RepeatableRequest,
+  ): Promise<WriteResult>;
 
   /** What `write` does, told instead of promised. */
-  tell(operation: WantedOperation, condition: WriteCondition, listener: TellListener, durability?: WriteDurability, request?: RepeatableRequest): void;
+  tell(
+    operation: WantedOperation,
+    condition: WriteCondition,
+    listener: TellListener,
+    durability?: WriteDurability,
+    request?: RepeatableRequest,
+  ): void;
 
   /**
    * What `write` does for a put without a condition. Nearly all writes come this way, so it is told
    * instead of promised, and takes the bytes as they are: key and value as UTF-8, valid until this returns.
    * @param ttlMs after which the key expires; undefined = never.
    */
-  put(key: ByteRange, value: ByteRange, listener: WriteListener, durability?: WriteDurability, ttlMs?: number): void;
+  put(
+    key: ByteRange,
+    value: ByteRange,
+    listener: WriteListener,
+    durability?: WriteDurability,
+    ttlMs?: number,
+  ): void;
 
   /**
-   * Commits all of `writes`, in their order, or none: one frame in the log, one step in every table and every read.
-   * A delete of what does not exist is no failure. With `awaitsSync` it is answered at `local` or more, whatever is the default.
+   * Commits all of `writes`, in their order, or none: one frame in the log, one step in every table and every
+   * read. A delete of what does not exist is no failure. With `awaitsSync` it is answered at `local` or more,
+   * whatever is the default.
    * @throws ShiplogError as `write`; `batch-too-large`.
    */
-  writeBatch(writes: readonly BatchWrite[] | EncodedPuts, durability?: WriteDurability, options?: { readonly awaitsSync?: boolean; readonly request?: RepeatableRequest | undefined }): Promise<BatchResult>;
+  writeBatch(
+    writes: readonly BatchWrite[] | EncodedPuts,
+    durability?: WriteDurability,
+    options?: { readonly awaitsSync?: boolean; readonly request?: RepeatableRequest | undefined },
+  ): Promise<BatchResult>;
 
   /**
-   * Sends a client's write on to the primary; the listener hears of it once this node shows it too. Where the primary changes meanwhile,
-   * it waits for the next one. The write is sent at most once unless it is certain that nobody has carried it out. Its body must not
-   * change until then.
+   * Sends a client's write on to the primary; the listener hears of it once this node shows it too. Where the
+   * primary changes meanwhile, it waits for the next one. The write is sent at most once unless it is certain
+   * that nobody has carried it out. Its body must not change until then.
    * @param durability what the request asks for: confirmations take time beyond the usual.
    */
-  forward(primaryUrl: string, write: PassedWrite, listener: ForwardListener, durability?: WriteDurability): void;
+  forward(
+    primaryUrl: string,
+    write: PassedWrite,
+    listener: ForwardListener,
+    durability?: WriteDurability,
+  ): void;
 
   /** Lines of JSON, as many as there are. */
   readonly imports: NodeImports;
 
   /**
    * The table at the position that is visible now, or a later one; writes go on meanwhile.
-   * @throws ShiplogError `not-ready`, `overloaded`, `disk-full`, `position-not-reached` where the database is far behind.
+   * @throws ShiplogError `not-ready`, `overloaded`, `disk-full`, `position-not-reached` where the database is
+   * far behind.
    */
   exportTable(): Promise<TableExport>;
 
   /** `GET /wal`: the endless stream. */
   serveLog(request: TransportRequest): Promise<TransportResponse>;
-  /** `GET` and `HEAD /snapshot`: with everything that is visible now, or up to `min`, which has to be visible. */
+  /**
+   * `GET` and `HEAD /snapshot`: with everything that is visible now, or up to `min`, which has to be visible.
+   */
   serveSnapshot(request: TransportRequest, min?: Position): Promise<TransportResponse>;
   /** `POST /peer/writes`: what a replica passes on with `forward`, for as long as the connection lives. */
   serveWrites(request: TransportRequest, carryOut: CarryOutWrite): TransportResponse;
@@ -346,7 +431,10 @@ export interface NodeApi {
    * does not stop what is under way.
    */
   promote(options: PromoteOptions): AsyncIterable<PromoteEvent>;
-  /** Takes a node, by id or name, from the members. Only the primary can. @throws ShiplogError `not-primary`, `not-found`. */
+  /**
+   * Takes a node, by id or name, from the members. Only the primary can.
+   * @throws ShiplogError `not-primary`, `not-found`.
+   */
   forget(nodeIdOrName: string): Promise<void>;
   /**
    * What an operator tells a node that stopped because it holds operations that the primary lacks:
@@ -371,8 +459,8 @@ export interface PassedWrite {
   /** Path and query, percent-encoded. */
   readonly target: string;
   /**
-   * Those that say something about the write, the client's token among them; names in lower case. Mostly the same object for all
-   * writes of a client: then they cost next to nothing.
+   * Those that say something about the write, the client's token among them; names in lower case. Mostly the
+   * same object for all writes of a client: then they cost next to nothing.
    */
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: Uint8Array | undefined;
@@ -385,15 +473,20 @@ export interface ForwardedResponse {
   readonly body: Uint8Array;
 }
 
-/** Who is told what became of a write that this node has passed on. What they do then must not throw, and must not take long. */
+/**
+ * Who is told what became of a write that this node has passed on. What they do then must not throw, and must
+ * not take long.
+ */
 export interface ForwardListener {
   /** It was a put, and is on the primary's disk as `position`. */
   onPut(position: Position): void;
-  /** What else the primary has answered. `local`: by now this node is the primary, and has not carried it out. */
+  /**
+   * What else the primary has answered. `local`: by now this node is the primary, and has not carried it out.
+   */
   onAnswer(answer: ForwardedResponse | 'local'): void;
   /**
-   * With a ShiplogError: `no-primary` (not carried out), `outcome-unknown` (may have been carried out), `not-shown-yet`, or
-   * `position-lost`: it was carried out, and a failover has left it behind.
+   * With a ShiplogError: `no-primary` (not carried out), `outcome-unknown` (may have been carried out),
+   * `not-shown-yet`, or `position-lost`: it was carried out, and a failover has left it behind.
    */
   onFailed(error: unknown): void;
 }
@@ -412,7 +505,10 @@ export interface ReceivedWrite {
 export interface PassedWriteSender {
   /** False once it has given the write up: then that must not be carried out any more. */
   readonly isAwaited: boolean;
-  /** A put is on this node's disk as `position`, and that is all there is to say. @param response the same, for a replica that knows no shorter way. */
+  /**
+   * A put is on this node's disk as `position`, and that is all there is to say.
+   * @param response the same, for a replica that knows no shorter way.
+   */
   onPut(position: Position, response: () => ForwardedResponse): void;
   onAnswer(response: ForwardedResponse): void;
 }
@@ -495,7 +591,10 @@ export interface PromiseStatus {
 }
 
 export interface FenceStatus {
-  /** `superseded`: another epoch was opened. `conflict`: one with an equal number. `lost-data`: a peer has more of this node's own epoch. `diverged`: an operator has to decide. */
+  /**
+   * `superseded`: another epoch was opened. `conflict`: one with an equal number. `lost-data`: a peer has
+   * more of this node's own epoch. `diverged`: an operator has to decide.
+   */
   readonly kind: 'superseded' | 'conflict' | 'lost-data' | 'diverged';
   readonly reason: string;
   /** The upstream belongs to another cluster: nothing is to be set aside. */

@@ -1,6 +1,7 @@
 /**
- * What the parts of a node share: what it is doing, whom it follows, and the generation that is open. Whoever wants its role
- * changed tells an event; role/role-machine says what comes of it, and that is done here alone.
+ * What the parts of a node share: what it is doing, whom it follows, and the generation that is open. Whoever
+ * wants its role changed tells an event; role/role-machine says what comes of it, and that is done here
+ * alone.
  */
 import { Broadcast } from '../base/broadcast.ts';
 import { type ErrorCode, ShiplogError, assert, messageOf, unreachable } from '../base/errors.ts';
@@ -13,7 +14,15 @@ import { randomId } from '../env/random.ts';
 import type { PromiseBook } from '../failover/promise-book.ts';
 import type { MemberList } from '../replication/member-list.ts';
 import type { HeartbeatFrame } from '../replication/stream-protocol.ts';
-import { type RoleEffect, type RoleEvent, type RoleState, commitsWrites, isEnding, servesReads, transition } from '../role/role-machine.ts';
+import {
+  type RoleEffect,
+  type RoleEvent,
+  type RoleState,
+  commitsWrites,
+  isEnding,
+  servesReads,
+  transition,
+} from '../role/role-machine.ts';
 import { ClusterTime } from '../table/cluster-time.ts';
 import type { DataDirectory, Fence } from './data-directory.ts';
 import type { Engine } from './engine.ts';
@@ -58,7 +67,10 @@ export class NodeCore {
   readonly failed: Promise<Error>;
   /** What may change while the node runs, as it is now. */
   live: LiveNodeOptions;
-  /** Where this node was when it ran before, if that is elsewhere: the node that its data directory was copied from may live there. */
+  /**
+   * Where this node was when it ran before, if that is elsewhere: the node that its data directory was copied
+   * from may live there.
+   */
   readonly formerUrl: string | undefined;
   /** See `FailoverHost.isRejoinAllowed`. */
   isRejoinAllowed = false;
@@ -70,21 +82,40 @@ export class NodeCore {
   #onFailed: (error: Error) => void = () => {};
 
   constructor(options: NodeCoreOptions) {
-    const { node, directory, members, book, listener, onBootstrap, snapshotTrouble, freeBytes, askMembers } = options;
+    const { node, directory, members, book, listener, onBootstrap, snapshotTrouble, freeBytes, askMembers } =
+      options;
     this.#hooks = { onBootstrap, snapshotTrouble, freeBytes, askMembers };
     this.options = node;
     this.directory = directory;
     this.members = members;
     this.book = book;
     this.live = node.live;
-    this.formerUrl = members.all.find(({ nodeId, url }) => nodeId === this.nodeId && url !== node.advertiseUrl)?.url;
+    this.formerUrl = members.all.find(
+      ({ nodeId, url }) => nodeId === this.nodeId && url !== node.advertiseUrl,
+    )?.url;
     this.failed = new Promise((resolve) => {
       this.#onFailed = resolve;
     });
     for (const each of [directory, members, book]) each.onDiskFailed = (error) => this.fail(error);
-    this.time = new ClusterTime({ clock: node.environment.clock, leads: () => commitsWrites(this.#state), clockAheadMs: directory.identity.clockAheadMs });
-    this.acknowledgements = new Acknowledgements({ clock: node.environment.clock, others: () => this.#confirmedMembers(), everywhereLsn: () => this.#generation?.sender?.everywhereLsn ?? Number.POSITIVE_INFINITY });
-    this.upstream = new UpstreamLink({ node, nodeId: () => this.nodeId, members, followsPrimary: () => this.directory.identity.followsPrimary, listener, onEverywhere: () => this.everywhere.fire(), onSinkFailed: (error) => this.fail(error) });
+    this.time = new ClusterTime({
+      clock: node.environment.clock,
+      leads: () => commitsWrites(this.#state),
+      clockAheadMs: directory.identity.clockAheadMs,
+    });
+    this.acknowledgements = new Acknowledgements({
+      clock: node.environment.clock,
+      others: () => this.#confirmedMembers(),
+      everywhereLsn: () => this.#generation?.sender?.everywhereLsn ?? Number.POSITIVE_INFINITY,
+    });
+    this.upstream = new UpstreamLink({
+      node,
+      nodeId: () => this.nodeId,
+      members,
+      followsPrimary: () => this.directory.identity.followsPrimary,
+      listener,
+      onEverywhere: () => this.everywhere.fire(),
+      onSinkFailed: (error) => this.fail(error),
+    });
   }
 
   get nodeId(): string {
@@ -102,7 +133,9 @@ export class NodeCore {
   #confirmedMembers(): readonly ConfirmedMember[] {
     const sender = this.#generation?.sender;
     if (sender !== undefined) return sender.confirmedMembers;
-    return this.members.all.filter((member) => member.nodeId !== this.nodeId).map(({ nodeId }) => ({ nodeId, durableLsn: null }));
+    return this.members.all
+      .filter((member) => member.nodeId !== this.nodeId)
+      .map(({ nodeId }) => ({ nodeId, durableLsn: null }));
   }
 
   // ——— role ———
@@ -110,7 +143,13 @@ export class NodeCore {
   /** Something has happened that may change the role. */
   apply(event: RoleEvent): void {
     const { state, effects } = transition(this.#state, event);
-    if (state !== this.#state) this.options.logger.info('the node changes its state', { from: this.#state, to: state, because: event });
+    if (state !== this.#state) {
+      this.options.logger.info('the node changes its state', {
+        from: this.#state,
+        to: state,
+        because: event,
+      });
+    }
     this.#state = state;
     this.changes.fire();
     for (const effect of effects) this.#carryOut(effect);
@@ -122,7 +161,8 @@ export class NodeCore {
         if (this.#generation !== undefined) this.upstream.start(this.#upstreamUrl!, this.#generation.engine);
         return;
       case 'stop-receiver':
-        // Mostly it has ended by itself, or whoever changed the role has waited for that: fencing waits for nothing.
+        // Mostly it has ended by itself, or whoever changed the role has waited for that: fencing waits for
+        // nothing.
         void this.upstream.stop();
         return;
       case 'drop-followers':
@@ -135,7 +175,10 @@ export class NodeCore {
     }
   }
 
-  /** The process whose data directory this one's is a copy of may confirm and promise under the id that both have: this one takes another. */
+  /**
+   * The process whose data directory this one's is a copy of may confirm and promise under the id that both
+   * have: this one takes another.
+   */
   async becomeAnother(because: string): Promise<void> {
     const { options, directory, book } = this;
     await this.upstream.stop();
@@ -144,7 +187,11 @@ export class NodeCore {
       await directory.beginAs(randomId(options.environment.random));
       await book.beginAs(this.nodeId);
     });
-    options.logger.warn('this node goes on as a replica with an id of its own', { because, nodeId: this.nodeId, formerNodeId });
+    options.logger.warn('this node goes on as a replica with an id of its own', {
+      because,
+      nodeId: this.nodeId,
+      formerNodeId,
+    });
     // They know it under the former id.
     this.#generation?.dropFollowers('this node has another id');
     this.#generation?.admitFollowers();
@@ -153,11 +200,22 @@ export class NodeCore {
   /** Stops following, and waits for an operator. */
   async diverge(cause: string, code?: ErrorCode): Promise<void> {
     // The upstream's own words are about itself.
-    const reason = code === 'other-cluster' ? `${this.#upstreamUrl} belongs to another cluster than this node's data: where follow names the wrong node, correct it and restart` : cause;
+    const reason =
+      code === 'other-cluster'
+        ? `${this.#upstreamUrl} belongs to another cluster than this node's data: ` +
+          'where follow names the wrong node, correct it and restart'
+        : cause;
     await this.upstream.stop();
     if (isEnding(this.#state) || this.#state === 'diverged') return;
-    this.options.logger.error('this node does not follow any more, and keeps everything as it is', { reason });
-    const fence: Fence = { kind: 'diverged', reason, isDamage: code === 'chain-mismatch', isForeign: code === 'other-cluster' };
+    this.options.logger.error('this node does not follow any more, and keeps everything as it is', {
+      reason,
+    });
+    const fence: Fence = {
+      kind: 'diverged',
+      reason,
+      isDamage: code === 'chain-mismatch',
+      isForeign: code === 'other-cluster',
+    };
     this.apply('history-diverged');
     await this.noteFence(fence);
   }
@@ -188,7 +246,12 @@ export class NodeCore {
 
   /** From here on this node is a replica of `upstreamUrl`, also after a restart. */
   async setUpstream(upstreamUrl: string, followsPrimary: boolean): Promise<void> {
-    const upstream = { role: 'replica', upstreamUrl, configuredFollow: this.options.follow ?? null, followsPrimary } as const;
+    const upstream = {
+      role: 'replica',
+      upstreamUrl,
+      configuredFollow: this.options.follow ?? null,
+      followsPrimary,
+    } as const;
     // Durable first: what could not be written down is not followed, but tried again.
     await this.directory.setIdentity(upstream).catch((error: unknown) => {
       if (!(error instanceof DiskFullError) || !this.directory.hasSaved(upstream)) throw error;
@@ -208,7 +271,9 @@ export class NodeCore {
 
   followPrimaryFromHereOn(): void {
     if (this.directory.identity.followsPrimary) return;
-    void this.ifThereIsRoom('note what the upstream is', () => this.directory.setIdentity({ followsPrimary: true })).catch((error: unknown) => this.fail(error));
+    void this.ifThereIsRoom('note what the upstream is', () =>
+      this.directory.setIdentity({ followsPrimary: true }),
+    ).catch((error: unknown) => this.fail(error));
   }
 
   // ——— the generation ———
@@ -230,7 +295,9 @@ export class NodeCore {
 
   /** Up to here all nodes in step show the log; -1 while nobody knows, Infinity where there are no others. */
   get everywhereLsn(): number {
-    return this.#state === 'primary' ? (this.#generation?.sender?.everywhereLsn ?? Number.POSITIVE_INFINITY) : this.upstream.everywhereLsn;
+    return this.#state === 'primary'
+      ? (this.#generation?.sender?.everywhereLsn ?? Number.POSITIVE_INFINITY)
+      : this.upstream.everywhereLsn;
   }
 
   async openGeneration(): Promise<void> {
@@ -265,13 +332,19 @@ export class NodeCore {
   #noteClock(): void {
     const { clockAheadMs } = this.time;
     if (Math.abs(clockAheadMs - (this.directory.identity.clockAheadMs ?? 0)) < CLOCK_NOTED_MS) return;
-    void this.ifThereIsRoom('note how far the clock of this machine is off', () => this.directory.setIdentity({ clockAheadMs })).catch((error: unknown) => this.fail(error));
+    void this.ifThereIsRoom('note how far the clock of this machine is off', () =>
+      this.directory.setIdentity({ clockAheadMs }),
+    ).catch((error: unknown) => this.fail(error));
   }
 
   /** By it the next start notices that the file was replaced. */
   async #noteTableFile(): Promise<void> {
     const tableFile = this.options.stores.fileMarkOf(this.directory.current!.generation.databasePath);
-    if (tableFile !== this.directory.identity.tableFile) await this.ifThereIsRoom('note which file the table is in', () => this.directory.setIdentity({ tableFile }));
+    if (tableFile !== this.directory.identity.tableFile) {
+      await this.ifThereIsRoom('note which file the table is in', () =>
+        this.directory.setIdentity({ tableFile }),
+      );
+    }
   }
 
   /** A primary that stops finishes what it has taken. */
@@ -285,7 +358,10 @@ export class NodeCore {
     if (generation === undefined) return;
     await generation.finish(reason);
     // They are told positions, which takes the open log.
-    this.releaseWaiters('ack-timeout', 'stored by this node, which ends before enough replicas have confirmed it');
+    this.releaseWaiters(
+      'ack-timeout',
+      'stored by this node, which ends before enough replicas have confirmed it',
+    );
     this.#generation = undefined;
     await generation.engine.close();
   }
@@ -293,7 +369,9 @@ export class NodeCore {
   /** After a clean stop: a copy that is made from here on needs no check. */
   async noteClosed(): Promise<void> {
     const { directory, options } = this;
-    if (this.#state !== 'stopping' || this.#generation !== undefined || directory.current === undefined) return;
+    if (this.#state !== 'stopping' || this.#generation !== undefined || directory.current === undefined) {
+      return;
+    }
     const closedTable = options.stores.markOf(directory.current.generation.databasePath);
     await this.ifThereIsRoom('note that the table is closed', () => directory.setIdentity({ closedTable }));
   }
@@ -312,7 +390,10 @@ export class NodeCore {
     if (number !== undefined) await this.book.fulfil(number);
   }
 
-  /** For what holds until the next start also where it could not be written down. @returns false where the disk is full. */
+  /**
+   * For what holds until the next start also where it could not be written down.
+   * @returns false where the disk is full.
+   */
   async ifThereIsRoom(what: string, work: () => Promise<void>): Promise<boolean> {
     try {
       await work();
@@ -325,7 +406,11 @@ export class NodeCore {
   }
 
   /** For what can't be taken back: it is tried again while the disk is full. `onWaiting` is told once. */
-  async whenThereIsRoom(what: string, work: () => Promise<void>, onWaiting: (reason: string) => void = () => {}): Promise<void> {
+  async whenThereIsRoom(
+    what: string,
+    work: () => Promise<void>,
+    onWaiting: (reason: string) => void = () => {},
+  ): Promise<void> {
     const { environment, logger } = this.options;
     let isWaiting = false;
     for (;;) {
@@ -335,7 +420,10 @@ export class NodeCore {
         if (!(error instanceof DiskFullError) || isEnding(this.#state)) throw error;
         if (!isWaiting) {
           logger.warn(`no disk space to ${what}; trying again`, { reason: error.message });
-          onWaiting(`no disk space to ${what} on ${this.options.name} (${this.options.advertiseUrl}): make room there; trying again`);
+          onWaiting(
+            `no disk space to ${what} on ${this.options.name} (${this.options.advertiseUrl}): ` +
+              'make room there; trying again',
+          );
         }
         isWaiting = true;
         await sleep(environment.clock, LIMITS.diskFullRetryMs);

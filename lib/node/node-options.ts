@@ -26,7 +26,12 @@ export interface NodeOptions {
   readonly checkpointIntervalMs: number;
   /** Between two passes through log and table; 0 = none is made, and the table has no rolling digest. */
   readonly scrubIntervalMs: number;
-  readonly retention: { readonly bytesMin: number; readonly msMin: number; readonly bytesMax: number; readonly msMax: number };
+  readonly retention: {
+    readonly bytesMin: number;
+    readonly msMin: number;
+    readonly bytesMax: number;
+    readonly msMax: number;
+  };
   /** Memory that request bodies take at the moment, for the metrics; whoever takes requests knows it. */
   readonly requestBodyBytes?: () => number;
   /** The access tokens that other nodes may ask for, as they are now; absent where they ask for none. */

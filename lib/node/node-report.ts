@@ -12,7 +12,15 @@ import { commitsWrites, isEnding, servesReads } from '../role/role-machine.ts';
 import type { SnapshotService } from '../snapshot/snapshot-service.ts';
 import type { DataReplacement } from './data-replacement.ts';
 import { KeyCensus } from './key-census.ts';
-import type { DiskStatus, FollowerStatus, NodeRole, NodeStatus, TableStatus, UpstreamStatus, Verdict } from './node-api.ts';
+import type {
+  DiskStatus,
+  FollowerStatus,
+  NodeRole,
+  NodeStatus,
+  TableStatus,
+  UpstreamStatus,
+  Verdict,
+} from './node-api.ts';
 import type { NodeCore } from './node-core.ts';
 import type { StepReads } from './step-reads.ts';
 
@@ -29,7 +37,13 @@ export class NodeReport {
   /** As the disk said when it was asked last. */
   #freeBytes: number | null = null;
 
-  constructor(core: NodeCore, step: StepReads, replacement: DataReplacement, failover: Failover, snapshots: SnapshotService) {
+  constructor(
+    core: NodeCore,
+    step: StepReads,
+    replacement: DataReplacement,
+    failover: Failover,
+    snapshots: SnapshotService,
+  ) {
     this.#core = core;
     this.#step = step;
     this.#replacement = replacement;
@@ -50,7 +64,9 @@ export class NodeReport {
   health(): Verdict {
     const { state, failure, engine } = this.#core;
     if (failure !== undefined) return { ok: false, reason: failure.message };
-    if (engine === undefined || !servesReads(state)) return { ok: false, reason: this.#core.notReady().message };
+    if (engine === undefined || !servesReads(state)) {
+      return { ok: false, reason: this.#core.notReady().message };
+    }
     if (state === 'stopping') return { ok: false, reason: 'this node is stopping' };
     return { ok: true, reason: state };
   }
@@ -60,7 +76,9 @@ export class NodeReport {
     if (!health.ok || this.role === 'primary') return health;
     const { lagMs } = this.#core.upstream;
     if (lagMs === null) return { ok: false, reason: 'this replica has not heard of the primary yet' };
-    if (lagMs > lagMsMax) return { ok: false, reason: `this replica is ${lagMs} ms behind, allowed are ${lagMsMax} ms` };
+    if (lagMs > lagMsMax) {
+      return { ok: false, reason: `this replica is ${lagMs} ms behind, allowed are ${lagMsMax} ms` };
+    }
     return { ok: true, reason: `${lagMs} ms behind` };
   }
 
@@ -71,7 +89,11 @@ export class NodeReport {
     const { state, options } = this.#core;
     await this.#lookAtDisk();
     if (this.#replacement.salvage.length > 0 && !isEnding(state)) {
-      await this.#replacement.listSalvage().catch((error: unknown) => options.logger.warn('the salvage files could not be listed', { reason: messageOf(error) }));
+      await this.#replacement
+        .listSalvage()
+        .catch((error: unknown) =>
+          options.logger.warn('the salvage files could not be listed', { reason: messageOf(error) }),
+        );
     }
     return this.status();
   }
@@ -99,7 +121,9 @@ export class NodeReport {
         checkpointed: this.#position(engine?.wal.checkpointedLsn),
       },
       inStep: this.#core.isInStep,
-      doubt: this.#step.doubt ?? (this.role === 'primary' && this.#core.generation?.sender?.isUnheard === true ? 'alone' : null),
+      doubt:
+        this.#step.doubt ??
+        (this.role === 'primary' && this.#core.generation?.sender?.isUnheard === true ? 'alone' : null),
       uptimeMs: Math.round(options.environment.clock.monotonicMs() - this.#startedMs),
       upstream: this.#upstreamStatus(),
       members: members.all,
@@ -109,27 +133,43 @@ export class NodeReport {
       table: { ...this.#tableStatus(finding), reason: finding?.reason ?? null },
       salvage: this.#replacement.salvage,
       tasks: [...this.#snapshots.tasks, ...this.#replacement.tasks],
-      log: { segments: engine?.wal.segments.length ?? 0, bytes: engine?.wal.sizeBytes ?? 0, firstLsn: (engine?.wal.start.lsn ?? 0) + 1 },
+      log: {
+        segments: engine?.wal.segments.length ?? 0,
+        bytes: engine?.wal.sizeBytes ?? 0,
+        firstLsn: (engine?.wal.start.lsn ?? 0) + 1,
+      },
       disk: this.#diskStatus(),
       counts: { reads: options.metrics.readsServed.total, writes: options.metrics.operationsCommitted.total },
     };
   }
 
-  /** To be called before `status` or the gauges, which are told at once. A disk that hangs keeps nobody waiting: then it counts as before. */
+  /**
+   * To be called before `status` or the gauges, which are told at once. A disk that hangs keeps nobody
+   * waiting: then it counts as before.
+   */
   async #lookAtDisk(): Promise<void> {
     const { options, directory } = this.#core;
     const { disk, clock } = options.environment;
-    const asking = disk.freeBytes(directory.path).then((bytes) => {
-      this.#freeBytes = bytes;
-    }, () => {
-      this.#freeBytes = null;
-    });
+    const asking = disk.freeBytes(directory.path).then(
+      (bytes) => {
+        this.#freeBytes = bytes;
+      },
+      () => {
+        this.#freeBytes = null;
+      },
+    );
     await Promise.race([asking, sleep(clock, DISK_WAIT_MS)]);
   }
 
   #diskStatus(): DiskStatus {
     const { engine } = this.#core;
-    return { usedBytes: engine === undefined ? 0 : engine.store.sizeBytes() + engine.store.unusedBytes() + engine.wal.sizeBytes, freeBytes: this.#freeBytes };
+    return {
+      usedBytes:
+        engine === undefined
+          ? 0
+          : engine.store.sizeBytes() + engine.store.unusedBytes() + engine.wal.sizeBytes,
+      freeBytes: this.#freeBytes,
+    };
   }
 
   #followers(): readonly FollowerStatus[] {
@@ -160,10 +200,22 @@ export class NodeReport {
     return {
       url: upstreamUrl,
       connected,
-      primaryPosition: heartbeat === undefined ? null : formatPosition({ epochNumber: heartbeat.epoch.number, epochTag: epochTagOf(heartbeat.epoch.id), lsn: heartbeat.lsn }),
-      lagOperations: heartbeat === undefined ? null : Math.max(0, heartbeat.lsn - (engine?.table.visible.lsn ?? 0)),
+      primaryPosition:
+        heartbeat === undefined
+          ? null
+          : formatPosition({
+              epochNumber: heartbeat.epoch.number,
+              epochTag: epochTagOf(heartbeat.epoch.id),
+              lsn: heartbeat.lsn,
+            }),
+      lagOperations:
+        heartbeat === undefined ? null : Math.max(0, heartbeat.lsn - (engine?.table.visible.lsn ?? 0)),
       lagMs: upstream.lagMs,
-      lastError: this.#replacement.trouble?.reason ?? directory.identity.fence?.reason ?? status?.lastError ?? (connected ? null : (this.#failover.trouble ?? null)),
+      lastError:
+        this.#replacement.trouble?.reason ??
+        directory.identity.fence?.reason ??
+        status?.lastError ??
+        (connected ? null : (this.#failover.trouble ?? null)),
     };
   }
 
@@ -174,14 +226,19 @@ export class NodeReport {
 
   #position(lsn: number | undefined): string {
     const { engine } = this.#core;
-    return formatPosition(engine === undefined || lsn === undefined ? POSITION_ZERO : engine.history.positionOf(lsn));
+    return formatPosition(
+      engine === undefined || lsn === undefined ? POSITION_ZERO : engine.history.positionOf(lsn),
+    );
   }
 
   // ——— for Prometheus ———
 
   async metricsText(): Promise<{ contentType: string; text: string }> {
     const { metrics, environment } = this.#core.options;
-    await Promise.race([Promise.all([this.freshStatus(), this.#census.refresh(this.#core.engine)]), sleep(environment.clock, DISK_WAIT_MS)]);
+    await Promise.race([
+      Promise.all([this.freshStatus(), this.#census.refresh(this.#core.engine)]),
+      sleep(environment.clock, DISK_WAIT_MS),
+    ]);
     return { contentType: metrics.contentType, text: await metrics.text() };
   }
 
@@ -221,11 +278,14 @@ export class NodeReport {
   #followerGauges(): readonly FollowerGauges[] {
     const { members, nodeId: ownId } = this.#core;
     const followers = this.#followers();
-    const isAbsent = ({ nodeId }: Member): boolean => nodeId !== ownId && !followers.some((follower) => follower.nodeId === nodeId);
+    const isAbsent = ({ nodeId }: Member): boolean =>
+      nodeId !== ownId && !followers.some((follower) => follower.nodeId === nodeId);
     const absent = this.role === 'primary' ? members.all.filter(isAbsent) : [];
     const names = [...followers, ...absent].map(({ name }) => name);
-    // Whoever replaces a machine gives the new node the old one's name, and both are members until one is forgotten.
-    const labelOf = ({ name, nodeId }: Pick<Member, 'name' | 'nodeId'>): string => (names.indexOf(name) === names.lastIndexOf(name) ? name : `${name}-${nodeId.slice(0, 8)}`);
+    // Whoever replaces a machine gives the new node the old one's name, and both are members until one is
+    // forgotten.
+    const labelOf = ({ name, nodeId }: Pick<Member, 'name' | 'nodeId'>): string =>
+      names.indexOf(name) === names.lastIndexOf(name) ? name : `${name}-${nodeId.slice(0, 8)}`;
     return [
       ...followers.map((follower) => ({
         name: labelOf(follower),
@@ -235,7 +295,14 @@ export class NodeReport {
         lagSeconds: follower.lagMs / 1000,
         isTableSound: follower.table.verdict === 'unchecked' ? null : follower.table.verdict === 'sound',
       })),
-      ...absent.map((member) => ({ name: labelOf(member), connected: false, lagOperations: null, lagBytes: null, lagSeconds: null, isTableSound: null })),
+      ...absent.map((member) => ({
+        name: labelOf(member),
+        connected: false,
+        lagOperations: null,
+        lagBytes: null,
+        lagSeconds: null,
+        isTableSound: null,
+      })),
     ];
   }
 }

@@ -36,7 +36,29 @@ import { DataReplacement } from './data-replacement.ts';
 import { DataService } from './data-service.ts';
 import { serveDigest } from './digest-route.ts';
 import { DirectoryWatch } from './directory-watch.ts';
-import type { BatchResult, CarryOutWrite, ForwardListener, HotReads, KeyCount, KeyList, KeyListRequest, KeyRemoval, NodeApi, NodeRole, NodeStatus, PassedWrite, ReadResult, TableExport, Verdict, Watch, WatchRequest, WriteDurability, WriteListener, WriteResult, WriteRoute } from './node-api.ts';
+import type {
+  BatchResult,
+  CarryOutWrite,
+  ForwardListener,
+  HotReads,
+  KeyCount,
+  KeyList,
+  KeyListRequest,
+  KeyRemoval,
+  NodeApi,
+  NodeRole,
+  NodeStatus,
+  PassedWrite,
+  ReadResult,
+  TableExport,
+  Verdict,
+  Watch,
+  WatchRequest,
+  WriteDurability,
+  WriteListener,
+  WriteResult,
+  WriteRoute,
+} from './node-api.ts';
 import { LossMark } from './loss-mark.ts';
 import { NodeCore } from './node-core.ts';
 import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
@@ -88,7 +110,8 @@ export class Node implements NodeApi {
       onBootstrap: () => this.#replacement.begin(),
       snapshotTrouble: () => this.#replacement.trouble,
       askMembers: () => this.#failover.askBriefly(),
-      // A snapshot that nobody reads goes before log that somebody needs: who has just taken one would have to take the next.
+      // A snapshot that nobody reads goes before log that somebody needs: who has just taken one would have
+      // to take the next.
       freeBytes: () => this.#snapshots.leaveRoom(LIMITS.diskFreeBytesMin),
     });
     this.#snapshots = new SnapshotService({
@@ -112,8 +135,18 @@ export class Node implements NodeApi {
     this.#restored = new RestoredPrimary(this.#core, this.#failover);
     this.#news = new UpstreamNews(this.#core, this.#failover);
     this.#report = new NodeReport(this.#core, this.step, this.#replacement, this.#failover, this.#snapshots);
-    this.#writeProbe = new WriteProbe({ disk: environment.disk, clock: environment.clock, directory: directory.path });
-    this.#directoryWatch = new DirectoryWatch({ clock: environment.clock, logger, directory, mark: new LossMark(environment.disk, directory.path), onGone: (error) => this.#core.fail(error) });
+    this.#writeProbe = new WriteProbe({
+      disk: environment.disk,
+      clock: environment.clock,
+      directory: directory.path,
+    });
+    this.#directoryWatch = new DirectoryWatch({
+      clock: environment.clock,
+      logger,
+      directory,
+      mark: new LossMark(environment.disk, directory.path),
+      onGone: (error) => this.#core.fail(error),
+    });
     this.failed = this.#core.failed.then((failure) => this.#directoryWatch.reasonFor(failure));
   }
 
@@ -127,7 +160,9 @@ export class Node implements NodeApi {
     const { environment, logger, dataDirectory, isNewCluster, follow, peers } = options;
     // Before the directory is made: whoever puts the one that was there back finds its place free.
     const wouldFound = !isNewCluster && follow === undefined && peers.length === 0;
-    if (wouldFound && !(await environment.disk.exists(dataDirectory))) await new LossMark(environment.disk, dataDirectory).refuseEmptyPlace();
+    if (wouldFound && !(await environment.disk.exists(dataDirectory))) {
+      await new LossMark(environment.disk, dataDirectory).refuseEmptyPlace();
+    }
     const directory = await DataDirectory.open({
       disk: environment.disk,
       logger,
@@ -136,7 +171,12 @@ export class Node implements NodeApi {
     });
     let node: Node | undefined;
     try {
-      node = new Node(options, directory, await MemberList.load(environment.disk, directory.path), await PromiseBook.load(environment.disk, directory.path, directory.identity.nodeId));
+      node = new Node(
+        options,
+        directory,
+        await MemberList.load(environment.disk, directory.path),
+        await PromiseBook.load(environment.disk, directory.path, directory.identity.nodeId),
+      );
       await node.#snapshots.start();
       await node.#replacement.listSalvage();
       node.#begin = await node.#recovery.run();
@@ -155,7 +195,10 @@ export class Node implements NodeApi {
    * happened meanwhile before it takes writes; those that don't answer delay it by a moment.
    */
   async takeUpRole(): Promise<void> {
-    const { directory, options: { environment } } = this.#core;
+    const {
+      directory,
+      options: { environment },
+    } = this.#core;
     const { fence } = directory.identity;
     if (this.#core.state !== 'starting' || this.#begin === undefined) return;
     if (this.#begin === 'recovered-without-data') this.#begin = await this.#recovery.beginWithoutData();
@@ -166,7 +209,9 @@ export class Node implements NodeApi {
     else await this.#beginAsPrimary();
     if (isEnding(this.#core.state)) return;
     // Whose copy it was is settled, as far as anybody can tell.
-    await this.#core.ifThereIsRoom('note that this data directory is in use', () => directory.own(environment.clock.wallMs()));
+    await this.#core.ifThereIsRoom('note that this data directory is in use', () =>
+      directory.own(environment.clock.wallMs()),
+    );
     this.#failover.start();
     this.#restored.start();
   }
@@ -179,11 +224,14 @@ export class Node implements NodeApi {
       if (this.#core.state !== 'starting') return;
       const own = this.#roleChanges.peerState();
       const twin = findTwin(own, answers, (nodeId) => this.#roleChanges.isStreamingTo(nodeId));
-      if (twin?.primary !== undefined && (await this.#roleChanges.giveWay(twin.primary, twin.isFollowed))) return;
+      if (twin?.primary !== undefined && (await this.#roleChanges.giveWay(twin.primary, twin.isFollowed))) {
+        return;
+      }
       if (this.#core.state !== 'starting') return;
       for (const peer of answers) {
         // That a replica has more of its epoch than a copy of the primary is no wonder.
-        const isRival = peer.nodeId !== own.nodeId && (twin === undefined || judgePeer(own, peer).kind !== 'ahead');
+        const isRival =
+          peer.nodeId !== own.nodeId && (twin === undefined || judgePeer(own, peer).kind !== 'ahead');
         if (isRival && this.#failover.judgeRival(peer)) return;
       }
       if (twin === undefined || twin.primary !== undefined) return this.#core.apply('recovered-as-primary');
@@ -218,7 +266,10 @@ export class Node implements NodeApi {
     return this.#data.read(key);
   }
 
-  readAll(keys: readonly string[], onValue?: (value: string, index: number) => void): readonly (ReadResult | undefined)[] {
+  readAll(
+    keys: readonly string[],
+    onValue?: (value: string, index: number) => void,
+  ): readonly (ReadResult | undefined)[] {
     return this.#data.readAll(keys, onValue);
   }
 
@@ -250,7 +301,12 @@ export class Node implements NodeApi {
     return this.#data.writeRoute();
   }
 
-  forward(primaryUrl: string, write: PassedWrite, listener: ForwardListener, durability?: WriteDurability): void {
+  forward(
+    primaryUrl: string,
+    write: PassedWrite,
+    listener: ForwardListener,
+    durability?: WriteDurability,
+  ): void {
     this.#data.forward(primaryUrl, write, listener, durability);
   }
 
@@ -258,7 +314,13 @@ export class Node implements NodeApi {
     return this.#data.write(...write);
   }
 
-  put(key: ByteRange, value: ByteRange, listener: WriteListener, durability?: WriteDurability, ttlMs?: number): void {
+  put(
+    key: ByteRange,
+    value: ByteRange,
+    listener: WriteListener,
+    durability?: WriteDurability,
+    ttlMs?: number,
+  ): void {
     this.#data.put(key, value, listener, durability, ttlMs);
   }
 
@@ -280,7 +342,10 @@ export class Node implements NodeApi {
 
   async serveSnapshot(request: TransportRequest, min?: Position): Promise<TransportResponse> {
     const { table } = this.#core.readableEngine();
-    return this.#snapshots.serve(request, min?.lsn ?? (takesRecentFile(request) ? undefined : table.visible.lsn));
+    return this.#snapshots.serve(
+      request,
+      min?.lsn ?? (takesRecentFile(request) ? undefined : table.visible.lsn),
+    );
   }
 
   serveWrites(request: TransportRequest, carryOut: CarryOutWrite): TransportResponse {
@@ -295,8 +360,12 @@ export class Node implements NodeApi {
       return sender.takeConfirmations(request);
     }
     // Asked by those who would send writes there: nodes up to 0.5 don't know it.
-    if (path === '/peer/writes' && request.method === 'GET') return { status: 200, headers: {}, body: bodyOf() };
-    if (path === '/peer/digest' && request.method === 'GET') return serveDigest(request, this.#core.readableEngine(), this.#core.options.environment.clock);
+    if (path === '/peer/writes' && request.method === 'GET') {
+      return { status: 200, headers: {}, body: bodyOf() };
+    }
+    if (path === '/peer/digest' && request.method === 'GET') {
+      return serveDigest(request, this.#core.readableEngine(), this.#core.options.environment.clock);
+    }
     const answer = path === undefined ? undefined : await this.#failover.servePeer(path, request);
     if (answer !== undefined) return answer;
     throw new ShiplogError('no-such-route', `there is nothing at ${path}`);
@@ -336,13 +405,18 @@ export class Node implements NodeApi {
   async forget(nodeIdOrName: string): Promise<void> {
     const { state, members, generation } = this.#core;
     if (state !== 'primary') throw new ShiplogError('not-primary', 'only the primary can forget a node');
-    const isMeant = ({ nodeId, name }: Member): boolean => nodeId !== this.nodeId && (nodeId === nodeIdOrName || name === nodeIdOrName);
+    const isMeant = ({ nodeId, name }: Member): boolean =>
+      nodeId !== this.nodeId && (nodeId === nodeIdOrName || name === nodeIdOrName);
     // Who asked for the log and confirmed nothing is no member, and is among the followers all the same.
     const meant = [...members.all, ...(generation?.sender?.followers ?? [])].filter(isMeant);
     // One that was emptied has the name of what it was.
     const node = meant.find(({ nodeId }) => !this.#roleChanges.isStreamingTo(nodeId)) ?? meant[0];
-    if (node === undefined) throw new ShiplogError('not-found', `no other member or follower is called ${nodeIdOrName}`);
-    if (this.#roleChanges.isStreamingTo(node.nodeId)) throw new ShiplogError('bad-request', `${node.name} follows this node at this moment: stop it first`);
+    if (node === undefined) {
+      throw new ShiplogError('not-found', `no other member or follower is called ${nodeIdOrName}`);
+    }
+    if (this.#roleChanges.isStreamingTo(node.nodeId)) {
+      throw new ShiplogError('bad-request', `${node.name} follows this node at this moment: stop it first`);
+    }
     await this.#roleChanges.dropMember(node.nodeId);
   }
 
@@ -352,7 +426,9 @@ export class Node implements NodeApi {
       const change = { kind: 'other', activity: 'replacing its table' } as const;
       return this.#failover.exclusivelySoon(change, () => this.#replacement.replaceTable());
     }
-    if (state !== 'diverged' || engine === undefined) throw new ShiplogError('bad-request', `this node is ${state}: it needs no rejoin`);
+    if (state !== 'diverged' || engine === undefined) {
+      throw new ShiplogError('bad-request', `this node is ${state}: it needs no rejoin`);
+    }
     this.#core.isRejoinAllowed = true;
     this.#core.apply('rejoin-allowed');
     this.#failover.wake();
@@ -385,9 +461,9 @@ export class Node implements NodeApi {
   }
 
   /**
-   * Resolves once this node has shown that it can do its part, for a watchdog that restarts it otherwise. One that keeps a
-   * log has to get a write to its disk. One that is fenced, diverged or without data takes none, and a restart would only
-   * take it back to where it is: that it runs is all it has to show.
+   * Resolves once this node has shown that it can do its part, for a watchdog that restarts it otherwise. One
+   * that keeps a log has to get a write to its disk. One that is fenced, diverged or without data takes none,
+   * and a restart would only take it back to where it is: that it runs is all it has to show.
    */
   async proveAlive(): Promise<void> {
     const { state, engine } = this.#core;
@@ -422,12 +498,14 @@ export class Node implements NodeApi {
       () => this.#replacement.stop(),
       () => this.#core.upstream.stop(),
       () => this.#data.close(),
-      // First the log: whoever stops a node may not have the patience for a large snapshot that is being made.
+      // First the log: whoever stops a node may not have the patience for a large snapshot that is being
+      // made.
       () => this.#core.closeGeneration('the node is stopping'),
       () => this.#snapshots.close(),
       () => this.#writeProbe.close(),
       () => this.#core.noteClosed(),
-      // A promotion that was under way may be giving itself up. With the lock, all of the directory is given up.
+      // A promotion that was under way may be giving itself up. With the lock, all of the directory is given
+      // up.
       () => this.#core.book.close(),
       () => this.#core.members.close(),
       () => this.#core.directory.close(),
@@ -439,5 +517,8 @@ export class Node implements NodeApi {
 function withPeerTokens(options: NodeOptions): NodeOptions {
   const { environment, peerTokens } = options;
   if (peerTokens === undefined) return options;
-  return { ...options, environment: { ...environment, transport: new BearerTransport(environment.transport, peerTokens) } };
+  return {
+    ...options,
+    environment: { ...environment, transport: new BearerTransport(environment.transport, peerTokens) },
+  };
 }

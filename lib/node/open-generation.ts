@@ -70,10 +70,21 @@ export class OpenGeneration {
       queueBytesMax: options.queueBytesMax,
       refusalOfPuts: () => engine.diskRoom.refusal(),
     });
-    this.#expirer = new Expirer({ table: engine.table, groupCommit: this.groupCommit, clock: environment.clock, logger, expired: metrics.keysExpired, isWritable: options.mayCommit, onSecond: options.onSecond });
+    this.#expirer = new Expirer({
+      table: engine.table,
+      groupCommit: this.groupCommit,
+      clock: environment.clock,
+      logger,
+      expired: metrics.keysExpired,
+      isWritable: options.mayCommit,
+      onSecond: options.onSecond,
+    });
   }
 
-  /** Opens what CURRENT names. @throws ShiplogError as `Engine.open`. */
+  /**
+   * Opens what CURRENT names.
+   * @throws ShiplogError as `Engine.open`.
+   */
   static async open(options: OpenGenerationOptions): Promise<OpenGeneration> {
     // A long replay makes checkpoints before there is anybody to ask.
     let logNeeds = (): LogNeeds => KEEP_ALL;
@@ -148,7 +159,13 @@ export class OpenGeneration {
     const { wal, tableWatch } = this.engine;
     const { nodeId, role } = directory.identity;
     const epoch = wal.history.current!;
-    const own: HeartbeatFrame = { kind: 'heartbeat', lsn: wal.end.lsn, epoch: { number: epoch.number, id: epoch.id }, wallMs: 0, path: [] };
+    const own: HeartbeatFrame = {
+      kind: 'heartbeat',
+      lsn: wal.end.lsn,
+      epoch: { number: epoch.number, id: epoch.id },
+      wallMs: 0,
+      path: [],
+    };
     if (role === 'primary') {
       return {
         ...own,
@@ -162,13 +179,20 @@ export class OpenGeneration {
     }
     // A replica speaks for the primary only: with its last words, which grow old, or with nobody's.
     const last = this.#options.lastHeartbeat();
-    return last === undefined || last.path.length === 0 ? own : { ...last, path: [...last.path, nodeId], timeMs: time.nowMs() };
+    return last === undefined || last.path.length === 0
+      ? own
+      : { ...last, path: [...last.path, nodeId], timeMs: time.nowMs() };
   }
 
-  /** What a replica keeps for the others, should it become the primary, is what the primary keeps for them. */
+  /**
+   * What a replica keeps for the others, should it become the primary, is what the primary keeps for them.
+   */
   get #logNeeds(): LogNeeds {
     if (this.#sender === undefined) return KEEP_ALL;
-    const told = this.#options.directory.identity.role === 'replica' ? this.#options.lastHeartbeat()?.neededAfterLsn : undefined;
+    const told =
+      this.#options.directory.identity.role === 'replica'
+        ? this.#options.lastHeartbeat()?.neededAfterLsn
+        : undefined;
     return { neededAfterLsn: this.#sender.neededAfterLsn(told), readAfterLsn: this.#sender.readAfterLsn };
   }
 

@@ -9,41 +9,70 @@ import { type Logger, SILENT_LOGGER } from '../observe/logger.ts';
 const ANSWER_TIMEOUT_MS = 3_000;
 
 /**
- * URL to follow: the primary where one of the peers is it or knows it, else a peer, else `knownUrl`, which is asked like them.
+ * URL to follow: the primary where one of the peers is it or knows it, else a peer, else `knownUrl`, which is
+ * asked like them.
  * @throws ShiplogError `no-primary` where no peer belongs to a cluster: an unmounted disk must not
  * found a second one.
  */
-export async function findUpstream(peers: readonly string[], env: SearchEnvironment, knownUrl?: string): Promise<string> {
+export async function findUpstream(
+  peers: readonly string[],
+  env: SearchEnvironment,
+  knownUrl?: string,
+): Promise<string> {
   const answers = await askPeers([...peers, ...(knownUrl === undefined ? [] : [knownUrl])], env);
   const found = await upstreamAmong(answers, env);
   if (found !== undefined) return found;
   if (knownUrl !== undefined) return knownUrl;
-  throw new ShiplogError('no-primary', `none of the peers (${peers.join(', ')}) belongs to a cluster; start one of them first, or found a new cluster with --new-cluster`);
+  throw new ShiplogError(
+    'no-primary',
+    `none of the peers (${peers.join(', ')}) belongs to a cluster; start one of them first, ` +
+      'or found a new cluster with --new-cluster',
+  );
 }
 
 /**
- * The same for the node that all others wait for. Undefined where each of them says that it belongs to no cluster: then there is none.
+ * The same for the node that all others wait for. Undefined where each of them says that it belongs to no
+ * cluster: then there is none.
  * @throws ShiplogError `no-primary` where one of them does not say.
  */
-export async function findUpstreamOfFirst(peers: readonly string[], env: SearchEnvironment, ownNodeId: string): Promise<string | undefined> {
+export async function findUpstreamOfFirst(
+  peers: readonly string[],
+  env: SearchEnvironment,
+  ownNodeId: string,
+): Promise<string | undefined> {
   const answers = (await askPeers(peers, env)).filter(({ nodeId }) => nodeId !== ownNodeId);
   const found = await upstreamAmong(answers, env);
   if (found !== undefined) return found;
   if (answers.length > 0 && answers.every(({ isNew }) => isNew)) return undefined;
-  throw new ShiplogError('no-primary', `this node has no data, and founds a cluster once all others (${peers.join(', ')}) say that they belong to none: start them, or found one with --new-cluster`);
+  throw new ShiplogError(
+    'no-primary',
+    `this node has no data, and founds a cluster once all others (${peers.join(', ')}) say that they ` +
+      'belong to none: start them, or found one with --new-cluster',
+  );
 }
 
-/** Who answers there; undefined where nobody does: whoever needs an answer asks again, and says why there is none. */
-export async function findNodeId(url: string, env: Omit<SearchEnvironment, 'logger'>): Promise<string | undefined> {
+/**
+ * Who answers there; undefined where nobody does: whoever needs an answer asks again, and says why there is
+ * none.
+ */
+export async function findNodeId(
+  url: string,
+  env: Omit<SearchEnvironment, 'logger'>,
+): Promise<string | undefined> {
   return (await askPeer(url, { ...env, logger: SILENT_LOGGER })).nodeId;
 }
 
-async function upstreamAmong(said: readonly PeerAnswer[], env: SearchEnvironment): Promise<string | undefined> {
+async function upstreamAmong(
+  said: readonly PeerAnswer[],
+  env: SearchEnvironment,
+): Promise<string | undefined> {
   const answers = said.filter(({ isMember }) => isMember);
   const primary = answers.find(({ isPrimary }) => isPrimary);
   if (primary !== undefined) return primary.url;
   // A replica's word may be old: its upstream may be gone, or be the very node that asks.
-  const told = [...new Set(answers.flatMap(({ upstreamUrl }) => (upstreamUrl === null ? [] : [upstreamUrl])))];
+  const told = [
+    ...new Set(answers.flatMap(({ upstreamUrl }) => (upstreamUrl === null ? [] : [upstreamUrl]))),
+  ];
   const upstreams = (await askPeers(told, env)).filter(({ isMember }) => isMember);
   return (upstreams.find(({ isPrimary }) => isPrimary) ?? upstreams[0] ?? answers[0])?.url;
 }
@@ -72,9 +101,18 @@ function askPeers(urls: readonly string[], env: SearchEnvironment): Promise<read
 }
 
 async function askPeer(url: string, env: SearchEnvironment): Promise<PeerAnswer> {
-  const deadline = deadlineAfter(env.clock, ANSWER_TIMEOUT_MS, () => new Error(`no answer within ${ANSWER_TIMEOUT_MS} ms`));
+  const deadline = deadlineAfter(
+    env.clock,
+    ANSWER_TIMEOUT_MS,
+    () => new Error(`no answer within ${ANSWER_TIMEOUT_MS} ms`),
+  );
   try {
-    const response = await env.transport.request(url, { method: 'GET', target: '/status', headers: {}, signal: deadline.signal });
+    const response = await env.transport.request(url, {
+      method: 'GET',
+      target: '/status',
+      headers: {},
+      signal: deadline.signal,
+    });
     const body = await readBody(response.body, LIMITS.controlPayloadBytesMax);
     if (response.status !== 200) throw errorFromProblem(response.status, body);
     const status = JSON.parse(body.toString('utf8')) as Record<string, unknown>;

@@ -1,6 +1,6 @@
 /**
- * A write with an idempotency key on its way to the primary: where its answer gets lost, it is sent again, as its client would do. It
- * happens once all the same.
+ * A write with an idempotency key on its way to the primary: where its answer gets lost, it is sent again, as
+ * its client would do. It happens once all the same.
  */
 import { type ShiplogError, isShiplogError } from '../base/errors.ts';
 import { errorFromProblem } from '../base/problem.ts';
@@ -22,7 +22,10 @@ const PAUSE_MS = 100;
 
 export class RepeatedForward implements ForwardListener {
   readonly #options: RepeatedForwardOptions;
-  /** Why it is not known what became of an earlier attempt: that may have been carried out, whatever a later one says. */
+  /**
+   * Why it is not known what became of an earlier attempt: that may have been carried out, whatever a later
+   * one says.
+   */
   #doubt: ShiplogError | undefined;
 
   constructor(options: RepeatedForwardOptions) {
@@ -36,14 +39,19 @@ export class RepeatedForward implements ForwardListener {
   onAnswer(answer: ForwardedResponse | 'local'): void {
     if (answer !== 'local' && answer.status >= 500) {
       const error = errorFromProblem(answer.status, answer.body);
-      if (isShiplogError(error, 'outcome-unknown') || (this.#doubt !== undefined && isRefusal(error))) return this.#repeat(error);
+      if (isShiplogError(error, 'outcome-unknown') || (this.#doubt !== undefined && isRefusal(error))) {
+        return this.#repeat(error);
+      }
     }
     this.#options.listener.onAnswer(answer);
   }
 
   onFailed(error: unknown): void {
-    if (isShiplogError(error, 'outcome-unknown') || (this.#doubt !== undefined && isRefusal(error))) this.#repeat(error);
-    else this.#options.listener.onFailed(error);
+    if (isShiplogError(error, 'outcome-unknown') || (this.#doubt !== undefined && isRefusal(error))) {
+      this.#repeat(error);
+    } else {
+      this.#options.listener.onFailed(error);
+    }
   }
 
   #repeat(error: ShiplogError): void {

@@ -1,6 +1,6 @@
 /**
- * What failover decides, done here: this node is fenced, follows, promises itself, ends its epoch or opens one. A start that
- * finds such a change half done finishes it by the same steps.
+ * What failover decides, done here: this node is fenced, follows, promises itself, ends its epoch or opens
+ * one. A start that finds such a change half done finishes it by the same steps.
  */
 import { EpochHistory, type EpochRef, type LogPoint } from '../base/epoch-history.ts';
 import { ShiplogError, isShiplogError, messageOf } from '../base/errors.ts';
@@ -130,7 +130,9 @@ export class RoleChanges implements FailoverHost {
       members: members.all,
       startedMs: this.#startedMs,
       ...(copiedMs !== undefined && { copiedMs }),
-      ...(engine !== undefined && engine.table.writeLevel >= WRITE_KINDS.expiry.level && time.isKnown && { timeMs: time.nowMs() }),
+      ...(engine !== undefined &&
+        engine.table.writeLevel >= WRITE_KINDS.expiry.level &&
+        time.isKnown && { timeMs: time.nowMs() }),
     };
   }
 
@@ -174,9 +176,13 @@ export class RoleChanges implements FailoverHost {
     };
     if (this.#isSavingAgain || (directory.isIdentitySaved && members.isSaved)) return;
     this.#isSavingAgain = true;
-    const savingIdentity = directory.isIdentitySaved ? undefined : directory.setIdentity({}).catch(unlessFull);
+    const savingIdentity = directory.isIdentitySaved
+      ? undefined
+      : directory.setIdentity({}).catch(unlessFull);
     // Until the members are there, newcomers among them count for nothing.
-    const savingMembers = members.isSaved ? undefined : members.save().then(() => upstream.confirm(), unlessFull);
+    const savingMembers = members.isSaved
+      ? undefined
+      : members.save().then(() => upstream.confirm(), unlessFull);
     void Promise.all([savingIdentity, savingMembers]).then(() => {
       this.#isSavingAgain = false;
     });
@@ -187,10 +193,20 @@ export class RoleChanges implements FailoverHost {
   fence(kind: FenceKind, reason: string): void {
     if (this.state === 'fenced') return;
     // An old primary that comes back needs nobody; the other two do.
-    if (kind === 'superseded') this.logger.warn('this node is fenced: it acknowledges nothing more, and follows the new primary by itself once it has found it', { kind, reason });
-    else this.logger.error('this node is fenced: it acknowledges nothing more', { kind, reason });
+    if (kind === 'superseded') {
+      this.logger.warn(
+        'this node is fenced: it acknowledges nothing more, ' +
+          'and follows the new primary by itself once it has found it',
+        { kind, reason },
+      );
+    } else {
+      this.logger.error('this node is fenced: it acknowledges nothing more', { kind, reason });
+    }
     this.#core.apply('superseded');
-    this.#core.releaseWaiters('outcome-unknown', 'this node is not the primary any more, and does not know whether the write survives');
+    this.#core.releaseWaiters(
+      'outcome-unknown',
+      'this node is not the primary any more, and does not know whether the write survives',
+    );
     // A restart must not take writes either, also where nobody answers then.
     void this.#core.noteFence({ kind, reason }).catch((error: unknown) => this.#core.fail(error));
   }
@@ -208,7 +224,10 @@ export class RoleChanges implements FailoverHost {
   }
 
   async replaceDamaged(url: string): Promise<void> {
-    await this.#replacement.replaceDamaged(url, await findFork(this.#core.engine!.wal, url, this.environment));
+    await this.#replacement.replaceDamaged(
+      url,
+      await findFork(this.#core.engine!.wal, url, this.environment),
+    );
   }
 
   // ——— following ———
@@ -220,10 +239,17 @@ export class RoleChanges implements FailoverHost {
     // What is being replaced stays fenced until the snapshot is there: a restart would open it again.
     if (this.state !== 'bootstrapping') await directory.setIdentity({ fence: null });
     this.#core.isRejoinAllowed = false;
-    // Whoever we follow holds all that we do. It counts where everybody knows it: else others could be promoted without it.
-    // Both have to be known: should the new one be lost, this node is the other that has it. An emptied one is another node at the same address.
-    const isKnown = [this.nodeId, nodeId].every((id) => this.members.all.some((member) => member.nodeId === id && member.isSettled === true));
-    this.#core.releaseWaiters('ack-timeout', 'the primary has changed: the new one has the write, but too few others have confirmed it', isKnown ? 1 : 0);
+    // Whoever we follow holds all that we do. It counts where everybody knows it: else others could be
+    // promoted without it. Both have to be known: should the new one be lost, this node is the other that has
+    // it. An emptied one is another node at the same address.
+    const isKnown = [this.nodeId, nodeId].every((id) =>
+      this.members.all.some((member) => member.nodeId === id && member.isSettled === true),
+    );
+    this.#core.releaseWaiters(
+      'ack-timeout',
+      'the primary has changed: the new one has the write, but too few others have confirmed it',
+      isKnown ? 1 : 0,
+    );
     await this.#core.fulfilPromises();
     if (this.state === 'bootstrapping' || isEnding(this.state)) return;
     this.#core.generation?.admitFollowers();
@@ -239,11 +265,14 @@ export class RoleChanges implements FailoverHost {
     // A copy that starts for the first time has written nothing.
     const forkLsn = directory.isCopy ? wal.end.lsn : await findFork(wal, twin.url, this.environment);
     if (!isFollowed && !givesWay(this.peerState(), twin, forkLsn)) return false;
-    const reason = `${twin.name} (${twin.url}) is the primary with this node's id: one data directory is a copy of the other`;
+    const reason =
+      `${twin.name} (${twin.url}) is the primary with this node's id: ` +
+      'one data directory is a copy of the other';
     if (commitsWrites(this.state) || forkLsn < wal.end.lsn) this.fence('superseded', reason);
     await this.untilIdle();
-    if (forkLsn < wal.end.lsn) await this.#replacement.replaceDamaged(twin.url, forkLsn, () => this.#core.becomeAnother(reason));
-    else {
+    if (forkLsn < wal.end.lsn) {
+      await this.#replacement.replaceDamaged(twin.url, forkLsn, () => this.#core.becomeAnother(reason));
+    } else {
       await this.#core.becomeAnother(reason);
       await this.follow(twin);
     }
@@ -277,22 +306,33 @@ export class RoleChanges implements FailoverHost {
       // Taken writes are finished: from here on new ones wait outside.
       await groupCommit.idle();
       await this.#untilShownInStep(wal.end.lsn);
-      if (this.state !== 'handing-over') throw new ShiplogError('promotion-refused', `this node is ${this.state}`);
+      if (this.state !== 'handing-over') {
+        throw new ShiplogError('promotion-refused', `this node is ${this.state}`);
+      }
       const epoch = history.current!;
-      await committer.commit([frameOf([{ kind: 'epoch-end', targetNodeId, nextEpoch }], { epoch, wallMs: this.#core.time.nowMs() })]);
+      await committer.commit([
+        frameOf([{ kind: 'epoch-end', targetNodeId, nextEpoch }], { epoch, wallMs: this.#core.time.nowMs() }),
+      ]);
     } catch (error) {
-      if (this.state === 'handing-over' && !isShiplogError(error, 'log-poisoned')) this.#core.apply('handover-failed');
+      if (this.state === 'handing-over' && !isShiplogError(error, 'log-poisoned')) {
+        this.#core.apply('handover-failed');
+      }
       throw error;
     }
     if (this.state === 'handing-over') this.#core.apply('epoch-ended');
     return wal.end;
   }
 
-  /** Replicas confirm to the new primary after a handover, so writes that wait for those in step are answered before it. */
+  /**
+   * Replicas confirm to the new primary after a handover, so writes that wait for those in step are answered
+   * before it.
+   */
   async #untilShownInStep(lsn: number): Promise<void> {
     if (!this.keepsStep) return;
     // A write that still waits then is told so when the primary has changed.
-    await this.#core.acknowledgements.reached(lsn, 'step', 2 * LEASE_MS, () => new ShiplogError('ack-timeout', 'a replica in step is late')).catch(() => {});
+    await this.#core.acknowledgements
+      .reached(lsn, 'step', 2 * LEASE_MS, () => new ShiplogError('ack-timeout', 'a replica in step is late'))
+      .catch(() => {});
   }
 
   async untilEnded(epochId: string, signal: AbortSignal): Promise<void> {
@@ -300,7 +340,12 @@ export class RoleChanges implements FailoverHost {
     while (wal.ended?.nextEpoch.id !== epochId) await wal.durable.reached(wal.end.lsn + 1, signal);
   }
 
-  async openEpoch(begin: EpochBeginKind, epoch: EpochRef, acceptedLoss: number | null, onWaiting?: (reason: string) => void): Promise<LogPoint> {
+  async openEpoch(
+    begin: EpochBeginKind,
+    epoch: EpochRef,
+    acceptedLoss: number | null,
+    onWaiting?: (reason: string) => void,
+  ): Promise<LogPoint> {
     await this.#core.upstream.stop();
     if (this.state === 'primary') {
       this.#core.apply('handover-begun');
@@ -309,12 +354,21 @@ export class RoleChanges implements FailoverHost {
     this.#refuseWhenEnding();
     const end = await this.#beginEpoch(begin, epoch, acceptedLoss);
     try {
-      await this.#core.whenThereIsRoom(`take up epoch ${epoch.number}`, () => this.becomePrimary(epoch), onWaiting);
+      await this.#core.whenThereIsRoom(
+        `take up epoch ${epoch.number}`,
+        () => this.becomePrimary(epoch),
+        onWaiting,
+      );
       this.#refuseWhenEnding();
     } catch (error) {
       // The epoch has begun: only a restart brings role and log together again.
       this.#core.fail(error);
-      throw new ShiplogError('outcome-unknown', `epoch ${epoch.number} is in this node's log, but the node could not become its primary: ${messageOf(error)}; it does so when it starts again`, { cause: error });
+      throw new ShiplogError(
+        'outcome-unknown',
+        `epoch ${epoch.number} is in this node's log, but the node could not become its primary: ` +
+          `${messageOf(error)}; it does so when it starts again`,
+        { cause: error },
+      );
     }
     this.#core.generation?.admitFollowers();
     this.#core.apply('epoch-opened');
@@ -330,7 +384,12 @@ export class RoleChanges implements FailoverHost {
       return await this.commitEpochBegin(begin, epoch, acceptedLoss);
     } catch (error) {
       if (isShiplogError(error, 'log-poisoned')) {
-        throw new ShiplogError('outcome-unknown', `epoch ${epoch.number} may have begun: ${error.message}; when this node starts again, it completes or cancels the promotion`, { cause: error });
+        throw new ShiplogError(
+          'outcome-unknown',
+          `epoch ${epoch.number} may have begun: ${error.message}; when this node starts again, ` +
+            'it completes or cancels the promotion',
+          { cause: error },
+        );
       }
       // A primary that promoted itself goes on in its old epoch.
       if (this.state === 'handing-over') this.#core.apply('handover-failed');
@@ -339,10 +398,21 @@ export class RoleChanges implements FailoverHost {
   }
 
   /** Resolves, with the log's end, once the record is durable. */
-  async commitEpochBegin(begin: EpochBeginKind, epoch: EpochRef, acceptedLoss: number | null): Promise<LogPoint> {
+  async commitEpochBegin(
+    begin: EpochBeginKind,
+    epoch: EpochRef,
+    acceptedLoss: number | null,
+  ): Promise<LogPoint> {
     const { wal, committer } = this.#core.engine!;
     const parent = wal.history.current;
-    const opening: Operation = { kind: 'epoch-begin', begin, epoch, parent: parent === undefined ? null : { number: parent.number, id: parent.id }, parentEnd: wal.end, acceptedLoss };
+    const opening: Operation = {
+      kind: 'epoch-begin',
+      begin,
+      epoch,
+      parent: parent === undefined ? null : { number: parent.number, id: parent.id },
+      parentEnd: wal.end,
+      acceptedLoss,
+    };
     await committer.commit([frameOf([opening], { epoch, wallMs: this.#core.time.nowMs() })]);
     return wal.end;
   }
@@ -352,7 +422,13 @@ export class RoleChanges implements FailoverHost {
     const { options, directory, members, book, upstreamUrl, nodeId } = this.#core;
     if (upstreamUrl !== null) await members.keepUrl(upstreamUrl);
     const reignBeganIn = directory.identity.role === 'primary' ? (this.reignBeganIn ?? undefined) : undefined;
-    await directory.setIdentity({ role: 'primary', upstreamUrl: null, reignEpochId: epoch.id, reignBeganIn, fence: null });
+    await directory.setIdentity({
+      role: 'primary',
+      upstreamUrl: null,
+      reignEpochId: epoch.id,
+      reignBeganIn,
+      fence: null,
+    });
     await book.withdrawAll();
     this.#core.clearUpstream();
     this.#core.isRejoinAllowed = false;

@@ -1,5 +1,6 @@
 /**
- * Reads that agree on all nodes in step: see replication/step-lease. They stay local. Only what others may not show yet is waited for.
+ * Reads that agree on all nodes in step: see replication/step-lease. They stay local. Only what others may
+ * not show yet is waited for.
  */
 import { ShiplogError, expectedError } from '../base/errors.ts';
 import { type ByteRange, textOf } from '../base/operation-codec.ts';
@@ -31,9 +32,14 @@ export class StepReads implements StepReadsApi {
 
   async untilSure(waitMs: number, signal?: AbortSignal): Promise<void> {
     const { live, options } = this.#core;
-    if (!keepsStep(live)) throw new ShiplogError('bad-request', 'read=step needs ackDefault or ackMinimum "step" on all nodes: none is in step otherwise');
+    if (!keepsStep(live)) {
+      throw new ShiplogError(
+        'bad-request',
+        'read=step needs ackDefault or ackMinimum "step" on all nodes: none is in step otherwise',
+      );
+    }
     const { clock } = options.environment;
-    for (const endMs = clock.monotonicMs() + waitMs; !this.isSure; ) {
+    for (const endMs = clock.monotonicMs() + waitMs; !this.isSure;) {
       const leftMs = endMs - clock.monotonicMs();
       if (leftMs <= 0) throw this.notSure();
       await sleep(clock, Math.min(LOOK_MS, leftMs), signal);
@@ -41,7 +47,10 @@ export class StepReads implements StepReadsApi {
   }
 
   notSure(): ShiplogError {
-    const why = this.doubt === 'alone' ? 'hears of no replica: another one may be the primary by now' : 'is not in step: it may be behind';
+    const why =
+      this.doubt === 'alone'
+        ? 'hears of no replica: another one may be the primary by now'
+        : 'is not in step: it may be behind';
     return expectedError('not-in-step', `${this.#core.options.name} ${why}`);
   }
 
@@ -51,12 +60,18 @@ export class StepReads implements StepReadsApi {
     const { engine } = this.#core;
     if (engine === undefined || engine.visibleLsn <= everywhereLsn) return undefined;
     const restsOnLsn = lsn ?? engine.table.lastLsnOf(typeof key === 'string' ? key : textOf(key));
-    return restsOnLsn <= everywhereLsn || !this.#core.isInStep ? undefined : this.#shownEverywhere(restsOnLsn);
+    return restsOnLsn <= everywhereLsn || !this.#core.isInStep
+      ? undefined
+      : this.#shownEverywhere(restsOnLsn);
   }
 
   async #shownEverywhere(lsn: number): Promise<void> {
     const core = this.#core;
-    const deadline = deadlineAfter(core.options.environment.clock, SHOWN_MS_MAX, () => new Error('nobody is in step by then who was'));
+    const deadline = deadlineAfter(
+      core.options.environment.clock,
+      SHOWN_MS_MAX,
+      () => new Error('nobody is in step by then who was'),
+    );
     try {
       while (lsn > core.everywhereLsn && core.isInStep) await core.everywhere.next(deadline.signal);
     } catch {

@@ -14,12 +14,18 @@ export interface StoreProvider {
   create(path: string, clusterId: string): Promise<void>;
   open(path: string): Promise<Store>;
   newVerifier(): Verifier;
-  /** Tells a table that was closed from what it was before, and from what it will be. Undefined where it was not closed completely. */
+  /**
+   * Tells a table that was closed from what it was before, and from what it will be. Undefined where it was
+   * not closed completely.
+   */
   markOf(path: string): string | undefined;
   isAsClosed(path: string, mark: string): boolean;
   /** Tells the file of a table from one that somebody has put in its place. Undefined where there is none. */
   fileMarkOf(path: string): string | undefined;
-  /** Holds a whole table against its log, before either is opened. @returns what is wrong with them. */
+  /**
+   * Holds a whole table against its log, before either is opened.
+   * @returns what is wrong with them.
+   */
   findDamage(disk: Disk, current: Current): Promise<string | undefined>;
 }
 
@@ -39,13 +45,21 @@ export const sqliteStores = (answerBounds?: AnswerBounds): StoreProvider => ({
   isAsClosed,
   fileMarkOf: markOfTableFile,
   findDamage: async (disk, { generation, clusterId, base }) => {
-    const { findings, findingCount, log } = await verifyGeneration({ disk, comparesValues: false }, { ...generation, clusterId, base });
-    // Rows that changed while the file was being copied are compared with the log, where that reaches back to the copy's beginning.
+    const { findings, findingCount, log } = await verifyGeneration(
+      { disk, comparesValues: false },
+      { ...generation, clusterId, base },
+    );
+    // Rows that changed while the file was being copied are compared with the log, where that reaches back to
+    // the copy's beginning.
     const fileLsn = lsnOfFileAlone(generation.databasePath);
-    if (findings.length === 0 && fileLsn !== undefined && fileLsn < log.start.lsn) return `store.sqlite is of LSN ${fileLsn}, the log begins after LSN ${log.start.lsn}`;
+    if (findings.length === 0 && fileLsn !== undefined && fileLsn < log.start.lsn) {
+      return `store.sqlite is of LSN ${fileLsn}, the log begins after LSN ${log.start.lsn}`;
+    }
     // SQLite says many things at once, below a headline.
     const first = findings[0]?.message.split('\n').find((line) => !line.includes('***'));
-    return findings.length === 0 ? undefined : `${first ?? 'table and log do not fit together'}${findingCount > 1 ? `, and ${findingCount - 1} more findings` : ''}`;
+    return findings.length === 0
+      ? undefined
+      : `${first ?? 'table and log do not fit together'}${findingCount > 1 ? `, and ${findingCount - 1} more findings` : ''}`;
   },
 });
 

@@ -1,7 +1,8 @@
 /**
- * What a node knows of its own table, from two witnesses: passes through all rows find what somebody else, or a disk, has
- * changed; the primary's digests find what was applied wrongly. As long as neither has said anything, nothing is known.
- * A difference between two nodes does not show which one is wrong, so nothing is repaired here: an operator decides.
+ * What a node knows of its own table, from two witnesses: passes through all rows find what somebody else, or
+ * a disk, has changed; the primary's digests find what was applied wrongly. As long as neither has said
+ * anything, nothing is known. A difference between two nodes does not show which one is wrong, so nothing is
+ * repaired here: an operator decides.
  */
 import type { DigestPoint, TableFinding } from '../base/digest-point.ts';
 import type { EpochHistory } from '../base/epoch-history.ts';
@@ -22,7 +23,9 @@ export interface TableWatchOptions {
   readonly history: () => EpochHistory;
 }
 
-const WHAT_TO_DO = 'on a replica, `shiplog rejoin URL` replaces its data; `shiplog verify URL URL` compares nodes, `shiplog verify DIRECTORY` finds the rows while the node is stopped';
+const WHAT_TO_DO =
+  'on a replica, `shiplog rejoin URL` replaces its data; `shiplog verify URL URL` compares nodes, ' +
+  '`shiplog verify DIRECTORY` finds the rows while the node is stopped';
 
 export class TableWatch {
   readonly #options: TableWatchOptions;
@@ -51,7 +54,9 @@ export class TableWatch {
     if (this.#checked?.isSound === false) return this.#checked;
     if (agreed?.isSound === false) return { ...agreed, reason: "its rows differ from the primary's" };
     const lsn = Math.max(agreed?.lsn ?? 0, this.#checked?.lsn ?? 0);
-    return agreed === undefined && this.#checked === undefined ? undefined : { isSound: true, lsn, reason: null };
+    return agreed === undefined && this.#checked === undefined
+      ? undefined
+      : { isSound: true, lsn, reason: null };
   }
 
   /** The last rolling digests of this table. */
@@ -73,16 +78,30 @@ export class TableWatch {
     this.#report();
   }
 
-  /** This node is the primary from here on: its followers are held against its own table, and that against nobody's but itself. */
+  /**
+   * This node is the primary from here on: its followers are held against its own table, and that against
+   * nobody's but itself.
+   */
   beginReign(): void {
     if (this.#agreement.finding?.isSound === false) {
-      this.#options.logger.warn("the table of this new primary differed from the former primary's: from now on replicas are compared with this node's table", { whatToDo: 'if a replica is now called damaged, `shiplog verify DIRECTORY` tells which of the two tables is right' });
+      this.#options.logger.warn(
+        "the table of this new primary differed from the former primary's: " +
+          "from now on replicas are compared with this node's table",
+        {
+          whatToDo:
+            'if a replica is now called damaged, ' +
+            '`shiplog verify DIRECTORY` tells which of the two tables is right',
+        },
+      );
     }
     this.#agreement.forgetPrimary();
     this.#report();
   }
 
-  /** Reads the whole table now. @returns whether its rows are as they were written. */
+  /**
+   * Reads the whole table now.
+   * @returns whether its rows are as they were written.
+   */
   async check(): Promise<boolean> {
     return (await this.#scrubber.check()).isSound === true;
   }
@@ -90,7 +109,11 @@ export class TableWatch {
   #noteCheck({ isSound, lsn, rowCount }: RowsCheck): void {
     if (isSound !== null) {
       const since = isSound || this.#checked?.isSound !== false ? lsn : this.#checked.lsn;
-      this.#checked = { isSound, lsn: since, reason: 'rows differ from what this node has written: another program has changed them, or the disk' };
+      this.#checked = {
+        isSound,
+        lsn: since,
+        reason: 'rows differ from what this node has written: another program has changed them, or the disk',
+      };
       this.#options.logger.info('scrubbed the table', { rows: rowCount, isSound });
     }
     this.noteApplied();
@@ -98,7 +121,11 @@ export class TableWatch {
   }
 
   #noteUnreadable(error: unknown): void {
-    this.#checked = { isSound: false, lsn: this.#options.store.applied.lsn, reason: `it can not be read: ${messageOf(error)}` };
+    this.#checked = {
+      isSound: false,
+      lsn: this.#options.store.applied.lsn,
+      reason: `it can not be read: ${messageOf(error)}`,
+    };
     this.#report();
   }
 
@@ -110,8 +137,15 @@ export class TableWatch {
     this.#isReported = isDamaged;
     if (finding === undefined) return;
     const position = formatPosition(history().positionOf(finding.lsn));
-    if (isDamaged) logger.error("this node's table is damaged", { reason: finding.reason, position, whatToDo: WHAT_TO_DO });
-    else logger.info("this node's table is sound again", { position });
+    if (isDamaged) {
+      logger.error("this node's table is damaged", {
+        reason: finding.reason,
+        position,
+        whatToDo: WHAT_TO_DO,
+      });
+    } else {
+      logger.info("this node's table is sound again", { position });
+    }
   }
 
   async stop(): Promise<void> {

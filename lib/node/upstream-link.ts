@@ -72,7 +72,10 @@ export class UpstreamLink {
     this.#receiver.start();
   }
 
-  /** An upstream that has just refused would refuse again: it is asked once a second, not as fast as it answers. */
+  /**
+   * An upstream that has just refused would refuse again: it is asked once a second, not as fast as it
+   * answers.
+   */
   startAgain(url: string, engine: Engine): void {
     if (this.#nowMs() - this.#refusedMs >= LIMITS.heartbeatIntervalMs) this.start(url, engine);
   }
@@ -145,7 +148,9 @@ export class UpstreamLink {
 
   /** Up to here all in step show the log. Of two nodes, the primary shows all that it sends. */
   get everywhereLsn(): number {
-    return this.#receiver === undefined || this.#options.members.all.length <= 2 ? Number.POSITIVE_INFINITY : this.#receiver.everywhereLsn;
+    return this.#receiver === undefined || this.#options.members.all.length <= 2
+      ? Number.POSITIVE_INFINITY
+      : this.#receiver.everywhereLsn;
   }
 
   get isQuiet(): boolean {

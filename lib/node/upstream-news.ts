@@ -13,7 +13,10 @@ import type { UpstreamListener } from './upstream-link.ts';
 export class UpstreamNews implements UpstreamListener {
   readonly #core: NodeCore;
   readonly #failover: Failover;
-  /** The last list of members that came, until the primary itself has said since where it is: see #replaceMembers. */
+  /**
+   * The last list of members that came, until the primary itself has said since where it is: see
+   * #replaceMembers.
+   */
   #unprovenList: readonly Member[] | undefined = [];
   /** As the last heartbeat has it. */
   #primaryNodeId: string | undefined;
@@ -24,8 +27,14 @@ export class UpstreamNews implements UpstreamListener {
   constructor(core: NodeCore, failover: Failover) {
     this.#core = core;
     this.#failover = failover;
-    this.#hearingTrouble = new Trouble(core.options.logger, 'what the primary announced could not be written down');
-    this.#promiseTrouble = new Trouble(core.options.logger, 'the promise to a promotion that has succeeded could not be removed');
+    this.#hearingTrouble = new Trouble(
+      core.options.logger,
+      'what the primary announced could not be written down',
+    );
+    this.#promiseTrouble = new Trouble(
+      core.options.logger,
+      'the promise to a promotion that has succeeded could not be removed',
+    );
   }
 
   /** What the primary has and we lack is written down: a promotion has to know of it. */
@@ -40,17 +49,29 @@ export class UpstreamNews implements UpstreamListener {
     // Writes that the last one refused may wait for this.
     if (primaryNodeId !== this.#primaryNodeId) this.#core.changes.fire();
     this.#primaryNodeId = primaryNodeId;
-    const isNews = heard === null || heard.epoch.id !== epoch.id || heard.primaryNodeId !== primaryNodeId || (lsn > heard.lsn && lsn > (this.#core.engine?.wal.end.lsn ?? 0));
-    const noted = primaryNodeId !== undefined && isNews ? this.#noteHeard({ epoch, lsn, primaryNodeId }) : Promise.resolve(true);
+    const isNews =
+      heard === null ||
+      heard.epoch.id !== epoch.id ||
+      heard.primaryNodeId !== primaryNodeId ||
+      (lsn > heard.lsn && lsn > (this.#core.engine?.wal.end.lsn ?? 0));
+    const noted =
+      primaryNodeId !== undefined && isNews
+        ? this.#noteHeard({ epoch, lsn, primaryNodeId })
+        : Promise.resolve(true);
     const list = this.#unprovenList;
-    if (path.length === 1 && list !== undefined) void noted.then((isNoted) => (isNoted && this.#unprovenList === list ? this.#takeProven(list) : undefined));
+    if (path.length === 1 && list !== undefined) {
+      void noted.then((isNoted) =>
+        isNoted && this.#unprovenList === list ? this.#takeProven(list) : undefined,
+      );
+    }
   }
 
   /** Resolves with false where it could not be written down. */
   async #noteHeard(heard: HeardPosition): Promise<boolean> {
     const { book, members } = this.#core;
     try {
-      // A promotion need not ask the last primary: who takes this one for it has to know everybody whom this one knows.
+      // A promotion need not ask the last primary: who takes this one for it has to know everybody whom this
+      // one knows.
       if (book.heard?.primaryNodeId !== heard.primaryNodeId) await members.save();
       await book.hear(heard);
       this.#hearingTrouble.end();
@@ -77,13 +98,17 @@ export class UpstreamNews implements UpstreamListener {
   heardMembers(list: readonly Member[]): void {
     const { members, nodeId, options } = this.#core;
     // A node that was emptied finds what it was.
-    const isOwn = (member: Member): boolean => member.nodeId === nodeId || (member.name === options.name && member.url === options.advertiseUrl);
+    const isOwn = (member: Member): boolean =>
+      member.nodeId === nodeId || (member.name === options.name && member.url === options.advertiseUrl);
     const isMember = list.some(isOwn);
     // Everybody counts on a member's confirmations, which only the primary hears.
     if (isMember) this.#core.followPrimaryFromHereOn();
     const isListed = members.all.length === 0 || members.all.some((member) => member.nodeId === nodeId);
-    const proven = isListed || this.#unprovenList === undefined ? list : list.filter((member) => member.nodeId !== nodeId);
-    const lacking = isMember ? members.all.filter((member) => list.every((each) => each.nodeId !== member.nodeId)) : [];
+    const proven =
+      isListed || this.#unprovenList === undefined ? list : list.filter((member) => member.nodeId !== nodeId);
+    const lacking = isMember
+      ? members.all.filter((member) => list.every((each) => each.nodeId !== member.nodeId))
+      : [];
     this.#unprovenList = list;
     void this.#replaceMembers([...proven, ...lacking].slice(0, LIMITS.membersMax));
   }
@@ -94,9 +119,10 @@ export class UpstreamNews implements UpstreamListener {
   }
 
   /**
-   * Others count on a member to ask all who may have confirmed a write before it is promoted. So it forgets one only when the primary
-   * itself has said where it is: a replica's list may be older than ours, and who was forgotten may have confirmed what has not come
-   * here yet. For the same reason a node that was no member is one from then on only: it has forgotten others.
+   * Others count on a member to ask all who may have confirmed a write before it is promoted. So it forgets
+   * one only when the primary itself has said where it is: a replica's list may be older than ours, and who
+   * was forgotten may have confirmed what has not come here yet. For the same reason a node that was no
+   * member is one from then on only: it has forgotten others.
    */
   async #replaceMembers(list: readonly Member[]): Promise<void> {
     // An upstream that was emptied has none yet, and says nothing about who is a member.
@@ -111,13 +137,17 @@ export class UpstreamNews implements UpstreamListener {
     }
   }
 
-  /** Another process has followed under this node's id for seconds: one of the two data directories is a copy of the other. */
+  /**
+   * Another process has followed under this node's id for seconds: one of the two data directories is a copy
+   * of the other.
+   */
   async #leaveId({ message }: ShiplogError): Promise<void> {
     const core = this.#core;
     const url = core.upstreamUrl!;
     // A node that follows itself needs another upstream, not another id.
     const isOwn = await this.#failover.peers.isOwn(url);
-    const mayChange = (): boolean => core.state === 'following' && core.upstreamUrl === url && this.#failover.changeUnderWay === undefined;
+    const mayChange = (): boolean =>
+      core.state === 'following' && core.upstreamUrl === url && this.#failover.changeUnderWay === undefined;
     // Else it asks again, and comes back here.
     if (isOwn || !mayChange()) return this.#failover.wake();
     await this.#failover.exclusively({ kind: 'other', activity: 'taking another id' }, async () => {
@@ -134,7 +164,9 @@ export class UpstreamNews implements UpstreamListener {
     if (this.#failover.changeUnderWay !== undefined && error.code === 'position-gone') return;
     switch (error.code) {
       case 'position-gone':
-        options.logger.warn('the upstream no longer has this node\'s position: fetching a snapshot', { reason: error.message });
+        options.logger.warn("the upstream no longer has this node's position: fetching a snapshot", {
+          reason: error.message,
+        });
         return this.#core.apply('position-gone');
       case 'history-diverged':
       case 'follower-ahead':

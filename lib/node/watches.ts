@@ -22,7 +22,9 @@ export class Watches {
   constructor(core: NodeCore, data: DataService) {
     this.#core = core;
     this.#data = data;
-    for (const broadcast of [core.everywhere, core.changes]) broadcast.listen(() => core.engine && this.#feeds.get(core.engine)?.wake());
+    for (const broadcast of [core.everywhere, core.changes]) {
+      broadcast.listen(() => core.engine && this.#feeds.get(core.engine)?.wake());
+    }
   }
 
   /** See `NodeApi.watch`. */
@@ -38,7 +40,15 @@ export class Watches {
     feed.batches.refuseCompacted(afterLsn);
     const { clock } = this.#core.options.environment;
     const readPage = start === 'initial' ? pagesOf(engine, hasValues) : undefined;
-    const watcher = new Watcher({ feed, clock, history: () => engine.history, selection: new KeySelection(request), hasValues, afterLsn, readPage });
+    const watcher = new Watcher({
+      feed,
+      clock,
+      history: () => engine.history,
+      selection: new KeySelection(request),
+      hasValues,
+      afterLsn,
+      readPage,
+    });
     signal.addEventListener('abort', () => watcher.fail(signal.reason as Error), { once: true });
     return watcher;
   }
@@ -49,15 +59,24 @@ export class Watches {
     } catch (error) {
       if (!isShiplogError(error, 'position-lost')) throw error;
       // Of an epoch that this history never had, the position does not tell where it began.
-      const epoch = engine.history.epochs.find(({ number, id }) => number === position.epochNumber && id.startsWith(position.epochTag));
-      const fork = epoch?.lastLsn == null || epoch.lastLsn > position.lsn ? null : formatPosition({ ...position, lsn: epoch.lastLsn });
+      const epoch = engine.history.epochs.find(
+        ({ number, id }) => number === position.epochNumber && id.startsWith(position.epochTag),
+      );
+      const fork =
+        epoch?.lastLsn == null || epoch.lastLsn > position.lsn
+          ? null
+          : formatPosition({ ...position, lsn: epoch.lastLsn });
       throw new ShiplogError('position-lost', error.message, { extra: { ...error.extra, fork } });
     }
   }
 
   #openFeed(engine: Engine): ChangeFeed {
     const batches = new BatchReader(engine.wal);
-    const feed = new ChangeFeed({ batches, clock: this.#core.options.environment.clock, shownLsn: () => this.#shownLsn(engine) });
+    const feed = new ChangeFeed({
+      batches,
+      clock: this.#core.options.environment.clock,
+      shownLsn: () => this.#shownLsn(engine),
+    });
     engine.committer.onCommitted = (committed) => {
       batches.keep(committed);
       feed.wake();
@@ -66,17 +85,37 @@ export class Watches {
     return feed;
   }
 
-  /** In step, watchers see a write when reads do: once all nodes in step show it. Then the death of the primary takes no event back. */
+  /**
+   * In step, watchers see a write when reads do: once all nodes in step show it. Then the death of the
+   * primary takes no event back.
+   */
   #shownLsn(engine: Engine): number {
     const core = this.#core;
-    if (core.readableEngine() !== engine) throw new ShiplogError('not-ready', 'this node has replaced its data: continue after the last position');
-    return core.isInStep ? Math.max(engine.wal.start.lsn, Math.min(engine.visibleLsn, core.everywhereLsn)) : engine.visibleLsn;
+    if (core.readableEngine() !== engine) {
+      throw new ShiplogError(
+        'not-ready',
+        'this node has replaced its data: continue after the last position',
+      );
+    }
+    return core.isInStep
+      ? Math.max(engine.wal.start.lsn, Math.min(engine.visibleLsn, core.everywhereLsn))
+      : engine.visibleLsn;
   }
 }
 
 function pagesOf(engine: Engine, hasValues: boolean): ReadPage {
   return (range, throughLsn) => {
     const { store, nowMs } = listedOf(engine);
-    return store.keyPage({ bounds: boundsOf(range), nowMs, throughLsn, limit: LIMITS.listedKeys, bytesMax: PIECE_BYTES, detail: hasValues ? 'value' : 'position', isReverse: false, prefix: '', delimiter: undefined });
+    return store.keyPage({
+      bounds: boundsOf(range),
+      nowMs,
+      throughLsn,
+      limit: LIMITS.listedKeys,
+      bytesMax: PIECE_BYTES,
+      detail: hasValues ? 'value' : 'position',
+      isReverse: false,
+      prefix: '',
+      delimiter: undefined,
+    });
   };
 }

@@ -1,9 +1,11 @@
 /**
- * The replica's end of the lasting connection over which it passes writes on: those of one turn of the event loop leave together, and
- * come back together. It opens by itself, and is open once both directions are known to flow: until then, and where the primary is of a
- * release that doesn't know this, each write goes in a request of its own.
+ * The replica's end of the lasting connection over which it passes writes on: those of one turn of the event
+ * loop leave together, and come back together. It opens by itself, and is open once both directions are known
+ * to flow: until then, and where the primary is of a release that doesn't know this, each write goes in a
+ * request of its own.
  *
- * A write is sent once. When the connection ends, those that may have arrived end as such, and the others can be sent in another way.
+ * A write is sent once. When the connection ends, those that may have arrived end as such, and the others can
+ * be sent in another way.
  */
 import { ShiplogError, messageOf } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
@@ -12,7 +14,12 @@ import { Bell } from '../env/bell.ts';
 import { type Clock, type Timer, deadlineAfter } from '../env/clock.ts';
 import { type Transport, TransportError, readBody } from '../env/transport.ts';
 import type { ForwardedResponse, PassedWrite } from './node-api.ts';
-import { IncomingMessages, KNOWN_ANSWERS_HEADER, OutgoingMessages, type WriteMessage } from './write-messages.ts';
+import {
+  IncomingMessages,
+  KNOWN_ANSWERS_HEADER,
+  OutgoingMessages,
+  type WriteMessage,
+} from './write-messages.ts';
 
 export interface WriteChannelOptions {
   readonly transport: Transport;
@@ -80,7 +87,10 @@ export class WriteChannel {
     return this.#isOpen && this.#outgoing.admits(write);
   }
 
-  /** What it takes of `write` is copied. @returns the number of the write. */
+  /**
+   * What it takes of `write` is copied.
+   * @returns the number of the write.
+   */
   send(write: PassedWrite, patienceMs: number, listener: PassedWriteListener): number {
     this.#lastNumber += 1;
     this.#pending.set(this.#lastNumber, listener);
@@ -90,8 +100,9 @@ export class WriteChannel {
   }
 
   /**
-   * Nobody waits for the answer any more. A write that the primary is not known to have read may still be on its way, and would arrive
-   * when its client has long looked what became of it: then the connection ends, and takes it back.
+   * Nobody waits for the answer any more. A write that the primary is not known to have read may still be on
+   * its way, and would arrive when its client has long looked what became of it: then the connection ends,
+   * and takes it back.
    * @returns false where it is certain that nobody will carry it out.
    */
   giveUp(number: number): boolean {
@@ -118,11 +129,16 @@ export class WriteChannel {
     this.#gather(0);
   }
 
-  /** Clients that were answered together write again together, more or less: as long as each turn brings more writes, they are gathered. */
+  /**
+   * Clients that were answered together write again together, more or less: as long as each turn brings more
+   * writes, they are gathered.
+   */
   #gather(turn: number): void {
     const before = this.#lastNumber;
     this.#options.clock.defer(() => {
-      if (turn < GATHER_TURNS_MIN || (turn < GATHER_TURNS_MAX && this.#lastNumber > before)) return this.#gather(turn + 1);
+      if (turn < GATHER_TURNS_MIN || (turn < GATHER_TURNS_MAX && this.#lastNumber > before)) {
+        return this.#gather(turn + 1);
+      }
       this.#isFlushPlanned = false;
       this.#bell.ring();
     });
@@ -144,7 +160,12 @@ export class WriteChannel {
     this.#bell.close();
     for (const [number, listener] of this.#pending) {
       const mayHaveArrived = number <= Math.min(this.#sentNumber, this.#endNumber);
-      listener.onLost(new TransportError(`POST ${this.primaryUrl}/peer/writes: ${messageOf(reason)}`, { cause: reason, mayHaveArrived }));
+      listener.onLost(
+        new TransportError(`POST ${this.primaryUrl}/peer/writes: ${messageOf(reason)}`, {
+          cause: reason,
+          mayHaveArrived,
+        }),
+      );
     }
     this.#pending.clear();
   }
@@ -154,9 +175,19 @@ export class WriteChannel {
     const { transport, clock, primaryUrl } = this.#options;
     const deadline = deadlineAfter(clock, LIMITS.peerSilentMs, () => new Error('no answer'));
     try {
-      const response = await transport.request(primaryUrl, { method: 'GET', target: '/peer/writes', headers: {}, signal: AbortSignal.any([deadline.signal, this.#connection.signal]) });
+      const response = await transport.request(primaryUrl, {
+        method: 'GET',
+        target: '/peer/writes',
+        headers: {},
+        signal: AbortSignal.any([deadline.signal, this.#connection.signal]),
+      });
       await readBody(response.body, LIMITS.controlPayloadBytesMax);
-      if (response.status !== 200) throw new ShiplogError('peer-protocol', `the primary takes no writes over a lasting connection: HTTP ${response.status}`);
+      if (response.status !== 200) {
+        throw new ShiplogError(
+          'peer-protocol',
+          `the primary takes no writes over a lasting connection: HTTP ${response.status}`,
+        );
+      }
     } finally {
       deadline.cancel();
     }
@@ -168,11 +199,21 @@ export class WriteChannel {
     const response = await transport.request(primaryUrl, {
       method: 'POST',
       target: '/peer/writes',
-      headers: { 'content-type': 'application/vnd.shiplog.writes', 'shiplog-forwarded': nodeId, 'shiplog-cluster': clusterId, [KNOWN_ANSWERS_HEADER]: 'puts' },
+      headers: {
+        'content-type': 'application/vnd.shiplog.writes',
+        'shiplog-forwarded': nodeId,
+        'shiplog-cluster': clusterId,
+        [KNOWN_ANSWERS_HEADER]: 'puts',
+      },
       body: this.#writes(),
       signal: this.#connection.signal,
     });
-    if (response.status !== 200) throw new ShiplogError('peer-protocol', `the primary refuses the connection for writes: HTTP ${response.status}`);
+    if (response.status !== 200) {
+      throw new ShiplogError(
+        'peer-protocol',
+        `the primary refuses the connection for writes: HTTP ${response.status}`,
+      );
+    }
     const incoming = new IncomingMessages();
     for await (const chunk of response.body) {
       this.#silence?.cancel();
@@ -182,13 +223,20 @@ export class WriteChannel {
   }
 
   #watchSilence(): void {
-    this.#silence = this.#options.clock.setTimer(LIMITS.peerSilentMs, () => this.close(new Error(`the primary was silent for ${LIMITS.peerSilentMs} ms`)));
+    this.#silence = this.#options.clock.setTimer(LIMITS.peerSilentMs, () =>
+      this.close(new Error(`the primary was silent for ${LIMITS.peerSilentMs} ms`)),
+    );
   }
 
   #take(message: WriteMessage): void {
     const { kind, number } = message;
     const lastNumber = kind === 'puts' ? number + message.count - 1 : number;
-    if (lastNumber > this.#sentNumber) throw new ShiplogError('peer-protocol', `the primary speaks of write ${lastNumber}, ${this.#sentNumber} were sent`);
+    if (lastNumber > this.#sentNumber) {
+      throw new ShiplogError(
+        'peer-protocol',
+        `the primary speaks of write ${lastNumber}, ${this.#sentNumber} were sent`,
+      );
+    }
     this.#readNumber = Math.max(this.#readNumber, lastNumber);
     switch (kind) {
       case 'answer':
@@ -197,7 +245,9 @@ export class WriteChannel {
         return;
       case 'puts': {
         const { epochNumber, epochTag, lsn } = message.position;
-        for (let index = 0; index < message.count; index += 1) this.#takeListener(number + index)?.onPut({ epochNumber, epochTag, lsn: lsn + index });
+        for (let index = 0; index < message.count; index += 1) {
+          this.#takeListener(number + index)?.onPut({ epochNumber, epochTag, lsn: lsn + index });
+        }
         if (this.#isFinishing) this.finish();
         return;
       }
@@ -226,7 +276,9 @@ export class WriteChannel {
     let sentMs = clock.monotonicMs();
     while (!signal.aborted) {
       if (this.#lastNumber > this.#sentNumber) sentMs = clock.monotonicMs();
-      else if (clock.monotonicMs() - sentMs > IDLE_MS_MAX && this.#pending.size === 0) return this.close(new Error('there is nothing to send'));
+      else if (clock.monotonicMs() - sentMs > IDLE_MS_MAX && this.#pending.size === 0) {
+        return this.close(new Error('there is nothing to send'));
+      }
       if (this.#outgoing.length === 0) this.#outgoing.addSign('alive', this.#lastNumber);
       this.#sentNumber = this.#lastNumber;
       yield this.#outgoing.take();

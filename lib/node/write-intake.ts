@@ -1,8 +1,9 @@
 /**
- * The primary's end of the connection over which a replica passes writes on: see write-channel. Each write is carried out as if it had
- * come in a request of its own; those that share a sync are answered together.
+ * The primary's end of the connection over which a replica passes writes on: see write-channel. Each write is
+ * carried out as if it had come in a request of its own; those that share a sync are answered together.
  *
- * The peer is not trusted: while it does not read its answers, none of its writes are read. How many may be under way, `carryOut` says.
+ * The peer is not trusted: while it does not read its answers, none of its writes are read. How many may be
+ * under way, `carryOut` says.
  */
 import { ShiplogError, messageOf } from '../base/errors.ts';
 import { LIMITS, MIB } from '../base/limits.ts';
@@ -12,7 +13,12 @@ import type { TransportRequest, TransportResponse } from '../env/transport.ts';
 import type { Logger } from '../observe/logger.ts';
 import type { Position } from '../base/position.ts';
 import type { CarryOutWrite, ForwardedResponse, PassedWriteSender } from './node-api.ts';
-import { IncomingMessages, KNOWN_ANSWERS_HEADER, OutgoingMessages, type WriteMessage } from './write-messages.ts';
+import {
+  IncomingMessages,
+  KNOWN_ANSWERS_HEADER,
+  OutgoingMessages,
+  type WriteMessage,
+} from './write-messages.ts';
 
 export interface WriteIntakeOptions {
   readonly clock: Clock;
@@ -33,7 +39,9 @@ export class WriteIntake {
   /** Of the last write that was read. */
   #readNumber = 0;
   #underWayCount = 0;
-  /** Before that, nobody knows whether what the peer says arrives: the peer takes a sign of life for a yes. */
+  /**
+   * Before that, nobody knows whether what the peer says arrives: the peer takes a sign of life for a yes.
+   */
   #hasHeard = false;
   /** A replica of an earlier release reads each answer in full. */
   #knowsPuts = false;
@@ -50,12 +58,19 @@ export class WriteIntake {
 
   /** @param request its signal tells that this node stops, or that the peer is gone. */
   serve({ headers, body, signal }: TransportRequest): TransportResponse {
-    if (body === undefined || body instanceof Uint8Array) throw new ShiplogError('bad-request', 'writes come as an endless body');
+    if (body === undefined || body instanceof Uint8Array) {
+      throw new ShiplogError('bad-request', 'writes come as an endless body');
+    }
     this.#knowsPuts = headers[KNOWN_ANSWERS_HEADER] === 'puts';
     signal?.addEventListener('abort', () => this.#end(), { once: true });
     if (signal?.aborted === true) this.#end();
     void this.#read(body);
-    return { status: 200, headers: { 'content-type': 'application/vnd.shiplog.writes', 'cache-control': 'no-store' }, body: this.#answers(), abort: this.#dropping.signal };
+    return {
+      status: 200,
+      headers: { 'content-type': 'application/vnd.shiplog.writes', 'cache-control': 'no-store' },
+      body: this.#answers(),
+      abort: this.#dropping.signal,
+    };
   }
 
   /** Never rejects. */
@@ -69,12 +84,18 @@ export class WriteIntake {
         this.#silence?.cancel();
         this.#watchSilence();
         for (const message of incoming.push(chunk)) this.#take(message);
-        while (this.#outgoing.length > UNREAD_BYTES_MAX && !this.#dropping.signal.aborted) await new Promise<void>((resolve) => (this.#onTaken = resolve));
+        while (this.#outgoing.length > UNREAD_BYTES_MAX && !this.#dropping.signal.aborted) {
+          await new Promise<void>((resolve) => (this.#onTaken = resolve));
+        }
       }
       this.#end();
     } catch (error) {
       // A connection that breaks is how most of them end.
-      if (error instanceof ShiplogError) this.#options.logger.warn('a connection for the writes of a replica ended', { reason: messageOf(error) });
+      if (error instanceof ShiplogError) {
+        this.#options.logger.warn('a connection for the writes of a replica ended', {
+          reason: messageOf(error),
+        });
+      }
       this.#drop(error);
     } finally {
       this.#silence?.cancel();
@@ -82,14 +103,21 @@ export class WriteIntake {
   }
 
   #watchSilence(): void {
-    this.#silence = this.#options.clock.setTimer(LIMITS.peerSilentMs, () => this.#drop(new Error('the replica was silent')));
+    this.#silence = this.#options.clock.setTimer(LIMITS.peerSilentMs, () =>
+      this.#drop(new Error('the replica was silent')),
+    );
   }
 
   #take(message: WriteMessage): void {
     const { kind, number } = message;
     this.#hasHeard = true;
     // Something between the nodes may hand on twice what it got once.
-    if (number !== this.#readNumber + (kind === 'write' ? 1 : 0)) throw new ShiplogError('peer-protocol', `the replica sent ${kind} ${number} after write ${this.#readNumber}`);
+    if (number !== this.#readNumber + (kind === 'write' ? 1 : 0)) {
+      throw new ShiplogError(
+        'peer-protocol',
+        `the replica sent ${kind} ${number} after write ${this.#readNumber}`,
+      );
+    }
     this.#readNumber = number;
     if (message.kind === 'write') this.#carryOut(message);
     else if (kind !== 'alive') throw new ShiplogError('peer-protocol', `the replica sent ${kind}`);

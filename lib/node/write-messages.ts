@@ -1,6 +1,7 @@
 /**
- * What flows between a replica and the primary over `POST /peer/writes`: in the request the writes that the replica passes on, in
- * the response their answers. Integers are little-endian. Lengths are bounded before anything is allocated.
+ * What flows between a replica and the primary over `POST /peer/writes`: in the request the writes that the
+ * replica passes on, in the response their answers. Integers are little-endian. Lengths are bounded before
+ * anything is allocated.
  *
  *   message = u32 length of all that follows, u8 kind, u48 number
  *             write:   u16 length of the line, u16 length of the fields, line, fields, u32 patience, body
@@ -9,10 +10,11 @@
  *   line    = method SP target
  *   fields  = *( name ":" value LF )
  *
- * The patience is how long the replica waits for the answer, in ms. Writes are numbered from 1 on, without a gap, so a message that comes
- * twice is noticed. An answer has the number of its write. `puts` answers so many writes from that number on, which are all on the
- * primary's disk, the first one at that position and each of the others one behind; it is for replicas that ask for it. `alive` and `end`
- * have the number of the last write that was read; behind an `end`, none is read any more.
+ * The patience is how long the replica waits for the answer, in ms. Writes are numbered from 1 on, without a
+ * gap, so a message that comes twice is noticed. An answer has the number of its write. `puts` answers so
+ * many writes from that number on, which are all on the primary's disk, the first one at that position and
+ * each of the others one behind; it is for replicas that ask for it. `alive` and `end` have the number of the
+ * last write that was read; behind an `end`, none is read any more.
  */
 import { ShiplogError } from '../base/errors.ts';
 import { KIB, LIMITS } from '../base/limits.ts';
@@ -20,7 +22,12 @@ import { type Position, formatPosition, parsePosition } from '../base/position.t
 import type { ForwardedResponse, PassedWrite, ReceivedWrite } from './node-api.ts';
 
 export type WriteMessage =
-  | { readonly kind: 'write'; readonly number: number; readonly patienceMs: number; readonly write: ReceivedWrite }
+  | {
+      readonly kind: 'write';
+      readonly number: number;
+      readonly patienceMs: number;
+      readonly write: ReceivedWrite;
+    }
   | { readonly kind: 'answer'; readonly number: number; readonly response: ForwardedResponse }
   | { readonly kind: 'puts'; readonly number: number; readonly count: number; readonly position: Position }
   | { readonly kind: 'alive' | 'end'; readonly number: number };
@@ -46,7 +53,9 @@ export class OutgoingMessages {
   #lastHeaders: PassedWrite['headers'] = {};
   #lastFields = '';
   /** What was added last, where that is a `puts`: others may join it. */
-  #puts: { readonly countIndex: number; readonly number: number; readonly position: Position; count: number } | undefined;
+  #puts:
+    | { readonly countIndex: number; readonly number: number; readonly position: Position; count: number }
+    | undefined;
 
   get length(): number {
     return this.#endIndex - this.#startIndex;
@@ -54,13 +63,22 @@ export class OutgoingMessages {
 
   /** Whether a write is small enough to travel with others. */
   admits({ target, headers, body }: PassedWrite): boolean {
-    return (body?.length ?? 0) <= PASSED_BODY_BYTES_MAX && target.length + this.#fieldsOf(headers).length <= LIMITS.requestHeadBytesMax;
+    return (
+      (body?.length ?? 0) <= PASSED_BODY_BYTES_MAX &&
+      target.length + this.#fieldsOf(headers).length <= LIMITS.requestHeadBytesMax
+    );
   }
 
   addWrite(number: number, patienceMs: number, { method, target, headers, body }: PassedWrite): void {
     const fields = this.#fieldsOf(headers);
     const lineLength = method.length + 1 + target.length;
-    this.#begin('write', number, lineLength + fields.length + PATIENCE_BYTES + (body?.length ?? 0), lineLength, fields.length);
+    this.#begin(
+      'write',
+      number,
+      lineLength + fields.length + PATIENCE_BYTES + (body?.length ?? 0),
+      lineLength,
+      fields.length,
+    );
     this.#addText(method);
     this.#bytes[this.#endIndex++] = SPACE;
     this.#addText(target);
@@ -78,7 +96,12 @@ export class OutgoingMessages {
 
   addPut(number: number, position: Position): void {
     const puts = this.#puts;
-    if (puts !== undefined && puts.count < PUTS_MAX && number === puts.number + puts.count && follows(position, puts.position, puts.count)) {
+    if (
+      puts !== undefined &&
+      puts.count < PUTS_MAX &&
+      number === puts.number + puts.count &&
+      follows(position, puts.position, puts.count)
+    ) {
       puts.count += 1;
       this.#bytes.writeUInt16LE(puts.count, puts.countIndex);
       return;
@@ -111,7 +134,13 @@ export class OutgoingMessages {
     return fields;
   }
 
-  #begin(kind: (typeof KINDS)[number], number: number, contentBytes: number, first: number, second: number): void {
+  #begin(
+    kind: (typeof KINDS)[number],
+    number: number,
+    contentBytes: number,
+    first: number,
+    second: number,
+  ): void {
     const size = PREFIX_BYTES + LENGTHS_BYTES + contentBytes;
     this.#puts = undefined;
     if (this.#endIndex + size > this.#bytes.length) this.#makeRoom(size);
@@ -158,7 +187,9 @@ export class IncomingMessages {
     let at = 0;
     while (bytes.length - at >= 4) {
       const length = bytes.readUInt32LE(at);
-      if (length < PREFIX_BYTES + LENGTHS_BYTES - 4 || length > MESSAGE_BYTES_MAX) throw protocolError(`a message of ${length} bytes`);
+      if (length < PREFIX_BYTES + LENGTHS_BYTES - 4 || length > MESSAGE_BYTES_MAX) {
+        throw protocolError(`a message of ${length} bytes`);
+      }
       if (bytes.length - at - 4 < length) break;
       yield this.#read(bytes, at, at + 4 + length);
       at += 4 + length;
@@ -177,16 +208,33 @@ export class IncomingMessages {
         const fieldsIndex = contentIndex + first;
         const patienceIndex = fieldsIndex + second;
         const bodyIndex = patienceIndex + PATIENCE_BYTES;
-        if (bodyIndex > end || end - bodyIndex > PASSED_BODY_BYTES_MAX) throw protocolError('a write with wrong lengths');
+        if (bodyIndex > end || end - bodyIndex > PASSED_BODY_BYTES_MAX) {
+          throw protocolError('a write with wrong lengths');
+        }
         const method = this.#methodIn(bytes, contentIndex, fieldsIndex);
         const target = { bytes, start: contentIndex + method.length + 1, end: fieldsIndex };
         const headers = this.#headersIn(bytes, fieldsIndex, patienceIndex);
-        return { kind, number, patienceMs: bytes.readUInt32LE(patienceIndex), write: { method, target, headers, body: { bytes, start: bodyIndex, end } } };
+        return {
+          kind,
+          number,
+          patienceMs: bytes.readUInt32LE(patienceIndex),
+          write: { method, target, headers, body: { bytes, start: bodyIndex, end } },
+        };
       }
       case 'answer': {
         const bodyIndex = contentIndex + second;
-        if (bodyIndex > end || first < 200 || first > 599) throw protocolError('an answer with wrong lengths');
-        return { kind, number, response: { status: first, headers: headersOf(bytes.toString('latin1', contentIndex, bodyIndex)), body: bytes.subarray(bodyIndex, end) } };
+        if (bodyIndex > end || first < 200 || first > 599) {
+          throw protocolError('an answer with wrong lengths');
+        }
+        return {
+          kind,
+          number,
+          response: {
+            status: first,
+            headers: headersOf(bytes.toString('latin1', contentIndex, bodyIndex)),
+            body: bytes.subarray(bodyIndex, end),
+          },
+        };
       }
       case 'puts': {
         const position = parsePosition(bytes.toString('latin1', contentIndex, end));
@@ -206,7 +254,10 @@ export class IncomingMessages {
     const last = this.#lastMethod;
     let length = 0;
     while (length < last.length && bytes[start + length] === last.charCodeAt(length)) length += 1;
-    const space = length === last.length && bytes[start + length] === SPACE ? start + length : bytes.indexOf(SPACE, start);
+    const space =
+      length === last.length && bytes[start + length] === SPACE
+        ? start + length
+        : bytes.indexOf(SPACE, start);
     if (space === -1 || space >= end) throw protocolError('a write without a target');
     if (space !== start + length) this.#lastMethod = bytes.toString('latin1', start, space);
     return this.#lastMethod;
@@ -227,12 +278,16 @@ const EMPTY = Buffer.alloc(0);
 const PUTS_MAX = 0xffff;
 
 function follows(position: Position, earlier: Position, distance: number): boolean {
-  return position.lsn === earlier.lsn + distance && position.epochNumber === earlier.epochNumber && position.epochTag === earlier.epochTag;
+  return (
+    position.lsn === earlier.lsn + distance &&
+    position.epochNumber === earlier.epochNumber &&
+    position.epochTag === earlier.epochTag
+  );
 }
 
 function headersOf(text: string): Readonly<Record<string, string>> {
   const headers: Record<string, string> = {};
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const colon = text.indexOf(':', at);
     const end = text.indexOf('\n', at);
     if (colon === -1 || end < colon) throw protocolError('fields that are none');

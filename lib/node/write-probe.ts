@@ -1,8 +1,10 @@
 /**
- * Does this node still get to its disk what it is given? Asked by a watchdog, so a disk that hangs is told by no answer.
+ * Does this node still get to its disk what it is given? Asked by a watchdog, so a disk that hangs is told by
+ * no answer.
  *
- * While there are commits, they are the proof, and nothing else is written. Where none has ended since the last time, a
- * small write is made and synced: to a file without a name, on the disk of the log, not to the log, which would grow.
+ * While there are commits, they are the proof, and nothing else is written. Where none has ended since the
+ * last time, a small write is made and synced: to a file without a name, on the disk of the log, not to the
+ * log, which would grow.
  */
 import type { Committer } from '../commit/committer.ts';
 import { type Clock, sleep } from '../env/clock.ts';
@@ -28,7 +30,10 @@ export class WriteProbe {
     this.#options = options;
   }
 
-  /** @throws the system's error where a write or sync fails. A full disk is in order: the node answers so, and lives on. */
+  /**
+   * @throws the system's error where a write or sync fails. A full disk is in order: the node answers so, and
+   * lives on.
+   */
   async run(committer: Pick<Committer, 'writtenCount' | 'isWriting'>): Promise<void> {
     const { writtenCount } = committer;
     if (writtenCount === this.#seenCount && !committer.isWriting) {
@@ -37,7 +42,9 @@ export class WriteProbe {
       });
       return;
     }
-    while (committer.isWriting && committer.writtenCount === writtenCount) await sleep(this.#options.clock, LOOK_INTERVAL_MS);
+    while (committer.isWriting && committer.writtenCount === writtenCount) {
+      await sleep(this.#options.clock, LOOK_INTERVAL_MS);
+    }
     this.#seenCount = committer.writtenCount;
   }
 

@@ -41,7 +41,9 @@ export interface Metrics {
   readGaugesFrom(read: () => NodeGauges): void;
   /** Names the function that is asked for the counts of HTTP requests whenever the metrics are read. */
   readRequestsFrom(read: () => RequestCounts): void;
-  /** Names the function that is asked when the certificate of this process ends; undefined where it has none. */
+  /**
+   * Names the function that is asked when the certificate of this process ends; undefined where it has none.
+   */
   readCertificateExpiryFrom(read: () => Date | undefined): void;
   /** The whole registry in Prometheus' text format. */
   text(): Promise<string>;
@@ -55,7 +57,10 @@ export interface RequestCounts {
   readonly koaRequests: number;
   /** How often a connection left the fast path for Koa, by reason: a bounded set. */
   readonly handOvers: ReadonlyMap<string, number>;
-  /** Closed as soon as they were open: too many, all together or of one address, or no file descriptors for them. */
+  /**
+   * Closed as soon as they were open: too many, all together or of one address, or no file descriptors for
+   * them.
+   */
   readonly refusedConnections: number;
 }
 

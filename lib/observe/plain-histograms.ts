@@ -1,13 +1,26 @@
-/** Histograms that count in plain numbers. Those of prom-client look their labels up for each value, which is too slow for every request. */
+/**
+ * Histograms that count in plain numbers. Those of prom-client look their labels up for each value, which is
+ * too slow for every request.
+ */
 import type { Metric, Registry } from 'prom-client';
 import type { BulkHistogram } from './metrics.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
 /** @returns the function that adds a series to the metric. */
-export function registerHistograms(registry: Registry, name: string, help: string, bounds: readonly number[]): (labels: Labels) => BulkHistogram {
+export function registerHistograms(
+  registry: Registry,
+  name: string,
+  help: string,
+  bounds: readonly number[],
+): (labels: Labels) => BulkHistogram {
   const series = new Map<Labels, PlainHistogram>();
-  const get = () => ({ name, help, type: 'histogram', values: [...series].flatMap(([labels, histogram]) => histogram.samples(name, labels)) });
+  const get = () => ({
+    name,
+    help,
+    type: 'histogram',
+    values: [...series].flatMap(([labels, histogram]) => histogram.samples(name, labels)),
+  });
   // A registry asks its metrics for no more than this.
   registry.registerMetric({ name, get } as unknown as Metric);
   return (labels) => series.set(labels, new PlainHistogram(bounds)).get(labels)!;
@@ -32,7 +45,15 @@ class PlainHistogram implements BulkHistogram {
 
   samples(name: string, labels: Labels): readonly object[] {
     let count = 0;
-    const buckets = Array.from(this.#bounds, (bound, index) => ({ metricName: `${name}_bucket`, labels: { ...labels, le: bound === Infinity ? '+Inf' : bound }, value: (count += this.#counts[index]!) }));
-    return [...buckets, { metricName: `${name}_sum`, labels, value: this.#sum }, { metricName: `${name}_count`, labels, value: count }];
+    const buckets = Array.from(this.#bounds, (bound, index) => ({
+      metricName: `${name}_bucket`,
+      labels: { ...labels, le: bound === Infinity ? '+Inf' : bound },
+      value: (count += this.#counts[index]!),
+    }));
+    return [
+      ...buckets,
+      { metricName: `${name}_sum`, labels, value: this.#sum },
+      { metricName: `${name}_count`, labels, value: count },
+    ];
   }
 }

@@ -37,8 +37,14 @@ export function createMetrics(options: PrometheusMetricsOptions): PrometheusMetr
     const shown = new Counter({ name, help, registers, collect });
     return plain;
   };
-  const histogram = (name: string, help: string, buckets: readonly number[]) => registerHistograms(registry, name, help, buckets)({});
-  const callSeconds = registerHistograms(registry, 'shiplog_request_duration_seconds', 'Seconds from the start of a data call until its answer is ready.', SHORT_BUCKETS_S);
+  const histogram = (name: string, help: string, buckets: readonly number[]) =>
+    registerHistograms(registry, name, help, buckets)({});
+  const callSeconds = registerHistograms(
+    registry,
+    'shiplog_request_duration_seconds',
+    'Seconds from the start of a data call until its answer is ready.',
+    SHORT_BUCKETS_S,
+  );
 
   const fillUptime = uptimeGauge(registry, options.clock);
   const fillNode = nodeGauges(registry);
@@ -60,18 +66,49 @@ export function createMetrics(options: PrometheusMetricsOptions): PrometheusMetr
     ),
     readsServed: counter('shiplog_reads_served_total', 'Reads of a key that this node answered.'),
     keysExpired: counter('shiplog_keys_expired_total', 'Expired keys that this node deleted as the primary.'),
-    rowsEvicted: counter('shiplog_cache_evictions_total', 'Rows that left the read cache to make room. They stay in the table.'),
+    rowsEvicted: counter(
+      'shiplog_cache_evictions_total',
+      'Rows that left the read cache to make room. They stay in the table.',
+    ),
     callSeconds: (call) => callSeconds({ call }),
-    writesRefused: counter('shiplog_writes_refused_total', 'Writes answered 503 because a bound was reached.'),
-    batchOperations: histogram('shiplog_batch_operations', 'Operations committed together as one frame.', COUNT_BUCKETS),
+    writesRefused: counter(
+      'shiplog_writes_refused_total',
+      'Writes answered 503 because a bound was reached.',
+    ),
+    batchOperations: histogram(
+      'shiplog_batch_operations',
+      'Operations committed together as one frame.',
+      COUNT_BUCKETS,
+    ),
     groupBytes: histogram('shiplog_write_group_bytes', 'Bytes of log covered by one sync.', BYTE_BUCKETS),
-    syncSeconds: histogram('shiplog_log_sync_seconds', 'Seconds for one write to the log and its sync.', SHORT_BUCKETS_S),
-    applySeconds: histogram('shiplog_store_apply_seconds', 'Seconds for one transaction of the store.', SHORT_BUCKETS_S),
-    checkpointSeconds: histogram('shiplog_store_checkpoint_seconds', 'Seconds for one checkpoint of the store.', LONG_BUCKETS_S),
+    syncSeconds: histogram(
+      'shiplog_log_sync_seconds',
+      'Seconds for one write to the log and its sync.',
+      SHORT_BUCKETS_S,
+    ),
+    applySeconds: histogram(
+      'shiplog_store_apply_seconds',
+      'Seconds for one transaction of the store.',
+      SHORT_BUCKETS_S,
+    ),
+    checkpointSeconds: histogram(
+      'shiplog_store_checkpoint_seconds',
+      'Seconds for one checkpoint of the store.',
+      LONG_BUCKETS_S,
+    ),
     streamBytesSent: counter('shiplog_stream_sent_bytes_total', 'Bytes of log sent to followers.'),
-    streamBytesReceived: counter('shiplog_stream_received_bytes_total', 'Bytes of log received from the upstream node.'),
-    streamReconnects: counter('shiplog_stream_reconnects_total', 'Times that this node opened its stream again after it broke.'),
-    snapshotsServed: counter('shiplog_snapshots_served_total', 'Snapshot requests that this node answered with data.'),
+    streamBytesReceived: counter(
+      'shiplog_stream_received_bytes_total',
+      'Bytes of log received from the upstream node.',
+    ),
+    streamReconnects: counter(
+      'shiplog_stream_reconnects_total',
+      'Times that this node opened its stream again after it broke.',
+    ),
+    snapshotsServed: counter(
+      'shiplog_snapshots_served_total',
+      'Snapshot requests that this node answered with data.',
+    ),
 
     readGaugesFrom: (read) => {
       readGauges = read;
@@ -100,7 +137,9 @@ const COUNT_BUCKETS = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 2048, 4096];
 /** 256 B to 16 MiB: from one small operation to the largest one. */
 const BYTE_BUCKETS = [8, 10, 12, 14, 16, 18, 20, 22, 24].map((exponent) => 2 ** exponent);
 /** From a fast disk's cache to a disk that is about to die. */
-const SHORT_BUCKETS_S = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
+const SHORT_BUCKETS_S = [
+  0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
+];
 const LONG_BUCKETS_S = [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60];
 
 function uptimeGauge(registry: Registry, clock: MonotonicClock): () => void {
@@ -111,26 +150,79 @@ function uptimeGauge(registry: Registry, clock: MonotonicClock): () => void {
 
 /** @returns the function that brings all gauges to the state it is given. */
 function nodeGauges(registry: Registry): (node: NodeGauges) => void {
-  const isPrimary = gauge(registry, 'shiplog_primary', '1 while this node is the primary, 0 while it is a replica.');
+  const isPrimary = gauge(
+    registry,
+    'shiplog_primary',
+    '1 while this node is the primary, 0 while it is a replica.',
+  );
   const epochNumber = gauge(registry, 'shiplog_epoch_number', 'Number of the current epoch.');
-  const appended = gauge(registry, 'shiplog_appended_lsn', 'LSN of the last operation in the log file, synced or not.');
-  const durable = gauge(registry, 'shiplog_durable_lsn', 'LSN of the last operation that survives a power cut.');
+  const appended = gauge(
+    registry,
+    'shiplog_appended_lsn',
+    'LSN of the last operation in the log file, synced or not.',
+  );
+  const durable = gauge(
+    registry,
+    'shiplog_durable_lsn',
+    'LSN of the last operation that survives a power cut.',
+  );
   const visible = gauge(registry, 'shiplog_visible_lsn', 'LSN of the last operation that reads show.');
   const applied = gauge(registry, 'shiplog_applied_lsn', 'LSN of the last operation in the store.');
-  const checkpointed = gauge(registry, 'shiplog_checkpointed_lsn', 'LSN of the last operation that the store holds without the log.');
-  const queueOperations = gauge(registry, 'shiplog_queue_operations', 'Operations that wait to be written to the log.');
-  const queueBytes = gauge(registry, 'shiplog_queue_bytes', 'Bytes of operations that wait to be written to the log.');
-  const unappliedBytes = gauge(registry, 'shiplog_unapplied_bytes', 'Bytes of visible operations that the store does not have yet.');
+  const checkpointed = gauge(
+    registry,
+    'shiplog_checkpointed_lsn',
+    'LSN of the last operation that the store holds without the log.',
+  );
+  const queueOperations = gauge(
+    registry,
+    'shiplog_queue_operations',
+    'Operations that wait to be written to the log.',
+  );
+  const queueBytes = gauge(
+    registry,
+    'shiplog_queue_bytes',
+    'Bytes of operations that wait to be written to the log.',
+  );
+  const unappliedBytes = gauge(
+    registry,
+    'shiplog_unapplied_bytes',
+    'Bytes of visible operations that the store does not have yet.',
+  );
   const logBytes = gauge(registry, 'shiplog_log_bytes', 'Bytes of all segments of the log.');
   const segments = gauge(registry, 'shiplog_log_segments', 'Number of segments of the log.');
-  const keys = gauge(registry, 'shiplog_table_keys', 'Keys in the table when they were last counted. Absent while unknown.');
+  const keys = gauge(
+    registry,
+    'shiplog_table_keys',
+    'Keys in the table when they were last counted. Absent while unknown.',
+  );
   const tableBytes = gauge(registry, 'shiplog_table_bytes', 'Bytes of the table, with its indexes.');
-  const salvageFiles = gauge(registry, 'shiplog_salvage_files', 'Files with writes that a failover left behind, and that wait for a decision.');
-  const diskUsedBytes = gauge(registry, 'shiplog_disk_used_bytes', 'Bytes of the disk that the table and the log of this node take.');
-  const diskFreeBytes = gauge(registry, 'shiplog_disk_free_bytes', 'Bytes that are free on the disk of the data directory. Absent while unknown.');
+  const salvageFiles = gauge(
+    registry,
+    'shiplog_salvage_files',
+    'Files with writes that a failover left behind, and that wait for a decision.',
+  );
+  const diskUsedBytes = gauge(
+    registry,
+    'shiplog_disk_used_bytes',
+    'Bytes of the disk that the table and the log of this node take.',
+  );
+  const diskFreeBytes = gauge(
+    registry,
+    'shiplog_disk_free_bytes',
+    'Bytes that are free on the disk of the data directory. Absent while unknown.',
+  );
   const bodyBytes = gauge(registry, 'shiplog_request_body_bytes', 'Bytes reserved for the bodies of writes.');
-  const tableSound = gauge(registry, 'shiplog_table_sound', '1 while the table is what the log made of it, 0 where it is damaged. Absent while that could not be checked.');
-  const inStep = gauge(registry, 'shiplog_in_step', '1 while reads show all that was answered at ack=step, else 0. Absent where no node is ever in step.');
+  const tableSound = gauge(
+    registry,
+    'shiplog_table_sound',
+    '1 while the table is what the log made of it, 0 where it is damaged. ' +
+      'Absent while that could not be checked.',
+  );
+  const inStep = gauge(
+    registry,
+    'shiplog_in_step',
+    '1 while reads show all that was answered at ack=step, else 0. Absent where no node is ever in step.',
+  );
   const upstreamLagOperations = gauge(
     registry,
     'shiplog_upstream_lag_operations',
@@ -187,7 +279,9 @@ function requestCounters(registry: Registry): (counts: RequestCounts) => void {
   });
   const refusedConnections = new Counter({
     name: 'shiplog_http_refused_connections_total',
-    help: 'Connections that were closed at once, since there were too many, all together or from their address, or no file descriptors for them.',
+    help:
+      'Connections that were closed at once, since there were too many, ' +
+      'all together or from their address, or no file descriptors for them.',
     registers,
   });
   return (counts) => {
@@ -200,12 +294,25 @@ function requestCounters(registry: Registry): (counts: RequestCounts) => void {
 }
 
 function followerGauges(registry: Registry): (followers: NodeGauges['followers']) => void {
-  const perFollower = (name: string, help: string) => new Gauge({ name, help, labelNames: ['follower'], registers: [registry] });
-  const connected = perFollower('shiplog_follower_connected', '1 while the follower has a live stream, otherwise 0.');
-  const lagOperations = perFollower('shiplog_follower_lag_operations', 'Durable operations that the follower has not confirmed.');
-  const lagBytes = perFollower('shiplog_follower_lag_bytes', 'Bytes of log that the follower has not confirmed.');
+  const perFollower = (name: string, help: string) =>
+    new Gauge({ name, help, labelNames: ['follower'], registers: [registry] });
+  const connected = perFollower(
+    'shiplog_follower_connected',
+    '1 while the follower has a live stream, otherwise 0.',
+  );
+  const lagOperations = perFollower(
+    'shiplog_follower_lag_operations',
+    'Durable operations that the follower has not confirmed.',
+  );
+  const lagBytes = perFollower(
+    'shiplog_follower_lag_bytes',
+    'Bytes of log that the follower has not confirmed.',
+  );
   const lagSeconds = perFollower('shiplog_follower_lag_seconds', 'Seconds that the follower is behind.');
-  const tableSound = perFollower('shiplog_follower_table_sound', "The follower's own shiplog_table_sound. Absent while unknown.");
+  const tableSound = perFollower(
+    'shiplog_follower_table_sound',
+    "The follower's own shiplog_table_sound. Absent while unknown.",
+  );
 
   return (followers) => {
     // Afresh each time, so that a follower that was forgotten does not stay for ever.
@@ -240,13 +347,25 @@ class ProcessGauges {
     this.#eventLoopDelay = monitorEventLoopDelay({ resolution: EVENT_LOOP_RESOLUTION_MS });
     this.#eventLoopDelay.enable();
     const delay = (name: string, which: string) =>
-      gauge(registry, `shiplog_event_loop_delay_${name}_seconds`, `${which} of the event loop since the last scrape, in seconds.`);
+      gauge(
+        registry,
+        `shiplog_event_loop_delay_${name}_seconds`,
+        `${which} of the event loop since the last scrape, in seconds.`,
+      );
     this.#delayMedian = delay('p50', 'Median delay');
     this.#delayP99 = delay('p99', '99th percentile of the delay');
     this.#delayMax = delay('max', 'Largest delay');
-    this.#residentBytes = gauge(registry, 'shiplog_process_resident_memory_bytes', 'Resident memory of the process in bytes.');
+    this.#residentBytes = gauge(
+      registry,
+      'shiplog_process_resident_memory_bytes',
+      'Resident memory of the process in bytes.',
+    );
     this.#heapBytes = gauge(registry, 'shiplog_process_heap_used_bytes', 'Used JavaScript heap in bytes.');
-    this.#externalBytes = gauge(registry, 'shiplog_process_external_memory_bytes', 'Memory of buffers outside the heap, in bytes.');
+    this.#externalBytes = gauge(
+      registry,
+      'shiplog_process_external_memory_bytes',
+      'Memory of buffers outside the heap, in bytes.',
+    );
     this.#cpuSeconds = new Counter({
       name: 'shiplog_process_cpu_seconds_total',
       help: 'Processor time that the process has used, user and system together, in seconds.',
@@ -277,7 +396,9 @@ class ProcessGauges {
 
   /** Node reports the time between two looks, which without any delay is the resolution. */
   #delaySeconds(nanoseconds: number): number {
-    return this.#eventLoopDelay.count === 0 ? 0 : Math.max(0, nanoseconds / 1e6 - EVENT_LOOP_RESOLUTION_MS) / 1000;
+    return this.#eventLoopDelay.count === 0
+      ? 0
+      : Math.max(0, nanoseconds / 1e6 - EVENT_LOOP_RESOLUTION_MS) / 1000;
   }
 }
 

@@ -1,7 +1,10 @@
 import { messageOf } from '../base/errors.ts';
 import type { LogFields, Logger } from './logger.ts';
 
-/** What goes wrong each time that something is tried again. It is logged once, until it works or goes wrong in another way. */
+/**
+ * What goes wrong each time that something is tried again. It is logged once, until it works or goes wrong in
+ * another way.
+ */
 export class Trouble {
   readonly #logger: Logger;
   readonly #message: string;

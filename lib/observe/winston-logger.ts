@@ -111,7 +111,9 @@ function humanLine(withColor: boolean): winston.Logform.Format {
   return winston.format.printf((info) => {
     const { level, message, timestamp, node, fields } = info as unknown as LogEntry;
     const head = [colors.dim(timestamp), colors[COLORS[level]](level.padEnd(5)), printable(node)].join(' ');
-    const tail = presentFields(fields).map(([name, value]) => ` ${colors.dim(`${printable(name)}=`)}${readableValue(value)}`);
+    const tail = presentFields(fields).map(
+      ([name, value]) => ` ${colors.dim(`${printable(name)}=`)}${readableValue(value)}`,
+    );
     return `${head}  ${printable(message)}${tail.join('')}`;
   });
 }
@@ -136,7 +138,9 @@ function jsonLine(): winston.Logform.Format {
 }
 
 function presentFields(fields: LogFields): [string, string | number | boolean | null][] {
-  return Object.entries(fields).filter((entry): entry is [string, string | number | boolean | null] => entry[1] !== undefined);
+  return Object.entries(fields).filter(
+    (entry): entry is [string, string | number | boolean | null] => entry[1] !== undefined,
+  );
 }
 
 /** Colours are for terminals, and for people who want them (no-color.org). */

@@ -1,6 +1,7 @@
 /**
- * What a replica says to its upstream, in the body of `POST /peer/confirm`: a line for each group that is durable there, and
- * one now and then as a sign of life. `<crc32 of what follows> <JSON>`: acknowledged writes rest on these digits.
+ * What a replica says to its upstream, in the body of `POST /peer/confirm`: a line for each group that is
+ * durable there, and one now and then as a sign of life. `<crc32 of what follows> <JSON>`: acknowledged
+ * writes rest on these digits.
  */
 import { crc32 } from 'node:zlib';
 import type { TableFinding } from '../base/digest-point.ts';
@@ -13,9 +14,15 @@ export interface Confirmation {
   readonly appliedLsn: number;
   /** False while it has no consistent state: it then counts for no acknowledgement. */
   readonly isReady: boolean;
-  /** Digest of the list of members that is on its disk; empty where it keeps none. All that nodes up to 0.3 say of it. */
+  /**
+   * Digest of the list of members that is on its disk; empty where it keeps none. All that nodes up to 0.3
+   * say of it.
+   */
   readonly membersDigest: string;
-  /** How many lists of members have come on this stream, where the last of them is on its disk; 0 where it is not yet. */
+  /**
+   * How many lists of members have come on this stream, where the last of them is on its disk; 0 where it is
+   * not yet.
+   */
   readonly listCount?: number | undefined;
   /** The number of its question for a lease: see `step-lease`. */
   readonly ask?: number | undefined;
@@ -28,8 +35,19 @@ export interface Confirmation {
 const LINE_BYTES_MAX = 1024;
 
 export function encodeConfirmation(confirmation: Confirmation): Buffer {
-  const { epochId, durableLsn, appliedLsn, isReady, membersDigest, listCount, ask, granted, table } = confirmation;
-  const text = JSON.stringify({ epoch: epochId, durable: durableLsn, applied: appliedLsn, ready: isReady, members: membersDigest, lists: listCount, ask, granted, table });
+  const { epochId, durableLsn, appliedLsn, isReady, membersDigest, listCount, ask, granted, table } =
+    confirmation;
+  const text = JSON.stringify({
+    epoch: epochId,
+    durable: durableLsn,
+    applied: appliedLsn,
+    ready: isReady,
+    members: membersDigest,
+    lists: listCount,
+    ask,
+    granted,
+    table,
+  });
   return Buffer.from(`${hex32(crc32(text))} ${text}\n`);
 }
 
@@ -39,9 +57,13 @@ export class ConfirmationDecoder {
 
   /** @throws ShiplogError `bad-request` at the first line that is no confirmation. */
   *push(chunk: Uint8Array): Generator<Confirmation> {
-    const lines = (this.#rest + Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length).toString('latin1')).split('\n');
+    const lines = (
+      this.#rest + Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length).toString('latin1')
+    ).split('\n');
     this.#rest = lines.pop()!;
-    if (this.#rest.length > LINE_BYTES_MAX) throw new ShiplogError('bad-request', 'a confirmation is too long');
+    if (this.#rest.length > LINE_BYTES_MAX) {
+      throw new ShiplogError('bad-request', 'a confirmation is too long');
+    }
     for (const line of lines) yield parseConfirmation(line);
   }
 }
@@ -51,8 +73,18 @@ function parseConfirmation(line: string): Confirmation {
   try {
     const value = JSON.parse(text) as Record<string, unknown>;
     const { epoch, durable, applied, ready, members, lists, ask, granted, table } = value;
-    const isComplete = typeof epoch === 'string' && Number.isSafeInteger(durable) && Number.isSafeInteger(applied) && typeof ready === 'boolean' && typeof members === 'string' && (table === undefined || isFinding(table));
-    if (isComplete && [lists, ask, granted].every((each) => each === undefined || Number.isSafeInteger(each)) && checksum === hex32(crc32(text))) {
+    const isComplete =
+      typeof epoch === 'string' &&
+      Number.isSafeInteger(durable) &&
+      Number.isSafeInteger(applied) &&
+      typeof ready === 'boolean' &&
+      typeof members === 'string' &&
+      (table === undefined || isFinding(table));
+    if (
+      isComplete &&
+      [lists, ask, granted].every((each) => each === undefined || Number.isSafeInteger(each)) &&
+      checksum === hex32(crc32(text))
+    ) {
       const [listCount, asked, taken] = [lists, ask, granted] as readonly (number | undefined)[];
       const finding = table && { isSound: table.isSound, lsn: table.lsn };
       return {

@@ -30,7 +30,16 @@ export interface Follower {
 
 export function connected(
   previous: Follower | undefined,
-  claim: { nodeId: string; name: string; url: string; writeLevel: number; streamId: string; afterLsn: number; ownDurableLsn: number; nowMs: number },
+  claim: {
+    nodeId: string;
+    name: string;
+    url: string;
+    writeLevel: number;
+    streamId: string;
+    afterLsn: number;
+    ownDurableLsn: number;
+    nowMs: number;
+  },
 ): Follower {
   return {
     nodeId: claim.nodeId,
@@ -52,7 +61,11 @@ export function connected(
 }
 
 /** A confirmation never takes back what was confirmed on the same stream. */
-export function confirmed(follower: Follower, confirmation: Confirmation, state: { members: readonly Member[] | null; ownDurableLsn: number; nowMs: number }): Follower {
+export function confirmed(
+  follower: Follower,
+  confirmation: Confirmation,
+  state: { members: readonly Member[] | null; ownDurableLsn: number; nowMs: number },
+): Follower {
   // Nobody can hold more than was sent: a follower that claims it is not believed.
   const durableLsn = Math.min(Math.max(follower.durableLsn, confirmation.durableLsn), follower.sentLsn);
   const appliedLsn = Math.min(Math.max(follower.appliedLsn, confirmation.appliedLsn), durableLsn);

@@ -38,7 +38,9 @@ export function planHandshake(claim: FollowerClaim, log: UpstreamLog): Handshake
     if (epoch === undefined) return { verdict: 'history-diverged', forkLsn: 0 };
     const isOpen = epoch.lastLsn === null;
     if (isOpen && claim.afterLsn > log.durable.lsn) return { verdict: 'follower-ahead' };
-    if (claim.afterLsn > (epoch.lastLsn ?? log.durable.lsn)) return { verdict: 'history-diverged', forkLsn: epoch.lastLsn ?? log.durable.lsn };
+    if (claim.afterLsn > (epoch.lastLsn ?? log.durable.lsn)) {
+      return { verdict: 'history-diverged', forkLsn: epoch.lastLsn ?? log.durable.lsn };
+    }
     if (claim.afterLsn < epoch.firstLsn) return { verdict: 'history-diverged', forkLsn: claim.afterLsn };
   } else if (claim.afterLsn > log.durable.lsn) {
     return { verdict: 'follower-ahead' };

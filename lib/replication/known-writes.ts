@@ -1,9 +1,16 @@
 /**
- * New kinds of writes get into the log once every node that reads it knows them: an older one would drop what it doesn't know in
- * silence, and have another table. From the first such write on, nodes that don't know it are refused.
+ * New kinds of writes get into the log once every node that reads it knows them: an older one would drop what
+ * it doesn't know in silence, and have another table. From the first such write on, nodes that don't know it
+ * are refused.
  */
 import { ShiplogError } from '../base/errors.ts';
-import { FIRST_WRITE_LEVEL, OWN_WRITE_LEVEL, WRITE_KINDS, type WriteKind, writesBetween } from '../base/write-level.ts';
+import {
+  FIRST_WRITE_LEVEL,
+  OWN_WRITE_LEVEL,
+  WRITE_KINDS,
+  type WriteKind,
+  writesBetween,
+} from '../base/write-level.ts';
 
 export interface WriteReader {
   readonly name: string;
@@ -32,13 +39,28 @@ export class KnownWrites {
     return Math.max(this.#admittedLevel, this.#options.levelInLog());
   }
 
-  /** To be called before a write of this kind is taken. @throws ShiplogError `outdated-member` where a member doesn't know it. */
+  /**
+   * To be called before a write of this kind is taken.
+   * @throws ShiplogError `outdated-member` where a member doesn't know it.
+   */
   admit(kind: WriteKind): void {
     const { level, what } = WRITE_KINDS[kind];
     if (level <= this.neededLevel) return;
     for (const { name, writeLevel } of this.#options.readers()) {
-      if (writeLevel === undefined) throw new ShiplogError('outdated-member', `the member ${name} has not said yet whether it knows ${what}: start it with the release of this node, or take it from the cluster with shiplog forget ${name}`);
-      if (writeLevel < level) throw new ShiplogError('outdated-member', `the member ${name} runs an earlier release, which does not know ${what}: upgrade it first`);
+      if (writeLevel === undefined) {
+        throw new ShiplogError(
+          'outdated-member',
+          `the member ${name} has not said yet whether it knows ${what}: ` +
+            'start it with the release of this node, ' +
+            `or take it from the cluster with shiplog forget ${name}`,
+        );
+      }
+      if (writeLevel < level) {
+        throw new ShiplogError(
+          'outdated-member',
+          `the member ${name} runs an earlier release, which does not know ${what}: upgrade it first`,
+        );
+      }
     }
     this.#admittedLevel = level;
   }
@@ -46,15 +68,28 @@ export class KnownWrites {
   /** @throws ShiplogError `outdated-member` where a follower of this level would lose something. */
   refuseOutdated(writeLevel: number): void {
     const needed = this.neededLevel;
-    if (writeLevel < needed) throw new ShiplogError('outdated-member', `this log has ${writesBetween(writeLevel, needed)}, which your release does not know: upgrade this node to the release of the others`);
+    if (writeLevel < needed) {
+      throw new ShiplogError(
+        'outdated-member',
+        `this log has ${writesBetween(writeLevel, needed)}, which your release does not know: ` +
+          'upgrade this node to the release of the others',
+      );
+    }
   }
 }
 
-/** For replicas that pass such a write on: a primary that doesn't know it would carry it out as another one. @throws ShiplogError `outdated-member`. */
+/**
+ * For replicas that pass such a write on: a primary that doesn't know it would carry it out as another one.
+ * @throws ShiplogError `outdated-member`.
+ */
 export function refuseUnknownTo(primary: WriteReader | undefined, kind: WriteKind): void {
   const { level, what } = WRITE_KINDS[kind];
   if (primary === undefined || (primary.writeLevel ?? FIRST_WRITE_LEVEL) >= level) return;
-  throw new ShiplogError('outdated-member', `nothing was written: the primary ${primary.name} runs an earlier release, which does not know ${what}: upgrade it first`);
+  throw new ShiplogError(
+    'outdated-member',
+    `nothing was written: the primary ${primary.name} runs an earlier release, ` +
+      `which does not know ${what}: upgrade it first`,
+  );
 }
 
 /** In the request for the log: earlier releases refuse parameters that they don't know. */

@@ -22,7 +22,13 @@ import { encodeConfirmation } from './confirmation.ts';
 import { OWN_LEVEL_HEADERS } from './known-writes.ts';
 import type { Member, MemberList } from './member-list.ts';
 import { GIVES_BACK, HeldLease, LEASE_RENEWAL_MS, type StepGrant } from './step-lease.ts';
-import { type ControlFrame, type HeartbeatFrame, type HelloFrame, StreamDecoder, type StreamRecord } from './stream-protocol.ts';
+import {
+  type ControlFrame,
+  type HeartbeatFrame,
+  type HelloFrame,
+  StreamDecoder,
+  type StreamRecord,
+} from './stream-protocol.ts';
 
 /** Where received frames go: a committer, or while a snapshot is fetched, the bare log. */
 export interface LogSink {
@@ -84,8 +90,16 @@ export interface ReceiverStatus {
 }
 
 /** These don't get better by asking again. */
-const FINAL_REFUSALS = ['position-gone', 'history-diverged', 'chain-mismatch', 'follower-ahead', 'other-cluster'] as const;
-/** A stream that has broken is dropped by then, and what still lives under this node's id is another process. */
+const FINAL_REFUSALS = [
+  'position-gone',
+  'history-diverged',
+  'chain-mismatch',
+  'follower-ahead',
+  'other-cluster',
+] as const;
+/**
+ * A stream that has broken is dropped by then, and what still lives under this node's id is another process.
+ */
 const DUPLICATE_MS_MAX = 3 * LIMITS.heartbeatIntervalMs;
 const BACKOFF_MS_MIN = 50;
 const BACKOFF_MS_MAX = 3_000;
@@ -141,7 +155,13 @@ export class LogReceiver {
   }
 
   get status(): ReceiverStatus {
-    return { isConnected: this.#isConnected, isReplaced: this.#isReplaced, heartbeat: this.#heartbeat, caughtUpMs: this.#caughtUpMs, lastError: this.#session?.trouble ?? this.#lastError };
+    return {
+      isConnected: this.#isConnected,
+      isReplaced: this.#isReplaced,
+      heartbeat: this.#heartbeat,
+      caughtUpMs: this.#caughtUpMs,
+      lastError: this.#session?.trouble ?? this.#lastError,
+    };
   }
 
   /** Does this node show all that was answered at `ack=step`? */
@@ -158,7 +178,8 @@ export class LogReceiver {
   isFollowingPrimary(): boolean {
     const nowMs = this.#options.clock.monotonicMs();
     // Who renews a lease several times a second is missed sooner.
-    const silentMs = nowMs - this.#grantedMs < LIMITS.primarySilentMs ? GRANTS_SILENT_MS : LIMITS.primarySilentMs;
+    const silentMs =
+      nowMs - this.#grantedMs < LIMITS.primarySilentMs ? GRANTS_SILENT_MS : LIMITS.primarySilentMs;
     return this.#isConnected && nowMs - Math.max(this.#primaryHeardMs, this.#grantedMs) < silentMs;
   }
 
@@ -170,7 +191,9 @@ export class LogReceiver {
 
   /** Since the last new heartbeat of the primary, or since the start. */
   primarySilentMs(): number {
-    return this.#options.clock.monotonicMs() - Math.max(this.#primaryHeardMs, this.#grantedMs, this.#startedMs);
+    return (
+      this.#options.clock.monotonicMs() - Math.max(this.#primaryHeardMs, this.#grantedMs, this.#startedMs)
+    );
   }
 
   start(): void {
@@ -202,14 +225,25 @@ export class LogReceiver {
         if (this.#stopping.signal.aborted) return;
         if (error instanceof SinkFailure) return this.#options.onSinkFailed(error.cause);
         this.#isReplaced = isShiplogError(error, 'other-cluster') && this.#options.isProven?.() === true;
-        if (!this.#isReplaced && isShiplogError(error) && this.#isFinal(error)) return this.#options.onRefused(error);
+        if (!this.#isReplaced && isShiplogError(error) && this.#isFinal(error)) {
+          return this.#options.onRefused(error);
+        }
         // Nothing is wrong with what this node has: it is as if nobody answered.
-        const reason = this.#isReplaced ? `a node of another cluster answers at ${upstreamUrl}, where the primary was: did it start without its disk?` : messageOf(error);
-        if (this.#lastError !== reason) logger.warn('the stream from the upstream broke; connecting again', { upstream: upstreamUrl, reason });
+        const reason = this.#isReplaced
+          ? `a node of another cluster answers at ${upstreamUrl}, where the primary was: ` +
+            'did it start without its disk?'
+          : messageOf(error);
+        if (this.#lastError !== reason) {
+          logger.warn('the stream from the upstream broke; connecting again', {
+            upstream: upstreamUrl,
+            reason,
+          });
+        }
         this.#lastError = reason;
       }
       metrics.streamReconnects.increment();
-      const madeProgress = this.#options.sink.end.lsn > endBefore || clock.monotonicMs() - connectedMs > LIMITS.peerSilentMs;
+      const madeProgress =
+        this.#options.sink.end.lsn > endBefore || clock.monotonicMs() - connectedMs > LIMITS.peerSilentMs;
       backoffMs = madeProgress ? BACKOFF_MS_MIN : Math.min(backoffMs * 2, BACKOFF_MS_MAX);
       // Jittered, so that replicas don't come back all at once.
       await sleep(clock, backoffMs * (0.5 + random.uniform()), this.#stopping.signal).catch(() => {});
@@ -220,7 +254,8 @@ export class LogReceiver {
     const nowMs = this.#options.clock.monotonicMs();
     if (code !== 'duplicate-node') this.#duplicateSinceMs = undefined;
     else this.#duplicateSinceMs ??= nowMs;
-    const isDuplicate = this.#duplicateSinceMs !== undefined && nowMs - this.#duplicateSinceMs >= DUPLICATE_MS_MAX;
+    const isDuplicate =
+      this.#duplicateSinceMs !== undefined && nowMs - this.#duplicateSinceMs >= DUPLICATE_MS_MAX;
     return isDuplicate || (FINAL_REFUSALS as readonly string[]).includes(code);
   }
 
@@ -230,12 +265,32 @@ export class LogReceiver {
     const stop = (): void => connection.abort(this.#stopping.signal.reason);
     this.#stopping.signal.addEventListener('abort', stop, { once: true });
     const silence = new SilenceWatch(clock, LIMITS.peerSilentMs, () => {
-      connection.abort(new Error(`${upstreamUrl} was silent for ${LIMITS.peerSilentMs} ms${this.#hasBeenSteady || silence.wasSteady ? '' : NEVER_STEADY_HINT}`));
+      connection.abort(
+        new Error(
+          `${upstreamUrl} was silent for ${LIMITS.peerSilentMs} ` +
+            `ms${this.#hasBeenSteady || silence.wasSteady ? '' : NEVER_STEADY_HINT}`,
+        ),
+      );
     });
     try {
-      const response = await transport.request(upstreamUrl, { method: 'GET', target: this.#target(), headers: OWN_LEVEL_HEADERS, signal: connection.signal, leavesUnread: true });
-      if (response.status !== 200) throw errorFromProblem(response.status, await readBody(response.body, LIMITS.controlPayloadBytesMax));
-      this.#session = new StreamSession(this.#options, response, connection, silence, (control) => this.#takeControl(control), () => this.#noteProgress());
+      const response = await transport.request(upstreamUrl, {
+        method: 'GET',
+        target: this.#target(),
+        headers: OWN_LEVEL_HEADERS,
+        signal: connection.signal,
+        leavesUnread: true,
+      });
+      if (response.status !== 200) {
+        throw errorFromProblem(response.status, await readBody(response.body, LIMITS.controlPayloadBytesMax));
+      }
+      this.#session = new StreamSession(
+        this.#options,
+        response,
+        connection,
+        silence,
+        (control) => this.#takeControl(control),
+        () => this.#noteProgress(),
+      );
       await this.#session.run();
     } catch (error) {
       // The reason for which we broke off says more than the broken connection.
@@ -265,32 +320,56 @@ export class LogReceiver {
     return `/wal?${parameters.toString()}`;
   }
 
-  /** Behind a tunnel or a proxy, the address that the upstream gives itself may lead to this node: then it is where it is followed. */
+  /**
+   * Behind a tunnel or a proxy, the address that the upstream gives itself may lead to this node: then it is
+   * where it is followed.
+   */
   #seenFromHere(members: readonly Member[]): readonly Member[] {
     const { upstreamUrl, advertiseUrl } = this.#options;
     const isLocal = (url: string): boolean => isLoopback(URL.parse(url)?.hostname ?? '');
-    const leadsHere = (url: string): boolean => url === advertiseUrl || (isLocal(url) && !isLocal(upstreamUrl));
-    return members.map((member) => (member.nodeId === this.#upstreamNodeId && leadsHere(member.url) ? { ...member, url: upstreamUrl } : member));
+    const leadsHere = (url: string): boolean =>
+      url === advertiseUrl || (isLocal(url) && !isLocal(upstreamUrl));
+    return members.map((member) =>
+      member.nodeId === this.#upstreamNodeId && leadsHere(member.url)
+        ? { ...member, url: upstreamUrl }
+        : member,
+    );
   }
 
   #takeControl(control: ControlFrame): void {
     const { nodeId, onMembers, logger, upstreamUrl, clusterId } = this.#options;
     switch (control.kind) {
       case 'hello':
-        if (control.clusterId !== clusterId) throw new ShiplogError('other-cluster', `${upstreamUrl} belongs to cluster ${control.clusterId}, this node to ${clusterId}`);
+        if (control.clusterId !== clusterId) {
+          throw new ShiplogError(
+            'other-cluster',
+            `${upstreamUrl} belongs to cluster ${control.clusterId}, this node to ${clusterId}`,
+          );
+        }
         this.#isConnected = true;
         this.#duplicateSinceMs = undefined;
         this.#lastError = undefined;
         this.#isReplaced = false;
         this.#upstreamNodeId = control.nodeId;
-        logger.info('following', { upstream: upstreamUrl, upstreamName: control.nodeName, afterLsn: this.#options.sink.end.lsn });
+        logger.info('following', {
+          upstream: upstreamUrl,
+          upstreamName: control.nodeName,
+          afterLsn: this.#options.sink.end.lsn,
+        });
         onMembers(this.#seenFromHere(control.members));
         return;
       case 'heartbeat':
-        if (control.path.includes(nodeId)) throw new ShiplogError('peer-protocol', `${upstreamUrl} gets its log from this node: a circle`);
+        if (control.path.includes(nodeId)) {
+          throw new ShiplogError('peer-protocol', `${upstreamUrl} gets its log from this node: a circle`);
+        }
         refuseOutOfReach(control.epoch, this.#options.sink);
         // Words without a path are no primary's, and those that were heard before say nothing about now.
-        if (control.path.length > 0 && (control.wallMs !== this.#heartbeat?.wallMs || control.lsn !== this.#heartbeat.lsn)) this.#primaryHeardMs = this.#options.clock.monotonicMs();
+        if (
+          control.path.length > 0 &&
+          (control.wallMs !== this.#heartbeat?.wallMs || control.lsn !== this.#heartbeat.lsn)
+        ) {
+          this.#primaryHeardMs = this.#options.clock.monotonicMs();
+        }
         this.#heartbeat = control;
         this.#options.onHeartbeat?.(control);
         this.#noteProgress();
@@ -309,9 +388,16 @@ export class LogReceiver {
     }
   }
 
-  /** Everything the primary had at its last heartbeat is visible here, and it is alive: not behind at this moment. */
+  /**
+   * Everything the primary had at its last heartbeat is visible here, and it is alive: not behind at this
+   * moment.
+   */
   get hasCaughtUp(): boolean {
-    return this.isFollowingPrimary() && this.#heartbeat !== undefined && this.#options.sink.visibleLsn >= this.#heartbeat.lsn;
+    return (
+      this.isFollowingPrimary() &&
+      this.#heartbeat !== undefined &&
+      this.#options.sink.visibleLsn >= this.#heartbeat.lsn
+    );
   }
 
   #noteProgress(): void {
@@ -376,7 +462,9 @@ class StreamSession {
       for await (const bytes of this.#response.body) {
         this.#silence.heard();
         this.#options.metrics.streamBytesReceived.increment(bytes.length);
-        for (const record of decoder.push(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))) this.#take(record);
+        for (const record of decoder.push(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))) {
+          this.#take(record);
+        }
         this.#startCommitting();
         while (this.#pendingBytes > PENDING_BYTES_MAX && this.#isCommitting) await this.#committing;
         if (this.#sinkError !== undefined) throw this.#sinkError;
@@ -394,18 +482,25 @@ class StreamSession {
   #take(record: StreamRecord): void {
     if (record.type === 'control' && record.control.kind === 'hello') return this.#greeted(record.control);
     // Before it, nobody knows whose log this is.
-    if (this.#streamId === undefined) throw new ShiplogError('peer-protocol', 'the peer did not say hello first');
+    if (this.#streamId === undefined) {
+      throw new ShiplogError('peer-protocol', 'the peer did not say hello first');
+    }
     if (record.type === 'control') {
       // Primaries of 0.2 don't say.
       if (record.control.kind === 'heartbeat') this.#heard(record.control);
       if (record.control.kind === 'lease') this.#takeLease(record.control);
       if (record.control.kind === 'everywhere') this.everywhereLsn = record.control.lsn;
       this.#onControl(record.control);
-      if (record.control.kind === 'members') this.#listCount = record.control.listCount ?? this.#listCount + 1;
+      if (record.control.kind === 'members') {
+        this.#listCount = record.control.listCount ?? this.#listCount + 1;
+      }
       return;
     }
     const { header, bytes } = record;
-    const control = checkOperations(bytes.subarray(bytes.length - header.payloadBytes), header.operationCount);
+    const control = checkOperations(
+      bytes.subarray(bytes.length - header.payloadBytes),
+      header.operationCount,
+    );
     if (control?.kind === 'epoch-begin') refuseOutOfReach(control.epoch, this.#options.sink);
     this.#pending.push({ type: 'frame', header, bytes, control });
     if (bytes.buffer === this.#lastHeld) return;
@@ -448,10 +543,15 @@ class StreamSession {
     timer.cancel();
   }
 
-  /** Something between the nodes may double what it hands on. There is one request with confirmations all the same. */
+  /**
+   * Something between the nodes may double what it hands on. There is one request with confirmations all the
+   * same.
+   */
   #greeted(hello: HelloFrame): void {
     if (hello.streamId === this.#streamId) return;
-    if (this.#streamId !== undefined) throw new ShiplogError('peer-protocol', 'the peer began another stream in the middle of one');
+    if (this.#streamId !== undefined) {
+      throw new ShiplogError('peer-protocol', 'the peer began another stream in the middle of one');
+    }
     this.#onControl(hello);
     this.#listCount = 1;
     this.#streamId = hello.streamId;
@@ -477,9 +577,9 @@ class StreamSession {
   }
 
   /**
-   * Where reads keep this node busy, a frame that comes alone takes the time of some thirty of them. So the stream is read
-   * every few milliseconds then, and what has come shares a group, unless a client of the primary waits for what this
-   * node confirms, or one of its own for what it has written through this node.
+   * Where reads keep this node busy, a frame that comes alone takes the time of some thirty of them. So the
+   * stream is read every few milliseconds then, and what has come shares a group, unless a client of the
+   * primary waits for what this node confirms, or one of its own for what it has written through this node.
    */
   async #restWhereBusy(): Promise<void> {
     const { clock, sink } = this.#options;
@@ -507,12 +607,15 @@ class StreamSession {
       } catch (error) {
         if (isShiplogError(error, 'disk-full') && !this.#connection.signal.aborted) {
           // Not reading is the back-pressure: the primary keeps what we can't take.
-          if (isFirst) logger.warn('no disk space for the log; the stream waits', { retryMs: LIMITS.diskFullRetryMs });
+          if (isFirst) {
+            logger.warn('no disk space for the log; the stream waits', { retryMs: LIMITS.diskFullRetryMs });
+          }
           this.trouble = error.message;
           await sleep(clock, LIMITS.diskFullRetryMs);
           continue;
         }
-        const isPeersFault = isShiplogError(error) && ['peer-protocol', 'history-diverged', 'disk-full'].includes(error.code);
+        const isPeersFault =
+          isShiplogError(error) && ['peer-protocol', 'history-diverged', 'disk-full'].includes(error.code);
         this.#sinkError = isPeersFault ? error : new SinkFailure('the sink failed', { cause: error });
         this.#connection.abort(this.#sinkError);
         return;
@@ -542,7 +645,9 @@ class StreamSession {
         signal: this.#connection.signal,
       });
       const body = await readBody(response.body, LIMITS.controlPayloadBytesMax);
-      throw response.status < 300 ? new ShiplogError('peer-protocol', 'the upstream takes no more confirmations') : errorFromProblem(response.status, body);
+      throw response.status < 300
+        ? new ShiplogError('peer-protocol', 'the upstream takes no more confirmations')
+        : errorFromProblem(response.status, body);
     } catch (error) {
       this.#connection.abort(error);
     }
@@ -555,18 +660,42 @@ class StreamSession {
       const appliedLsn = Math.min(sink.visibleLsn, durableLsn);
       const listCount = this.#savedListCount;
       const ask = this.#mayAsk ? this.#lease.ask() : undefined;
-      yield encodeConfirmation({ epochId: sink.history.current?.id ?? '', durableLsn, appliedLsn, isReady: sink.isReady, membersDigest: members?.savedDigest ?? '', listCount, ask, granted: this.#lease.nameGrant(), table: this.#options.tableFinding?.() });
+      yield encodeConfirmation({
+        epochId: sink.history.current?.id ?? '',
+        durableLsn,
+        appliedLsn,
+        isReady: sink.isReady,
+        membersDigest: members?.savedDigest ?? '',
+        listCount,
+        ask,
+        granted: this.#lease.nameGrant(),
+        table: this.#options.tableFinding?.(),
+      });
       // What became durable or visible while the last line was on its way is said at once.
-      if (sink.end.lsn > durableLsn || Math.min(sink.visibleLsn, durableLsn) > appliedLsn || listCount !== this.#savedListCount) continue;
+      if (
+        sink.end.lsn > durableLsn ||
+        Math.min(sink.visibleLsn, durableLsn) > appliedLsn ||
+        listCount !== this.#savedListCount
+      ) {
+        continue;
+      }
       await this.#bell.next(this.#mayAsk ? LEASE_RENEWAL_MS : LIMITS.heartbeatIntervalMs);
     }
   }
 }
 
-/** Before it is in the log, or remembered as what the primary announced: later promotions would have to go beyond it. */
+/**
+ * Before it is in the log, or remembered as what the primary announced: later promotions would have to go
+ * beyond it.
+ */
 function refuseOutOfReach({ number }: EpochRef, { history }: LogSink): void {
   const known = history.current?.number ?? 0;
-  if (!isWithinReach(number, known)) throw new ShiplogError('peer-protocol', `the peer speaks of epoch ${number}, this log is in epoch ${known}`);
+  if (!isWithinReach(number, known)) {
+    throw new ShiplogError(
+      'peer-protocol',
+      `the peer speaks of epoch ${number}, this log is in epoch ${known}`,
+    );
+  }
 }
 
 /** Calls back when nothing was heard for too long. */

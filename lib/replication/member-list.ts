@@ -21,13 +21,16 @@ export interface Member {
   readonly url: string;
   /** True once no promotion can miss it; absent, as in lists of version 0.1, where that is not known. */
   readonly isSettled?: boolean;
-  /** What kinds of writes it knows: see `base/write-level`. Absent where it has not said so to a primary that asks. */
+  /**
+   * What kinds of writes it knows: see `base/write-level`. Absent where it has not said so to a primary that
+   * asks.
+   */
   readonly writeLevel?: number;
 }
 
 /**
- * What a node may be called, and where it may be. Neither grows when it is written as JSON, so that the longest list fits a
- * control frame.
+ * What a node may be called, and where it may be. Neither grows when it is written as JSON, so that the
+ * longest list fits a control frame.
  */
 export const MEMBER_NAME = /^[\w.-]{1,128}$/;
 export const MEMBER_URL = /^https?:\/\/[!#-[\]-~]{1,256}$/;
@@ -36,7 +39,13 @@ export const MEMBER_URL = /^https?:\/\/[!#-[\]-~]{1,256}$/;
 export function parseMembers(value: unknown): readonly Member[] | undefined {
   if (!Array.isArray(value) || value.length > LIMITS.membersMax || !value.every(isMember)) return undefined;
   if (new Set(value.map(({ nodeId }) => nodeId)).size < value.length) return undefined;
-  return value.map(({ nodeId, name, url, isSettled, writeLevel }) => ({ nodeId, name, url, ...(isSettled === true && { isSettled }), ...(isWriteLevel(writeLevel) && { writeLevel }) }));
+  return value.map(({ nodeId, name, url, isSettled, writeLevel }) => ({
+    nodeId,
+    name,
+    url,
+    ...(isSettled === true && { isSettled }),
+    ...(isWriteLevel(writeLevel) && { writeLevel }),
+  }));
 }
 
 function isMember(value: unknown): value is Member {
@@ -76,8 +85,12 @@ export class MemberList {
   }
 
   static async load(disk: Disk, directory: string): Promise<MemberList> {
-    const stored = (await readDurableJson(disk, directory, FILE_NAME)) as Partial<MemberListContent> | undefined;
-    return new MemberList(new DurableJsonFile(disk, directory, FILE_NAME), { members: stored?.members ?? [], formerUrls: stored?.formerUrls ?? [] });
+    const stored = (await readDurableJson(disk, directory, FILE_NAME)) as
+      Partial<MemberListContent> | undefined;
+    return new MemberList(new DurableJsonFile(disk, directory, FILE_NAME), {
+      members: stored?.members ?? [],
+      formerUrls: stored?.formerUrls ?? [],
+    });
   }
 
   get all(): readonly Member[] {
@@ -118,14 +131,23 @@ export class MemberList {
     return [this.all, this.#saved.members].every((members) => members.some((known) => says(known, member)));
   }
 
-  /** Resolves once the member is in the durable list. A known id is updated where something else is said of it. */
+  /**
+   * Resolves once the member is in the durable list. A known id is updated where something else is said of
+   * it.
+   */
   async add({ nodeId, name, url, writeLevel }: Member): Promise<void> {
     const known = this.all.find((each) => each.nodeId === nodeId);
     if (known !== undefined && says(known, { nodeId, name, url, writeLevel })) return this.save();
     if (known === undefined && this.all.length >= LIMITS.membersMax) return;
     // Where it is settled it stays so: whoever has its old URL can't ask it, and therefore can't be promoted.
     const level = writeLevel ?? known?.writeLevel;
-    const member = { nodeId, name, url, ...(known?.isSettled === true && { isSettled: true }), ...(level !== undefined && { writeLevel: level }) };
+    const member = {
+      nodeId,
+      name,
+      url,
+      ...(known?.isSettled === true && { isSettled: true }),
+      ...(level !== undefined && { writeLevel: level }),
+    };
     return this.#change([...this.all.filter((each) => each.nodeId !== nodeId), member]);
   }
 
@@ -152,7 +174,9 @@ export class MemberList {
   }
 
   #change(members: readonly Member[]): Promise<void> {
-    const left = this.all.filter((member) => members.every((each) => each.nodeId !== member.nodeId)).map((member) => member.url);
+    const left = this.all
+      .filter((member) => members.every((each) => each.nodeId !== member.nodeId))
+      .map((member) => member.url);
     this.#content = { members, formerUrls: this.#former(left, members) };
     for (const listener of this.#listeners) listener();
     return this.save();
@@ -164,7 +188,10 @@ export class MemberList {
     return [...urls].slice(-LIMITS.formerUrlsMax);
   }
 
-  /** One that failed is made again. All changes that come while one is under way share the next, however many a peer sends. */
+  /**
+   * One that failed is made again. All changes that come while one is under way share the next, however many
+   * a peer sends.
+   */
   save(): Promise<void> {
     this.#nextSave ??= this.#file.write(
       () => {
@@ -194,8 +221,18 @@ export class MemberList {
 }
 
 /** Whether a list has all of this already. What is not said of it may be anything. */
-function says(known: Member, { nodeId, name, url, writeLevel = known.writeLevel }: Omit<Member, 'writeLevel'> & { readonly writeLevel?: number | undefined }): boolean {
-  return known.nodeId === nodeId && known.name === name && known.url === url && known.writeLevel === writeLevel;
+function says(
+  known: Member,
+  {
+    nodeId,
+    name,
+    url,
+    writeLevel = known.writeLevel,
+  }: Omit<Member, 'writeLevel'> & { readonly writeLevel?: number | undefined },
+): boolean {
+  return (
+    known.nodeId === nodeId && known.name === name && known.url === url && known.writeLevel === writeLevel
+  );
 }
 
 function digestOf(members: readonly Member[]): string {

@@ -1,17 +1,20 @@
 /**
- * A replica is in step while it holds a lease. For as long, a write that asks for that is answered only once this replica shows it, so
- * whoever has an answer finds the write there.
+ * A replica is in step while it holds a lease. For as long, a write that asks for that is answered only once
+ * this replica shows it, so whoever has an answer finds the write there.
  *
  *   replica   asks ─────────▶            ─────────▶ holds it until LEASE_MS after it asked
  *   primary            grants: its writes wait for the replica from now on, until LEASE_MS later
  *
- * It ends at the replica first, however long a message takes. Only the rates of both clocks matter, never the time of day.
+ * It ends at the replica first, however long a message takes. Only the rates of both clocks matter, never the
+ * time of day.
  *
- * With the next question the replica names the grant that it has. So the primary knows that it was followed when it gave that one, and that
- * nobody else answers writes until LEASE_MS later: a new primary waits for so long, since it can't know what the old one still shows.
+ * With the next question the replica names the grant that it has. So the primary knows that it was followed
+ * when it gave that one, and that nobody else answers writes until LEASE_MS later: a new primary waits for so
+ * long, since it can't know what the old one still shows.
  *
- * Nodes in step show a write one after the other, a moment before it is answered. So that nobody reads it on one of them and what was before
- * on another, a read that finds it waits until all are known to show it: up to `everywhereLsn`, of which the primary tells the replicas.
+ * Nodes in step show a write one after the other, a moment before it is answered. So that nobody reads it on
+ * one of them and what was before on another, a read that finds it waits until all are known to show it: up
+ * to `everywhereLsn`, of which the primary tells the replicas.
  */
 import type { Clock } from '../env/clock.ts';
 import { SharedTimer, type TimedWaiter } from '../env/shared-timer.ts';
@@ -32,8 +35,8 @@ export interface StepGrant {
 }
 
 /**
- * When a lease began, by both clocks. The monotonic one stands still while a machine is suspended, so the time of day can end a lease, too.
- * It never makes one longer: a clock that is set forward costs one renewal.
+ * When a lease began, by both clocks. The monotonic one stands still while a machine is suspended, so the
+ * time of day can end a lease, too. It never makes one longer: a clock that is set forward costs one renewal.
  */
 interface LeaseStart {
   readonly monotonicMs: number;
@@ -45,7 +48,11 @@ function startNow(clock: Clock): LeaseStart {
 }
 
 function isRunning(start: LeaseStart | undefined, clock: Clock): boolean {
-  return start !== undefined && clock.monotonicMs() - start.monotonicMs < LEASE_MS && clock.wallMs() - start.wallMs < LEASE_MS;
+  return (
+    start !== undefined &&
+    clock.monotonicMs() - start.monotonicMs < LEASE_MS &&
+    clock.wallMs() - start.wallMs < LEASE_MS
+  );
 }
 
 interface GrantedLease extends TimedWaiter {
@@ -67,23 +74,31 @@ export class GrantedLeases {
   /** @param onEnded called when one has run out. */
   constructor(clock: Clock, onEnded: () => void) {
     this.#clock = clock;
-    this.#timer = new SharedTimer<GrantedLease>(clock, () => this.#leases.values(), (late) => {
-      for (const { nodeId } of late) this.#leases.delete(nodeId);
-      if (late.length > 0) onEnded();
-    });
+    this.#timer = new SharedTimer<GrantedLease>(
+      clock,
+      () => this.#leases.values(),
+      (late) => {
+        for (const { nodeId } of late) this.#leases.delete(nodeId);
+        if (late.length > 0) onEnded();
+      },
+    );
   }
 
   get holders(): readonly string[] {
     if (this.#leases.size === 0) return NOBODY;
     const nowMs = this.#clock.monotonicMs();
-    return [...this.#leases.values()].filter(({ deadlineMs }) => deadlineMs > nowMs).map(({ nodeId }) => nodeId);
+    return [...this.#leases.values()]
+      .filter(({ deadlineMs }) => deadlineMs > nowMs)
+      .map(({ nodeId }) => nodeId);
   }
 
   /** Up to here all who hold one show the log; Infinity where nobody does. */
   everywhereLsn(appliedLsnOf: (nodeId: string) => number): number {
     const nowMs = this.#clock.monotonicMs();
     let lsn = Number.POSITIVE_INFINITY;
-    for (const { nodeId, deadlineMs, joinLsn } of this.#leases.values()) if (deadlineMs > nowMs) lsn = Math.min(lsn, Math.max(joinLsn, appliedLsnOf(nodeId)));
+    for (const { nodeId, deadlineMs, joinLsn } of this.#leases.values()) {
+      if (deadlineMs > nowMs) lsn = Math.min(lsn, Math.max(joinLsn, appliedLsnOf(nodeId)));
+    }
     return lsn;
   }
 
@@ -99,7 +114,12 @@ export class GrantedLeases {
     const held = this.#leases.get(nodeId);
     const grants = held?.grants ?? new Map<number, LeaseStart>();
     for (const [earlier, start] of grants) if (!isRunning(start, this.#clock)) grants.delete(earlier);
-    this.#set({ nodeId, joinLsn: held !== undefined && held.deadlineMs > nowMs ? held.joinLsn : lsn, grants: grants.set(ask, startNow(this.#clock)), taken: held?.taken });
+    this.#set({
+      nodeId,
+      joinLsn: held !== undefined && held.deadlineMs > nowMs ? held.joinLsn : lsn,
+      grants: grants.set(ask, startNow(this.#clock)),
+      taken: held?.taken,
+    });
   }
 
   /** For one that may hold a lease of a former primary, or of this one before it started again. */
@@ -154,7 +174,10 @@ export class HeldLease {
     this.#isGivenBack = true;
   }
 
-  /** @returns the number of a question that is to be asked now; undefined where it is too early for another one. */
+  /**
+   * @returns the number of a question that is to be asked now; undefined where it is too early for another
+   * one.
+   */
   ask(): number | undefined {
     if (this.#isGivenBack) return GIVES_BACK;
     const nowMs = this.#clock.monotonicMs();

@@ -1,6 +1,6 @@
 /**
- * Whether a follower is quick enough for a lease. Any replica is late now and then. One that is late again and again would hold up writes
- * each time, so it gets no lease until it has kept up for a while.
+ * Whether a follower is quick enough for a lease. Any replica is late now and then. One that is late again
+ * and again would hold up writes each time, so it gets no lease until it has kept up for a while.
  */
 import type { Follower } from './follower.ts';
 import { LEASE_MS } from './step-lease.ts';

@@ -11,7 +11,13 @@ import { isId } from '../base/id.ts';
 import { LIMITS } from '../base/limits.ts';
 import { type Member, parseMembers } from './member-list.ts';
 import type { StepGrant } from './step-lease.ts';
-import { FRAME_HEADER_BYTES, FRAME_MAGIC, type FrameHeader, decodeFrameHeader, saltSeed } from '../wal/frame.ts';
+import {
+  FRAME_HEADER_BYTES,
+  FRAME_MAGIC,
+  type FrameHeader,
+  decodeFrameHeader,
+  saltSeed,
+} from '../wal/frame.ts';
 
 const CONTROL_MAGIC = 0x4c525443; // "CTRL"
 const CONTROL_HEADER_BYTES = 16;
@@ -38,7 +44,10 @@ export interface HeartbeatFrame {
   readonly lsn: number;
   readonly epoch: EpochRef;
   readonly wallMs: number;
-  /** Of a replica, which repeats the primary's last words: the time of the cluster by now. Nodes of 0.6 don't say. */
+  /**
+   * Of a replica, which repeats the primary's last words: the time of the cluster by now. Nodes of 0.6 don't
+   * say.
+   */
   readonly timeMs?: number;
   /** Node ids from the primary to the sender. */
   readonly path: readonly string[];
@@ -94,7 +103,8 @@ export class StreamDecoder {
 
   /**
    * Takes bytes and yields the records that they complete.
-   * @throws ShiplogError `peer-protocol` at the first byte that does not fit; lengths are bounded before anything is allocated.
+   * @throws ShiplogError `peer-protocol` at the first byte that does not fit; lengths are bounded before
+   * anything is allocated.
    */
   *push(chunk: Buffer): Generator<StreamRecord> {
     let at = 0;
@@ -118,9 +128,13 @@ export class StreamDecoder {
     }
   }
 
-  /** Copies what is missing for the next decision: first a header, then the rest. @returns bytes taken. */
+  /**
+   * Copies what is missing for the next decision: first a header, then the rest.
+   * @returns bytes taken.
+   */
   #keep(chunk: Buffer): number {
-    const wanted = this.#recordSize(this.#partial.subarray(0, this.#partialFilled), 0) ?? this.#headerSize(chunk);
+    const wanted =
+      this.#recordSize(this.#partial.subarray(0, this.#partialFilled), 0) ?? this.#headerSize(chunk);
     if (this.#partial.length < wanted) {
       const larger = Buffer.allocUnsafeSlow(wanted);
       this.#partial.copy(larger, 0, 0, this.#partialFilled);
@@ -147,7 +161,9 @@ export class StreamDecoder {
     if (magic === CONTROL_MAGIC) {
       if (available < CONTROL_HEADER_BYTES) return undefined;
       const payloadBytes = source.readUInt32LE(at + 8);
-      if (payloadBytes > LIMITS.controlPayloadBytesMax) throw protocolError(`a control frame of ${payloadBytes} bytes`);
+      if (payloadBytes > LIMITS.controlPayloadBytesMax) {
+        throw protocolError(`a control frame of ${payloadBytes} bytes`);
+      }
       return CONTROL_HEADER_BYTES + payloadBytes;
     }
     if (magic !== FRAME_MAGIC) throw protocolError(`a record that begins with 0x${magic.toString(16)}`);
@@ -168,7 +184,9 @@ export class StreamDecoder {
       return;
     }
     const payload = record.subarray(CONTROL_HEADER_BYTES);
-    if (crc32(payload, crc32(record.subarray(0, 12))) !== record.readUInt32LE(12)) throw protocolError('a control frame with a wrong checksum');
+    if (crc32(payload, crc32(record.subarray(0, 12))) !== record.readUInt32LE(12)) {
+      throw protocolError('a control frame with a wrong checksum');
+    }
     const kind = CONTROL_KINDS[record[4]! - 1];
     if (kind === undefined) return;
     const control = parseControl(kind, payload);
@@ -190,7 +208,10 @@ function parseControl(kind: ControlKind, payload: Buffer): ControlFrame {
   return control;
 }
 
-/** Leaves out what a later release has added. @returns undefined if a known field is missing or wrong. */
+/**
+ * Leaves out what a later release has added.
+ * @returns undefined if a known field is missing or wrong.
+ */
 function copyKnownFields(kind: ControlKind, fields: Fields): ControlFrame | undefined {
   switch (kind) {
     case 'salt': {

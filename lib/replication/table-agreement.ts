@@ -1,7 +1,8 @@
 /**
- * Does this node have the table that the primary has? Both remember what their rolling digests were at the ends of
- * their last transactions, and the primary's heartbeats tell its own. Where both have ended one at the same LSN they are compared; that
- * comes about every second (see `VisibleTable.show`), and wherever writes pause.
+ * Does this node have the table that the primary has? Both remember what their rolling digests were at the
+ * ends of their last transactions, and the primary's heartbeats tell its own. Where both have ended one at
+ * the same LSN they are compared; that comes about every second (see `VisibleTable.show`), and wherever
+ * writes pause.
  */
 import type { DigestPoint, TableFinding } from '../base/digest-point.ts';
 import type { EpochHistory } from '../base/epoch-history.ts';

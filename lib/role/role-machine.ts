@@ -11,7 +11,10 @@ export type RoleState =
   | 'primary'
   /** A primary that hands over: new writes wait, those taken are finished, then the epoch ends. */
   | 'handing-over'
-  /** Its log ends with an epoch-end record: takes no write until the target has opened its epoch, or given it up. */
+  /**
+   * Its log ends with an epoch-end record: takes no write until the target has opened its epoch, or given it
+   * up.
+   */
   | 'handed-over'
   /** A replica without a consistent state: fetching a snapshot, storing the stream beside it. */
   | 'bootstrapping'
@@ -19,7 +22,9 @@ export type RoleState =
   | 'following'
   /** A replica that has promised itself to a promotion: follows nobody, confirms nothing. */
   | 'promised'
-  /** Was the primary, and is not any more: acknowledges nothing, serves no reads, looks for whom to follow. */
+  /**
+   * Was the primary, and is not any more: acknowledges nothing, serves no reads, looks for whom to follow.
+   */
   | 'fenced'
   /** A replica whose history left the primary's: serves no reads, waits for a decision. */
   | 'diverged'
@@ -56,7 +61,10 @@ export type RoleEvent =
   | 'superseded'
   /** There is a primary whose history contains ours. */
   | 'primary-found'
-  /** The data is replaced by a snapshot: our own operations beyond the fork are set aside, or the table is damaged. */
+  /**
+   * The data is replaced by a snapshot: our own operations beyond the fork are set aside, or the table is
+   * damaged.
+   */
   | 'reseed'
   /** An operator allows what `history-diverged` waited for. */
   | 'rejoin-allowed'
@@ -171,7 +179,10 @@ const TRANSITIONS: Readonly<Record<RoleState, Partial<Record<RoleEvent, Transiti
 };
 
 /** @throws AssertionError for an event that has no meaning in the state: a bug of this program. */
-export function transition(state: RoleState, event: RoleEvent): { readonly state: RoleState; readonly effects: readonly RoleEffect[] } {
+export function transition(
+  state: RoleState,
+  event: RoleEvent,
+): { readonly state: RoleState; readonly effects: readonly RoleEffect[] } {
   const found = TRANSITIONS[state][event];
   assert(found !== undefined, `the event ${event} has no meaning while ${state}`);
   return { state: found.to, effects: found.effects };

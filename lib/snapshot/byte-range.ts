@@ -5,7 +5,10 @@ export type RequestedRange =
   | { readonly kind: 'part'; readonly fromByte: number; readonly throughByte: number }
   | { readonly kind: 'unsatisfiable' };
 
-/** What is malformed, in other units, or several ranges at once is ignored, as the RFC allows: the answer is the whole file. */
+/**
+ * What is malformed, in other units, or several ranges at once is ignored, as the RFC allows: the answer is
+ * the whole file.
+ */
 export function parseByteRange(header: string | undefined, sizeBytes: number): RequestedRange {
   const match = /^\s*bytes\s*=\s*(\d{0,15})\s*-\s*(\d{0,15})\s*$/i.exec(header ?? '');
   if (match === null) return { kind: 'whole' };

@@ -18,19 +18,26 @@ export interface ExpectedSnapshot extends LogPoint {
   readonly epoch: { readonly number: number; readonly id: string };
 }
 
-/** Checks snapshots in a thread. It begins to start at once: who waits for a snapshot makes the verifier before that is there. */
+/**
+ * Checks snapshots in a thread. It begins to start at once: who waits for a snapshot makes the verifier
+ * before that is there.
+ */
 export class SnapshotVerifier {
   readonly #thread = new StoreThread('install');
 
   /**
    * Checks a snapshot from its first page to its last. One that was announced, whose SHA-256 the download has
-   * compared, is as the primary's VACUUM has just written it, rows and then the index made of them: there SQLite's
-   * quick_check is enough. Of a file of unknown origin integrity_check also asks whether the index agrees with the rows.
-   * @returns what the file holds. @throws ShiplogError `data-directory-invalid` where it is no
+   * compared, is as the primary's VACUUM has just written it, rows and then the index made of them: there
+   * SQLite's quick_check is enough. Of a file of unknown origin integrity_check also asks whether the index
+   * agrees with the rows.
+   * @returns what the file holds.
+   * @throws ShiplogError `data-directory-invalid` where it is no
    * Shiplog database, damaged, or not what was expected.
    */
   async verify(path: string, expected?: ExpectedSnapshot): Promise<AppliedState> {
-    const state = stateOf(await this.#thread.call('verifyFile', { path, check: expected === undefined ? 'all' : 'pages' }));
+    const state = stateOf(
+      await this.#thread.call('verifyFile', { path, check: expected === undefined ? 'all' : 'pages' }),
+    );
     if (expected !== undefined) assertExpected(path, state, expected);
     return state;
   }
@@ -52,10 +59,17 @@ export async function verifySnapshot(path: string, expected?: ExpectedSnapshot):
 
 function assertExpected(path: string, state: AppliedState, expected: ExpectedSnapshot): void {
   const epoch = state.history.epochAt(state.lsn);
-  const got = `cluster ${state.clusterId}, LSN ${state.lsn}, chain ${state.chain}, epoch ${epoch?.number ?? 0}.${epoch?.id ?? ''}`;
-  const wanted = `cluster ${expected.clusterId}, LSN ${expected.lsn}, chain ${expected.chain}, epoch ${expected.epoch.number}.${expected.epoch.id}`;
+  const got =
+    `cluster ${state.clusterId}, LSN ${state.lsn}, chain ${state.chain}, ` +
+    `epoch ${epoch?.number ?? 0}.${epoch?.id ?? ''}`;
+  const wanted =
+    `cluster ${expected.clusterId}, LSN ${expected.lsn}, chain ${expected.chain}, ` +
+    `epoch ${expected.epoch.number}.${expected.epoch.id}`;
   if (got !== wanted) {
-    throw new ShiplogError('data-directory-invalid', `${path} is not the snapshot that was announced: it holds ${got}, expected ${wanted}`);
+    throw new ShiplogError(
+      'data-directory-invalid',
+      `${path} is not the snapshot that was announced: it holds ${got}, expected ${wanted}`,
+    );
   }
 }
 
@@ -78,14 +92,19 @@ export async function restoreSnapshot(options: RestoreSnapshotOptions): Promise<
   const { disk, snapshotPath, databasePath, clusterId } = options;
   assert(isId(clusterId), `cluster id ${clusterId} is not 32 hex digits`);
   if (await disk.exists(databasePath)) {
-    throw new ShiplogError('data-directory-invalid', `${databasePath} exists already: restore into an empty data directory`);
+    throw new ShiplogError(
+      'data-directory-invalid',
+      `${databasePath} exists already: restore into an empty data directory`,
+    );
   }
   const temporary = `${databasePath}.part`;
   // A journal that is left of an earlier attempt would be replayed into the new copy.
   for (const suffix of ['', '-journal', '-wal', '-shm']) await disk.remove(temporary + suffix);
   await copyFile(disk, snapshotPath, temporary);
   // The table of a node that was killed has its last transactions there.
-  if (await disk.exists(`${snapshotPath}-wal`)) await copyFile(disk, `${snapshotPath}-wal`, `${temporary}-wal`);
+  if (await disk.exists(`${snapshotPath}-wal`)) {
+    await copyFile(disk, `${snapshotPath}-wal`, `${temporary}-wal`);
+  }
   const state = stateOf(await adopt(temporary, clusterId));
   await disk.rename(temporary, databasePath);
   await disk.syncDirectory(dirname(databasePath));
@@ -107,7 +126,7 @@ async function copyFile(disk: Disk, from: string, to: string): Promise<void> {
     const target = await disk.open(to, { mode: 'create' });
     try {
       const piece = Buffer.allocUnsafe(MIB);
-      for (let offset = 0; ; ) {
+      for (let offset = 0; ;) {
         const count = await source.readAt(offset, piece);
         if (count === 0) break;
         await writeFully(target, offset, piece.subarray(0, count));

@@ -42,9 +42,12 @@ export class ProgressMeter {
   get progress(): Progress {
     const oldest = this.#samples[0]!;
     const elapsedMs = this.#clock.monotonicMs() - oldest.atMs;
-    const bytesPerS = elapsedMs <= 0 ? 0 : Math.round(((this.#doneBytes - oldest.doneBytes) * 1000) / elapsedMs);
+    const bytesPerS =
+      elapsedMs <= 0 ? 0 : Math.round(((this.#doneBytes - oldest.doneBytes) * 1000) / elapsedMs);
     const etaS =
-      this.#totalBytes === null || bytesPerS === 0 ? null : Math.ceil((this.#totalBytes - this.#doneBytes) / bytesPerS);
+      this.#totalBytes === null || bytesPerS === 0
+        ? null
+        : Math.ceil((this.#totalBytes - this.#doneBytes) / bytesPerS);
     return { doneBytes: this.#doneBytes, totalBytes: this.#totalBytes, bytesPerS, etaS };
   }
 }

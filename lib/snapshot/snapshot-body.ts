@@ -1,6 +1,6 @@
 /**
- * A part of a file as the body of an answer: one piece is read when one is asked for, into the memory of the one
- * before. So a reader costs one piece, however slow it is, and a file of any size leaves no garbage.
+ * A part of a file as the body of an answer: one piece is read when one is asked for, into the memory of the
+ * one before. So a reader costs one piece, however slow it is, and a file of any size leaves no garbage.
  */
 import { LIMITS } from '../base/limits.ts';
 import type { Clock } from '../env/clock.ts';
@@ -32,7 +32,9 @@ export class SnapshotBody implements AsyncIterableIterator<Uint8Array> {
 
   constructor(options: SnapshotBodyOptions) {
     this.#options = options;
-    this.#memory = Buffer.allocUnsafeSlow(Math.min(LIMITS.streamChunkBytes, options.endByte - options.fromByte));
+    this.#memory = Buffer.allocUnsafeSlow(
+      Math.min(LIMITS.streamChunkBytes, options.endByte - options.fromByte),
+    );
     this.#offset = options.fromByte;
     this.#meter = new ProgressMeter(options.clock, options.endByte - options.fromByte);
     this.#lastPulledMs = options.clock.monotonicMs();
@@ -65,7 +67,9 @@ export class SnapshotBody implements AsyncIterableIterator<Uint8Array> {
     const reading = this.#options.file.readAt(this.#offset, piece);
     this.#reading = reading.catch(() => {});
     const got = await reading;
-    if (got < count) throw new TransportError(`the snapshot ends at byte ${this.#offset + got}`, { mayHaveArrived: true });
+    if (got < count) {
+      throw new TransportError(`the snapshot ends at byte ${this.#offset + got}`, { mayHaveArrived: true });
+    }
     this.#offset += got;
     this.#meter.add(got);
     return { done: false, value: piece };

@@ -17,7 +17,14 @@ import type { Random } from '../env/random.ts';
 import { readBody, type Transport, type TransportResponse } from '../env/transport.ts';
 import type { Logger } from '../observe/logger.ts';
 import { type Progress, ProgressMeter } from './progress-meter.ts';
-import { UNDIGESTED, readSnapshotEtag, readSnapshotExtent, readSnapshotHeaders, sha256Of, type SnapshotDescription } from './snapshot-headers.ts';
+import {
+  UNDIGESTED,
+  readSnapshotEtag,
+  readSnapshotExtent,
+  readSnapshotHeaders,
+  sha256Of,
+  type SnapshotDescription,
+} from './snapshot-headers.ts';
 
 /** How long the peer may wait with its answer while it makes the file; well below the bound on silence. */
 const PREFERRED_WAIT_S = 5;
@@ -34,7 +41,10 @@ export interface SnapshotDownloadOptions {
   readonly random: Random;
   readonly logger: Logger;
   readonly baseUrl: string;
-  /** A position that the snapshot has to contain. Absent: whoever fetches it goes on with the log, and a recent one does. */
+  /**
+   * A position that the snapshot has to contain. Absent: whoever fetches it goes on with the log, and a
+   * recent one does.
+   */
   readonly min?: string;
   /** Sent with every request, names in lower case. */
   readonly headers?: Readonly<Record<string, string>>;
@@ -42,13 +52,19 @@ export interface SnapshotDownloadOptions {
   readonly path: string;
   /** Where it lies until it is whole: nobody else's. Default: `<path>.part`. */
   readonly partPath?: string;
-  /** Called before the first byte of a file is stored, and again for another file. What it throws ends the download. */
+  /**
+   * Called before the first byte of a file is stored, and again for another file. What it throws ends the
+   * download.
+   */
   readonly onBegin?: (description: SnapshotDescription) => void | Promise<void>;
   /** Hears why an attempt has brought nothing, and undefined when the peer answers as it should. */
   readonly onTrouble?: (reason: string | undefined, refusal?: ShiplogError) => void;
   /** Attempts in a row that may bring no byte before it gives up. */
   readonly attemptsWithoutProgressMax?: number;
-  /** Whenever so much has come, the disk begins to write it while the rest arrives: at the end little is left to wait for. */
+  /**
+   * Whenever so much has come, the disk begins to write it while the rest arrives: at the end little is left
+   * to wait for.
+   */
   readonly syncBytes?: number;
   readonly signal?: AbortSignal;
 }
@@ -127,9 +143,15 @@ export class SnapshotDownload {
         fruitless = heldBytes > before ? 0 : fruitless + 1;
         if (fruitless > 0) onTrouble?.(outcome.reason, outcome.refusal);
         if (fruitless >= attemptsMax) {
-          throw new ShiplogError('timeout', `no snapshot from ${baseUrl}: ${attemptsMax} attempts in a row brought nothing, the last: ${outcome.reason}`);
+          throw new ShiplogError(
+            'timeout',
+            `no snapshot from ${baseUrl}: ${attemptsMax} attempts in a row brought nothing, the last: ` +
+              outcome.reason,
+          );
         }
-        if (heldBytes > 0) logger.info('the snapshot was cut; going on', { peer: baseUrl, heldBytes, reason: outcome.reason });
+        if (heldBytes > 0) {
+          logger.info('the snapshot was cut; going on', { peer: baseUrl, heldBytes, reason: outcome.reason });
+        }
       }
       const backoffMs = Math.min(BACKOFF_MS * 2 ** fruitless, BACKOFF_MS_MAX);
       await sleep(clock, backoffMs * (0.5 + random.uniform()), signal);
@@ -161,17 +183,30 @@ export class SnapshotDownload {
       const outcome = await this.#learnDigest(held, signal);
       if (outcome.kind !== 'complete' || held.heldBytes === held.description.sizeBytes) return outcome;
     }
-    const response = await this.#request('GET', { prefer: `wait=${PREFERRED_WAIT_S}, ${UNDIGESTED}`, ...this.#rangeHeaders() }, signal);
+    const response = await this.#request(
+      'GET',
+      { prefer: `wait=${PREFERRED_WAIT_S}, ${UNDIGESTED}`, ...this.#rangeHeaders() },
+      signal,
+    );
     if (response.status !== 200 && response.status !== 206) return await this.#refused(response, signal);
     const partial = await this.#accept(response);
     this.#options.onTrouble?.(undefined);
     await this.#store(partial, response, signal);
-    return sha256Of(partial.etag) === undefined ? await this.#learnDigest(partial, signal) : { kind: 'complete', partial };
+    return sha256Of(partial.etag) === undefined
+      ? await this.#learnDigest(partial, signal)
+      : { kind: 'complete', partial };
   }
 
-  /** The first to ask for a file gets it while the peer makes its digest. Only that says whether what arrived is whole, and names the file in a range. */
+  /**
+   * The first to ask for a file gets it while the peer makes its digest. Only that says whether what arrived
+   * is whole, and names the file in a range.
+   */
   async #learnDigest(partial: PartialFile, signal: AbortSignal): Promise<AttemptOutcome> {
-    const response = await this.#request('HEAD', { 'prefer': `wait=${PREFERRED_WAIT_S}`, 'if-match': partial.etag }, signal);
+    const response = await this.#request(
+      'HEAD',
+      { prefer: `wait=${PREFERRED_WAIT_S}`, 'if-match': partial.etag },
+      signal,
+    );
     if (response.status === 412) {
       partial.heldBytes = 0;
       return { kind: 'cut', reason: 'the peer has removed the file before it told its digest' };
@@ -181,16 +216,28 @@ export class SnapshotDownload {
     return { kind: 'complete', partial };
   }
 
-  #request(method: 'GET' | 'HEAD', own: Readonly<Record<string, string>>, signal: AbortSignal): Promise<TransportResponse> {
+  #request(
+    method: 'GET' | 'HEAD',
+    own: Readonly<Record<string, string>>,
+    signal: AbortSignal,
+  ): Promise<TransportResponse> {
     const { transport, baseUrl, headers, min } = this.#options;
-    const request = { method, target: min === undefined ? '/snapshot' : `/snapshot?min=${min}`, headers: { ...headers, ...own }, signal };
-    return this.#heard(transport.request(baseUrl, method === 'GET' ? { ...request, borrowsBody: true } : request), signal);
+    const request = {
+      method,
+      target: min === undefined ? '/snapshot' : `/snapshot?min=${min}`,
+      headers: { ...headers, ...own },
+      signal,
+    };
+    return this.#heard(
+      transport.request(baseUrl, method === 'GET' ? { ...request, borrowsBody: true } : request),
+      signal,
+    );
   }
 
   #rangeHeaders(): Record<string, string> {
     const partial = this.#partial;
     if (partial === undefined || partial.heldBytes === 0) return {};
-    return { 'range': `bytes=${partial.heldBytes}-`, 'if-range': partial.etag };
+    return { range: `bytes=${partial.heldBytes}-`, 'if-range': partial.etag };
   }
 
   async #refused(response: TransportResponse, signal: AbortSignal): Promise<AttemptOutcome> {
@@ -198,7 +245,8 @@ export class SnapshotDownload {
     if (response.status === 202) return { kind: 'wait' };
     const error = errorFromProblem(response.status, body);
     // A proxy's 502 is no problem document, but passes too. What needs other bytes doesn't.
-    const passes = response.status >= 500 && (error.code === 'peer-protocol' || ERROR_KINDS[error.code].retryable);
+    const passes =
+      response.status >= 500 && (error.code === 'peer-protocol' || ERROR_KINDS[error.code].retryable);
     if (passes && error.code !== 'disk-full') return { kind: 'cut', reason: error.message, refusal: error };
     throw error;
   }
@@ -214,7 +262,8 @@ export class SnapshotDownload {
     if (fromByte !== 0) {
       throw new ShiplogError(
         'peer-protocol',
-        `the peer sends bytes from ${fromByte} of ${etag}, expected from ${held?.heldBytes ?? 0} of ${held?.etag ?? 'any'}`,
+        `the peer sends bytes from ${fromByte} of ${etag}, ` +
+          `expected from ${held?.heldBytes ?? 0} of ${held?.etag ?? 'any'}`,
       );
     }
     return await this.#begin(description, etag, isSame);
@@ -224,16 +273,32 @@ export class SnapshotDownload {
     const { disk, clock, logger, baseUrl, onBegin } = this.#options;
     const previous = this.#partial;
     if (previous !== undefined) {
-      logger.info('the snapshot starts over', { peer: baseUrl, lsn: description.lsn, heldBytes: previous.heldBytes });
+      logger.info('the snapshot starts over', {
+        peer: baseUrl,
+        lsn: description.lsn,
+        heldBytes: previous.heldBytes,
+      });
     }
     const file = previous?.file ?? (await disk.open(this.#partPath, { mode: 'create' }));
     await file.truncate(0);
     const meter = new ProgressMeter(clock, description.sizeBytes);
-    const partial: PartialFile = { description, etag, file, hash: createHash('sha256'), heldBytes: 0, syncing: Promise.resolve(), syncedBytes: 0, meter };
+    const partial: PartialFile = {
+      description,
+      etag,
+      file,
+      hash: createHash('sha256'),
+      heldBytes: 0,
+      syncing: Promise.resolve(),
+      syncedBytes: 0,
+      meter,
+    };
     this.#partial = partial;
     const freeBytes = await disk.freeBytes(dirname(this.#partPath));
     if (freeBytes < description.sizeBytes) {
-      throw new ShiplogError('disk-full', `the snapshot has ${description.sizeBytes} bytes, only ${freeBytes} are free for ${this.#partPath}`);
+      throw new ShiplogError(
+        'disk-full',
+        `the snapshot has ${description.sizeBytes} bytes, only ${freeBytes} are free for ${this.#partPath}`,
+      );
     }
     if (!isSame) await onBegin?.(description);
     return partial;
@@ -247,7 +312,10 @@ export class SnapshotDownload {
       const { done, value } = await this.#heard(chunks.next(), signal);
       if (done === true) throw new Cut(`the body ended at byte ${partial.heldBytes} of ${sizeBytes}`);
       if (partial.heldBytes + value.length > sizeBytes) {
-        throw new ShiplogError('peer-protocol', `the peer sends more than the ${sizeBytes} bytes it announced`);
+        throw new ShiplogError(
+          'peer-protocol',
+          `the peer sends more than the ${sizeBytes} bytes it announced`,
+        );
       }
       const written = writeFully(partial.file, partial.heldBytes, value);
       // While the system writes. Where that fails so does the download, and nobody asks for the hash.
@@ -262,8 +330,8 @@ export class SnapshotDownload {
   }
 
   /**
-   * Waits for the one before: a disk that is slower than the peer slows the peer down. And after a sync that failed the
-   * next one succeeds, though the bytes are not on the disk.
+   * Waits for the one before: a disk that is slower than the peer slows the peer down. And after a sync that
+   * failed the next one succeeds, though the bytes are not on the disk.
    */
   async #beginSync(partial: PartialFile): Promise<void> {
     await partial.syncing;
@@ -317,7 +385,10 @@ function verify(partial: PartialFile, baseUrl: string): string {
   const got = partial.hash.digest('hex');
   const sha256 = sha256Of(partial.etag);
   if (got !== sha256) {
-    throw new ShiplogError('peer-protocol', `the snapshot from ${baseUrl} arrived damaged: its SHA-256 is ${got}, announced ${sha256}`);
+    throw new ShiplogError(
+      'peer-protocol',
+      `the snapshot from ${baseUrl} arrived damaged: its SHA-256 is ${got}, announced ${sha256}`,
+    );
   }
   return got;
 }

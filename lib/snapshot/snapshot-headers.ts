@@ -18,7 +18,8 @@ export const SNAPSHOT_CONTENT_TYPE = 'application/vnd.sqlite3';
 
 /**
  * Of a request that takes a file before there is a digest of it. The file then has an interim ETag, by which
- * `HEAD /snapshot` with `If-Match` tells the digest. Only nodes ask so: for everybody else the ETag is the SHA-256.
+ * `HEAD /snapshot` with `If-Match` tells the digest. Only nodes ask so: for everybody else the ETag is the
+ * SHA-256.
  */
 export const UNDIGESTED = 'undigested';
 
@@ -31,7 +32,10 @@ export function sha256Of(etag: string): string | undefined {
   return /^"sha256-([0-9a-f]{64})"$/.exec(etag)?.[1];
 }
 
-/** Does the client have this file already? A proxy may have marked the ETag as weak, or added the name of a compression to it. */
+/**
+ * Does the client have this file already? A proxy may have marked the ETag as weak, or added the name of a
+ * compression to it.
+ */
 export function isHeldBy(headers: Readonly<Record<string, string>>, etag: string): boolean {
   const held = headers['if-none-match'];
   const sha256 = sha256Of(etag);
@@ -63,7 +67,9 @@ export function snapshotHeaders(description: SnapshotDescription, etag: string):
 
 /** Of an answer without the file: what describes its bytes is left out. */
 export function unchangedHeaders(all: Readonly<Record<string, string>>): Record<string, string> {
-  return Object.fromEntries(Object.entries(all).filter(([name]) => !name.startsWith('content-') && name !== 'accept-ranges'));
+  return Object.fromEntries(
+    Object.entries(all).filter(([name]) => !name.startsWith('content-') && name !== 'accept-ranges'),
+  );
 }
 
 /** @throws ShiplogError `peer-protocol` where there is none. */
@@ -72,7 +78,10 @@ export function readSnapshotEtag(headers: Readonly<Record<string, string>>): str
 }
 
 /** @throws ShiplogError `peer-protocol`, naming the header that is wrong. */
-export function readSnapshotHeaders(headers: Readonly<Record<string, string>>, sizeBytes: number): SnapshotDescription {
+export function readSnapshotHeaders(
+  headers: Readonly<Record<string, string>>,
+  sizeBytes: number,
+): SnapshotDescription {
   const [, lsn] = match(headers, 'shiplog-position', /^\d+\.[0-9a-f]{4}-(\d{1,15})$/);
   const [, clusterId] = match(headers, 'shiplog-cluster', /^([0-9a-f]{32})$/);
   const [, epochNumber, epochId] = match(headers, 'shiplog-epoch', /^(\d{1,15})\.([0-9a-f]{32})$/);
@@ -103,7 +112,10 @@ function match(headers: Readonly<Record<string, string>>, name: string, pattern:
   const value = headers[name];
   const found = value === undefined ? null : pattern.exec(value);
   if (found === null) {
-    throw new ShiplogError('peer-protocol', `the snapshot's ${name} header is ${value ?? 'missing'}, expected ${pattern.source}`);
+    throw new ShiplogError(
+      'peer-protocol',
+      `the snapshot's ${name} header is ${value ?? 'missing'}, expected ${pattern.source}`,
+    );
   }
   return found;
 }

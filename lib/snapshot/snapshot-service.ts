@@ -18,7 +18,14 @@ import type { SnapshotFile, Store } from '../table/store.ts';
 import { parseByteRange } from './byte-range.ts';
 import { type Progress, ProgressMeter } from './progress-meter.ts';
 import { SnapshotBody } from './snapshot-body.ts';
-import { UNDIGESTED, etagOf, interimEtagOf, isHeldBy, snapshotHeaders, unchangedHeaders } from './snapshot-headers.ts';
+import {
+  UNDIGESTED,
+  etagOf,
+  interimEtagOf,
+  isHeldBy,
+  snapshotHeaders,
+  unchangedHeaders,
+} from './snapshot-headers.ts';
 
 /** One that a slow reader is still fetching, one that is new. */
 const FILES_KEPT = 2;
@@ -97,29 +104,38 @@ export class SnapshotService {
   }
 
   /**
-   * Answers GET and HEAD. Waits while the file is being made, and its digest too, unless the request prefers to have it
-   * `undigested`; with `Prefer: wait=<seconds>` it waits no longer than that and then answers 202, so that a node can tell a
-   * long export from a dead peer.
-   * @param throughLsn what the file has to have. Undefined: whoever asks goes on with the log, so that a recent file does.
-   * @throws ShiplogError `not-ready`, `disk-full`, `overloaded`, `position-not-reached`, `precondition-failed`, `stopping`, `store-failed`.
+   * Answers GET and HEAD. Waits while the file is being made, and its digest too, unless the request prefers
+   * to have it `undigested`; with `Prefer: wait=<seconds>` it waits no longer than that and then answers 202,
+   * so that a node can tell a long export from a dead peer.
+   * @param throughLsn what the file has to have. Undefined: whoever asks goes on with the log, so that a
+   * recent file does.
+   * @throws ShiplogError `not-ready`, `disk-full`, `overloaded`, `position-not-reached`,
+   * `precondition-failed`, `stopping`, `store-failed`.
    */
   async serve(request: TransportRequest, throughLsn?: number): Promise<TransportResponse> {
     const made = this.#named(request) ?? this.#fileWith(throughLsn);
-    const file = await this.#waitFor(prefersUndigested(request) ? made : made.then(({ digested }) => digested), request);
+    const file = await this.#waitFor(
+      prefersUndigested(request) ? made : made.then(({ digested }) => digested),
+      request,
+    );
     if (file === undefined) return { status: 202, headers: { 'content-length': '0' }, body: bodyOf() };
     return await this.#respond(request, file);
   }
 
   /** What is under way, for `/status`. */
   get tasks(): readonly SnapshotTask[] {
-    const making = this.#exporting === undefined ? [] : [{ name: 'make snapshot', ...this.#exporting.meter.progress }];
+    const making =
+      this.#exporting === undefined ? [] : [{ name: 'make snapshot', ...this.#exporting.meter.progress }];
     const sending = this.#files.flatMap((file) =>
       [...file.readers].map((reader) => ({ name: 'send snapshot', ...reader.progress })),
     );
     return [...making, ...sending];
   }
 
-  /** Cuts those who are reading, and removes the files. An export that is under way is waited for, unless the store has given it up. */
+  /**
+   * Cuts those who are reading, and removes the files. An export that is under way is waited for, unless the
+   * store has given it up.
+   */
   async close(): Promise<void> {
     this.#closed = true;
     this.#sweepTimer?.cancel();
@@ -132,11 +148,19 @@ export class SnapshotService {
     const files = this.#files.filter((each) => each.store === this.#options.store());
     const ifMatch = headers['if-match'];
     if (ifMatch !== undefined && ifMatch.trim() !== '*') {
-      const file = files.find(({ etag, interimEtag }) => ifMatch.includes(etag) || ifMatch.includes(interimEtag));
-      if (file === undefined) throw new ShiplogError('precondition-failed', 'this snapshot is no longer here: fetch a new one from its beginning');
+      const file = files.find(
+        ({ etag, interimEtag }) => ifMatch.includes(etag) || ifMatch.includes(interimEtag),
+      );
+      if (file === undefined) {
+        throw new ShiplogError(
+          'precondition-failed',
+          'this snapshot is no longer here: fetch a new one from its beginning',
+        );
+      }
       return Promise.resolve(file);
     }
-    const file = headers['range'] === undefined ? undefined : files.find(({ etag }) => headers['if-range'] === etag);
+    const file =
+      headers['range'] === undefined ? undefined : files.find(({ etag }) => headers['if-range'] === etag);
     return file === undefined ? undefined : Promise.resolve(file);
   }
 
@@ -147,7 +171,9 @@ export class SnapshotService {
       if (this.#closed) throw new ShiplogError('stopping', 'this node is stopping');
       if (this.#exporting === undefined) {
         const store = this.#options.store();
-        if (store === undefined) throw new ShiplogError('not-ready', 'there is no consistent state yet to make a snapshot of');
+        if (store === undefined) {
+          throw new ShiplogError('not-ready', 'there is no consistent state yet to make a snapshot of');
+        }
         const newest = this.#files.at(-1);
         if (newest?.store === store && this.#isEnough(newest, throughLsn)) return newest;
         this.#startExport(store, throughLsn);
@@ -187,14 +213,21 @@ export class SnapshotService {
     const neededBytes = store.sizeBytes() + FREE_BYTES_MARGIN;
     const freeBytes = await this.leaveRoom(neededBytes);
     if (freeBytes < neededBytes) {
-      throw new ShiplogError('disk-full', `a snapshot needs ${neededBytes} free bytes in ${directory}, there are ${freeBytes}`);
+      throw new ShiplogError(
+        'disk-full',
+        `a snapshot needs ${neededBytes} free bytes in ${directory}, there are ${freeBytes}`,
+      );
     }
     this.#fileCount += 1;
     const path = `${directory}/snapshot-${this.#fileCount}.sqlite`;
     const startedMs = clock.monotonicMs();
     const snapshot = await exportTo(store, path);
     const nowMs = clock.monotonicMs();
-    logger.info('made a snapshot', { lsn: snapshot.lsn, bytes: snapshot.sizeBytes, ms: Math.round(nowMs - startedMs) });
+    logger.info('made a snapshot', {
+      lsn: snapshot.lsn,
+      bytes: snapshot.sizeBytes,
+      ms: Math.round(nowMs - startedMs),
+    });
     const interimEtag = interimEtagOf(`${Math.round(clock.wallMs())}-${this.#fileCount}`);
     const file: ServedFile = {
       snapshot,
@@ -221,7 +254,8 @@ export class SnapshotService {
   }
 
   /**
-   * Removes files that are too many. Where all are being read, the newest has to do for a node that can go on from it: it is returned.
+   * Removes files that are too many. Where all are being read, the newest has to do for a node that can go on
+   * from it: it is returned.
    * @throws ShiplogError `overloaded`.
    */
   async #makeRoom(store: Store, throughLsn: number | undefined): Promise<ServedFile | undefined> {
@@ -234,10 +268,18 @@ export class SnapshotService {
     const newest = this.#files.at(-1)!;
     if (throughLsn === undefined && newest.snapshot.lsn >= this.#options.logStartLsn()) return newest;
     if (this.#files.length < (throughLsn === undefined ? FILES_MAX_FOR_NODES : FILES_MAX)) return undefined;
-    throw new ShiplogError('overloaded', `${this.#files.length} snapshots are being read already, and none of them is new enough; try again later`, { retryAfterS: 10 });
+    throw new ShiplogError(
+      'overloaded',
+      `${this.#files.length} snapshots are being read already, and none of them is new enough; ` +
+        'try again later',
+      { retryAfterS: 10 },
+    );
   }
 
-  /** Until so many bytes are free, files go that are only kept in case somebody comes back for the rest. @returns how many are free. */
+  /**
+   * Until so many bytes are free, files go that are only kept in case somebody comes back for the rest.
+   * @returns how many are free.
+   */
   async leaveRoom(neededBytes: number): Promise<number> {
     const { disk, clock, directory } = this.#options;
     const cutBeforeMs = clock.monotonicMs() - RESUMED_MS_MAX;
@@ -253,10 +295,17 @@ export class SnapshotService {
   /** One that is being digested has a node that waits for its digest, though it may have read all of it. */
   #isInUse({ etag, interimEtag, opening, readers }: ServedFile): boolean {
     const stalledBeforeMs = this.#options.clock.monotonicMs() - STALLED_MS;
-    return etag === interimEtag || opening > 0 || [...readers].some((reader) => reader.lastPulledMs >= stalledBeforeMs);
+    return (
+      etag === interimEtag ||
+      opening > 0 ||
+      [...readers].some((reader) => reader.lastPulledMs >= stalledBeforeMs)
+    );
   }
 
-  /** Undefined where it took longer than the request wanted to wait. It goes on when one of those who wait for it leaves. */
+  /**
+   * Undefined where it took longer than the request wanted to wait. It goes on when one of those who wait for
+   * it leaves.
+   */
   #waitFor(file: Promise<ServedFile>, request: TransportRequest): Promise<ServedFile | undefined> {
     const { signal } = request;
     const waitS = preferredWaitS(request);
@@ -275,13 +324,22 @@ export class SnapshotService {
     });
   }
 
-  async #respond({ method, headers, signal }: TransportRequest, file: ServedFile): Promise<TransportResponse> {
+  async #respond(
+    { method, headers, signal }: TransportRequest,
+    file: ServedFile,
+  ): Promise<TransportResponse> {
     const { snapshot } = file;
     file.lastUsedMs = this.#options.clock.monotonicMs();
     const common = snapshotHeaders(snapshot, file.etag);
-    if (isHeldBy(headers, file.etag)) return { status: 304, headers: unchangedHeaders(common), body: bodyOf() };
+    if (isHeldBy(headers, file.etag)) {
+      return { status: 304, headers: unchangedHeaders(common), body: bodyOf() };
+    }
     if (method === 'HEAD') {
-      return { status: 200, headers: { ...common, 'content-length': String(snapshot.sizeBytes) }, body: bodyOf() };
+      return {
+        status: 200,
+        headers: { ...common, 'content-length': String(snapshot.sizeBytes) },
+        body: bodyOf(),
+      };
     }
     // A range that doesn't say of which file is answered with a whole file: `curl -C -` asks so, and
     // would append the end of a new snapshot to the beginning of an old one. So it stops with an error.
@@ -298,7 +356,12 @@ export class SnapshotService {
     return { status: 206, headers: { ...common, ...extent, 'content-range': contentRange }, body };
   }
 
-  async #open(file: ServedFile, fromByte: number, endByte: number, signal: AbortSignal | undefined): Promise<SnapshotBody> {
+  async #open(
+    file: ServedFile,
+    fromByte: number,
+    endByte: number,
+    signal: AbortSignal | undefined,
+  ): Promise<SnapshotBody> {
     const { disk, clock, metrics } = this.#options;
     file.opening += 1;
     const opened = await disk.open(file.snapshot.path, { mode: 'read' }).finally(() => {
@@ -359,8 +422,8 @@ function prefersUndigested({ headers }: TransportRequest): boolean {
 }
 
 /**
- * Nodes that join ask so: they go on with the log. And who asks again until the file is made can't be given one of the moment of each
- * asking, or would never get any.
+ * Nodes that join ask so: they go on with the log. And who asks again until the file is made can't be given
+ * one of the moment of each asking, or would never get any.
  */
 export function takesRecentFile(request: TransportRequest): boolean {
   return prefersUndigested(request) || preferredWaitS(request) !== undefined;
@@ -380,14 +443,21 @@ async function exportTo(store: Store, path: string): Promise<SnapshotFile> {
   try {
     return await store.exportSnapshot(path);
   } catch (error) {
-    if (error instanceof DiskFullError) throw new ShiplogError('disk-full', `no space for a snapshot: ${error.message}`, { cause: error });
+    if (error instanceof DiskFullError) {
+      throw new ShiplogError('disk-full', `no space for a snapshot: ${error.message}`, { cause: error });
+    }
     if (isShiplogError(error)) throw error;
-    throw new ShiplogError('store-failed', `no snapshot could be made: ${messageOf(error)}`, { cause: error });
+    throw new ShiplogError('store-failed', `no snapshot could be made: ${messageOf(error)}`, {
+      cause: error,
+    });
   }
 }
 
 function unsatisfiable(sizeBytes: number): TransportResponse {
-  const error = new ShiplogError('range-not-satisfiable', `the range lies outside the file, which has ${sizeBytes} bytes`);
+  const error = new ShiplogError(
+    'range-not-satisfiable',
+    `the range lies outside the file, which has ${sizeBytes} bytes`,
+  );
   const content = Buffer.from(`${problemText(error)}\n`);
   return {
     status: error.status,

@@ -39,9 +39,17 @@ export class TableExports {
     this.#options = options;
   }
 
-  /** Of what `store` has applied by now, or of more. @throws ShiplogError `overloaded`, `disk-full`, `store-failed`. */
+  /**
+   * Of what `store` has applied by now, or of more.
+   * @throws ShiplogError `overloaded`, `disk-full`, `store-failed`.
+   */
   async open(store: Store): Promise<OpenedExport> {
-    if (this.#openCount >= LIMITS.exportsMax) throw new ShiplogError('overloaded', `${LIMITS.exportsMax} exports are under way already, each with a copy of the table; try again later`);
+    if (this.#openCount >= LIMITS.exportsMax) {
+      throw new ShiplogError(
+        'overloaded',
+        `${LIMITS.exportsMax} exports are under way already, each with a copy of the table; try again later`,
+      );
+    }
     this.#openCount += 1;
     this.#fileCount += 1;
     const path = `${this.#options.directory}/export-${this.#fileCount}.sqlite`;
@@ -49,7 +57,14 @@ export class TableExports {
       const copy = await this.#copy(store, path);
       let closing: Promise<void> | undefined;
       const { clusterId, history, lsn, rowCount } = copy;
-      return { clusterId, history, lsn, rowCount, rows: (prefix) => copy.rows(prefix), close: () => (closing ??= this.#close(copy, path)) };
+      return {
+        clusterId,
+        history,
+        lsn,
+        rowCount,
+        rows: (prefix) => copy.rows(prefix),
+        close: () => (closing ??= this.#close(copy, path)),
+      };
     } catch (error) {
       this.#openCount -= 1;
       throw error;
@@ -60,13 +75,20 @@ export class TableExports {
     const { disk, directory } = this.#options;
     const neededBytes = store.sizeBytes() + FREE_BYTES_MARGIN;
     const freeBytes = await disk.freeBytes(directory);
-    if (freeBytes < neededBytes) throw new ShiplogError('disk-full', `an export needs ${neededBytes} free bytes in ${directory}, there are ${freeBytes}`);
+    if (freeBytes < neededBytes) {
+      throw new ShiplogError(
+        'disk-full',
+        `an export needs ${neededBytes} free bytes in ${directory}, there are ${freeBytes}`,
+      );
+    }
     try {
       return await store.copyTable(path);
     } catch (error) {
       // The copy may be whole, and only have found no way to be opened.
       await disk.remove(path).catch(() => {});
-      if (error instanceof DiskFullError) throw new ShiplogError('disk-full', `no space for an export: ${error.message}`, { cause: error });
+      if (error instanceof DiskFullError) {
+        throw new ShiplogError('disk-full', `no space for an export: ${error.message}`, { cause: error });
+      }
       throw error;
     }
   }

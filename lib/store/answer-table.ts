@@ -1,6 +1,7 @@
 /**
- * First answers to requests with idempotency keys, beside the rows: they change in the same transactions, and go wherever the file goes.
- * Each node removes those that are too old or too many by itself, a few with each transaction.
+ * First answers to requests with idempotency keys, beside the rows: they change in the same transactions, and
+ * go wherever the file goes. Each node removes those that are too old or too many by itself, a few with each
+ * transaction.
  */
 import type { Database, Statement } from 'better-sqlite3';
 import { LIMITS } from '../base/limits.ts';
@@ -13,7 +14,10 @@ export interface AnswerBounds {
   readonly countMax: number;
 }
 
-export const USUAL_ANSWER_BOUNDS: AnswerBounds = { keptMs: LIMITS.idempotencyMs, countMax: LIMITS.idempotencyKeysMax };
+export const USUAL_ANSWER_BOUNDS: AnswerBounds = {
+  keptMs: LIMITS.idempotencyMs,
+  countMax: LIMITS.idempotencyKeysMax,
+};
 
 export interface LoggedAnswer {
   readonly lsn: number;
@@ -22,9 +26,18 @@ export interface LoggedAnswer {
   readonly outcome: string;
 }
 
-export function loggedAnswer(lsn: number, payload: Buffer, { keyStart, valueStart, end }: OperationCursor): LoggedAnswer {
+export function loggedAnswer(
+  lsn: number,
+  payload: Buffer,
+  { keyStart, valueStart, end }: OperationCursor,
+): LoggedAnswer {
   const outcomeStart = valueStart + FINGERPRINT_BYTES;
-  return { lsn, requestId: payload.subarray(keyStart, valueStart), fingerprint: payload.subarray(valueStart, outcomeStart), outcome: payload.toString('utf8', outcomeStart, end) };
+  return {
+    lsn,
+    requestId: payload.subarray(keyStart, valueStart),
+    fingerprint: payload.subarray(valueStart, outcomeStart),
+    outcome: payload.toString('utf8', outcomeStart, end),
+  };
 }
 
 /** Beyond what a transaction brings. */
@@ -43,7 +56,10 @@ export class AnswerTable {
     this.#bounds = bounds;
   }
 
-  /** In a transaction. @param wallMs of its last operation, by the clock of the primary. */
+  /**
+   * In a transaction.
+   * @param wallMs of its last operation, by the clock of the primary.
+   */
   write(answers: readonly LoggedAnswer[], wallMs: number, sleeps: Pick<ShortSleeps, 'count'>): void {
     if (this.#statements === undefined && !hasAnswers(this.#database)) {
       if (answers.length === 0) return;
@@ -52,14 +68,18 @@ export class AnswerTable {
     const { replace, insertMany, oldest, removeOld, removeFirst } = this.#statements ?? this.#open();
     for (let at = 0; at < answers.length; at += ROWS_PER_STATEMENT) {
       const some = answers.slice(at, at + ROWS_PER_STATEMENT);
-      const isDone = some.length === ROWS_PER_STATEMENT && insertMany.run(...valuesOf(some, wallMs)).changes === some.length;
+      const isDone =
+        some.length === ROWS_PER_STATEMENT &&
+        insertMany.run(...valuesOf(some, wallMs)).changes === some.length;
       if (!isDone) for (const answer of some) replace.run(...valuesOf([answer], wallMs));
       sleeps.count(some.length);
     }
     this.#count += answers.length;
     const removedMax = 2 * answers.length + REMOVED_MORE;
     const keptFromMs = wallMs - this.#bounds.keptMs;
-    if ((oldest.get() ?? keptFromMs) < keptFromMs) this.#count -= removeOld.run(removedMax, keptFromMs).changes;
+    if ((oldest.get() ?? keptFromMs) < keptFromMs) {
+      this.#count -= removeOld.run(removedMax, keptFromMs).changes;
+    }
     const surplus = Math.min(this.#count - this.#bounds.countMax, removedMax);
     if (surplus > 0) this.#count -= removeFirst.run(surplus).changes;
   }
@@ -86,12 +106,17 @@ export class AnswerTable {
 }
 
 function insertOf(onConflict: 'REPLACE' | 'IGNORE', rows: number): string {
-  return `INSERT OR ${onConflict} INTO answers(lsn, request_id, fingerprint, outcome, wall_ms) VALUES ${Array.from({ length: rows }, () => '(?, ?, ?, ?, ?)').join(', ')}`;
+  return (
+    `INSERT OR ${onConflict} INTO answers(lsn, request_id, fingerprint, outcome, ` +
+    `wall_ms) VALUES ${Array.from({ length: rows }, () => '(?, ?, ?, ?, ?)').join(', ')}`
+  );
 }
 
 function valuesOf(answers: readonly LoggedAnswer[], wallMs: number): readonly unknown[] {
   const values: unknown[] = [];
-  for (const { lsn, requestId, fingerprint, outcome } of answers) values.push(lsn, requestId, fingerprint, outcome, wallMs);
+  for (const { lsn, requestId, fingerprint, outcome } of answers) {
+    values.push(lsn, requestId, fingerprint, outcome, wallMs);
+  }
   return values;
 }
 

@@ -42,7 +42,10 @@ export class Checkpointer {
   #running: Promise<void> | undefined;
   #isStopped = false;
   readonly #trouble: Trouble;
-  /** A copy of the table that is being made was in the way of the last attempt, and there is room for log to gather meanwhile. */
+  /**
+   * A copy of the table that is being made was in the way of the last attempt, and there is room for log to
+   * gather meanwhile.
+   */
   #isHeldUp = false;
   #roomWaiters: PromiseWithResolvers<void>[] = [];
 
@@ -56,12 +59,19 @@ export class Checkpointer {
   /** To be called after every transaction of the store. */
   noteApplied(): void {
     const { store, operations, uncheckpointedBytes } = this.#options;
-    // Large values fill the log long before there are so many: who begins only when there is no more room keeps all writes waiting.
-    if (store.applied.lsn - this.#checkpointedLsn >= operations || uncheckpointedBytes() > LIMITS.uncheckpointedBytesMax / 2) this.request();
+    // Large values fill the log long before there are so many: who begins only when there is no more room
+    // keeps all writes waiting.
+    if (
+      store.applied.lsn - this.#checkpointedLsn >= operations ||
+      uncheckpointedBytes() > LIMITS.uncheckpointedBytesMax / 2
+    ) {
+      this.request();
+    }
   }
 
   /**
-   * The log beyond the last checkpoint is what a restart has to replay, so it is bounded: resolves when there is room for more.
+   * The log beyond the last checkpoint is what a restart has to replay, so it is bounded: resolves when there
+   * is room for more.
    * @throws ShiplogError `disk-full` where a checkpoint finds no space, `stopping`.
    */
   async room(): Promise<void> {
@@ -75,12 +85,21 @@ export class Checkpointer {
   }
 
   #hasRoom(): boolean {
-    return this.#options.uncheckpointedBytes() <= (this.#isHeldUp ? LIMITS.uncheckpointedBytesDuringCopyMax : LIMITS.uncheckpointedBytesMax);
+    return (
+      this.#options.uncheckpointedBytes() <=
+      (this.#isHeldUp ? LIMITS.uncheckpointedBytesDuringCopyMax : LIMITS.uncheckpointedBytesMax)
+    );
   }
 
   /** Starts a checkpoint unless one is running. */
   request(): void {
-    if (this.#isStopped || this.#running !== undefined || this.#options.store.applied.lsn === this.#checkpointedLsn) return;
+    if (
+      this.#isStopped ||
+      this.#running !== undefined ||
+      this.#options.store.applied.lsn === this.#checkpointedLsn
+    ) {
+      return;
+    }
     this.#running = this.#run().catch(this.#options.onFailed);
   }
 
@@ -95,7 +114,8 @@ export class Checkpointer {
       this.#checkpointedLsn = point.lsn;
       this.#options.onCheckpointed(point);
     }
-    // Who finds too little room all the same asks for the next checkpoint: that is of use only after one that got further.
+    // Who finds too little room all the same asks for the next checkpoint: that is of use only after one that
+    // got further.
     if (isFurther || this.#hasRoom()) for (const waiter of this.#roomWaiters.splice(0)) waiter.resolve();
     this.#schedule(point === undefined ? RETRY_MS : this.#options.intervalMs);
   }
@@ -109,14 +129,20 @@ export class Checkpointer {
       // SQLite's own WAL grows as the log does. Neither may take the room of the copy.
       this.#isHeldUp = point === undefined && (await freeBytes()) >= LIMITS.diskFreeBytesMin;
       // A digest can be made again. Writes would wait for it, for minutes where the table is large.
-      if (point === undefined && uncheckpointedBytes() > LIMITS.uncheckpointedBytesMax / 2) store.endDigests();
+      if (point === undefined && uncheckpointedBytes() > LIMITS.uncheckpointedBytesMax / 2) {
+        store.endDigests();
+      }
       return point;
     } catch (error) {
       if (!(error instanceof DiskFullError)) throw error;
       this.#trouble.note(error);
       // The log must not take the room that a checkpoint needs.
       this.#isHeldUp = false;
-      const refusal = new ShiplogError('disk-full', `the log can not grow before there is space for a checkpoint: ${error.message}`, { cause: error, retryAfterS: 5 });
+      const refusal = new ShiplogError(
+        'disk-full',
+        `the log can not grow before there is space for a checkpoint: ${error.message}`,
+        { cause: error, retryAfterS: 5 },
+      );
       for (const waiter of this.#roomWaiters.splice(0)) waiter.reject(refusal);
       return undefined;
     }

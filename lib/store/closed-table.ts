@@ -1,7 +1,8 @@
 /**
- * Is a database file the one that a node closed, or a whole copy of it? A file that was copied while a node wrote to it has pages of
- * several moments, and may look sound. But a clean stop leaves a file that nobody writes to any more, so its size and the time of its
- * last change tell it from what a copy that began earlier has.
+ * Is a database file the one that a node closed, or a whole copy of it? A file that was copied while a node
+ * wrote to it has pages of several moments, and may look sound. But a clean stop leaves a file that nobody
+ * writes to any more, so its size and the time of its last change tell it from what a copy that began earlier
+ * has.
  */
 import { statSync } from 'node:fs';
 
@@ -15,7 +16,10 @@ export function markOfClosedTable(path: string): string | undefined {
   return stats === undefined ? undefined : `${stats.size}-${stats.mtimeNs}`;
 }
 
-/** Tells a database file from one that was put in its place, for instance from a backup. Undefined where there is none. */
+/**
+ * Tells a database file from one that was put in its place, for instance from a backup. Undefined where there
+ * is none.
+ */
 export function markOfTableFile(path: string): string | undefined {
   const stats = statSync(path, { bigint: true, throwIfNoEntry: false });
   return stats && (stats.birthtimeNs > 0n ? `born-${stats.birthtimeNs}` : `inode-${stats.ino}`);

@@ -30,30 +30,48 @@ function check(database: Database, path: string, depth: FileCheck): AppliedRecor
     // It has just been written: hardly a page has to come from the disk.
     mapBeginning(database);
   }
-  const verdict = database.pragma(depth === 'all' ? 'integrity_check(1)' : 'quick_check(1)', { simple: true }) as string;
+  const verdict = database.pragma(depth === 'all' ? 'integrity_check(1)' : 'quick_check(1)', {
+    simple: true,
+  }) as string;
   if (verdict !== 'ok') throw damaged(path, verdict);
   const record = readAppliedRecord(database);
   // No node writes such a row; one that is too long could not even be read.
   const wrong = database
-    .prepare<[number, number, number, number], { lsn: number; keyBytes: number; valueBytes: number; isDeadlineWrong: number | null }>(
+    .prepare<
+      [number, number, number, number],
+      { lsn: number; keyBytes: number; valueBytes: number; isDeadlineWrong: number | null }
+    >(
       `SELECT lsn, octet_length(key) AS keyBytes, octet_length(value) AS valueBytes, expires_at_ms NOT BETWEEN 0 AND ? AS isDeadlineWrong FROM kv
       WHERE lsn > ? OR keyBytes > ? OR valueBytes > ? OR isDeadlineWrong LIMIT 1`,
     )
     .get(Number.MAX_SAFE_INTEGER, record.lsn, LIMITS.keyBytesMax, LIMITS.valueBytesMax);
   if (wrong === undefined) return record;
-  if (wrong.lsn > record.lsn) throw damaged(path, `it holds a row of LSN ${wrong.lsn}, beyond its own position ${record.lsn}`);
-  if (wrong.isDeadlineWrong === 1) throw damaged(path, `it holds a row of LSN ${wrong.lsn} with a deadline out of range`);
-  throw damaged(path, `it holds a key of ${wrong.keyBytes} bytes with a value of ${wrong.valueBytes}, allowed are ${LIMITS.keyBytesMax} and ${LIMITS.valueBytesMax}`);
+  if (wrong.lsn > record.lsn) {
+    throw damaged(path, `it holds a row of LSN ${wrong.lsn}, beyond its own position ${record.lsn}`);
+  }
+  if (wrong.isDeadlineWrong === 1) {
+    throw damaged(path, `it holds a row of LSN ${wrong.lsn} with a deadline out of range`);
+  }
+  throw damaged(
+    path,
+    `it holds a key of ${wrong.keyBytes} bytes with a value of ${wrong.valueBytes}, ` +
+      `allowed are ${LIMITS.keyBytesMax} and ${LIMITS.valueBytesMax}`,
+  );
 }
 
-function withFile<Result>(path: string, options: { readonly readonly: boolean }, run: (database: Database) => Result): Result {
+function withFile<Result>(
+  path: string,
+  options: { readonly readonly: boolean },
+  run: (database: Database) => Result,
+): Result {
   let database: Database | undefined;
   try {
     database = openUnchecked(path, options);
     return run(database);
   } catch (error) {
     const { code } = error as { readonly code?: unknown };
-    const isDamage = code === 'SQLITE_NOTADB' || (typeof code === 'string' && code.startsWith('SQLITE_CORRUPT'));
+    const isDamage =
+      code === 'SQLITE_NOTADB' || (typeof code === 'string' && code.startsWith('SQLITE_CORRUPT'));
     throw isDamage ? damaged(path, (error as Error).message) : error;
   } finally {
     database?.close();

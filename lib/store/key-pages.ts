@@ -1,10 +1,16 @@
-/** Pages of keys, in the order of their bytes. Each is of one state, costs what it returns, and leaves nothing open. */
+/**
+ * Pages of keys, in the order of their bytes. Each is of one state, costs what it returns, and leaves nothing
+ * open.
+ */
 import type { Database, Statement } from 'better-sqlite3';
 import { type KeyBounds, type KeyDetail, behindAll, foldedKey } from '../base/key-range.ts';
 import { readAppliedState } from './schema.ts';
 import type { KeyPage, KeyPageRequest, ListedKey, ListedRange } from '../table/store.ts';
 
-/** A page on its way between threads. Entries that are nothing but keys travel as strings, which take a third of the time of objects. */
+/**
+ * A page on its way between threads. Entries that are nothing but keys travel as strings, which take a third
+ * of the time of objects.
+ */
 export type SentKeyPage = Omit<KeyPage, 'entries'> & { readonly entries: readonly (ListedKey | string)[] };
 
 export function readKeyPage(database: Database, request: KeyPageRequest): SentKeyPage {
@@ -15,26 +21,44 @@ export function readKeyPage(database: Database, request: KeyPageRequest): SentKe
   });
 }
 
-export function countKeys(database: Database, range: ListedRange): { readonly lsn: number; readonly count: number } {
+export function countKeys(
+  database: Database,
+  range: ListedRange,
+): { readonly lsn: number; readonly count: number } {
   return inOneState(database, () => {
-    const count = database.prepare<unknown[], number>(`SELECT count(*) FROM kv WHERE ${conditionOf(range)}`).pluck().get(...parametersOf(range))!;
+    const count = database
+      .prepare<unknown[], number>(`SELECT count(*) FROM kv WHERE ${conditionOf(range)}`)
+      .pluck()
+      .get(...parametersOf(range))!;
     return { lsn: readAppliedState(database).lsn, count };
   });
 }
 
 /**
- * Bounds may hold bytes that no text can: as text SQLite compares them with keys, and uses its index. Keys that have expired are
- * few, since the primary deletes them, and they have an index of their own: the one on keys is enough for the others.
+ * Bounds may hold bytes that no text can: as text SQLite compares them with keys, and uses its index. Keys
+ * that have expired are few, since the primary deletes them, and they have an index of their own: the one on
+ * keys is enough for the others.
  */
 function conditionOf({ nowMs, throughLsn }: ListedRange): string {
-  return `key >= CAST(? AS TEXT) AND key < CAST(? AS TEXT)${nowMs === undefined ? '' : ' AND key NOT IN (SELECT key FROM kv WHERE expires_at_ms <= ?)'}${throughLsn === undefined ? '' : ' AND lsn <= ?'}`;
+  return (
+    'key >= CAST(? AS TEXT) AND key < CAST(? AS ' +
+    `TEXT)${nowMs === undefined ? '' : ' AND key NOT IN (SELECT key FROM kv WHERE expires_at_ms <= ?)'}${throughLsn === undefined ? '' : ' AND lsn <= ?'}`
+  );
 }
 
-function parametersOf({ bounds: { low, high }, nowMs, throughLsn }: ListedRange): readonly (Uint8Array | number)[] {
+function parametersOf({
+  bounds: { low, high },
+  nowMs,
+  throughLsn,
+}: ListedRange): readonly (Uint8Array | number)[] {
   return [low, high, ...[nowMs, throughLsn].filter((bound) => bound !== undefined)];
 }
 
-const COLUMNS: Readonly<Record<KeyDetail, string>> = { key: 'key', position: 'key, lsn, expires_at_ms AS expiresAtMs', value: 'key, lsn, expires_at_ms AS expiresAtMs, value' };
+const COLUMNS: Readonly<Record<KeyDetail, string>> = {
+  key: 'key',
+  position: 'key, lsn, expires_at_ms AS expiresAtMs',
+  value: 'key, lsn, expires_at_ms AS expiresAtMs, value',
+};
 
 class PageInMaking {
   entries: (ListedKey | string)[] = [];
@@ -52,7 +76,11 @@ class PageInMaking {
 
   fill(): void {
     const { detail, isReverse, prefix, delimiter, limit } = this.#request;
-    const statement = statementOf(this.#database, `SELECT ${COLUMNS[detail]} FROM kv WHERE ${conditionOf(this.#request)} ORDER BY key${isReverse ? ' DESC' : ''} LIMIT ?`);
+    const statement = statementOf(
+      this.#database,
+      `SELECT ${COLUMNS[detail]} FROM kv WHERE ${conditionOf(this.#request)} ORDER BY ` +
+        `key${isReverse ? ' DESC' : ''} LIMIT ?`,
+    );
     if (delimiter === undefined && detail !== 'value') {
       // Faster than one row at a time.
       const rows = statement.pluck(detail === 'key').all(...parametersOf(this.#request), limit + 1);
@@ -62,7 +90,9 @@ class PageInMaking {
     }
     for (;;) {
       let folded: string | undefined;
-      for (const row of statement.pluck(false).iterate(...parametersOf({ ...this.#request, bounds: this.#bounds }), NO_LIMIT)) {
+      for (const row of statement
+        .pluck(false)
+        .iterate(...parametersOf({ ...this.#request, bounds: this.#bounds }), NO_LIMIT)) {
         folded = foldedKey(row.key, prefix, delimiter);
         if (this.#isFull(folded === undefined ? row.value : undefined)) return;
         if (folded !== undefined) break;
@@ -85,7 +115,9 @@ class PageInMaking {
   #jumpOver(folded: string): void {
     this.entries.push({ key: folded, isFolded: true });
     const { low, high } = this.#bounds;
-    this.#bounds = this.#request.isReverse ? { low, high: Buffer.from(folded) } : { low: behindAll(folded), high };
+    this.#bounds = this.#request.isReverse
+      ? { low, high: Buffer.from(folded) }
+      : { low: behindAll(folded), high };
   }
 }
 

@@ -2,8 +2,9 @@ import { OperationCursor } from '../base/operation-codec.ts';
 import { hashOfKey, isSameKey } from '../table/key-hash.ts';
 
 /**
- * Of each key in a payload its last put or delete: no other is seen after the transaction, so no other is carried out.
- * Keys are compared as bytes. A `Map` of their strings would be a fifth of all that a transaction costs.
+ * Of each key in a payload its last put or delete: no other is seen after the transaction, so no other is
+ * carried out. Keys are compared as bytes. A `Map` of their strings would be a fifth of all that a
+ * transaction costs.
  */
 export class LastWrites {
   /** Keys have places, in the order in which they first came. */
@@ -29,7 +30,12 @@ export class LastWrites {
     const slots = this.#slots;
     const hash = hashOfKey(this.#bytes, keyStart, valueStart);
     let slot = (hash << 1) & (slots.length - 1);
-    while (slots[slot + 1] !== 0 && !(slots[slot] === hash && this.#hasKey(slots[slot + 1]! - 1, keyStart, valueStart))) slot = (slot + 2) & (slots.length - 1);
+    while (
+      slots[slot + 1] !== 0 &&
+      !(slots[slot] === hash && this.#hasKey(slots[slot + 1]! - 1, keyStart, valueStart))
+    ) {
+      slot = (slot + 2) & (slots.length - 1);
+    }
     if (slots[slot + 1] === 0) {
       this.count += 1;
       slots[slot] = hash;
@@ -48,6 +54,9 @@ export class LastWrites {
   #hasKey(place: number, start: number, end: number): boolean {
     const other = this.#other;
     other.goTo(this.offsets[place]!);
-    return other.valueStart - other.keyStart === end - start && isSameKey(this.#bytes, other.keyStart, this.#bytes, start, end);
+    return (
+      other.valueStart - other.keyStart === end - start &&
+      isSameKey(this.#bytes, other.keyStart, this.#bytes, start, end)
+    );
   }
 }

@@ -9,7 +9,8 @@
  *   epochs   the epoch history up to there
  *   answers  first answers to requests with idempotency keys: see answer-table
  *
- * From format 2 on, an index has the keys that expire, in the order of their deadlines; from format 3 on, there are answers.
+ * From format 2 on, an index has the keys that expire, in the order of their deadlines; from format 3 on,
+ * there are answers.
  *
  * All change in one transaction (etcd#13766 tells what happens otherwise). Snapshots are
  * databases of this same format.
@@ -25,13 +26,18 @@ import type { AppliedRecord } from './store-calls.ts';
 /** "Ship" in ASCII: `file` and `sqlite3 .dbinfo` show it. */
 export const APPLICATION_ID = 0x53686970;
 /**
- * SQLite's user_version: the level of the writes that the table has, or had. Releases that don't know them must not open the file. A
- * higher one than the last of these is refused, never guessed at.
+ * SQLite's user_version: the level of the writes that the table has, or had. Releases that don't know them
+ * must not open the file. A higher one than the last of these is refused, never guessed at.
  */
-const FORMAT = { first: FIRST_WRITE_LEVEL, withDeadlines: WRITE_KINDS.expiry.level, withAnswers: WRITE_KINDS.answers.level } as const;
+const FORMAT = {
+  first: FIRST_WRITE_LEVEL,
+  withDeadlines: WRITE_KINDS.expiry.level,
+  withAnswers: WRITE_KINDS.answers.level,
+} as const;
 
 const TABLES = {
-  // expires_at_ms is null for a row that never expires. digest was meant for row digests, which are in memory: it stays null.
+  // expires_at_ms is null for a row that never expires. digest was meant for row digests, which are in
+  // memory: it stays null.
   kv: `CREATE TABLE kv(
   key TEXT NOT NULL PRIMARY KEY,
   value TEXT NOT NULL,
@@ -55,7 +61,9 @@ const TABLES = {
 } as const;
 
 /** Rows without a deadline are not in it, and cost nothing. */
-const DEADLINE_INDEX = { kv_by_deadline: 'CREATE INDEX kv_by_deadline ON kv(expires_at_ms, key) WHERE expires_at_ms IS NOT NULL' } as const;
+const DEADLINE_INDEX = {
+  kv_by_deadline: 'CREATE INDEX kv_by_deadline ON kv(expires_at_ms, key) WHERE expires_at_ms IS NOT NULL',
+} as const;
 /** First answers to requests that may come again. It is there from the first of them on. */
 const ANSWERS = `CREATE TABLE answers(
   lsn INTEGER PRIMARY KEY,
@@ -67,7 +75,8 @@ const ANSWERS = `CREATE TABLE answers(
 
 /** Makes an empty database into one that holds nothing of `clusterId` yet. */
 export function createSchema(database: Database, clusterId: string): void {
-  // Each transaction fills the pages that it has freed with the last ones of the file. It can be chosen only while there is no table.
+  // Each transaction fills the pages that it has freed with the last ones of the file. It can be chosen only
+  // while there is no table.
   database.pragma('auto_vacuum = FULL');
   database.exec('BEGIN IMMEDIATE');
   for (const sql of Object.values(TABLES)) database.exec(sql);
@@ -78,8 +87,9 @@ export function createSchema(database: Database, clusterId: string): void {
 }
 
 /**
- * To be called in the transaction that writes the first row with a deadline. Until then the file is as earlier releases make it,
- * so data directories and snapshots pass between old and new nodes in both directions.
+ * To be called in the transaction that writes the first row with a deadline. Until then the file is as
+ * earlier releases make it, so data directories and snapshots pass between old and new nodes in both
+ * directions.
  */
 export function allowDeadlines(database: Database): void {
   if (formatOf(database) >= FORMAT.withDeadlines) return;
@@ -118,7 +128,8 @@ export function assertSchema(database: Database, path: string): void {
   if (applicationId !== APPLICATION_ID) {
     throw new ShiplogError(
       'data-directory-invalid',
-      `${path} is no Shiplog database: its application id is 0x${hex32(applicationId)}, expected 0x${hex32(APPLICATION_ID)}`,
+      `${path} is no Shiplog database: its application id is 0x${hex32(applicationId)}, ` +
+        `expected 0x${hex32(APPLICATION_ID)}`,
     );
   }
   const format = formatOf(database);
@@ -126,19 +137,32 @@ export function assertSchema(database: Database, path: string): void {
     throw new ShiplogError(
       'data-directory-invalid',
       `${path} has format ${format}, this version of Shiplog reads up to ${FORMAT.withAnswers}: ` +
-        (format > FORMAT.withAnswers ? 'run the newer Shiplog that wrote it' : 'it was never completely written'),
+        (format > FORMAT.withAnswers
+          ? 'run the newer Shiplog that wrote it'
+          : 'it was never completely written'),
     );
   }
-  // The indexes behind kv's key and the ids of requests have no SQL of their own. SQLite reserves their names: nobody else can have made them.
+  // The indexes behind kv's key and the ids of requests have no SQL of their own. SQLite reserves their
+  // names: nobody else can have made them.
   const found = database
-    .prepare<[], { name: string; sql: string | null }>("SELECT name, sql FROM sqlite_schema WHERE name NOT IN ('sqlite_autoindex_kv_1', 'sqlite_autoindex_answers_1')")
+    .prepare<[], { name: string; sql: string | null }>(
+      "SELECT name, sql FROM sqlite_schema WHERE name NOT IN ('sqlite_autoindex_kv_1', " +
+        "'sqlite_autoindex_answers_1')",
+    )
     .all();
-  const expected = new Map<string, string>(Object.entries({ ...TABLES, ...(format >= FORMAT.withDeadlines && DEADLINE_INDEX), ...(format >= FORMAT.withAnswers && { answers: ANSWERS }) }));
+  const expected = new Map<string, string>(
+    Object.entries({
+      ...TABLES,
+      ...(format >= FORMAT.withDeadlines && DEADLINE_INDEX),
+      ...(format >= FORMAT.withAnswers && { answers: ANSWERS }),
+    }),
+  );
   const foreign = found.find((entry) => expected.get(entry.name) !== entry.sql);
   if (foreign !== undefined || found.length !== expected.size) {
     throw new ShiplogError(
       'data-directory-invalid',
-      `${path} has other tables than a Shiplog database: ${foreign?.name ?? `${found.length}, expected ${expected.size}`}`,
+      `${path} has other tables than a Shiplog database: ` +
+        (foreign?.name ?? `${found.length}, expected ${expected.size}`),
     );
   }
 }
@@ -154,7 +178,9 @@ interface EpochRow {
 /** One consistent view only where the caller holds a transaction or nobody else writes. */
 export function readAppliedState(database: Database): AppliedState {
   const applied = database
-    .prepare<[], { cluster_id: string; lsn: number; chain: number }>('SELECT cluster_id, lsn, chain FROM applied')
+    .prepare<[], { cluster_id: string; lsn: number; chain: number }>(
+      'SELECT cluster_id, lsn, chain FROM applied',
+    )
     .get();
   if (applied === undefined) {
     throw new ShiplogError('data-directory-invalid', `${database.name} does not say which position it holds`);
@@ -169,7 +195,12 @@ export function readAppliedState(database: Database): AppliedState {
       lastLsn: row.last_lsn,
       endChain: row.end_chain,
     }));
-  return { clusterId: applied.cluster_id, lsn: applied.lsn, chain: applied.chain, history: new EpochHistory(epochs) };
+  return {
+    clusterId: applied.cluster_id,
+    lsn: applied.lsn,
+    chain: applied.chain,
+    history: new EpochHistory(epochs),
+  };
 }
 
 /** The same as plain data, for other threads. */
@@ -178,9 +209,15 @@ export function readAppliedRecord(database: Database): AppliedRecord {
   return { clusterId, lsn, chain, epochs: history.epochs };
 }
 
-/** The history is a handful of rows, written once in an epoch: all of them, so that nothing is merged by hand. */
+/**
+ * The history is a handful of rows, written once in an epoch: all of them, so that nothing is merged by hand.
+ */
 export function replaceEpochs(database: Database, epochs: readonly Epoch[]): void {
   database.exec('DELETE FROM epochs');
-  const insert = database.prepare('INSERT INTO epochs(number, id, first_lsn, last_lsn, end_chain) VALUES (?, ?, ?, ?, ?)');
-  for (const epoch of epochs) insert.run(epoch.number, epoch.id, epoch.firstLsn, epoch.lastLsn, epoch.endChain);
+  const insert = database.prepare(
+    'INSERT INTO epochs(number, id, first_lsn, last_lsn, end_chain) VALUES (?, ?, ?, ?, ?)',
+  );
+  for (const epoch of epochs) {
+    insert.run(epoch.number, epoch.id, epoch.firstLsn, epoch.lastLsn, epoch.endChain);
+  }
 }

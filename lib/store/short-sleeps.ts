@@ -1,6 +1,7 @@
 /**
- * Linux lets a running thread finish its time slice, up to 4 ms, whatever its priority. A thread that wakes up on the same core waits so long,
- * and with it a read or a sync. So the store's writer sleeps for a moment after each few hundred rows.
+ * Linux lets a running thread finish its time slice, up to 4 ms, whatever its priority. A thread that wakes
+ * up on the same core waits so long, and with it a read or a sync. So the store's writer sleeps for a moment
+ * after each few hundred rows.
  */
 const NEVER_NOTIFIED = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
 const SLEEP_MS = 0.005;

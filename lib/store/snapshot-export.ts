@@ -27,7 +27,8 @@ export function copyDatabase(database: Database, path: string): void {
     // A copy belongs to this process: the next one removes what it finds.
     database.pragma('synchronous = OFF');
     keepFewPages(database);
-    // Whoever makes it a table of its own gets space back from it. (To name what holds already would be a write.)
+    // Whoever makes it a table of its own gets space back from it. (To name what holds already would be a
+    // write.)
     if (!givesSpaceBack(database)) database.pragma('auto_vacuum = FULL');
     // One read transaction from beginning to end: the copy is of one position.
     database.prepare('VACUUM INTO ?').run(path);

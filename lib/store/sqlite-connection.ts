@@ -22,7 +22,10 @@ const MAPPED_BYTES_MAX = 128 * 1024 * 1024;
 /** Small enough for the processor's own cache, where SQLite's usual 16 MB are not. */
 const PASSING_CACHE_KIB = 1_000;
 
-/** How long a connection waits for another one's lock. In WAL mode only recovery and closing hold any for long. */
+/**
+ * How long a connection waits for another one's lock. In WAL mode only recovery and closing hold any for
+ * long.
+ */
 const BUSY_TIMEOUT_MS = 5_000;
 
 /** For everything that never writes. */
@@ -31,8 +34,8 @@ export function openReader(path: string): Database {
 }
 
 /**
- * For reads of single rows, with the beginning of the file mapped. (Nothing else is read by this connection, and
- * whoever asks again where a page can't be read asks another node.)
+ * For reads of single rows, with the beginning of the file mapped. (Nothing else is read by this connection,
+ * and whoever asks again where a page can't be read asks another node.)
  */
 export function openPointReader(path: string): Database {
   const database = openReader(path);
@@ -41,14 +44,16 @@ export function openPointReader(path: string): Database {
 }
 
 /**
- * Maps the beginning of the file into memory: a page that is not in SQLite's cache then costs no call of the system
- * and no copy. But a disk that can't read a mapped page ends the process instead of the call.
+ * Maps the beginning of the file into memory: a page that is not in SQLite's cache then costs no call of the
+ * system and no copy. But a disk that can't read a mapped page ends the process instead of the call.
  */
 export function mapBeginning(database: Database): void {
   database.pragma(`mmap_size = ${MAPPED_BYTES_MAX}`);
 }
 
-/** For a connection that goes through all pages once, to copy or to check them: it takes a fifth less time. */
+/**
+ * For a connection that goes through all pages once, to copy or to check them: it takes a fifth less time.
+ */
 export function keepFewPages(database: Database): void {
   database.pragma(`cache_size = -${PASSING_CACHE_KIB}`);
 }
@@ -57,7 +62,9 @@ export function keepFewPages(database: Database): void {
 export function openWriter(path: string): Database {
   const database = open(path, { readonly: false });
   const mode = database.pragma('journal_mode = WAL', { simple: true });
-  if (mode !== 'wal') throw new ShiplogError('store-failed', `${path} stays in journal mode ${String(mode)}, expected wal`);
+  if (mode !== 'wal') {
+    throw new ShiplogError('store-failed', `${path} stays in journal mode ${String(mode)}, expected wal`);
+  }
   // NORMAL: a commit doesn't sync. It needn't, the log is the authority and brings back what a
   // power cut takes. But the header of the WAL is synced each time the WAL restarts, and that must
   // be: else an old header could revive old frames, and lay them over a newer database. A
@@ -65,8 +72,8 @@ export function openWriter(path: string): Database {
   database.pragma('synchronous = NORMAL');
   // A checkpoint must not happen inside some unlucky commit; the checkpointer decides when.
   database.pragma('wal_autocheckpoint = 0');
-  // What a statement would have to take back goes into a file in /var/tmp else: a disk that nobody thinks of, and a
-  // descriptor that may not be there.
+  // What a statement would have to take back goes into a file in /var/tmp else: a disk that nobody thinks of,
+  // and a descriptor that may not be there.
   database.pragma('temp_store = MEMORY');
   return database;
 }
@@ -95,7 +102,8 @@ export function assertSqliteVersion(database: Database): void {
   if (!isAtLeast(version, SQLITE_VERSION_MIN)) {
     throw new ShiplogError(
       'store-failed',
-      `SQLite is ${version}, expected ${SQLITE_VERSION_MIN} or newer (older ones can lose committed data): ${COMMANDS.install}`,
+      `SQLite is ${version}, expected ${SQLITE_VERSION_MIN} or newer (older ones can lose committed ` +
+        `data): ${COMMANDS.install}`,
     );
   }
 }

@@ -27,14 +27,32 @@ import { makeInPlaceFile } from '../env/in-place-file.ts';
 import { RealClock } from '../env/real-clock.ts';
 import { PointReader } from '../table/point-reader.ts';
 import { RowHints } from '../table/row-hints.ts';
-import type { AppliedState, DueKey, KeyPage, KeyPageRequest, ListedRange, RowsCheck, SnapshotFile, Store, TableCopy, TableDigest } from '../table/store.ts';
+import type {
+  AppliedState,
+  DueKey,
+  KeyPage,
+  KeyPageRequest,
+  ListedRange,
+  RowsCheck,
+  SnapshotFile,
+  Store,
+  TableCopy,
+  TableDigest,
+} from '../table/store.ts';
 import type { AnswerBounds } from './answer-table.ts';
 import { createSchema } from './schema.ts';
 import { removeCopy } from './snapshot-export.ts';
 import { assertSqliteVersion, openPointReader } from './sqlite-connection.ts';
 import { WAL_BYTES_MAX } from './sqlite-checkpointer.ts';
 import { sqliteCodeOf } from './sqlite-code.ts';
-import { type ApplyRequest, type KeyedRowsPage, type OpenRequest, type OpenedTable, type RowsPage, stateOf } from './store-calls.ts';
+import {
+  type ApplyRequest,
+  type KeyedRowsPage,
+  type OpenRequest,
+  type OpenedTable,
+  type RowsPage,
+  stateOf,
+} from './store-calls.ts';
 import { errorOf, StoreThread } from './store-thread.ts';
 import { removeRenewal } from './table-renewal.ts';
 
@@ -48,7 +66,12 @@ export function createSqliteDatabase(path: string, options: { readonly clusterId
     database = new SqliteDatabase(path);
     assertSqliteVersion(database);
     const existing = database.prepare('SELECT count(*) FROM sqlite_schema').pluck().get() as number;
-    if (existing !== 0) throw new ShiplogError('data-directory-invalid', `${path} exists already: a new database needs a new name`);
+    if (existing !== 0) {
+      throw new ShiplogError(
+        'data-directory-invalid',
+        `${path} exists already: a new database needs a new name`,
+      );
+    }
     database.pragma('synchronous = FULL');
     createSchema(database, options.clusterId);
   } catch (error) {
@@ -114,7 +137,12 @@ export class SqliteStore implements Store {
       removeRenewal(options.path);
       makeInPlaceFile(`${options.path}-shm`);
       // The writer first: it is the one that may recover, and that turns a snapshot into WAL mode.
-      const opened = await writer.call('open', { path: options.path, mode: 'write', hints: hints.shared, ...(options.answerBounds !== undefined && { answerBounds: options.answerBounds }) });
+      const opened = await writer.call('open', {
+        path: options.path,
+        mode: 'write',
+        hints: hints.shared,
+        ...(options.answerBounds !== undefined && { answerBounds: options.answerBounds }),
+      });
       const clock = options.clock ?? new RealClock();
       reader = new PointReader({ database: openPointReader(options.path), hints, clock });
       return new SqliteStore({ path: options.path, clock, reader, writer, hints, opened });
@@ -123,8 +151,12 @@ export class SqliteStore implements Store {
       await writer.close();
       if (isShiplogError(error, 'store-failed')) {
         // Nobody shall throw data away because a disk had a bad moment.
-        const advice = error.message.includes('SQLITE_IOERR') ? 'look at the disk before you start this node again' : DAMAGE_REMEDY;
-        throw new ShiplogError('store-failed', `can't open ${options.path}: ${error.message}; ${advice}`, { cause: error });
+        const advice = error.message.includes('SQLITE_IOERR')
+          ? 'look at the disk before you start this node again'
+          : DAMAGE_REMEDY;
+        throw new ShiplogError('store-failed', `can't open ${options.path}: ${error.message}; ${advice}`, {
+          cause: error,
+        });
       }
       throw storeError(error, `can't open ${options.path}`);
     }
@@ -203,9 +235,14 @@ export class SqliteStore implements Store {
     }
   }
 
-  /** The writer reads its transaction from here. To hand it a new buffer each time would make V8 check every access to any buffer. */
+  /**
+   * The writer reads its transaction from here. To hand it a new buffer each time would make V8 check every
+   * access to any buffer.
+   */
   #sharedBytes(bytes: number): Uint8Array {
-    if (bytes > this.#shared.byteLength || this.#shared.byteLength > Math.max(bytes, SHARED_BYTES_KEPT)) this.#shared = new SharedArrayBuffer(Math.max(bytes, Math.min(2 * bytes, SHARED_BYTES_KEPT)));
+    if (bytes > this.#shared.byteLength || this.#shared.byteLength > Math.max(bytes, SHARED_BYTES_KEPT)) {
+      this.#shared = new SharedArrayBuffer(Math.max(bytes, Math.min(2 * bytes, SHARED_BYTES_KEPT)));
+    }
     return new Uint8Array(this.#shared, 0, bytes);
   }
 
@@ -221,19 +258,25 @@ export class SqliteStore implements Store {
     while (this.#exchange !== undefined) await this.#exchange;
     this.#isCheckpointing = true;
     try {
-      // The first one is made while a node starts. The writer has nothing else to do then, and every thread takes time to start.
+      // The first one is made while a node starts. The writer has nothing else to do then, and every thread
+      // takes time to start.
       if (!this.#isCheckpointed) {
         this.#isCheckpointed = true;
         return await this.#writer.call('emptyWalOrSync', undefined);
       }
       const checkpointer = await this.#lastingThread('checkpointer').catch(() => undefined);
       // Where connections have taken all descriptors no thread can start: the writer has to do this, too.
-      if (checkpointer === undefined) return await this.#writer.call('emptyWal', { keepsRoom: this.#freeBytes < WAL_KEPT_BELOW_BYTES });
+      if (checkpointer === undefined) {
+        return await this.#writer.call('emptyWal', { keepsRoom: this.#freeBytes < WAL_KEPT_BELOW_BYTES });
+      }
       const { point, walBytes } = await checkpointer.call('checkpoint', undefined);
       const isQuiet = point?.lsn === this.#applied.lsn;
       if (point === undefined || (walBytes < WAL_BYTES_MAX && !isQuiet)) return point;
-      // Almost everything is copied, so the writer pauses for the little that came after, and gives the disk the WAL's space back.
-      return (await this.#writer.call('emptyWal', { keepsRoom: this.#freeBytes < WAL_KEPT_BELOW_BYTES })) ?? point;
+      // Almost everything is copied, so the writer pauses for the little that came after, and gives the disk
+      // the WAL's space back.
+      return (
+        (await this.#writer.call('emptyWal', { keepsRoom: this.#freeBytes < WAL_KEPT_BELOW_BYTES })) ?? point
+      );
     } catch (error) {
       throw storeError(error, `can't checkpoint ${this.#path}`);
     } finally {
@@ -284,20 +327,29 @@ export class SqliteStore implements Store {
   }
 
   /**
-   * Another thread that has the old file open would look for its companions by a name that is the new one's, so there may be none.
+   * Another thread that has the old file open would look for its companions by a name that is the new one's,
+   * so there may be none.
    * @returns false where there is one.
    */
   async #exchangeFile(): Promise<boolean> {
     await Promise.allSettled(this.#listings);
-    const lasting = await Promise.all([...this.#lasting.values()].map((thread) => thread.catch(() => undefined)));
-    if (this.#isCheckpointing || this.#tasks.size > lasting.filter((thread) => thread !== undefined).length) return false;
+    const lasting = await Promise.all(
+      [...this.#lasting.values()].map((thread) => thread.catch(() => undefined)),
+    );
+    if (this.#isCheckpointing || this.#tasks.size > lasting.filter((thread) => thread !== undefined).length) {
+      return false;
+    }
     this.#lasting.clear();
     for (const thread of lasting) if (thread !== undefined) await this.#endTask(thread);
     if (!(await this.#writer.call('finishRenewal', undefined))) return false;
     try {
       // In the same turn, before the writer answers that it has applied anything to the new file.
       this.#reader.close();
-      this.#reader = new PointReader({ database: openPointReader(this.#path), hints: this.#hints, clock: this.#clock });
+      this.#reader = new PointReader({
+        database: openPointReader(this.#path),
+        hints: this.#hints,
+        clock: this.#clock,
+      });
     } catch (error) {
       // Nobody can read what it writes.
       await this.#writer.close();
@@ -346,7 +398,10 @@ export class SqliteStore implements Store {
     const begun = Promise.withResolvers<void>();
     const digest = this.#inTask('digest', async (thread) => {
       const pinned = await thread.call('pin', undefined);
-      assert(pinned.lsn === lsn && pinned.chain === chain, `something was applied before the digest of LSN ${lsn} had begun`);
+      assert(
+        pinned.lsn === lsn && pinned.chain === chain,
+        `something was applied before the digest of LSN ${lsn} had begun`,
+      );
       begun.resolve();
       return { lsn, chain, ...(await thread.call('digest', { currentRound, round })) };
     });
@@ -366,7 +421,10 @@ export class SqliteStore implements Store {
 
   async keyPage(request: KeyPageRequest): Promise<KeyPage> {
     const page = await this.#list((thread) => thread.call('keyPage', request));
-    return { ...page, entries: page.entries.map((entry) => (typeof entry === 'string' ? { key: entry } : entry)) };
+    return {
+      ...page,
+      entries: page.entries.map((entry) => (typeof entry === 'string' ? { key: entry } : entry)),
+    };
   }
 
   countKeys(range: ListedRange): Promise<{ readonly lsn: number; readonly count: number }> {
@@ -374,7 +432,8 @@ export class SqliteStore implements Store {
   }
 
   async #list<Result>(read: (thread: StoreThread) => Promise<Result>): Promise<Result> {
-    // While the file is being exchanged there is no thread, and whoever exchanges it waits for those that read already.
+    // While the file is being exchanged there is no thread, and whoever exchanges it waits for those that
+    // read already.
     while (this.#exchange !== undefined) await this.#exchange;
     const listing = this.#lastingThread('lister').then(read);
     this.#listings.add(listing);
@@ -391,7 +450,7 @@ export class SqliteStore implements Store {
     const thread = await this.#beginTask('rows');
     try {
       await thread.call('pin', undefined);
-      for (let afterRowId: number | null = 0; afterRowId !== null; ) {
+      for (let afterRowId: number | null = 0; afterRowId !== null;) {
         const page: RowsPage = await thread.call('rowsAfter', { afterLsn, afterRowId });
         yield* page.rows;
         afterRowId = page.lastRowId;
@@ -406,7 +465,12 @@ export class SqliteStore implements Store {
     this.#copies.set(thread, path);
     try {
       const { rowCount, ...applied } = await thread.call('copyTable', { path });
-      return { ...stateOf(applied), rowCount, rows: (prefix) => rowsOfCopy(thread, prefix), close: () => this.#endTask(thread) };
+      return {
+        ...stateOf(applied),
+        rowCount,
+        rows: (prefix) => rowsOfCopy(thread, prefix),
+        close: () => this.#endTask(thread),
+      };
     } catch (error) {
       await this.#endTask(thread);
       throw error;
@@ -442,10 +506,12 @@ export class SqliteStore implements Store {
   #lastingThread(name: 'checkpointer' | 'lister'): Promise<StoreThread> {
     const running = this.#lasting.get(name);
     if (running !== undefined) return running;
-    const started = this.#beginTask(name, name === 'checkpointer' ? 'write' : 'read').catch((error: unknown) => {
-      this.#lasting.delete(name);
-      throw error;
-    });
+    const started = this.#beginTask(name, name === 'checkpointer' ? 'write' : 'read').catch(
+      (error: unknown) => {
+        this.#lasting.delete(name);
+        throw error;
+      },
+    );
     this.#lasting.set(name, started);
     return started;
   }
@@ -475,7 +541,7 @@ export class SqliteStore implements Store {
 const NO_EPOCH = { number: 0, id: '0'.repeat(32) } as const;
 
 async function* rowsOfCopy(thread: StoreThread, prefix: string): AsyncGenerator<KeyedRow, void> {
-  for (let afterKey: string | null = null; ; ) {
+  for (let afterKey: string | null = null; ;) {
     const { rows, isLast }: KeyedRowsPage = await thread.call('rowsByKey', { prefix, afterKey });
     yield* rows;
     if (isLast) return;
@@ -484,17 +550,27 @@ async function* rowsOfCopy(thread: StoreThread, prefix: string): AsyncGenerator<
 }
 
 /** One transaction's worth of batches in one piece, and the state after it. */
-function joined(applied: AppliedState, batches: readonly Batch[], memoryFor: (bytes: number) => Uint8Array): { readonly request: ApplyRequest; readonly next: AppliedState } {
+function joined(
+  applied: AppliedState,
+  batches: readonly Batch[],
+  memoryFor: (bytes: number) => Uint8Array,
+): { readonly request: ApplyRequest; readonly next: AppliedState } {
   const payload = memoryFor(batches.reduce((size, batch) => size + batch.payload.length, 0));
   let offset = 0;
   let { lsn, chain, history } = applied;
   for (const batch of batches) {
-    assert(batch.firstLsn === lsn + 1, `the batch holds LSNs ${batch.firstLsn} to ${batch.lastLsn}, expected ${lsn + 1} and on`);
+    assert(
+      batch.firstLsn === lsn + 1,
+      `the batch holds LSNs ${batch.firstLsn} to ${batch.lastLsn}, expected ${lsn + 1} and on`,
+    );
     // A control record is always alone.
     const control = operationCount(batch) === 1 ? checkOperations(batch.payload, 1) : undefined;
     if (control?.kind === 'epoch-begin') {
       const { epoch, parentEnd } = control;
-      assert(parentEnd.lsn === lsn && parentEnd.chain === chain, `epoch ${epoch.number} begins after LSN ${parentEnd.lsn}, the table ends at ${lsn}`);
+      assert(
+        parentEnd.lsn === lsn && parentEnd.chain === chain,
+        `epoch ${epoch.number} begins after LSN ${parentEnd.lsn}, the table ends at ${lsn}`,
+      );
       history = history.opened(epoch, parentEnd);
     }
     payload.set(batch.payload, offset);
@@ -503,15 +579,26 @@ function joined(applied: AppliedState, batches: readonly Batch[], memoryFor: (by
     chain = batch.chain;
   }
   return {
-    request: { after: { lsn: applied.lsn, chain: applied.chain }, end: { lsn, chain }, payload, wallMs: batches.at(-1)!.wallMs, epochs: history === applied.history ? null : history.epochs },
+    request: {
+      after: { lsn: applied.lsn, chain: applied.chain },
+      end: { lsn, chain },
+      payload,
+      wallMs: batches.at(-1)!.wallMs,
+      epochs: history === applied.history ? null : history.epochs,
+    },
     next: { clusterId: applied.clusterId, lsn, chain, history },
   };
 }
 
-/** Says which file, and what to do where it is damaged: for most of these errors the node stops, and somebody has to look. */
+/**
+ * Says which file, and what to do where it is damaged: for most of these errors the node stops, and somebody
+ * has to look.
+ */
 function storeError(error: unknown, what: string, code = (error as { readonly code?: unknown }).code): Error {
   if (error instanceof DiskFullError) return new DiskFullError(`${what}: ${error.message}`, { cause: error });
-  const known = isShiplogError(error) ? error : errorOf(typeof code === 'string' ? code : 'unknown', messageOf(error), error);
+  const known = isShiplogError(error)
+    ? error
+    : errorOf(typeof code === 'string' ? code : 'unknown', messageOf(error), error);
   if (!isShiplogError(known, 'store-failed')) return known;
   const remedy = /SQLITE_(CORRUPT|NOTADB)/.test(known.message) ? `; ${DAMAGE_REMEDY}` : '';
   return new ShiplogError('store-failed', `${what}: ${known.message}${remedy}`, { cause: error });

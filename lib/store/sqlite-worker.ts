@@ -57,7 +57,9 @@ class SqliteWorker {
   #answerBounds = USUAL_ANSWER_BOUNDS;
   #renewal: TableRenewal | undefined;
 
-  readonly calls: { readonly [Name in StoreCallName]: (request: StoreCalls[Name]['request']) => StoreCalls[Name]['result'] } = {
+  readonly calls: {
+    readonly [Name in StoreCallName]: (request: StoreCalls[Name]['request']) => StoreCalls[Name]['result'];
+  } = {
     open: (request) => this.#open(request),
     apply: (request) => this.#apply(request),
     checkRows: () => this.#writerOrThrow().checkRows(),
@@ -99,7 +101,12 @@ class SqliteWorker {
       this.#answerBounds = answerBounds;
       this.#writer = new SqliteWriter(this.#database, this.#hints, { answerBounds });
     }
-    return { ...readAppliedRecord(this.#database), writeLevel: formatOf(this.#database), givesSpaceBack: givesSpaceBack(this.#database), freeBytes: freeBytesAfterCheckpoint(this.#database) };
+    return {
+      ...readAppliedRecord(this.#database),
+      writeLevel: formatOf(this.#database),
+      givesSpaceBack: givesSpaceBack(this.#database),
+      freeBytes: freeBytesAfterCheckpoint(this.#database),
+    };
   }
 
   #apply(request: ApplyRequest): ApplyResult {
@@ -125,7 +132,10 @@ class SqliteWorker {
     this.#database = openWriter(old.name);
     old.close();
     // The sum of all rows is the same, so the next pass checks that none was lost on the way.
-    this.#writer = new SqliteWriter(this.#database, this.#hints!, { answerBounds: this.#answerBounds, digestSum: writer.digestSum });
+    this.#writer = new SqliteWriter(this.#database, this.#hints!, {
+      answerBounds: this.#answerBounds,
+      digestSum: writer.digestSum,
+    });
     return true;
   }
 
@@ -153,10 +163,18 @@ class SqliteWorker {
     assert(database.inTransaction, 'a digest is of a pinned state');
     const digester = new TableDigester();
     const rows = database
-      .prepare<[], [Buffer, Buffer, number, number | null]>('SELECT CAST(key AS BLOB), CAST(value AS BLOB), lsn, expires_at_ms FROM kv ORDER BY key')
+      .prepare<[], [Buffer, Buffer, number, number | null]>(
+        'SELECT CAST(key AS BLOB), CAST(value AS BLOB), lsn, expires_at_ms FROM kv ORDER BY key',
+      )
       .raw();
     for (const [key, value, lsn, expiresAtMs] of rows.iterate()) {
-      if (currentRound[0] !== round) throw new ShiplogError('overloaded', 'the digest was given up, since writes would have had to wait for it; ask again when there are fewer');
+      if (currentRound[0] !== round) {
+        throw new ShiplogError(
+          'overloaded',
+          'the digest was given up, since writes would have had to wait for it; ' +
+            'ask again when there are fewer',
+        );
+      }
       digester.add(key, value, { lsn, expiresAtMs });
     }
     database.exec('ROLLBACK');
@@ -189,7 +207,9 @@ class SqliteWorker {
 
   #rowsByKey({ prefix, afterKey }: KeyedRowsRequest): KeyedRowsPage {
     // Keys with one prefix stand together: SQLite compares their bytes.
-    const statement = this.#databaseOrThrow().prepare<[string], KeyedRow>(`SELECT ${KEYED_ROW_FIELDS} FROM kv WHERE key ${afterKey === null ? '>=' : '>'} ? ORDER BY key`);
+    const statement = this.#databaseOrThrow().prepare<[string], KeyedRow>(
+      `SELECT ${KEYED_ROW_FIELDS} FROM kv WHERE key ${afterKey === null ? '>=' : '>'} ? ORDER BY key`,
+    );
     const rows: KeyedRow[] = [];
     let length = 0;
     for (const row of statement.iterate(afterKey ?? prefix)) {
@@ -242,12 +262,19 @@ function replyTo({ id, name, request }: StoreCallMessage): StoreReplyMessage {
   try {
     return { id, outcome: 'done', result: worker.calls[name](request as never) };
   } catch (error) {
-    return { id, outcome: 'failed', code: sqliteCodeOf(error, worker.pathOf(request)), message: messageOf(error) };
+    return {
+      id,
+      outcome: 'failed',
+      code: sqliteCodeOf(error, worker.pathOf(request)),
+      message: messageOf(error),
+    };
   }
 }
 
 function freeBytesAfterCheckpoint(database: Database): number {
-  const tableBytes = (database.pragma('page_count', { simple: true }) as number) * (database.pragma('page_size', { simple: true }) as number);
+  const tableBytes =
+    (database.pragma('page_count', { simple: true }) as number) *
+    (database.pragma('page_size', { simple: true }) as number);
   // In this order, a checkpoint that runs meanwhile is counted twice instead of never.
   const growthBytes = bytesLacking(database.name, tableBytes);
   return freeBytesBeside(database.name) - growthBytes;

@@ -15,7 +15,9 @@ import { allowDeadlines, givesSpaceBack, readAppliedState, replaceEpochs } from 
 import { sqliteCodeOf } from './sqlite-code.ts';
 import type { ApplyRequest, EmptyWalRequest } from './store-calls.ts';
 
-/** How long emptying the WAL waits for readers. Point reads take microseconds; for others it isn't worth it. */
+/**
+ * How long emptying the WAL waits for readers. Point reads take microseconds; for others it isn't worth it.
+ */
 const EMPTYING_WAIT_MS = 100;
 
 /** A third of what a row costs is the call for it. */
@@ -68,17 +70,24 @@ export class SqliteWriter {
     this.#delete = database.prepare('DELETE FROM kv WHERE rowid = ?');
     this.#advance = database.prepare('UPDATE applied SET lsn = ?, chain = ? WHERE lsn = ? AND chain = ?');
     this.#read = database.prepare(`SELECT ${KEYED_ROW_FIELDS} FROM kv WHERE rowid = ?`);
-    this.#readAfter = database.prepare(`SELECT rowid AS rowId, ${KEYED_ROW_FIELDS} FROM kv WHERE rowid > ? ORDER BY rowid`);
+    this.#readAfter = database.prepare(
+      `SELECT rowid AS rowId, ${KEYED_ROW_FIELDS} FROM kv WHERE rowid > ? ORDER BY rowid`,
+    );
   }
 
   get digestSum(): number | undefined {
     return this.#digest.sum;
   }
 
-  /** Rows, position, chain and history in one transaction, or nothing of it. @returns the rolling digest after it. */
+  /**
+   * Rows, position, chain and history in one transaction, or nothing of it.
+   * @returns the rolling digest after it.
+   */
   apply(request: ApplyRequest): string | null {
     // Where there is room again, this transaction gives back what earlier ones have freed.
-    if (this.#owesSpace) this.#owesSpace = !this.#hadRoomTo(() => this.#database.pragma('auto_vacuum = FULL'));
+    if (this.#owesSpace) {
+      this.#owesSpace = !this.#hadRoomTo(() => this.#database.pragma('auto_vacuum = FULL'));
+    }
     try {
       return this.#applyAtOnce(request);
     } catch (error) {
@@ -94,12 +103,15 @@ export class SqliteWriter {
   }
 
   /**
-   * To fill the pages that deletes have freed takes as much room in the WAL as they give back. On a full disk that is done after
-   * their transaction, some pages at a time: with each step the table becomes shorter, and the WAL begins again.
+   * To fill the pages that deletes have freed takes as much room in the WAL as they give back. On a full disk
+   * that is done after their transaction, some pages at a time: with each step the table becomes shorter, and
+   * the WAL begins again.
    */
   #giveSpaceBackInSteps(): void {
     while (this.#database.pragma('freelist_count', { simple: true }) !== 0) {
-      const isShorter = this.#hadRoomTo(() => this.#database.exec(`PRAGMA incremental_vacuum(${PAGES_PER_STEP})`));
+      const isShorter = this.#hadRoomTo(() =>
+        this.#database.exec(`PRAGMA incremental_vacuum(${PAGES_PER_STEP})`),
+      );
       // The WAL may hold pages that the file had no room for, and that the table does without by now.
       const isEmptied = this.#hadRoomTo(() => this.emptyWal({ keepsRoom: true }));
       // The next transaction tries again.
@@ -141,7 +153,8 @@ export class SqliteWriter {
   }
 
   /**
-   * Reads on through the table, between two transactions of the writer: no read transaction stays open that would hold up checkpoints.
+   * Reads on through the table, between two transactions of the writer: no read transaction stays open that
+   * would hold up checkpoints.
    * @returns what the pass has found; undefined while there are more rows to read.
    */
   checkRows(): RowsCheck | undefined {
@@ -165,8 +178,8 @@ export class SqliteWriter {
   }
 
   /**
-   * Copies what is left in the WAL into the database and gives the WAL's space back. Called on the writer's own thread,
-   * where nothing can be committed meanwhile.
+   * Copies what is left in the WAL into the database and gives the WAL's space back. Called on the writer's
+   * own thread, where nothing can be committed meanwhile.
    * @returns the position that is checkpointed now, or undefined where a reader was in the way.
    */
   emptyWal({ keepsRoom }: EmptyWalRequest = { keepsRoom: false }): LogPoint | undefined {
@@ -174,7 +187,9 @@ export class SqliteWriter {
     this.#database.pragma(`busy_timeout = ${EMPTYING_WAIT_MS}`);
     try {
       const { lsn, chain } = readAppliedState(this.#database);
-      const [result] = this.#database.pragma(`wal_checkpoint(${keepsRoom ? 'RESTART' : 'TRUNCATE'})`) as [{ readonly busy: number }];
+      const [result] = this.#database.pragma(`wal_checkpoint(${keepsRoom ? 'RESTART' : 'TRUNCATE'})`) as [
+        { readonly busy: number },
+      ];
       return result.busy === 0 ? { lsn, chain } : undefined;
     } finally {
       this.#database.pragma(`busy_timeout = ${before}`);
@@ -182,8 +197,9 @@ export class SqliteWriter {
   }
 
   /**
-   * The same for a start, which need not wait for room on the disk: SQLite syncs the WAL before it copies anything, so what is
-   * applied survives there, too. The log may be what has filled the disk, and it is cut only up to what survives without it.
+   * The same for a start, which need not wait for room on the disk: SQLite syncs the WAL before it copies
+   * anything, so what is applied survives there, too. The log may be what has filled the disk, and it is cut
+   * only up to what survives without it.
    */
   emptyWalOrSync(): LogPoint | undefined {
     try {
@@ -200,7 +216,10 @@ export class SqliteWriter {
     const { changes } = this.#advance.run(end.lsn, end.chain, after.lsn, after.chain);
     if (changes === 1) return;
     const { lsn, chain } = readAppliedState(this.#database);
-    assert(false, `the database holds LSN ${lsn} with chain ${chain}, the batch follows ${after.lsn} with ${after.chain}`);
+    assert(
+      false,
+      `the database holds LSN ${lsn} with chain ${chain}, the batch follows ${after.lsn} with ${after.chain}`,
+    );
   }
 
   #writeRows({ after, end, payload, wallMs }: ApplyRequest): void {
@@ -220,7 +239,8 @@ export class SqliteWriter {
     // Behind all that there are.
     const noRow = lastRowId + 1;
     const rowIds = this.#rowIdsOf(keys, noRow);
-    // A pass that has been further, before the last rows were deleted, does not come back for those in their place.
+    // A pass that has been further, before the last rows were deleted, does not come back for those in their
+    // place.
     let newRowId = Math.max(lastRowId, this.#digest.passedRowId);
     let rows: RowValues[number][] = [];
     let hasDeadline = false;
@@ -236,7 +256,12 @@ export class SqliteWriter {
       }
       if (isNew) newRowId += 1;
       const rowId = isNew ? newRowId : rowIds[place]!;
-      const row = { key, value: valueOf(bytes, operation), lsn: after.lsn + 1 + index, expiresAtMs: operation.expiresAtMs };
+      const row = {
+        key,
+        value: valueOf(bytes, operation),
+        lsn: after.lsn + 1 + index,
+        expiresAtMs: operation.expiresAtMs,
+      };
       this.#digest.note(rowId, digestOfRow(row), isNew);
       rows.push(rowId, ...columnsOf(row));
       hasDeadline ||= row.expiresAtMs !== null;
@@ -245,7 +270,9 @@ export class SqliteWriter {
       rows = [];
     }
     if (hasDeadline) allowDeadlines(this.#database);
-    for (let at = 0; at < rows.length; at += VALUES_PER_ROW) this.#put.run(...(rows.slice(at, at + VALUES_PER_ROW) as unknown as RowValues));
+    for (let at = 0; at < rows.length; at += VALUES_PER_ROW) {
+      this.#put.run(...(rows.slice(at, at + VALUES_PER_ROW) as unknown as RowValues));
+    }
   }
 
   #rowIdsOf(keys: readonly string[], noRow: number): Float64Array {
@@ -255,7 +282,9 @@ export class SqliteWriter {
       while (some.length < ROWS_PER_STATEMENT) some.push(null);
       this.#sleeps.count(some.length);
       const found = this.#find.get(some)!;
-      for (let at = start; at < keys.length && at < start + ROWS_PER_STATEMENT; at += 1) rowIds[at] = found[at - start] ?? noRow;
+      for (let at = start; at < keys.length && at < start + ROWS_PER_STATEMENT; at += 1) {
+        rowIds[at] = found[at - start] ?? noRow;
+      }
     }
     return rowIds;
   }
@@ -269,16 +298,23 @@ export class SqliteWriter {
 type RowValues = readonly [rowId: number, ...ReturnType<typeof columnsOf>];
 const VALUES_PER_ROW = 1 + ROW_COLUMNS.length;
 
-/** A long value stays UTF-8: as a string it would be decoded once and encoded twice, for the digest and for SQLite. */
+/**
+ * A long value stays UTF-8: as a string it would be decoded once and encoded twice, for the digest and for
+ * SQLite.
+ */
 function valueOf(bytes: Buffer, { valueStart, end }: OperationCursor): string | Buffer {
-  return end - valueStart > SHORT_TEXT_BYTES_MAX && isText(bytes, valueStart, end) ? bytes.subarray(valueStart, end) : bytes.toString('utf8', valueStart, end);
+  return end - valueStart > SHORT_TEXT_BYTES_MAX && isText(bytes, valueStart, end)
+    ? bytes.subarray(valueStart, end)
+    : bytes.toString('utf8', valueStart, end);
 }
 
 /** Places in the order of their row ids: rows that share a page are written together. */
 function inOrderOf(rowIds: Float64Array, idMax: number): Float64Array {
   const count = rowIds.length;
   // Plain numbers are sorted in a third of the time, so id and place become one where there is room for both.
-  if ((idMax + 1) * count > Number.MAX_SAFE_INTEGER) return Float64Array.from(rowIds.keys()).sort((one, other) => rowIds[one]! - rowIds[other]!);
+  if ((idMax + 1) * count > Number.MAX_SAFE_INTEGER) {
+    return Float64Array.from(rowIds.keys()).sort((one, other) => rowIds[one]! - rowIds[other]!);
+  }
   const order = rowIds.map((rowId, place) => rowId * count + place).sort();
   // Nobody here makes negative ids, but somebody else may have.
   return order.map((both) => (both < 0 ? (both % count) + count : both) % count);
@@ -287,6 +323,12 @@ function inOrderOf(rowIds: Float64Array, idMax: number): Float64Array {
 /** Writes so many rows, each of another key. Whoever knows the row spares SQLite the search for its key. */
 function upsertOf(rows: number): string {
   const places = `(?, ${ROW_COLUMNS.map((column) => (column === 'value' ? 'CAST(? AS TEXT)' : '?')).join(', ')})`;
-  const changes = ROW_COLUMNS.filter((column) => column !== 'key').map((column) => `${column} = excluded.${column}`);
-  return `INSERT INTO kv(rowid, ${ROW_COLUMNS.join(', ')}) VALUES ${Array.from({ length: rows }, () => places).join(', ')} ON CONFLICT(rowid) DO UPDATE SET ${changes.join(', ')}`;
+  const changes = ROW_COLUMNS.filter((column) => column !== 'key').map(
+    (column) => `${column} = excluded.${column}`,
+  );
+  return (
+    `INSERT INTO kv(rowid, ${ROW_COLUMNS.join(', ')}) VALUES ` +
+    `${Array.from({ length: rows }, () => places).join(', ')} ON CONFLICT(rowid) DO UPDATE SET ` +
+    changes.join(', ')
+  );
 }

@@ -13,7 +13,10 @@ export interface StoreCalls {
   readonly open: { readonly request: OpenRequest; readonly result: OpenedTable };
   /** Writer only. */
   readonly apply: { readonly request: ApplyRequest; readonly result: ApplyResult };
-  /** Writer only: a slice of a pass through the table. Answers with what the pass has found where it has come to its end. */
+  /**
+   * Writer only: a slice of a pass through the table. Answers with what the pass has found where it has come
+   * to its end.
+   */
   readonly checkRows: { readonly request: undefined; readonly result: RowsCheck | undefined };
   /** Writer only: finishes what a checkpoint began, and empties the WAL. */
   readonly emptyWal: { readonly request: EmptyWalRequest; readonly result: LogPoint | undefined };
@@ -21,7 +24,10 @@ export interface StoreCalls {
   readonly emptyWalOrSync: { readonly request: undefined; readonly result: LogPoint | undefined };
   /** Writer only: a step of a renewal, or its beginning. Answers whether there are more rows to bring. */
   readonly renew: { readonly request: undefined; readonly result: boolean };
-  /** Writer only: goes on with the new file, which has the old one's name then. Answers false where a reader was in the way. */
+  /**
+   * Writer only: goes on with the new file, which has the old one's name then. Answers false where a reader
+   * was in the way.
+   */
   readonly finishRenewal: { readonly request: undefined; readonly result: boolean };
   /** Checkpointer only. */
   readonly checkpoint: { readonly request: undefined; readonly result: CheckpointResult };
@@ -30,7 +36,10 @@ export interface StoreCalls {
   readonly digestFile: { readonly request: { readonly path: string }; readonly result: string };
   /** Holds on to the state that is applied now, for the `digest` that follows. */
   readonly pin: { readonly request: undefined; readonly result: LogPoint };
-  readonly digest: { readonly request: DigestRequest; readonly result: { readonly rowCount: number; readonly sha256: string } };
+  readonly digest: {
+    readonly request: DigestRequest;
+    readonly result: { readonly rowCount: number; readonly sha256: string };
+  };
   /** One page, in the order of row ids. `pin` comes before the first one: all pages are of one state. */
   readonly rowsAfter: { readonly request: RowsRequest; readonly result: RowsPage };
   /** Makes a copy, and from then on has that open instead. */
@@ -38,14 +47,26 @@ export interface StoreCalls {
   /** One page of a copy, in the order of keys. */
   readonly rowsByKey: { readonly request: KeyedRowsRequest; readonly result: KeyedRowsPage };
   readonly keyPage: { readonly request: KeyPageRequest; readonly result: SentKeyPage };
-  readonly countKeys: { readonly request: ListedRange; readonly result: { readonly lsn: number; readonly count: number } };
+  readonly countKeys: {
+    readonly request: ListedRange;
+    readonly result: { readonly lsn: number; readonly count: number };
+  };
   readonly countRows: { readonly request: undefined; readonly result: number };
   /** Without `open`: the file is not a store yet. */
-  readonly verifyFile: { readonly request: { readonly path: string; readonly check: FileCheck }; readonly result: AppliedRecord };
-  readonly adoptFile: { readonly request: { readonly path: string; readonly clusterId: string }; readonly result: AppliedRecord };
+  readonly verifyFile: {
+    readonly request: { readonly path: string; readonly check: FileCheck };
+    readonly result: AppliedRecord;
+  };
+  readonly adoptFile: {
+    readonly request: { readonly path: string; readonly clusterId: string };
+    readonly result: AppliedRecord;
+  };
 }
 
-/** `pages`: every page and row, but not whether the index on the key names exactly the rows. `all` takes five times as long. */
+/**
+ * `pages`: every page and row, but not whether the index on the key names exactly the rows. `all` takes five
+ * times as long.
+ */
 export type FileCheck = 'pages' | 'all';
 
 export type StoreCallName = keyof StoreCalls;
@@ -81,7 +102,10 @@ export interface ApplyRequest {
   /** What must be applied already, exactly. */
   readonly after: LogPoint;
   readonly end: LogPoint;
-  /** All operations from LSN `after.lsn + 1` on, as operation-codec.ts writes them. They do not change until the answer. */
+  /**
+   * All operations from LSN `after.lsn + 1` on, as operation-codec.ts writes them. They do not change until
+   * the answer.
+   */
   readonly payload: Uint8Array;
   /** Of the last operation, by the clock of the primary. */
   readonly wallMs: number;

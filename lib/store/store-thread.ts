@@ -34,9 +34,14 @@ export class StoreThread {
    */
   constructor(name: string, { isAwaited = false }: { readonly isAwaited?: boolean } = {}) {
     // Named as the file that runs: .ts in a checkout, .js where it was compiled.
-    this.#worker = new Worker(join(import.meta.dirname, `sqlite-worker${extname(import.meta.filename)}`), { name: `store ${name}`, workerData: { isAwaited } satisfies StoreThreadData });
+    this.#worker = new Worker(join(import.meta.dirname, `sqlite-worker${extname(import.meta.filename)}`), {
+      name: `store ${name}`,
+      workerData: { isAwaited } satisfies StoreThreadData,
+    });
     this.#worker.on('message', (reply: StoreReplyMessage) => this.#settle(reply));
-    this.#worker.on('error', (error: unknown) => this.#end(failure(`the store's ${name} thread crashed: ${messageOf(error)}`, error)));
+    this.#worker.on('error', (error: unknown) =>
+      this.#end(failure(`the store's ${name} thread crashed: ${messageOf(error)}`, error)),
+    );
     this.#exited = new Promise((resolve) => {
       this.#worker.once('exit', (code) => {
         this.#end(failure(`the store's ${name} thread ended with code ${code}`));
@@ -46,7 +51,10 @@ export class StoreThread {
   }
 
   /** @throws ShiplogError, or DiskFullError after which the same call may be made again. */
-  call<Name extends StoreCallName>(name: Name, request: StoreCalls[Name]['request']): Promise<StoreCalls[Name]['result']> {
+  call<Name extends StoreCallName>(
+    name: Name,
+    request: StoreCalls[Name]['request'],
+  ): Promise<StoreCalls[Name]['result']> {
     return new Promise((resolve, reject) => {
       if (this.#ended !== undefined) {
         reject(this.#ended);
@@ -68,8 +76,8 @@ export class StoreThread {
   }
 
   /**
-   * For a process that ends. SQLite can't be called off: the thread goes on until it has done what it was asked for, or the process is gone.
-   * Nobody waits for it.
+   * For a process that ends. SQLite can't be called off: the thread goes on until it has done what it was
+   * asked for, or the process is gone. Nobody waits for it.
    */
   giveUp(): void {
     this.#end(new ShiplogError('stopping', 'this node is stopping; ask another one'));

@@ -1,11 +1,12 @@
 /**
- * Moves a table that an earlier release made into a file that gives space back (see `createSchema`), while the old one
- * goes on being read and written. Runs in the store's writer thread.
+ * Moves a table that an earlier release made into a file that gives space back (see `createSchema`), while
+ * the old one goes on being read and written. Runs in the store's writer thread.
  *
  *   old file ── rows as old as the beginning, some at a time ──▶ new file ── takes the old one's name in the end
  *      └────────── every transaction since goes to both ────────────┘
  *
- * So both hold the same position at any time. A crash leaves the old file, and a part of the new one that the next start removes.
+ * So both hold the same position at any time. A crash leaves the old file, and a part of the new one that the
+ * next start removes.
  */
 import SqliteDatabase, { type Database, type Statement } from 'better-sqlite3';
 import { closeSync, fsyncSync, openSync, renameSync, rmSync } from 'node:fs';
@@ -14,7 +15,15 @@ import { KEYED_ROW_FIELDS, type KeyedRow, ROW_COLUMNS, columnsOf } from '../base
 import { makeInPlaceFile } from '../env/in-place-file.ts';
 import type { RowHints } from '../table/row-hints.ts';
 import type { AnswerBounds } from './answer-table.ts';
-import { allowAnswers, allowDeadlines, createSchema, formatOf, hasAnswers, readAppliedState, replaceEpochs } from './schema.ts';
+import {
+  allowAnswers,
+  allowDeadlines,
+  createSchema,
+  formatOf,
+  hasAnswers,
+  readAppliedState,
+  replaceEpochs,
+} from './schema.ts';
 import { SqliteWriter } from './sqlite-writer.ts';
 import type { ApplyRequest } from './store-calls.ts';
 
@@ -40,7 +49,9 @@ export class TableRenewal {
     this.#path = old.name;
     const { clusterId, lsn, chain, history } = readAppliedState(old);
     this.#beganLsn = lsn;
-    this.#readAfter = old.prepare(`SELECT rowid AS rowId, ${KEYED_ROW_FIELDS} FROM kv WHERE rowid > ? ORDER BY rowid`);
+    this.#readAfter = old.prepare(
+      `SELECT rowid AS rowId, ${KEYED_ROW_FIELDS} FROM kv WHERE rowid > ? ORDER BY rowid`,
+    );
     removeRenewal(this.#path);
     this.#new = new SqliteDatabase(renewalPath(this.#path));
     // Until it takes the old one's name, nobody needs it after a crash.
@@ -51,15 +62,23 @@ export class TableRenewal {
     if (hasAnswers(old)) allowAnswers(this.#new);
     this.#new.prepare('UPDATE applied SET lsn = ?, chain = ?').run(lsn, chain);
     replaceEpochs(this.#new, history.epochs);
-    this.#insert = this.#new.prepare(`INSERT INTO kv(${ROW_COLUMNS.join(', ')}) VALUES (${ROW_COLUMNS.map(() => '?').join(', ')})`);
+    this.#insert = this.#new.prepare(
+      `INSERT INTO kv(${ROW_COLUMNS.join(', ')}) VALUES (${ROW_COLUMNS.map(() => '?').join(', ')})`,
+    );
     if (hasAnswers(old)) {
-      this.#answersAfter = old.prepare<[number, number, number], [lsn: number, ...unknown[]]>('SELECT * FROM answers WHERE lsn > ? AND lsn <= ? ORDER BY lsn LIMIT ?').raw();
+      this.#answersAfter = old
+        .prepare<[number, number, number], [lsn: number, ...unknown[]]>(
+          'SELECT * FROM answers WHERE lsn > ? AND lsn <= ? ORDER BY lsn LIMIT ?',
+        )
+        .raw();
       this.#insertAnswer = this.#new.prepare('INSERT OR IGNORE INTO answers VALUES (?, ?, ?, ?, ?)');
     }
     this.#writer = new SqliteWriter(this.#new, hints, { answerBounds });
   }
 
-  /** What the old file has taken. It is none the worse where the new one can't take it: the next `step` tells. */
+  /**
+   * What the old file has taken. It is none the worse where the new one can't take it: the next `step` tells.
+   */
   apply(request: ApplyRequest): void {
     if (this.#failure !== undefined) return;
     try {
@@ -105,8 +124,8 @@ export class TableRenewal {
   }
 
   /**
-   * Gives the new file the old one's name. The old one's WAL has to be empty, and nobody may have it open but this thread and a
-   * point reader: SQLite finds the companions of a database by its name.
+   * Gives the new file the old one's name. The old one's WAL has to be empty, and nobody may have it open but
+   * this thread and a point reader: SQLite finds the companions of a database by its name.
    */
   takeName(): void {
     renameSync(renewalPath(this.#path), this.#path);

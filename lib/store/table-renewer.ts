@@ -1,6 +1,7 @@
 /**
- * Tables that earlier releases made keep the space of deleted rows in their file. When that is a tenth of it, and the disk has
- * room for the rest once more, the table moves into a file that gives space back: see `table-renewal`.
+ * Tables that earlier releases made keep the space of deleted rows in their file. When that is a tenth of it,
+ * and the disk has room for the rest once more, the table moves into a file that gives space back: see
+ * `table-renewal`.
  */
 import { messageOf } from '../base/errors.ts';
 import { MIB } from '../base/limits.ts';
@@ -40,7 +41,7 @@ export class TableRenewer {
   async #run(): Promise<void> {
     const { store, clock, logger } = this.#options;
     const { signal } = this.#stopping;
-    for (let delayMs = CHECK_INTERVAL_MS; !store.givesSpaceBack; ) {
+    for (let delayMs = CHECK_INTERVAL_MS; !store.givesSpaceBack;) {
       await sleep(clock, delayMs, signal);
       delayMs = CHECK_INTERVAL_MS;
       if (!(await this.#isWorthwhile())) continue;
@@ -48,7 +49,10 @@ export class TableRenewer {
         await this.#renew();
       } catch (error) {
         signal.throwIfAborted();
-        logger.warn('the table could not move into a file that gives space back; trying again', { retryMs: RETRY_INTERVAL_MS, reason: messageOf(error) });
+        logger.warn('the table could not move into a file that gives space back; trying again', {
+          retryMs: RETRY_INTERVAL_MS,
+          reason: messageOf(error),
+        });
         delayMs = RETRY_INTERVAL_MS;
       }
     }
@@ -57,13 +61,19 @@ export class TableRenewer {
   async #isWorthwhile(): Promise<boolean> {
     const { store, freeBytes } = this.#options;
     const [usedBytes, unusedBytes] = [store.sizeBytes(), store.unusedBytes()];
-    return unusedBytes > (usedBytes + unusedBytes) * UNUSED_SHARE_MIN && (await freeBytes()) > usedBytes + FREE_BYTES_MARGIN;
+    return (
+      unusedBytes > (usedBytes + unusedBytes) * UNUSED_SHARE_MIN &&
+      (await freeBytes()) > usedBytes + FREE_BYTES_MARGIN
+    );
   }
 
   async #renew(): Promise<void> {
     const { store, clock, logger, onMoved } = this.#options;
     const unusedBytes = store.unusedBytes();
-    logger.info('the table moves into a file that gives the space of deleted rows back', { sizeBytes: store.sizeBytes(), unusedBytes });
+    logger.info('the table moves into a file that gives the space of deleted rows back', {
+      sizeBytes: store.sizeBytes(),
+      unusedBytes,
+    });
     while (await store.renew()) await sleep(clock, PAUSE_MS, this.#stopping.signal);
     await onMoved();
     logger.info('the table has moved', { sizeBytes: store.sizeBytes(), freedBytes: unusedBytes });

@@ -1,6 +1,7 @@
 /**
- * Reads the whole table again and again, slowly, for as long as the node runs: rows that somebody else has changed, or
- * a disk, are found while there are still nodes to reseed from. The first pass begins the rolling digest.
+ * Reads the whole table again and again, slowly, for as long as the node runs: rows that somebody else has
+ * changed, or a disk, are found while there are still nodes to reseed from. The first pass begins the rolling
+ * digest.
  */
 import { type Clock, sleep } from '../env/clock.ts';
 import type { RowsCheck, Store } from '../table/store.ts';
@@ -17,7 +18,10 @@ export interface TableScrubberOptions {
 
 /** A node that has just started has other things to do. */
 const FIRST_DELAY_MS = 1_000;
-/** After each slice of some thousand rows, which take a few milliseconds: a fifth of a processor, if it is free. */
+/**
+ * After each slice of some thousand rows, which take a few milliseconds: a fifth of a processor, if it is
+ * free.
+ */
 const PAUSE_MS = 20;
 
 export class TableScrubber {

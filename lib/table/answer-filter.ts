@@ -1,6 +1,6 @@
 /**
- * Tells of most request ids that the table has no answer to them, without a query: nearly every request comes for the first time.
- * It is one bit for the first bytes of each id, and ids are hashes.
+ * Tells of most request ids that the table has no answer to them, without a query: nearly every request comes
+ * for the first time. It is one bit for the first bytes of each id, and ids are hashes.
  */
 import type { Database, Statement } from 'better-sqlite3';
 
@@ -21,7 +21,11 @@ export class AnswerFilter {
 
   constructor(database: Database) {
     const next = `SELECT lsn, request_id FROM answers WHERE lsn > ? ORDER BY lsn LIMIT ${ROWS_PER_READ}`;
-    this.#select = database.prepare<[number], [number | null, string | null]>(`SELECT max(lsn), group_concat(hex(substr(request_id, 1, ${ID_BYTES})), '') FROM (${next})`).raw();
+    this.#select = database
+      .prepare<[number], [number | null, string | null]>(
+        `SELECT max(lsn), group_concat(hex(substr(request_id, 1, ${ID_BYTES})), '') FROM (${next})`,
+      )
+      .raw();
   }
 
   /** The table may have more answers now. */

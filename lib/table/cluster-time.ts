@@ -1,9 +1,10 @@
 /**
- * The time by which keys expire. The primary's clock sets it, and all nodes go by it: a replica takes it from heartbeats, and counts on by
- * its own monotonic clock while none come. It never goes back, and runs on through changes of the primary.
+ * The time by which keys expire. The primary's clock sets it, and all nodes go by it: a replica takes it from
+ * heartbeats, and counts on by its own monotonic clock while none come. It never goes back, and runs on
+ * through changes of the primary.
  *
- * Where the primary's clock is set, or a new primary has another time, the difference is made up by a hundredth of what passes: keys live
- * a hundredth longer or shorter for a while, and none expire all at once.
+ * Where the primary's clock is set, or a new primary has another time, the difference is made up by a
+ * hundredth of what passes: keys live a hundredth longer or shorter for a while, and none expire all at once.
  *
  * A suspend of the machine is time that has really passed, so it counts in full and at once.
  */
@@ -21,7 +22,10 @@ export interface ClusterTimeOptions {
 const PRIMARY_SHARE = 0.01;
 /** How fast a replica that is ahead lets the primary catch up: faster than that can run away. */
 const REPLICA_SHARE = 0.05;
-/** A stream that is silent for less is dropped. A node that is further ahead was wrong: it led a part of the cluster that was cut off, for instance. */
+/**
+ * A stream that is silent for less is dropped. A node that is further ahead was wrong: it led a part of the
+ * cluster that was cut off, for instance.
+ */
 const LATE_MS_MAX = 15_000;
 
 export class ClusterTime {
@@ -69,7 +73,8 @@ export class ClusterTime {
     if (!isOwnGuess && isWaking && primaryMs < this.#ms) return;
     this.#isKnown = true;
     this.#aheadMs = Math.max(0, this.#ms - primaryMs);
-    // One that was long on its way says too little, and the next ones correct it. None is so late that it explains more than that.
+    // One that was long on its way says too little, and the next ones correct it. None is so late that it
+    // explains more than that.
     if (!isOwnGuess && this.#aheadMs > 0 && this.#aheadMs < LATE_MS_MAX) return;
     this.#ms = primaryMs;
     this.#aheadMs = 0;
@@ -99,7 +104,9 @@ export class ClusterTime {
       this.#aheadMs = 0;
       const missingMs = wallMs - this.#ms;
       // A clock tells whole milliseconds: within one, it agrees.
-      if (Math.abs(missingMs) > 1) this.#ms += Math.sign(missingMs) * Math.min(Math.abs(missingMs), PRIMARY_SHARE * passedMs);
+      if (Math.abs(missingMs) > 1) {
+        this.#ms += Math.sign(missingMs) * Math.min(Math.abs(missingMs), PRIMARY_SHARE * passedMs);
+      }
     } else if (this.#aheadMs > 0) {
       const givenBackMs = Math.min(this.#aheadMs, REPLICA_SHARE * passedMs);
       this.#aheadMs -= givenBackMs;

@@ -1,12 +1,13 @@
 /**
- * What is visible and not in the store yet: batches one after another, as the log has them, and for each key, and each request that was answered,
- * where its last operation stands. The store gets all of them in one transaction, then all is forgotten at once.
+ * What is visible and not in the store yet: batches one after another, as the log has them, and for each key,
+ * and each request that was answered, where its last operation stands. The store gets all of them in one
+ * transaction, then all is forgotten at once.
  *
  *   bytes   payload ▸ payload ▸ … ▸ (free)
  *   slots   hash u32 | 1 + offset of the operation, 0 = free | its LSN, counted from the first one
  *
- * A `Map` of rows would be simpler. But fifty thousand objects a second that live for a second are
- * the most expensive that there are: the garbage collector moves each of them twice, then leaves them lying about.
+ * A `Map` of rows would be simpler. But fifty thousand objects a second that live for a second are the most
+ * expensive that there are: the garbage collector moves each of them twice, then leaves them lying about.
  */
 import { assert } from '../base/errors.ts';
 import type { FirstAnswer } from '../base/first-answer.ts';
@@ -59,22 +60,37 @@ export class PendingRows {
 
   /** The batches that the store does not have, in order. Their payloads are valid until `clear`. */
   get unapplied(): Batch[] {
-    return this.#batches.slice(this.#appliedCount).map(({ batch, start, end }) => ({ ...batch, payload: this.#bytes.subarray(start, end) }));
+    return this.#batches
+      .slice(this.#appliedCount)
+      .map(({ batch, start, end }) => ({ ...batch, payload: this.#bytes.subarray(start, end) }));
   }
 
-  /** The store has so many more. @returns whether that were all. */
+  /**
+   * The store has so many more.
+   * @returns whether that were all.
+   */
   noteApplied(count: number): boolean {
     this.#appliedCount += count;
     assert(this.#appliedCount <= this.#batches.length, 'the store has more batches than there were');
     return this.#appliedCount === this.#batches.length;
   }
 
-  /** Copies a batch. `onOperation` hears of each put, delete and answer: where it stands in `bytes`, valid during the call. */
-  add({ payload, firstLsn, lastLsn, epochNumber, wallMs, chain }: Batch, onOperation: (bytes: Buffer, operation: OperationCursor, hash: number, lsn: number) => void): void {
+  /**
+   * Copies a batch. `onOperation` hears of each put, delete and answer: where it stands in `bytes`, valid
+   * during the call.
+   */
+  add(
+    { payload, firstLsn, lastLsn, epochNumber, wallMs, chain }: Batch,
+    onOperation: (bytes: Buffer, operation: OperationCursor, hash: number, lsn: number) => void,
+  ): void {
     this.#makeRoom(payload.length);
     const start = this.#length;
     this.#length += payload.copy(this.#bytes, start);
-    this.#batches.push({ batch: { firstLsn, lastLsn, epochNumber, wallMs, chain }, start, end: this.#length });
+    this.#batches.push({
+      batch: { firstLsn, lastLsn, epochNumber, wallMs, chain },
+      start,
+      end: this.#length,
+    });
     this.#operationCount += lastLsn - firstLsn + 1;
     const operation = new OperationCursor(this.#bytes, start, this.#length);
     for (let lsn = firstLsn; operation.next(); lsn += 1) {
@@ -91,7 +107,13 @@ export class PendingRows {
     const slot = this.#slotOf(source, start, end, hash, false);
     if (this.#slots[slot + REFERENCE] === 0) return undefined;
     const { isPut, valueStart, end: valueEnd, expiresAtMs } = this.#found;
-    return isPut ? { value: this.#bytes.toString('utf8', valueStart, valueEnd), lsn: this.#firstLsn + this.#slots[slot + LSN]!, expiresAtMs } : null;
+    return isPut
+      ? {
+          value: this.#bytes.toString('utf8', valueStart, valueEnd),
+          lsn: this.#firstLsn + this.#slots[slot + LSN]!,
+          expiresAtMs,
+        }
+      : null;
   }
 
   /** Of the last operation on the key; undefined where there is none. */
@@ -101,10 +123,19 @@ export class PendingRows {
     return this.#slots[slot + REFERENCE] === 0 ? undefined : this.#firstLsn + this.#slots[slot + LSN]!;
   }
 
-  /** @param requestId 16 bytes. @returns undefined where no such request was answered. */
+  /**
+   * @param requestId 16 bytes.
+   * @returns undefined where no such request was answered.
+   */
   answerTo(requestId: Buffer): FirstAnswer | undefined {
     if (this.#usedSlots === 0) return undefined;
-    const slot = this.#slotOf(requestId, 0, requestId.length, hashOfKey(requestId, 0, requestId.length), true);
+    const slot = this.#slotOf(
+      requestId,
+      0,
+      requestId.length,
+      hashOfKey(requestId, 0, requestId.length),
+      true,
+    );
     if (this.#slots[slot + REFERENCE] === 0) return undefined;
     const { fingerprint, outcome } = decodeAnswer(this.#bytes, this.#found);
     return { lsn: this.#firstLsn + this.#slots[slot + LSN]!, fingerprint, outcome };
@@ -144,7 +175,10 @@ export class PendingRows {
     if (2 * SLOT_WORDS * this.#usedSlots > this.#slots.length) this.#growIndex();
   }
 
-  /** @param isAnswer the key is the id of a request. @returns the slot of a key, with `#found` at its operation, or the free one where it belongs. */
+  /**
+   * @param isAnswer the key is the id of a request.
+   * @returns the slot of a key, with `#found` at its operation, or the free one where it belongs.
+   */
   #slotOf(source: Uint8Array, start: number, end: number, hash: number, isAnswer: boolean): number {
     const slots = this.#slots;
     const found = this.#found;
@@ -154,7 +188,13 @@ export class PendingRows {
       if (reference === 0) return slot;
       if (slots[slot + HASH] === hash) {
         found.goTo(reference - 1);
-        if (found.isAnswer === isAnswer && found.valueStart - found.keyStart === end - start && isSameKey(this.#bytes, found.keyStart, source, start, end)) return slot;
+        if (
+          found.isAnswer === isAnswer &&
+          found.valueStart - found.keyStart === end - start &&
+          isSameKey(this.#bytes, found.keyStart, source, start, end)
+        ) {
+          return slot;
+        }
       }
       slot += SLOT_WORDS;
       if (slot === slots.length) slot = 0;

@@ -1,4 +1,7 @@
-/** Reads single rows on the main thread, in some microseconds each: one read-only connection that leaves no transaction behind. */
+/**
+ * Reads single rows on the main thread, in some microseconds each: one read-only connection that leaves no
+ * transaction behind.
+ */
 import type { Database, Statement } from 'better-sqlite3';
 import type { FirstAnswer } from '../base/first-answer.ts';
 import { ROW_FIELDS, type StoredRow } from '../base/row.ts';
@@ -40,7 +43,9 @@ export class PointReader {
     this.#database = database;
     this.#selectAt = database.prepare(`SELECT ${ROW_FIELDS} FROM kv WHERE rowid = ? AND key = ?`);
     this.#select = database.prepare(`SELECT rowid AS rowId, ${ROW_FIELDS} FROM kv WHERE key = ?`);
-    this.#hasAnswers = database.prepare<[], number>("SELECT 1 FROM sqlite_schema WHERE name = 'answers'").pluck();
+    this.#hasAnswers = database
+      .prepare<[], number>("SELECT 1 FROM sqlite_schema WHERE name = 'answers'")
+      .pluck();
     this.#begin = database.prepare('BEGIN');
     this.#commit = database.prepare('COMMIT');
     this.#pageCount = database.prepare<[], number>('PRAGMA page_count').pluck();
@@ -64,7 +69,10 @@ export class PointReader {
   dueKeys(untilMs: number, after: DueKey | undefined, countMax: number): readonly DueKey[] {
     this.#beginReads();
     // A table without deadlines has no index of them.
-    this.#selectDue ??= this.#database.prepare('SELECT key, expires_at_ms AS expiresAtMs FROM kv INDEXED BY kv_by_deadline WHERE expires_at_ms <= ? AND (expires_at_ms, key) > (?, ?) ORDER BY expires_at_ms, key LIMIT ?');
+    this.#selectDue ??= this.#database.prepare(
+      'SELECT key, expires_at_ms AS expiresAtMs FROM kv INDEXED BY kv_by_deadline WHERE expires_at_ms ' +
+        '<= ? AND (expires_at_ms, key) > (?, ?) ORDER BY expires_at_ms, key LIMIT ?',
+    );
     return this.#selectDue.all(untilMs, after?.expiresAtMs ?? -1, after?.key ?? '', countMax);
   }
 
@@ -73,7 +81,9 @@ export class PointReader {
     this.#beginReads();
     if (this.#selectAnswer === undefined) {
       if (this.#hasAnswers.get() === undefined) return undefined;
-      this.#selectAnswer = this.#database.prepare('SELECT lsn, lower(hex(fingerprint)) AS fingerprint, outcome FROM answers WHERE request_id = ?');
+      this.#selectAnswer = this.#database.prepare(
+        'SELECT lsn, lower(hex(fingerprint)) AS fingerprint, outcome FROM answers WHERE request_id = ?',
+      );
     }
     if (!this.#hasFilterRead) (this.#answerFilter ??= new AnswerFilter(this.#database)).catchUp();
     this.#hasFilterRead = true;
@@ -87,9 +97,9 @@ export class PointReader {
   }
 
   /**
-   * The reads of one turn of the event loop share a transaction: taking and giving back the read lock costs two
-   * calls of the system, as much as reading a row. No checkpoint waits longer for it than that turn, nor at all the
-   * answer to an `apply`, after which everybody may rely on seeing what was applied.
+   * The reads of one turn of the event loop share a transaction: taking and giving back the read lock costs
+   * two calls of the system, as much as reading a row. No checkpoint waits longer for it than that turn, nor
+   * at all the answer to an `apply`, after which everybody may rely on seeing what was applied.
    */
   #beginReads(): void {
     if (this.#database.inTransaction) return;
@@ -103,14 +113,18 @@ export class PointReader {
     try {
       this.#commit.run();
     } catch (error) {
-      // Where a read has met a damaged page, SQLite says so once more. That read has told, and the transaction is over.
+      // Where a read has met a damaged page, SQLite says so once more. That read has told, and the
+      // transaction is over.
       if (this.#database.inTransaction) throw error;
     }
   }
 
   /** Of the file; `unusedBytes` of them are in pages that deleted rows have left, and come into no copy. */
   size(): { readonly fileBytes: number; readonly unusedBytes: number } {
-    return { fileBytes: this.#pageCount.get()! * this.#pageSizeBytes, unusedBytes: this.#freePageCount.get()! * this.#pageSizeBytes };
+    return {
+      fileBytes: this.#pageCount.get()! * this.#pageSizeBytes,
+      unusedBytes: this.#freePageCount.get()! * this.#pageSizeBytes,
+    };
   }
 
   close(): void {

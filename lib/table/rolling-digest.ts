@@ -1,7 +1,8 @@
 /**
- * A digest of the whole table that a write keeps up to date: the sum of a number for each row (`digestOfRow`). What a write changes is
- * taken off and put on again, and the order of rows does not matter; so two nodes have equal digests at an LSN where
- * their tables are equal, and else but once in four billion times.
+ * A digest of the whole table that a write keeps up to date: the sum of a number for each row
+ * (`digestOfRow`). What a write changes is taken off and put on again, and the order of rows does not matter;
+ * so two nodes have equal digests at an LSN where their tables are equal, and else but once in four billion
+ * times.
  *
  * The sum begins with a pass through the table, in slices between transactions. Rows that are written
  * meanwhile count where the pass has been by then:
@@ -9,13 +10,16 @@
  *   row id   1 ............ passed ............ last
  *            in the pass's sum  │  still to be read
  *
- * Every later pass does the same beside the first sum and must come to it: else somebody else has changed rows.
+ * Every later pass does the same beside the first sum and must come to it: else somebody else has changed
+ * rows.
  *
- * The sum is in memory only, so the first pass after a start takes the table as it is. What was changed while the node was stopped
- * shows in the comparison with the primary. A column with the digest of each row would outlive a restart, but it would be wrong after
- * an older version has written to the table. A digest of changes would be cheaper, but there is nothing in the table to check it against.
+ * The sum is in memory only, so the first pass after a start takes the table as it is. What was changed while
+ * the node was stopped shows in the comparison with the primary. A column with the digest of each row would
+ * outlive a restart, but it would be wrong after an older version has written to the table. A digest of
+ * changes would be cheaper, but there is nothing in the table to check it against.
  *
- * Rows are known by their row ids. A `VACUUM` by hand gives them other ones, and looks like damage until the node is restarted.
+ * Rows are known by their row ids. A `VACUUM` by hand gives them other ones, and looks like damage until the
+ * node is restarted.
  */
 
 /** Sums stay exact: so many rows' numbers fit between it and the largest integer. */
@@ -45,7 +49,10 @@ export class RollingDigest {
   /** The pass has been through the rows up to here. */
   #passedRowId = 0;
 
-  /** @param readRow gives the digest of a row as it stands in the table. @param sum of all rows, where it is known. */
+  /**
+   * @param readRow gives the digest of a row as it stands in the table.
+   * @param sum of all rows, where it is known.
+   */
   constructor(readRow: (rowId: number) => number, sum?: number) {
     this.#readRow = readRow;
     this.#sums = { all: sum, passed: 0 };
@@ -79,7 +86,10 @@ export class RollingDigest {
   /** What was noted is in the table now. */
   settle(): void {
     const { all, passed } = this.#sums;
-    this.#sums = { all: all === undefined ? undefined : addDigests(all, this.#allChange), passed: addDigests(passed, this.#passedChange) };
+    this.#sums = {
+      all: all === undefined ? undefined : addDigests(all, this.#allChange),
+      passed: addDigests(passed, this.#passedChange),
+    };
     this.#allChange = 0;
     this.#passedChange = 0;
   }
@@ -98,7 +108,10 @@ export class RollingDigest {
     this.#passedRowId = rowId;
   }
 
-  /** The pass has been through. @returns whether it came to the sum that writes have kept; null after the first one. */
+  /**
+   * The pass has been through.
+   * @returns whether it came to the sum that writes have kept; null after the first one.
+   */
   endPass(): boolean | null {
     this.settle();
     const { all, passed } = this.#sums;
@@ -113,8 +126,8 @@ const PAGE_ROWS = 4096;
 const PAGES_MAX = 4096;
 
 /**
- * The digests of rows, four bytes each, since reading a row again to know what it was would cost half as much as writing it.
- * What was forgotten can be read, so the memory is bounded.
+ * The digests of rows, four bytes each, since reading a row again to know what it was would cost half as much
+ * as writing it. What was forgotten can be read, so the memory is bounded.
  */
 class RememberedRows {
   readonly #pages = new Map<number, Uint32Array>();

@@ -6,10 +6,11 @@
  *   entry   hash u32 | key bytes 11 bits | value bytes 21 bits | LSN u64 | 1 + deadline u64, 0 = never | key | value | to a multiple of 4
  *   index   buckets of 8 slots: hash u32 | 1 + place of the entry, 0 = free
  *
- * Places and sizes of entries count in words of 4 bytes. New rows are written at the head and take the place of the oldest. A row that is
- * read when its turn is near is written anew, so what is read once in a while stays. A bucket that is full forgets one row: it
- * is only a cache. Keys are bytes here, so a request finds its row without making a string.
- * That there is no row of a key is kept as one without a value whose LSN is 0.
+ * Places and sizes of entries count in words of 4 bytes. New rows are written at the head and take the place
+ * of the oldest. A row that is read when its turn is near is written anew, so what is read once in a while
+ * stays. A bucket that is full forgets one row: it is only a cache. Keys are bytes here, so a request finds
+ * its row without making a string. That there is no row of a key is kept as one without a value whose LSN is
+ * 0.
  */
 import { KIB, MIB } from '../base/limits.ts';
 import type { OperationCursor } from '../base/operation-codec.ts';
@@ -31,13 +32,22 @@ const BUCKET_SLOTS = 8;
 const SLOT_WORDS = 2;
 const BUCKET_WORDS = SLOT_WORDS * BUCKET_SLOTS;
 const BUCKET_BYTES = 4 * BUCKET_WORDS;
-/** The index grows with the rows: one that is no larger than it has to be stays in the caches of the processor. */
+/**
+ * The index grows with the rows: one that is no larger than it has to be stays in the caches of the
+ * processor.
+ */
 const BUCKETS_AT_FIRST = 1024;
-/** The index doubles beyond this share. In a fuller one more buckets overflow, and their rows are read from the store again and again. */
+/**
+ * The index doubles beyond this share. In a fuller one more buckets overflow, and their rows are read from
+ * the store again and again.
+ */
 const USED_SLOTS_MAX = 2 / 8;
 /** At most; at least half of that. An entry has 28 bytes and more, mostly about 80, and a slot has 8. */
 const INDEX_SHARE = 1 / 4;
-/** To read and encode a row of a hundred kilobytes takes as long as to send it. A larger one would take the place of too many others. */
+/**
+ * To read and encode a row of a hundred kilobytes takes as long as to send it. A larger one would take the
+ * place of too many others.
+ */
 const ENTRY_BYTES_MAX = 1 * MIB;
 
 const CACHE_LINE_WORDS = 16;
@@ -68,13 +78,15 @@ export class RowCache {
   #lapEnd = 0;
 
   /**
-   * @param bytesMax memory in all; it is taken as it is needed. Too little for a bucket and a row = keeps nothing.
+   * @param bytesMax memory in all; it is taken as it is needed. Too little for a bucket and a row = keeps
+   * nothing.
    * @param nowMs by which rows expire.
    */
   constructor(bytesMax: number, nowMs: () => number, onEvicted: (rowCount: number) => void = () => {}) {
     this.#onEvicted = onEvicted;
     this.#nowMs = nowMs;
-    const buckets = bytesMax < 1 * KIB ? 0 : 2 ** Math.floor(Math.log2((bytesMax * INDEX_SHARE) / BUCKET_BYTES));
+    const buckets =
+      bytesMax < 1 * KIB ? 0 : 2 ** Math.floor(Math.log2((bytesMax * INDEX_SHARE) / BUCKET_BYTES));
     const ringBytes = buckets === 0 ? 0 : Math.floor((bytesMax - buckets * BUCKET_BYTES) / 4) * 4;
     const ring = new ArrayBuffer(ringBytes);
     this.bytes = Buffer.from(ring);
@@ -98,7 +110,11 @@ export class RowCache {
     if (found === undefined) return undefined;
     const place = this.#used(found);
     if (this.isAbsentAt(place)) return null;
-    return { value: this.bytes.toString('utf8', this.valueStartAt(place), this.valueEndAt(place)), lsn: this.lsnAt(place), expiresAtMs: this.expiresAtMsAt(place) };
+    return {
+      value: this.bytes.toString('utf8', this.valueStartAt(place), this.valueEndAt(place)),
+      lsn: this.lsnAt(place),
+      expiresAtMs: this.expiresAtMsAt(place),
+    };
   }
 
   /** @returns the place of the row whose key is `source[start, end)`; undefined also where it has expired. */
@@ -110,8 +126,9 @@ export class RowCache {
   }
 
   /**
-   * To find a row is to wait for memory twice, for its bucket and for its entry. The processor waits for many places at once where
-   * little else lies between them, so they are all looked at here in short loops, and are in its caches afterwards.
+   * To find a row is to wait for memory twice, for its bucket and for its entry. The processor waits for many
+   * places at once where little else lies between them, so they are all looked at here in short loops, and
+   * are in its caches afterwards.
    * @param ends key `i` is `keys[ends[i], ends[i + 1])`.
    */
   prefetch(keys: Uint8Array, ends: Uint32Array, count: number): void {
@@ -121,10 +138,15 @@ export class RowCache {
     if (this.#fetched.length <= count) this.#fetched = new Uint32Array(2 * count);
     const fetched = this.#fetched;
     let seen = 0;
-    for (let index = 0; index < count; index += 1) fetched[index] = hashOfKey(keys, ends[index]!, ends[index + 1]!);
+    for (let index = 0; index < count; index += 1) {
+      fetched[index] = hashOfKey(keys, ends[index]!, ends[index + 1]!);
+    }
     for (let index = 0; index < count; index += 1) seen ^= slots[this.#bucketOf(fetched[index]!)]!;
     for (let index = 0; index < count; index += 1) fetched[index] = this.#firstPlaceOf(fetched[index]!);
-    for (let index = 0; index < count; index += 1) seen ^= words[fetched[index]!]! ^ words[Math.min(fetched[index]! + CACHE_LINE_WORDS, words.length - 1)]!;
+    for (let index = 0; index < count; index += 1) {
+      seen ^=
+        words[fetched[index]!]! ^ words[Math.min(fetched[index]! + CACHE_LINE_WORDS, words.length - 1)]!;
+    }
     // Stored so that the compiler does not drop the reads above.
     fetched[count] = seen;
   }
@@ -186,20 +208,37 @@ export class RowCache {
   }
 
   /** The key was written or deleted: where its row is here, it stays here as it is now. */
-  renew(source: Buffer, { isPut, keyStart, valueStart, end, expiresAtMs }: OperationCursor, hash: number, lsn: number): void {
+  renew(
+    source: Buffer,
+    { isPut, keyStart, valueStart, end, expiresAtMs }: OperationCursor,
+    hash: number,
+    lsn: number,
+  ): void {
     let place = this.#placeOf(source, keyStart, valueStart, hash);
     if (place === undefined) return;
     if (isPut && end - valueStart === this.#valueBytesAt(place)) {
       this.#setNumbers(place, { lsn, expiresAtMs });
     } else {
       this.#clearSlot(place);
-      place = isPut ? this.#add(source, keyStart, valueStart, hash, end - valueStart, { lsn, expiresAtMs }) : undefined;
+      place = isPut
+        ? this.#add(source, keyStart, valueStart, hash, end - valueStart, { lsn, expiresAtMs })
+        : undefined;
     }
     if (place !== undefined) source.copy(this.bytes, this.valueStartAt(place), valueStart, end);
   }
 
-  /** An entry whose value is still to be written. @returns its place; undefined where it would take too much room. */
-  #add(source: Buffer, start: number, end: number, hash: number, valueBytes: number, numbers: RowNumbers): number | undefined {
+  /**
+   * An entry whose value is still to be written.
+   * @returns its place; undefined where it would take too much room.
+   */
+  #add(
+    source: Buffer,
+    start: number,
+    end: number,
+    hash: number,
+    valueBytes: number,
+    numbers: RowNumbers,
+  ): number | undefined {
     const keyBytes = end - start;
     const size = entrySize(keyBytes, valueBytes);
     if (size > this.#entryWordsMax) return undefined;
@@ -284,7 +323,10 @@ export class RowCache {
     }
   }
 
-  /** A row that would soon be overwritten is written at the head again. @returns its place now. */
+  /**
+   * A row that would soon be overwritten is written at the head again.
+   * @returns its place now.
+   */
   #used(place: number): number {
     const ahead = place >= this.#head ? place - this.#head : place - this.#head + this.#words.length;
     if (4 * ahead >= this.#words.length) return place;

@@ -1,11 +1,12 @@
 /**
- * Where in the table the row of a key probably is. To ask SQLite's index for it takes as long as to read the row, and in a
- * large table both wait for a page. Nothing relies on a hint: whoever finds no row there, or one of another key, asks the index.
+ * Where in the table the row of a key probably is. To ask SQLite's index for it takes as long as to read the
+ * row, and in a large table both wait for a page. Nothing relies on a hint: whoever finds no row there, or
+ * one of another key, asks the index.
  *
  *   hash of the key ──▶ a bucket of four places, each   tag of the key  8 bits │ row id  24 bits
  *
- * The writer's thread gives hints of all rows when it reads through the table, the main thread of those that it had to
- * look for. Both see the same memory, and need no lock: a hint is one number.
+ * The writer's thread gives hints of all rows when it reads through the table, the main thread of those that
+ * it had to look for. Both see the same memory, and need no lock: a hint is one number.
  */
 import { mixText, scatter } from '../base/text-hash.ts';
 
@@ -18,7 +19,10 @@ const BUCKETS_MAX = 2 ** ROW_ID_BITS / PLACES;
 const PLACES_PER_ROW = 1.5;
 
 export class RowHints {
-  /** For the other thread, which makes its own RowHints of it. At most 64 MiB, of which only the buckets in use take memory. */
+  /**
+   * For the other thread, which makes its own RowHints of it. At most 64 MiB, of which only the buckets in
+   * use take memory.
+   */
   readonly shared: SharedArrayBuffer;
   readonly #places: Int32Array;
   readonly #bucketCount: Int32Array;

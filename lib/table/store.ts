@@ -26,7 +26,10 @@ export interface TableDigest extends LogPoint {
 /** What a pass through the whole table has found. */
 export interface RowsCheck extends DigestPoint {
   readonly rowCount: number;
-  /** False where rows are not as they were written. Null after the first pass, which had nothing to hold them against. */
+  /**
+   * False where rows are not as they were written. Null after the first pass, which had nothing to hold them
+   * against.
+   */
   readonly isSound: boolean | null;
 }
 
@@ -46,13 +49,17 @@ export interface SnapshotFile extends LogPoint {
   readonly epoch: { readonly number: number; readonly id: string };
 }
 
-/** The table as it was at one position, in a file of its own: who reads it keeps neither writers nor checkpoints waiting. */
+/**
+ * The table as it was at one position, in a file of its own: who reads it keeps neither writers nor
+ * checkpoints waiting.
+ */
 export interface TableCopy extends LogPoint {
   readonly clusterId: string;
   readonly history: EpochHistory;
   readonly rowCount: number;
   /**
-   * Rows whose keys begin with `prefix`, in the order of the keys' bytes. Memory is bounded by a page of rows.
+   * Rows whose keys begin with `prefix`, in the order of the keys' bytes. Memory is bounded by a page of
+   * rows.
    * @throws ShiplogError `store-failed`.
    */
   rows(prefix: string): AsyncIterable<KeyedRow>;
@@ -111,12 +118,15 @@ export interface Store {
   /** Reads what is applied. Synchronous: it is on the way of every read. */
   get(key: string): StoredRow | undefined;
 
-  /** The first answer to a request that is applied. @param requestId 16 bytes. */
+  /**
+   * The first answer to a request that is applied.
+   * @param requestId 16 bytes.
+   */
   answerTo(requestId: Buffer): FirstAnswer | undefined;
 
   /**
-   * Keys whose deadline is `untilMs` or before, in the order of their deadlines, then of their bytes: the first `countMax` behind `after`.
-   * Synchronous, as `get`.
+   * Keys whose deadline is `untilMs` or before, in the order of their deadlines, then of their bytes: the
+   * first `countMax` behind `after`. Synchronous, as `get`.
    */
   dueKeys(untilMs: number, after: DueKey | undefined, countMax: number): readonly DueKey[];
 
@@ -129,8 +139,9 @@ export interface Store {
   apply(batches: readonly Batch[]): Promise<void>;
 
   /**
-   * Reads some more rows, beside what is applied meanwhile, and holds the table against its rolling digest once it has been
-   * through. Nobody waits for it longer than some milliseconds. @returns undefined while there is more to read.
+   * Reads some more rows, beside what is applied meanwhile, and holds the table against its rolling digest
+   * once it has been through. Nobody waits for it longer than some milliseconds.
+   * @returns undefined while there is more to read.
    * @throws ShiplogError `store-failed`.
    */
   checkRows(): Promise<RowsCheck | undefined>;
@@ -143,15 +154,16 @@ export interface Store {
   checkpoint(): Promise<LogPoint | undefined>;
 
   /**
-   * Writes a consistent copy to `path`, which must not exist. The copy is of the applied position when the call was
-   * made or of a later one: the result says which. It is not synced: it is of no use to another process.
+   * Writes a consistent copy to `path`, which must not exist. The copy is of the applied position when the
+   * call was made or of a later one: the result says which. It is not synced: it is of no use to another
+   * process.
    */
   exportSnapshot(path: string): Promise<SnapshotFile>;
 
   /**
-   * Starts a digest over the whole table at exactly the position that is applied now. `begun`
-   * resolves once the position is pinned: until then the caller must not call `apply`. No checkpoint gets past
-   * that position before the digest is made, which takes 20 s for a million rows.
+   * Starts a digest over the whole table at exactly the position that is applied now. `begun` resolves once
+   * the position is pinned: until then the caller must not call `apply`. No checkpoint gets past that
+   * position before the digest is made, which takes 20 s for a million rows.
    */
   beginDigest(): { readonly begun: Promise<void>; readonly digest: Promise<TableDigest> };
 
@@ -174,8 +186,9 @@ export interface Store {
   readonly givesSpaceBack: boolean;
 
   /**
-   * Moves some more rows into a file that gives space back, beside what is applied and read meanwhile. Nobody waits for it longer than
-   * some milliseconds. What a failure leaves is the table as it was. @returns whether there is more to move.
+   * Moves some more rows into a file that gives space back, beside what is applied and read meanwhile. Nobody
+   * waits for it longer than some milliseconds. What a failure leaves is the table as it was.
+   * @returns whether there is more to move.
    * @throws ShiplogError `store-failed`, DiskFullError: the next call begins again.
    */
   renew(): Promise<boolean>;
@@ -183,10 +196,16 @@ export interface Store {
   /** Number of rows, by a full count: for humans, not for hot paths. */
   countRows(): Promise<number>;
 
-  /** Keys of what is applied when the call is made, or later, in the order of their bytes. @throws ShiplogError `store-failed`. */
+  /**
+   * Keys of what is applied when the call is made, or later, in the order of their bytes.
+   * @throws ShiplogError `store-failed`.
+   */
   keyPage(request: KeyPageRequest): Promise<KeyPage>;
 
-  /** How many keys there are in the range, counted one by one. @throws ShiplogError `store-failed`. */
+  /**
+   * How many keys there are in the range, counted one by one.
+   * @throws ShiplogError `store-failed`.
+   */
   countKeys(range: ListedRange): Promise<{ readonly lsn: number; readonly count: number }>;
 
   /**
@@ -199,15 +218,15 @@ export interface Store {
   rowsAfter(afterLsn: number): AsyncIterable<KeyedRow>;
 
   /**
-   * Makes a copy at `path`, which must not exist, of the applied position when the call was made or of a later one, and
-   * opens it. It is not synced: it is of no use to another process. Ends with the store.
+   * Makes a copy at `path`, which must not exist, of the applied position when the call was made or of a
+   * later one, and opens it. It is not synced: it is of no use to another process. Ends with the store.
    * @throws ShiplogError `store-failed`, DiskFullError.
    */
   copyTable(path: string): Promise<TableCopy>;
 
   /**
-   * Waits for what is under way. Copies and digests may take minutes: a process that ends gives them up, and whoever asked for them hears
-   * `stopping`.
+   * Waits for what is under way. Copies and digests may take minutes: a process that ends gives them up, and
+   * whoever asked for them hears `stopping`.
    */
   close(options?: { readonly isProcessEnding: boolean }): Promise<void>;
 }

@@ -25,7 +25,11 @@ export class TableDigester {
   #rowCount = 0;
 
   /** The caller keeps the order. */
-  add(key: Uint8Array, value: Uint8Array, { lsn, expiresAtMs }: Pick<StoredRow, 'lsn' | 'expiresAtMs'>): void {
+  add(
+    key: Uint8Array,
+    value: Uint8Array,
+    { lsn, expiresAtMs }: Pick<StoredRow, 'lsn' | 'expiresAtMs'>,
+  ): void {
     this.#rowCount += 1;
     this.#addUint32(key.length);
     this.#addBytes(key);

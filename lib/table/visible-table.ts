@@ -51,7 +51,10 @@ const SPARE_BYTES_MAX = 3 * TRANSACTION_BYTES_MAX;
 const CHARACTER_BYTES_MAX = 3;
 /** A stop does not wait longer before it begins another transaction. */
 const REST_MS_MAX = 2_000;
-/** Where a second begins by the clock that is in the log, all nodes end a transaction: see `replication/table-agreement`. */
+/**
+ * Where a second begins by the clock that is in the log, all nodes end a transaction: see
+ * `replication/table-agreement`.
+ */
 const COMMON_END_MS = 1_000;
 
 export class VisibleTable {
@@ -89,7 +92,11 @@ export class VisibleTable {
 
   constructor(options: VisibleTableOptions) {
     this.#options = options;
-    this.#cache = new RowCache(options.cacheBytes, () => options.time.nowMs(), (rowCount) => options.metrics.rowsEvicted.increment(rowCount));
+    this.#cache = new RowCache(
+      options.cacheBytes,
+      () => options.time.nowMs(),
+      (rowCount) => options.metrics.rowsEvicted.increment(rowCount),
+    );
     this.#writeLevel = options.store.writeLevel;
     this.visible = new Watermark('visible', options.store.applied.lsn);
     this.applied = new Watermark('applied', options.store.applied.lsn);
@@ -120,7 +127,10 @@ export class VisibleTable {
     return row !== undefined && this.#isOver(row) ? undefined : row;
   }
 
-  /** Whether a key that the store had at `foundAtLsn` was written or deleted since. Memory tells, until the store moves on. */
+  /**
+   * Whether a key that the store had at `foundAtLsn` was written or deleted since. Memory tells, until the
+   * store moves on.
+   */
   hasChanged(key: string, foundAtLsn: number): boolean {
     const end = this.#keyBytes.write(key, 'utf8');
     const pending = this.#pendingRow(this.#keyBytes, end, hashOfKey(this.#keyBytes, 0, end));
@@ -153,7 +163,10 @@ export class VisibleTable {
     return row;
   }
 
-  /** The first answer to a request that may come again. @param requestId 32 hex digits. */
+  /**
+   * The first answer to a request that may come again.
+   * @param requestId 32 hex digits.
+   */
   answerTo(requestId: string): FirstAnswer | undefined {
     const id = this.#idBytes;
     id.write(requestId, 'hex');
@@ -164,12 +177,18 @@ export class VisibleTable {
     return this.#options.store.answerTo(id);
   }
 
-  /** Expired keys that the store still has, as `Store.dueKeys`. What has happened to them since, `isExpired` knows. */
+  /**
+   * Expired keys that the store still has, as `Store.dueKeys`. What has happened to them since, `isExpired`
+   * knows.
+   */
   expiredKeys(after: DueKey | undefined, countMax: number): readonly DueKey[] {
     return this.#options.store.dueKeys(this.nowMs(), after, countMax);
   }
 
-  /** Whether there is a row, and its deadline has passed. Nobody will ask for it again: it takes no room from rows that are read. */
+  /**
+   * Whether there is a row, and its deadline has passed. Nobody will ask for it again: it takes no room from
+   * rows that are read.
+   */
   isExpired(key: string): boolean {
     const end = this.#keyBytes.write(key, 'utf8');
     const row = this.#uncachedRow(key, end, hashOfKey(this.#keyBytes, 0, end));
@@ -199,7 +218,10 @@ export class VisibleTable {
   show(batches: readonly Batch[]): void {
     for (const batch of batches) {
       const newest = this.#pending.at(-1)!;
-      (isFull(newest) || this.#isCommonEnd(batch) ? this.#beginPending() : newest).add(batch, this.#noteOperation);
+      (isFull(newest) || this.#isCommonEnd(batch) ? this.#beginPending() : newest).add(
+        batch,
+        this.#noteOperation,
+      );
       this.#newestWallMs = batch.wallMs;
       this.#unappliedBytes += batch.payload.length;
     }
@@ -208,10 +230,17 @@ export class VisibleTable {
     this.#startApplying();
   }
 
-  /** Whether a transaction should end before this batch. Who has much to catch up with makes large ones instead. */
+  /**
+   * Whether a transaction should end before this batch. Who has much to catch up with makes large ones
+   * instead.
+   */
   #isCommonEnd({ wallMs }: Batch): boolean {
     const [newest] = this.#pending;
-    return this.#pending.length === 1 && !newest!.isEmpty && Math.floor(wallMs / COMMON_END_MS) !== Math.floor(this.#newestWallMs / COMMON_END_MS);
+    return (
+      this.#pending.length === 1 &&
+      !newest!.isEmpty &&
+      Math.floor(wallMs / COMMON_END_MS) !== Math.floor(this.#newestWallMs / COMMON_END_MS)
+    );
   }
 
   /** From here on, the rows that were the newest take no more. */
@@ -223,13 +252,16 @@ export class VisibleTable {
   }
 
   readonly #noteOperation = (bytes: Buffer, operation: OperationCursor, hash: number, lsn: number): void => {
-    if (operation.flags !== 0 || operation.isAnswer) this.#writeLevel = Math.max(this.#writeLevel, operation.writeLevel);
+    if (operation.flags !== 0 || operation.isAnswer) {
+      this.#writeLevel = Math.max(this.#writeLevel, operation.writeLevel);
+    }
     if (operation.isData) this.#cache.renew(bytes, operation, hash, lsn);
   };
 
   /**
    * Resolves when the store has caught up far enough to take more: it lacks at most `bytesMax` of payload.
-   * @throws ShiplogError `disk-full` where it finds no space, `stopping`, or what the store failed with: it will not take more.
+   * @throws ShiplogError `disk-full` where it finds no space, `stopping`, or what the store failed with: it
+   * will not take more.
    */
   async room(bytesMax: number = LIMITS.unappliedBytesMax): Promise<void> {
     while (this.#unappliedBytes > bytesMax) {
@@ -247,7 +279,10 @@ export class VisibleTable {
     return this.applied.reached(lsn, signal);
   }
 
-  /** As `appliedThrough`, for who has no use for the store until there is space. @throws ShiplogError `disk-full` where it finds none. */
+  /**
+   * As `appliedThrough`, for who has no use for the store until there is space.
+   * @throws ShiplogError `disk-full` where it finds none.
+   */
   async appliedOrFull(lsn: number, signal: AbortSignal): Promise<void> {
     const givenUp = new AbortController();
     const reached = this.appliedThrough(lsn, AbortSignal.any([signal, givenUp.signal]));
@@ -264,7 +299,10 @@ export class VisibleTable {
 
   #throwIfFull(): void {
     if (this.#fullDisk === undefined) return;
-    throw new ShiplogError('disk-full', `the table has no space: ${this.#fullDisk.message}`, { cause: this.#fullDisk, retryAfterS: 5 });
+    throw new ShiplogError('disk-full', `the table has no space: ${this.#fullDisk.message}`, {
+      cause: this.#fullDisk,
+      retryAfterS: 5,
+    });
   }
 
   /**
@@ -314,8 +352,9 @@ export class VisibleTable {
   }
 
   /**
-   * The last thing before the store is closed. A replay would bring back the rest, too, but only the store can say
-   * that a log was cut short while nobody ran. What takes too long, or finds no room, is left to the replay.
+   * The last thing before the store is closed. A replay would bring back the rest, too, but only the store
+   * can say that a log was cut short while nobody ran. What takes too long, or finds no room, is left to the
+   * replay.
    */
   async applyRest(): Promise<void> {
     const { clock, store, logger } = this.#options;
@@ -347,7 +386,14 @@ export class VisibleTable {
   get #isDue(): boolean {
     const oldest = this.#pending[0]!;
     if (oldest.isEmpty) return false;
-    if (this.#isDelayOver || this.#delayMs === 0 || this.#digestRequests.length > 0 || this.#hurryLsn > this.applied.lsn) return true;
+    if (
+      this.#isDelayOver ||
+      this.#delayMs === 0 ||
+      this.#digestRequests.length > 0 ||
+      this.#hurryLsn > this.applied.lsn
+    ) {
+      return true;
+    }
     return this.#pending.length > 1 || isFull(oldest);
   }
 
@@ -398,12 +444,19 @@ export class VisibleTable {
     }
     this.#becomeIdle();
     if (this.#isStopped) return;
-    if (!this.#pending[0]!.isEmpty || this.#digestRequests.some((request) => request.atLsn <= this.applied.lsn)) this.#startApplying();
+    if (
+      !this.#pending[0]!.isEmpty ||
+      this.#digestRequests.some((request) => request.atLsn <= this.applied.lsn)
+    ) {
+      this.#startApplying();
+    }
   }
 
   /** A digest is of the state after exactly the batch that reaches its LSN. */
   #upToDigest(batches: readonly Batch[]): readonly Batch[] {
-    const last = batches.findIndex(({ lastLsn }) => this.#digestRequests.some((request) => request.atLsn <= lastLsn));
+    const last = batches.findIndex(({ lastLsn }) =>
+      this.#digestRequests.some((request) => request.atLsn <= lastLsn),
+    );
     return last === -1 ? batches : batches.slice(0, last + 1);
   }
 
@@ -415,7 +468,8 @@ export class VisibleTable {
   }
 
   /**
-   * SQLite without space pauses here; `room` tells the writers, once it is too far behind. Nothing is lost meanwhile.
+   * SQLite without space pauses here; `room` tells the writers, once it is too far behind. Nothing is lost
+   * meanwhile.
    * @returns false where the table was stopped before there was room.
    */
   async #apply(batches: readonly Batch[]): Promise<boolean> {
@@ -429,7 +483,9 @@ export class VisibleTable {
         return true;
       } catch (error) {
         if (!(error instanceof DiskFullError)) throw error;
-        if (this.#fullDisk === undefined) logger.warn('the store has no disk space; trying again', { retryMs: LIMITS.diskFullRetryMs });
+        if (this.#fullDisk === undefined) {
+          logger.warn('the store has no disk space; trying again', { retryMs: LIMITS.diskFullRetryMs });
+        }
         this.#fullDisk = error;
         this.#wakeRoomWaiters();
         await sleep(clock, LIMITS.diskFullRetryMs, this.#stopping.signal).catch(() => {});
@@ -443,7 +499,10 @@ export class VisibleTable {
     if (due.length === 0) return;
     this.#digestRequests = this.#digestRequests.filter((request) => !due.includes(request));
     if (this.#digestsUnderWay >= LIMITS.digestsMax) {
-      const refusal = new ShiplogError('overloaded', `${LIMITS.digestsMax} digests of this table are being made already`);
+      const refusal = new ShiplogError(
+        'overloaded',
+        `${LIMITS.digestsMax} digests of this table are being made already`,
+      );
       for (const request of due) request.resolve(Promise.reject(refusal));
       return;
     }

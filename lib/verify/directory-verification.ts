@@ -56,8 +56,8 @@ export interface DirectoryVerification {
 }
 
 /**
- * @throws ShiplogError `data-directory-in-use` while a node uses the directory;
- * `data-directory-invalid` where the database is of another format; `store-failed` where SQLite can't work there.
+ * @throws ShiplogError `data-directory-in-use` while a node uses the directory; `data-directory-invalid`
+ * where the database is of another format; `store-failed` where SQLite can't work there.
  */
 export async function verifyDirectory(options: DirectoryVerificationOptions): Promise<DirectoryVerification> {
   const lock = await options.disk.lock(options.lockPath);
@@ -71,13 +71,19 @@ export async function verifyDirectory(options: DirectoryVerificationOptions): Pr
 type Database = ReturnType<typeof openReader>;
 
 /** Whoever calls it holds the directory's lock. */
-export async function verifyGeneration(options: VerificationOptions, generation: VerifiedGeneration): Promise<DirectoryVerification> {
+export async function verifyGeneration(
+  options: VerificationOptions,
+  generation: VerifiedGeneration,
+): Promise<DirectoryVerification> {
   const { disk } = options;
   const findings = new FindingList();
   const leftBehind = await filesOfReader(disk, generation.databasePath);
   const database = await openDatabase(disk, generation.databasePath, findings);
   try {
-    const applied = database === undefined ? undefined : whereReadable(findings, generation.databasePath, () => readAppliedState(database));
+    const applied =
+      database === undefined
+        ? undefined
+        : whereReadable(findings, generation.databasePath, () => readAppliedState(database));
     const log = await verifyLog({
       disk,
       directory: generation.walDirectory,
@@ -87,18 +93,36 @@ export async function verifyGeneration(options: VerificationOptions, generation:
       onProgress: (doneBytes, totalBytes) => options.onProgress?.('log', doneBytes, totalBytes),
     });
     if (log.endState.state === 'damaged') {
-      for (const { path, offset, reason } of log.endState.damages) findings.add({ about: 'log', path, offset, message: reason });
+      for (const { path, offset, reason } of log.endState.damages) {
+        findings.add({ about: 'log', path, offset, message: reason });
+      }
     }
     if (applied !== undefined) checkApplied(applied, generation, log, findings);
-    const table = await compareTable(options, { databasePath: generation.databasePath, database, applied, log, findings });
-    return { isSound: findings.count === 0, log, applied, table, findings: findings.kept, findingCount: findings.count };
+    const table = await compareTable(options, {
+      databasePath: generation.databasePath,
+      database,
+      applied,
+      log,
+      findings,
+    });
+    return {
+      isSound: findings.count === 0,
+      log,
+      applied,
+      table,
+      findings: findings.kept,
+      findingCount: findings.count,
+    };
   } finally {
     database?.close();
     for (const path of leftBehind) await disk.remove(path);
   }
 }
 
-/** What a reader would leave beside a database that was closed cleanly. The lock is held, so nobody else's are taken. */
+/**
+ * What a reader would leave beside a database that was closed cleanly. The lock is held, so nobody else's are
+ * taken.
+ */
 async function filesOfReader(disk: Disk, databasePath: string): Promise<string[]> {
   if (await disk.exists(`${databasePath}-wal`)) return [];
   return [`${databasePath}-wal`, `${databasePath}-shm`];
@@ -114,7 +138,9 @@ async function openDatabase(disk: Disk, path: string, findings: FindingList): Pr
     try {
       // Of all checks the one that also compares the table with the index that keys are looked up by.
       const answers = database.prepare<[], string>('PRAGMA integrity_check').pluck().all();
-      for (const answer of answers) if (answer !== 'ok') findings.add({ about: 'database', message: `${path}: ${answer}` });
+      for (const answer of answers) {
+        if (answer !== 'ok') findings.add({ about: 'database', message: `${path}: ${answer}` });
+      }
       return database;
     } catch (error) {
       database.close();
@@ -132,38 +158,62 @@ function whereReadable<Result>(findings: FindingList, path: string, read: () => 
   }
 }
 
-/** A damaged database is a finding, not a failure to look. @throws whatever else went wrong. */
+/**
+ * A damaged database is a finding, not a failure to look.
+ * @throws whatever else went wrong.
+ */
 function unreadableDatabase(error: unknown, path: string): Finding {
   const code = String((error as { readonly code?: unknown }).code);
   // A history that is none is caught where every history is made.
-  if (/^(SQLITE_CORRUPT|SQLITE_NOTADB|ERR_ASSERTION)/.test(code)) return { about: 'database', message: `${path}: ${messageOf(error)}` };
+  if (/^(SQLITE_CORRUPT|SQLITE_NOTADB|ERR_ASSERTION)/.test(code)) {
+    return { about: 'database', message: `${path}: ${messageOf(error)}` };
+  }
   if (!code.startsWith('SQLITE_')) throw error;
   const hint = /^SQLITE_(CANTOPEN|READONLY)/.test(code)
-    ? '; SQLite needs to write a -shm file beside it: copy the whole data directory to where this user may, and verify the copy'
+    ? '; SQLite needs to write a -shm file beside it: ' +
+      'copy the whole data directory to where this user may, and verify the copy'
     : '';
   throw new ShiplogError('store-failed', `can't read ${path}: ${messageOf(error)}${hint}`, { cause: error });
 }
 
 /** Position, chain and history in the database must be those that the log has there. */
-function checkApplied(applied: AppliedState, { clusterId, base }: VerifiedGeneration, log: LogVerification, findings: FindingList): void {
+function checkApplied(
+  applied: AppliedState,
+  { clusterId, base }: VerifiedGeneration,
+  log: LogVerification,
+  findings: FindingList,
+): void {
   const complain = (message: string): void => findings.add({ about: 'database', message });
-  if (applied.clusterId !== clusterId) complain(`the database belongs to cluster ${applied.clusterId}, the directory to ${clusterId}`);
-  if (applied.lsn < base.lsn) complain(`the database has applied LSN ${applied.lsn}, but it began with ${base.lsn}`);
+  if (applied.clusterId !== clusterId) {
+    complain(`the database belongs to cluster ${applied.clusterId}, the directory to ${clusterId}`);
+  }
+  if (applied.lsn < base.lsn) {
+    complain(`the database has applied LSN ${applied.lsn}, but it began with ${base.lsn}`);
+  }
   const { atApplied, endState } = log;
   if (atApplied === undefined) {
     // In a damaged log the place may only be unreadable.
-    if (endState.state !== 'damaged') complain(`the database has applied LSN ${applied.lsn}, which is not the end of a batch in the log`);
+    if (endState.state !== 'damaged') {
+      complain(`the database has applied LSN ${applied.lsn}, which is not the end of a batch in the log`);
+    }
     return;
   }
   if (atApplied.chain !== applied.chain) {
-    complain(`the database has applied LSN ${applied.lsn} with chain ${applied.chain}, in the log the chain there is ${atApplied.chain}`);
+    complain(
+      `the database has applied LSN ${applied.lsn} with chain ${applied.chain}, ` +
+        `in the log the chain there is ${atApplied.chain}`,
+    );
   }
   const difference = historyDifference(applied.history, atApplied, log.start.lsn);
   if (difference !== undefined) complain(difference);
 }
 
 /** The log tells the last epochs; earlier ones stand in the database alone. */
-function historyDifference(stored: EpochHistory, { history }: AppliedInLog, startLsn: number): string | undefined {
+function historyDifference(
+  stored: EpochHistory,
+  { history }: AppliedInLog,
+  startLsn: number,
+): string | undefined {
   if (history === undefined) return undefined;
   const logged = history.epochs;
   if (startLsn === 0 && stored.epochs.length !== logged.length) {
@@ -180,7 +230,12 @@ function historyDifference(stored: EpochHistory, { history }: AppliedInLog, star
       own.lastLsn === epoch.lastLsn &&
       own.endChain === epoch.endChain &&
       (isBegunInLog ? own.firstLsn === epoch.firstLsn : own.firstLsn <= startLsn);
-    if (!isSame) return `the database's history says ${JSON.stringify(own ?? null)} where the log has epoch ${JSON.stringify(epoch)}`;
+    if (!isSame) {
+      return (
+        `the database's history says ${JSON.stringify(own ?? null)} where the log has epoch ` +
+        JSON.stringify(epoch)
+      );
+    }
   }
   return undefined;
 }
@@ -193,10 +248,20 @@ interface FoundParts {
   readonly findings: FindingList;
 }
 
-async function compareTable(options: VerificationOptions, found: FoundParts): Promise<TableVerification | undefined> {
+async function compareTable(
+  options: VerificationOptions,
+  found: FoundParts,
+): Promise<TableVerification | undefined> {
   const { databasePath, database, applied, log, findings } = found;
   // Against a log with a hole, rows would be called wrong that are right.
-  if (database === undefined || applied === undefined || log.atApplied === undefined || log.endState.state === 'damaged') return undefined;
+  if (
+    database === undefined ||
+    applied === undefined ||
+    log.atApplied === undefined ||
+    log.endState.state === 'damaged'
+  ) {
+    return undefined;
+  }
   try {
     return await verifyTable({
       disk: options.disk,
@@ -207,7 +272,9 @@ async function compareTable(options: VerificationOptions, found: FoundParts): Pr
       operationCount: log.operationCount,
       findings,
       comparesValues: options.comparesValues ?? true,
-      ...(options.operationsPerPassMax === undefined ? {} : { operationsPerPassMax: options.operationsPerPassMax }),
+      ...(options.operationsPerPassMax === undefined
+        ? {}
+        : { operationsPerPassMax: options.operationsPerPassMax }),
       onProgress: (doneBytes, totalBytes) => options.onProgress?.('table', doneBytes, totalBytes),
     });
   } catch (error) {

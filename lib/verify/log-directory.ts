@@ -37,14 +37,21 @@ async function openSegment(disk: Disk, directory: string, name: string): Promise
   try {
     const segment = await readSegment(disk, path);
     if (segment.firstLsn === firstLsnOfFileName(name)) return { state: 'readable', segment };
-    return unreadable(path, 56, `the header names first LSN ${segment.firstLsn}, the file's name says ${Number.parseInt(name, 10)}`);
+    return unreadable(
+      path,
+      56,
+      `the header names first LSN ${segment.firstLsn}, the file's name says ${Number.parseInt(name, 10)}`,
+    );
   } catch (error) {
     if (!isShiplogError(error, 'log-damaged')) throw error;
     return unreadable(path, 0, withoutPathAndHint(error.message, path));
   }
 }
 
-/** Reads the header of one segment. @throws ShiplogError `log-damaged` where there is none. */
+/**
+ * Reads the header of one segment.
+ * @throws ShiplogError `log-damaged` where there is none.
+ */
 export async function readSegment(disk: Disk, path: string): Promise<Segment> {
   const file = await disk.open(path, { mode: 'read' });
   try {
@@ -56,8 +63,15 @@ export async function readSegment(disk: Disk, path: string): Promise<Segment> {
   }
 }
 
-/** The first valid mark at or behind `offset`, aligned to nothing, that says that more than `lsn` was durable. */
-export async function findMarkAbove(file: DiskFile, segment: Segment, offset: number, lsn: number): Promise<{ readonly offset: number; readonly durableLsn: number } | undefined> {
+/**
+ * The first valid mark at or behind `offset`, aligned to nothing, that says that more than `lsn` was durable.
+ */
+export async function findMarkAbove(
+  file: DiskFile,
+  segment: Segment,
+  offset: number,
+  lsn: number,
+): Promise<{ readonly offset: number; readonly durableLsn: number } | undefined> {
   const window = Buffer.alloc(1 * MIB);
   // Windows overlap by a byte less than a mark, so that a mark across the border is seen whole.
   for (let start = offset; start < segment.sizeBytes; start += window.length - MARK_BYTES + 1) {

@@ -35,7 +35,9 @@ export interface LogVerification {
   readonly clusterId: string | undefined;
   /** Readable ones, oldest first, without left-overs. */
   readonly segments: readonly Segment[];
-  /** Segments that nothing joins to the rest and that the table needs no more: the next start removes them. */
+  /**
+   * Segments that nothing joins to the rest and that the table needs no more: the next start removes them.
+   */
   readonly leftOverCount: number;
   readonly sizeBytes: number;
   readonly frameCount: number;
@@ -45,7 +47,9 @@ export interface LogVerification {
   /** … through `end`. */
   readonly end: LogPoint;
   readonly endState: LogEndState;
-  /** What the log says of the applied position; undefined where that is not the end of a frame in this log. */
+  /**
+   * What the log says of the applied position; undefined where that is not the end of a frame in this log.
+   */
   readonly atApplied: AppliedInLog | undefined;
 }
 
@@ -53,7 +57,13 @@ export type LogEndState =
   /** `isStopped`: the node had stopped cleanly, and had not been killed after a whole frame. */
   | { readonly state: 'clean'; readonly isStopped: boolean }
   /** The last write group, never acknowledged as a whole: what a killed node leaves. */
-  | { readonly state: 'torn'; readonly path: string; readonly offset: number; readonly bytes: number; readonly reason: string }
+  | {
+      readonly state: 'torn';
+      readonly path: string;
+      readonly offset: number;
+      readonly bytes: number;
+      readonly reason: string;
+    }
   | { readonly state: 'damaged'; readonly damages: readonly LogDamage[] };
 
 export interface AppliedInLog {
@@ -69,7 +79,9 @@ export function verifyLog(options: LogVerificationOptions): Promise<LogVerificat
   return new LogVerifier(options).verify();
 }
 
-type SegmentEnd = Extract<LogEndState, { state: 'torn' }> | { readonly state: 'whole'; readonly lastMark: MarkKind | undefined };
+type SegmentEnd =
+  | Extract<LogEndState, { state: 'torn' }>
+  | { readonly state: 'whole'; readonly lastMark: MarkKind | undefined };
 
 class LogVerifier {
   readonly #options: LogVerificationOptions;
@@ -98,11 +110,17 @@ class LogVerifier {
   async verify(): Promise<LogVerification> {
     const { applied, base, directory } = this.#options;
     const files = await this.#withoutLeftOvers(await findSegments(this.#options.disk, directory));
-    this.#totalBytes = files.reduce((sum, file) => sum + (file.state === 'readable' ? file.segment.sizeBytes : 0), 0);
+    this.#totalBytes = files.reduce(
+      (sum, file) => sum + (file.state === 'readable' ? file.segment.sizeBytes : 0),
+      0,
+    );
     let lastEnd: SegmentEnd = { state: 'whole', lastMark: undefined };
     for (const [index, file] of files.entries()) {
-      if (file.state === 'readable') lastEnd = await this.#readSegment(file.segment, index === files.length - 1);
-      else this.#damage(file.damage);
+      if (file.state === 'readable') {
+        lastEnd = await this.#readSegment(file.segment, index === files.length - 1);
+      } else {
+        this.#damage(file.damage);
+      }
     }
     const start = this.#start ?? base ?? { lsn: 0, chain: 0 };
     const end = this.#end ?? start;
@@ -159,9 +177,21 @@ class LogVerifier {
     const { clusterId, before } = segment.header;
     const { path } = segment;
     this.#clusterId ??= clusterId;
-    if (clusterId !== this.#clusterId) this.#damage({ path, offset: 16, reason: `the segment belongs to cluster ${clusterId}, expected ${this.#clusterId}` });
+    if (clusterId !== this.#clusterId) {
+      this.#damage({
+        path,
+        offset: 16,
+        reason: `the segment belongs to cluster ${clusterId}, expected ${this.#clusterId}`,
+      });
+    }
     if (this.#point !== undefined && (this.#point.lsn !== before.lsn || this.#point.chain !== before.chain)) {
-      this.#damage({ path, offset: 56, reason: `the segment follows LSN ${before.lsn} with chain ${before.chain}, but the one before it ends with LSN ${this.#point.lsn} and chain ${this.#point.chain}` });
+      this.#damage({
+        path,
+        offset: 56,
+        reason:
+          `the segment follows LSN ${before.lsn} with chain ${before.chain}, ` +
+          `but the one before it ends with LSN ${this.#point.lsn} and chain ${this.#point.chain}`,
+      });
     }
     if (this.#point === undefined) this.#history = this.#historyBefore(before);
     this.#start ??= before;
@@ -169,7 +199,12 @@ class LogVerifier {
     this.#end = before;
   }
 
-  async #readRecords(file: DiskFile, segment: Segment, isLast: boolean, from: SegmentBoundary = segment.boundaryBefore(0)): Promise<SegmentEnd> {
+  async #readRecords(
+    file: DiskFile,
+    segment: Segment,
+    isLast: boolean,
+    from: SegmentBoundary = segment.boundaryBefore(0),
+  ): Promise<SegmentEnd> {
     const { onProgress } = this.#options;
     const reader = new SegmentReader(file, segment, from, segment.sizeBytes);
     let lastMark: MarkKind | undefined;
@@ -184,9 +219,15 @@ class LogVerifier {
       onProgress?.(this.#doneBytes + record.endOffset, this.#totalBytes);
     }
     const isPreparedSpace = isLast && reader.badReason !== undefined && (await reader.hasOnlyZerosLeft());
-    if (reader.badReason !== undefined && !isPreparedSpace) return this.#judgeBadBytes(file, segment, reader, isLast);
+    if (reader.badReason !== undefined && !isPreparedSpace) {
+      return this.#judgeBadBytes(file, segment, reader, isLast);
+    }
     if (!isLast && lastMark !== 'seal') {
-      this.#damage({ path: segment.path, offset: Math.max(0, segment.sizeBytes - MARK_BYTES), reason: 'another segment follows, but this one does not end with a seal' });
+      this.#damage({
+        path: segment.path,
+        offset: Math.max(0, segment.sizeBytes - MARK_BYTES),
+        reason: 'another segment follows, but this one does not end with a seal',
+      });
     }
     return { state: 'whole', lastMark };
   }
@@ -199,7 +240,9 @@ class LogVerifier {
       this.#noteApplied(this.#point!);
       this.#history &&= historyAfter(this.#history, { ...header, chainBefore: this.#point!.chain }, control);
     } catch (error) {
-      if (error instanceof OperationFormatError || isShiplogError(error, 'history-diverged')) return error.message;
+      if (error instanceof OperationFormatError || isShiplogError(error, 'history-diverged')) {
+        return error.message;
+      }
       throw error;
     }
     this.#frameCount += 1;
@@ -209,21 +252,36 @@ class LogVerifier {
     return undefined;
   }
 
-  async #judgeBadBytes(file: DiskFile, segment: Segment, reader: SegmentReader, isLast: boolean): Promise<SegmentEnd> {
+  async #judgeBadBytes(
+    file: DiskFile,
+    segment: Segment,
+    reader: SegmentReader,
+    isLast: boolean,
+  ): Promise<SegmentEnd> {
     const { applied } = this.#options;
     const { path, sizeBytes } = segment;
     const { offset } = reader;
     const { lsn } = reader.point;
     const reason = reader.badReason!;
     const mark = isLast ? await findMarkAbove(file, segment, offset, lsn) : undefined;
-    // A node that runs may have written these bytes since they were read. What a mark calls durable is whole by now, or damaged.
-    if (mark !== undefined && (await new SegmentReader(file, segment, reader, sizeBytes).next()) !== undefined) return this.#readRecords(file, segment, isLast, reader);
+    // A node that runs may have written these bytes since they were read. What a mark calls durable is whole
+    // by now, or damaged.
+    if (
+      mark !== undefined &&
+      (await new SegmentReader(file, segment, reader, sizeBytes).next()) !== undefined
+    ) {
+      return this.#readRecords(file, segment, isLast, reader);
+    }
     if (!isLast) {
       this.#damage({ path, offset, reason: `${reason}, and another segment follows` });
     } else if (applied !== undefined && applied.lsn > lsn) {
       this.#damage({ path, offset, reason: `${reason}, and the table has applied LSN ${applied.lsn}` });
     } else if (mark !== undefined) {
-      this.#damage({ path, offset, reason: `${reason}, and the mark at offset ${mark.offset} says that LSN ${mark.durableLsn} was durable` });
+      this.#damage({
+        path,
+        offset,
+        reason: `${reason}, and the mark at offset ${mark.offset} says that LSN ${mark.durableLsn} was durable`,
+      });
     } else {
       return { state: 'torn', path, offset, bytes: sizeBytes - offset, reason };
     }
@@ -235,21 +293,41 @@ class LogVerifier {
     const { applied, base, directory } = this.#options;
     const [first, last] = [this.#segments[0], this.#segments.at(-1)];
     if (first !== undefined && base !== undefined && start.lsn === base.lsn && start.chain !== base.chain) {
-      this.#damage({ path: first.path, offset: 64, reason: `the log begins after LSN ${start.lsn} with chain ${start.chain}, but this directory's log began there with chain ${base.chain}` });
+      this.#damage({
+        path: first.path,
+        offset: 64,
+        reason:
+          `the log begins after LSN ${start.lsn} with chain ${start.chain}, ` +
+          `but this directory's log began there with chain ${base.chain}`,
+      });
     }
     if (applied === undefined || this.#damages.length > 0) return;
     if (fileCount === 0 && applied.lsn !== end.lsn) {
-      this.#damage({ path: directory, offset: 0, reason: `there is no segment, but the table has applied LSN ${applied.lsn}` });
+      this.#damage({
+        path: directory,
+        offset: 0,
+        reason: `there is no segment, but the table has applied LSN ${applied.lsn}`,
+      });
     } else if (first !== undefined && start.lsn > applied.lsn) {
-      this.#damage({ path: first.path, offset: 0, reason: `the log begins at LSN ${start.lsn + 1}, the table needs it from ${applied.lsn + 1} on` });
+      this.#damage({
+        path: first.path,
+        offset: 0,
+        reason: `the log begins at LSN ${start.lsn + 1}, the table needs it from ${applied.lsn + 1} on`,
+      });
     } else if (last !== undefined && end.lsn < applied.lsn) {
-      this.#damage({ path: last.path, offset: last.sizeBytes, reason: `the log ends with LSN ${end.lsn}, but the table has applied ${applied.lsn}` });
+      this.#damage({
+        path: last.path,
+        offset: last.sizeBytes,
+        reason: `the log ends with LSN ${end.lsn}, but the table has applied ${applied.lsn}`,
+      });
     }
   }
 
   #endState(lastEnd: SegmentEnd): LogEndState {
     if (this.#damages.length > 0) return { state: 'damaged', damages: this.#damages };
-    return lastEnd.state === 'torn' ? lastEnd : { state: 'clean', isStopped: lastEnd.lastMark === 'clean-stop' };
+    return lastEnd.state === 'torn'
+      ? lastEnd
+      : { state: 'clean', isStopped: lastEnd.lastMark === 'clean-stop' };
   }
 
   #damage(damage: LogDamage): void {
@@ -259,7 +337,9 @@ class LogVerifier {
   }
 
   #noteApplied(point: LogPoint): void {
-    if (point.lsn === this.#options.applied?.lsn) this.#atApplied ??= { chain: point.chain, history: this.#history };
+    if (point.lsn === this.#options.applied?.lsn) {
+      this.#atApplied ??= { chain: point.chain, history: this.#history };
+    }
   }
 
   #historyBefore(point: LogPoint): EpochHistory | undefined {
@@ -271,7 +351,11 @@ class LogVerifier {
    * its first record, and there is none here; a segment's header names the epoch that it was made
    * for, which is another one if that group was never written.
    */
-  #seededHistory(segment: Segment, epochNumber: number, control: ControlOperation | undefined): EpochHistory | undefined {
+  #seededHistory(
+    segment: Segment,
+    epochNumber: number,
+    control: ControlOperation | undefined,
+  ): EpochHistory | undefined {
     const epoch: EpochRef | null | undefined =
       control?.kind === 'epoch-begin'
         ? control.parent
@@ -280,6 +364,8 @@ class LogVerifier {
           : this.#options.applied?.history.epochs.find((each) => each.number === epochNumber);
     if (epoch === undefined) return undefined;
     if (epoch === null) return EpochHistory.EMPTY;
-    return new EpochHistory([{ number: epoch.number, id: epoch.id, firstLsn: 1, lastLsn: null, endChain: null }]);
+    return new EpochHistory([
+      { number: epoch.number, id: epoch.id, firstLsn: 1, lastLsn: null, endChain: null },
+    ]);
   }
 }

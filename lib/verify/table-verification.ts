@@ -38,7 +38,10 @@ export interface TableVerificationOptions {
   /** All that the log holds: an upper bound for the keys. */
   readonly operationCount: number;
   readonly findings: FindingList;
-  /** False where it is enough that each row has the LSN of its key's last write: a disk may have changed values, but no copy of files does. */
+  /**
+   * False where it is enough that each row has the LSN of its key's last write: a disk may have changed
+   * values, but no copy of files does.
+   */
   readonly comparesValues: boolean;
   readonly operationsPerPassMax?: number;
   readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
@@ -69,7 +72,10 @@ interface Row extends Omit<KeyedRow, 'value'> {
 }
 
 export async function verifyTable(options: TableVerificationOptions): Promise<TableVerification> {
-  const passCount = Math.max(1, Math.ceil(options.operationCount / (options.operationsPerPassMax ?? OPERATIONS_PER_PASS_MAX)));
+  const passCount = Math.max(
+    1,
+    Math.ceil(options.operationCount / (options.operationsPerPassMax ?? OPERATIONS_PER_PASS_MAX)),
+  );
   const counts = { rowCount: 0, checkedCount: 0, olderCount: 0, deletedCount: 0 };
   for (let pass = 0; pass < passCount; pass += 1) {
     const isInPass = (key: string): boolean => passCount === 1 || crc32(key) % passCount === pass;
@@ -97,14 +103,31 @@ async function readLastWrites(
       for (let record = await reader.next(); record !== undefined; record = await reader.next()) {
         if (record.type === 'mark') continue;
         if (record.header.firstLsn > appliedLsn) break;
-        for (const [index, operation] of decodeOperations(record.payload, record.header.operationCount).entries()) {
+        for (const [index, operation] of decodeOperations(
+          record.payload,
+          record.header.operationCount,
+        ).entries()) {
           const lsn = record.header.firstLsn + index;
           switch (operation.kind) {
             case 'put':
-              if (isInPass(operation.key)) lastWrites.set(operation.key, { lsn, expiresAtMs: operation.expiresAtMs ?? null, isDelete: false, valueHash: comparesValues ? hashOf(operation.value) : undefined });
+              if (isInPass(operation.key)) {
+                lastWrites.set(operation.key, {
+                  lsn,
+                  expiresAtMs: operation.expiresAtMs ?? null,
+                  isDelete: false,
+                  valueHash: comparesValues ? hashOf(operation.value) : undefined,
+                });
+              }
               break;
             case 'delete':
-              if (isInPass(operation.key)) lastWrites.set(operation.key, { lsn, expiresAtMs: null, isDelete: true, valueHash: undefined });
+              if (isInPass(operation.key)) {
+                lastWrites.set(operation.key, {
+                  lsn,
+                  expiresAtMs: null,
+                  isDelete: true,
+                  valueHash: undefined,
+                });
+              }
               break;
             case 'answer':
             case 'epoch-begin':
@@ -130,7 +153,9 @@ function compareRows(
   lastWrites: Map<string, LastWrite>,
   counts: { -readonly [Name in keyof TableVerification]: TableVerification[Name] },
 ): void {
-  const rows = database.prepare<[number], Row>('SELECT key, lsn, expires_at_ms AS expiresAtMs, CASE WHEN lsn > ? THEN value END AS value FROM kv');
+  const rows = database.prepare<[number], Row>(
+    'SELECT key, lsn, expires_at_ms AS expiresAtMs, CASE WHEN lsn > ? THEN value END AS value FROM kv',
+  );
   for (const row of rows.iterate(comparesValues ? startLsn : Number.MAX_SAFE_INTEGER)) {
     if (!isInPass(row.key)) continue;
     counts.rowCount += 1;
@@ -143,14 +168,23 @@ function compareRows(
   }
   // What is left are the keys without a row.
   for (const [key, { lsn, isDelete }] of lastWrites) {
-    if (isDelete) counts.deletedCount += 1;
-    else findings.add({ about: 'row', key, message: `the log wrote it at LSN ${lsn}, but there is no such row` });
+    if (isDelete) {
+      counts.deletedCount += 1;
+    } else {
+      findings.add({
+        about: 'row',
+        key,
+        message: `the log wrote it at LSN ${lsn}, but there is no such row`,
+      });
+    }
   }
 }
 
 /** What is wrong with a row whose key the log doesn't have. */
 function whyUnwritten(row: Row, startLsn: number, appliedLsn: number): string | undefined {
-  if (row.lsn > appliedLsn) return `its row claims LSN ${row.lsn}, but the table has applied only ${appliedLsn}`;
+  if (row.lsn > appliedLsn) {
+    return `its row claims LSN ${row.lsn}, but the table has applied only ${appliedLsn}`;
+  }
   if (row.lsn > startLsn) return `its row claims LSN ${row.lsn}, but the log has no write of this key`;
   if (row.lsn < 1) return `its row claims LSN ${row.lsn}, the first there is is 1`;
   return undefined;
@@ -158,9 +192,15 @@ function whyUnwritten(row: Row, startLsn: number, appliedLsn: number): string | 
 
 function whyNotLast(row: Row, last: LastWrite): string | undefined {
   if (last.isDelete) return `the log deleted it at LSN ${last.lsn}, but its row of LSN ${row.lsn} is there`;
-  if (row.lsn !== last.lsn) return `the log wrote it last at LSN ${last.lsn}, but its row claims LSN ${row.lsn}`;
-  if (row.expiresAtMs !== last.expiresAtMs) return `its row ${expiryOf(row)}, but the log wrote at LSN ${last.lsn} that it ${expiryOf(last)}`;
-  if (last.valueHash !== undefined && hashOf(row.value!) !== last.valueHash) return `its row has another value than the log wrote at LSN ${last.lsn}`;
+  if (row.lsn !== last.lsn) {
+    return `the log wrote it last at LSN ${last.lsn}, but its row claims LSN ${row.lsn}`;
+  }
+  if (row.expiresAtMs !== last.expiresAtMs) {
+    return `its row ${expiryOf(row)}, but the log wrote at LSN ${last.lsn} that it ${expiryOf(last)}`;
+  }
+  if (last.valueHash !== undefined && hashOf(row.value!) !== last.valueHash) {
+    return `its row has another value than the log wrote at LSN ${last.lsn}`;
+  }
   return undefined;
 }
 

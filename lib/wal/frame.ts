@@ -37,7 +37,10 @@ export interface FrameContent {
   readonly payloads: readonly Buffer[];
 }
 
-/** Writes a frame at `offset`. @returns the offset after it and the chain at its end. */
+/**
+ * Writes a frame at `offset`.
+ * @returns the offset after it and the chain at its end.
+ */
 export function encodeFrame(
   frame: FrameContent,
   target: Buffer,

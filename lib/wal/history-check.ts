@@ -18,18 +18,27 @@ export function historyAfter(
   const { firstLsn, chainBefore } = frame;
   if (control?.kind !== 'epoch-begin') {
     if (current?.number === frame.epochNumber) return history;
-    throw diverged(`LSN ${firstLsn} is of epoch ${frame.epochNumber}, expected ${current?.number ?? 'an epoch-begin record'}`);
+    throw diverged(
+      `LSN ${firstLsn} is of epoch ${frame.epochNumber}, ` +
+        `expected ${current?.number ?? 'an epoch-begin record'}`,
+    );
   }
   if (control.epoch.number !== frame.epochNumber) {
-    throw diverged(`the epoch-begin record at LSN ${firstLsn} opens epoch ${control.epoch.number} in a frame of epoch ${frame.epochNumber}`);
+    throw diverged(
+      `the epoch-begin record at LSN ${firstLsn} opens epoch ${control.epoch.number} in a frame of ` +
+        `epoch ${frame.epochNumber}`,
+    );
   }
   const { epoch, parent, parentEnd } = control;
   const continues =
     parent?.id === current?.id && parent?.number === current?.number && epoch.number > (current?.number ?? 0);
-  const isAtEnd = parentEnd.lsn === firstLsn - 1 && (chainBefore === undefined || parentEnd.chain === chainBefore);
+  const isAtEnd =
+    parentEnd.lsn === firstLsn - 1 && (chainBefore === undefined || parentEnd.chain === chainBefore);
   if (!continues || !isAtEnd) {
     const expected = { lsn: firstLsn - 1, chain: chainBefore ?? parentEnd.chain };
-    throw diverged(`epoch ${epoch.number} continues ${nameOf(parent, parentEnd)}, expected ${nameOf(current, expected)}`);
+    throw diverged(
+      `epoch ${epoch.number} continues ${nameOf(parent, parentEnd)}, expected ${nameOf(current, expected)}`,
+    );
   }
   return history.opened(epoch, parentEnd);
 }
@@ -40,12 +49,28 @@ export function historyAfter(
  * over can begin an epoch by switchover (which can't be said where what came before was not read).
  * @throws ShiplogError `history-diverged` where the frame does not fit.
  */
-export function endAfter(ended: EpochEndOperation | undefined, firstLsn: number, control: ControlOperation | undefined, isBeforeKnown = true): EpochEndOperation | undefined {
+export function endAfter(
+  ended: EpochEndOperation | undefined,
+  firstLsn: number,
+  control: ControlOperation | undefined,
+  isBeforeKnown = true,
+): EpochEndOperation | undefined {
   if (ended !== undefined && control?.kind !== 'epoch-begin') {
-    throw diverged(`LSN ${firstLsn} follows the end of its epoch, expected the epoch-begin record of epoch ${ended.nextEpoch.number}`);
+    throw diverged(
+      `LSN ${firstLsn} follows the end of its epoch, ` +
+        `expected the epoch-begin record of epoch ${ended.nextEpoch.number}`,
+    );
   }
-  if (isBeforeKnown && ended === undefined && control?.kind === 'epoch-begin' && control.begin === 'switchover') {
-    throw diverged(`epoch ${control.epoch.number} begins by switchover at LSN ${firstLsn}, but the epoch before it was not ended`);
+  if (
+    isBeforeKnown &&
+    ended === undefined &&
+    control?.kind === 'epoch-begin' &&
+    control.begin === 'switchover'
+  ) {
+    throw diverged(
+      `epoch ${control.epoch.number} begins by switchover at LSN ${firstLsn}, ` +
+        'but the epoch before it was not ended',
+    );
   }
   return control?.kind === 'epoch-end' ? control : undefined;
 }

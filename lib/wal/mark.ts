@@ -18,7 +18,13 @@ export interface Mark {
 }
 
 /** `position`: offset of the mark within its file, which can differ from its offset in the buffer. */
-export function encodeMark(mark: Mark, target: Buffer, offset: number, position: number, seed: number): number {
+export function encodeMark(
+  mark: Mark,
+  target: Buffer,
+  offset: number,
+  position: number,
+  seed: number,
+): number {
   target.fill(0, offset, offset + MARK_BYTES);
   target.writeUInt32LE(MARK_MAGIC, offset);
   target.writeUInt32LE(KINDS.indexOf(mark.kind), offset + 4);
@@ -36,12 +42,18 @@ export function decodeMark(source: Buffer, offset: number, position: number, see
   const kind = KINDS[source.readUInt32LE(offset + 4)];
   const lsn = readU64(source, offset + 8);
   if (kind === undefined || Number.isNaN(lsn) || readU64(source, offset + 24) !== position) return undefined;
-  if (!isZero(source, offset + 20, offset + 24) || !isZero(source, offset + 32, offset + 36)) return undefined;
+  if (!isZero(source, offset + 20, offset + 24) || !isZero(source, offset + 32, offset + 36)) {
+    return undefined;
+  }
   return { kind, durable: { lsn, chain: source.readUInt32LE(offset + 16) } };
 }
 
 /** All valid marks in `source`, at any offset; `start` is the position of `source` in its file. */
-export function* findMarks(source: Buffer, start: number, seed: number): Generator<{ position: number; mark: Mark }> {
+export function* findMarks(
+  source: Buffer,
+  start: number,
+  seed: number,
+): Generator<{ position: number; mark: Mark }> {
   let at = source.indexOf(MARK_MAGIC_BYTES);
   while (at !== -1 && at + MARK_BYTES <= source.length) {
     const mark = decodeMark(source, at, start + at, seed);

@@ -20,7 +20,9 @@ export interface RetentionRules {
 export interface LogNeeds {
   /** The lowest that a known follower has confirmed, or a reader is at; null = nobody needs anything. */
   readonly neededAfterLsn: number | null;
-  /** The lowest that somebody reads it from at the moment: who loses that has to begin again with a snapshot. */
+  /**
+   * The lowest that somebody reads it from at the moment: who loses that has to begin again with a snapshot.
+   */
   readonly readAfterLsn: number | null;
 }
 
@@ -41,7 +43,8 @@ export interface RetentionState extends LogNeeds {
  * caps and while the disk has room: a replica can't fill it.
  */
 export function planRetention(state: RetentionState, rules: RetentionRules): number {
-  let newerBytes = state.activeBytes + state.closedSegments.reduce((sum, segment) => sum + segment.sizeBytes, 0);
+  let newerBytes =
+    state.activeBytes + state.closedSegments.reduce((sum, segment) => sum + segment.sizeBytes, 0);
   let freeBytes = state.freeBytes;
   let removable = 0;
   for (const segment of state.closedSegments) {
@@ -52,7 +55,9 @@ export function planRetention(state: RetentionState, rules: RetentionRules): num
     const isNeeded = state.neededAfterLsn !== null && segment.lastLsn > state.neededAfterLsn;
     const isRead = state.readAfterLsn !== null && segment.lastLsn > state.readAfterLsn;
     const isWithoutRoom = freeBytes < (isRead ? LIMITS.diskFreeBytesForReaders : LIMITS.diskFreeBytesMin);
-    const isBeyondCaps = newerBytes >= rules.bytesMax || (newerBytes >= rules.bytesMin && (ageMs > rules.msMax || isWithoutRoom));
+    const isBeyondCaps =
+      newerBytes >= rules.bytesMax ||
+      (newerBytes >= rules.bytesMin && (ageMs > rules.msMax || isWithoutRoom));
     if ((isInWindow || isNeeded) && !isBeyondCaps) break;
     removable += 1;
     freeBytes += segment.sizeBytes;

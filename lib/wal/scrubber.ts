@@ -33,9 +33,12 @@ export class Scrubber {
 
   constructor(options: ScrubberOptions) {
     this.#options = options;
-    this.#running = options.intervalMs === 0 ? Promise.resolve() : this.#run().catch((error: unknown) => {
-      if (!this.#stopping.signal.aborted) options.onFailed(error);
-    });
+    this.#running =
+      options.intervalMs === 0
+        ? Promise.resolve()
+        : this.#run().catch((error: unknown) => {
+            if (!this.#stopping.signal.aborted) options.onFailed(error);
+          });
   }
 
   async #run(): Promise<void> {
@@ -58,14 +61,22 @@ export class Scrubber {
       file = await disk.open(segment.path, { mode: 'read' });
       reader = new SegmentReader(file, segment, segment.boundaryBefore(0), segment.sizeBytes);
       await this.#readThrough(reader);
-      if (reader.badReason !== undefined) wal.noteDamage(segment, damaged(segment.path, reader.offset, reader.badReason));
+      if (reader.badReason !== undefined) {
+        wal.noteDamage(segment, damaged(segment.path, reader.offset, reader.badReason));
+      }
       return reader.badReason === undefined;
     } catch (error) {
       if (this.#stopping.signal.aborted) throw error;
       // Retention was faster.
       if (!wal.segments.includes(segment)) return true;
-      if (isUnreadable(error)) wal.noteDamage(segment, damaged(segment.path, reader?.offset ?? 0, messageOf(error)));
-      else this.#options.logger.warn('a segment of the log could not be verified; the next pass tries again', { path: segment.path, reason: messageOf(error) });
+      if (isUnreadable(error)) {
+        wal.noteDamage(segment, damaged(segment.path, reader?.offset ?? 0, messageOf(error)));
+      } else {
+        this.#options.logger.warn('a segment of the log could not be verified; the next pass tries again', {
+          path: segment.path,
+          reason: messageOf(error),
+        });
+      }
       return false;
     } finally {
       await file?.close();

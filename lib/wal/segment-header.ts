@@ -55,11 +55,19 @@ export function encodeSegmentHeader(header: SegmentHeader): Buffer {
 export function decodeSegmentHeader(bytes: Buffer, path: string): SegmentHeader {
   const damaged = (what: string): ShiplogError =>
     new ShiplogError('log-damaged', `${path}: ${what} in the segment header at offset 0; ${DAMAGE_REMEDY}`);
-  if (bytes.length < SEGMENT_HEADER_BYTES) throw damaged(`got ${bytes.length} bytes, expected ${SEGMENT_HEADER_BYTES}`);
+  if (bytes.length < SEGMENT_HEADER_BYTES) {
+    throw damaged(`got ${bytes.length} bytes, expected ${SEGMENT_HEADER_BYTES}`);
+  }
   if (bytes.toString('latin1', 0, 8) !== MAGIC) throw damaged('wrong magic');
-  if (bytes.readUInt32LE(CHECKED_BYTES) !== crc32(bytes.subarray(0, CHECKED_BYTES))) throw damaged('wrong checksum');
+  if (bytes.readUInt32LE(CHECKED_BYTES) !== crc32(bytes.subarray(0, CHECKED_BYTES))) {
+    throw damaged('wrong checksum');
+  }
   const version = bytes.readUInt32LE(8);
-  if (version !== FORMAT_VERSION) throw damaged(`got format version ${version}, this program reads ${FORMAT_VERSION}: it needs a newer Shiplog`);
+  if (version !== FORMAT_VERSION) {
+    throw damaged(
+      `got format version ${version}, this program reads ${FORMAT_VERSION}: it needs a newer Shiplog`,
+    );
+  }
   const epochNumber = readU64(bytes, 32);
   const firstLsn = readU64(bytes, 56);
   const createdMs = readU64(bytes, 72);

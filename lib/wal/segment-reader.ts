@@ -7,7 +7,14 @@ import { crc32 } from 'node:zlib';
 import type { LogPoint } from '../base/epoch-history.ts';
 import { MIB } from '../base/limits.ts';
 import type { DiskFile } from '../env/disk.ts';
-import { FRAME_HEADER_BYTES, FRAME_MAGIC, type FrameHeader, chainOverHeader, decodeFrameHeader, lastLsnOf } from './frame.ts';
+import {
+  FRAME_HEADER_BYTES,
+  FRAME_MAGIC,
+  type FrameHeader,
+  chainOverHeader,
+  decodeFrameHeader,
+  lastLsnOf,
+} from './frame.ts';
 import { isZero } from '../base/integers.ts';
 import { MARK_BYTES, MARK_MAGIC, type Mark, decodeMark } from './mark.ts';
 import type { Segment } from './segment.ts';
@@ -44,7 +51,12 @@ export class SegmentReader {
   #badReason: string | undefined;
 
   /** Reads from a frame boundary up to `endOffset` (exclusive). */
-  constructor(file: DiskFile, segment: Segment, from: { readonly point: LogPoint; readonly offset: number }, endOffset: number) {
+  constructor(
+    file: DiskFile,
+    segment: Segment,
+    from: { readonly point: LogPoint; readonly offset: number },
+    endOffset: number,
+  ) {
     this.#file = file;
     this.#segment = segment;
     this.#offset = from.offset;
@@ -74,8 +86,11 @@ export class SegmentReader {
    */
   async hasOnlyZerosLeft(): Promise<boolean> {
     const window = Buffer.allocUnsafe(Math.min(READ_BYTES, this.#endOffset - this.#offset));
-    for (let offset = this.#offset; offset < this.#endOffset; ) {
-      const count = await this.#file.readAt(offset, window.subarray(0, Math.min(window.length, this.#endOffset - offset)));
+    for (let offset = this.#offset; offset < this.#endOffset;) {
+      const count = await this.#file.readAt(
+        offset,
+        window.subarray(0, Math.min(window.length, this.#endOffset - offset)),
+      );
       if (count === 0) break;
       if (!isZero(window, 0, count)) return false;
       offset += count;
@@ -107,7 +122,11 @@ export class SegmentReader {
   }
 
   async #readFrame(): Promise<FrameRecord | undefined> {
-    const header = decodeFrameHeader(this.#window, this.#offset - this.#windowOffset, this.#segment.frameSeed);
+    const header = decodeFrameHeader(
+      this.#window,
+      this.#offset - this.#windowOffset,
+      this.#segment.frameSeed,
+    );
     if (header === undefined) return this.#bad('a frame header has a wrong checksum');
     if (header.firstLsn !== this.#before.lsn + 1) {
       return this.#bad(`a frame begins with LSN ${header.firstLsn}, expected ${this.#before.lsn + 1}`);
@@ -115,7 +134,9 @@ export class SegmentReader {
     const frameBytes = FRAME_HEADER_BYTES + header.payloadBytes;
     await this.#fill(frameBytes);
     const start = this.#offset - this.#windowOffset;
-    if (this.#window.length - start < frameBytes) return this.#bad(`a frame of ${frameBytes} bytes is cut off`);
+    if (this.#window.length - start < frameBytes) {
+      return this.#bad(`a frame of ${frameBytes} bytes is cut off`);
+    }
     const payload = this.#window.subarray(start + FRAME_HEADER_BYTES, start + frameBytes);
     const chain = crc32(payload, chainOverHeader(this.#window, start, this.#before.chain));
     if (chain !== header.chain) return this.#bad('a frame does not match its chain');

@@ -40,7 +40,9 @@ export class Segment {
 
   /** Remembers a boundary if the last one is far enough away: the index stays sparse. */
   noteBoundary(point: LogPoint, offset: number): void {
-    if (offset - this.#boundaries.at(-1)!.offset >= BOUNDARY_DISTANCE_BYTES) this.#boundaries.push({ point, offset });
+    if (offset - this.#boundaries.at(-1)!.offset >= BOUNDARY_DISTANCE_BYTES) {
+      this.#boundaries.push({ point, offset });
+    }
   }
 
   /** The last remembered boundary at or before `lsn`. */

@@ -41,7 +41,12 @@ export class WalCursor {
   #frame: { remainingBytes: number; chain: number; readonly expected: LogPoint } | undefined;
   #file: DiskFile | undefined;
 
-  private constructor(wal: Wal, disk: Disk, place: { segment: Segment | undefined; offset: number; point: LogPoint }, chunkBytes: number) {
+  private constructor(
+    wal: Wal,
+    disk: Disk,
+    place: { segment: Segment | undefined; offset: number; point: LogPoint },
+    chunkBytes: number,
+  ) {
     assert(chunkBytes >= 2 * FRAME_HEADER_BYTES, `chunks of ${chunkBytes} bytes are too small`);
     this.#wal = wal;
     this.#disk = disk;
@@ -56,16 +61,31 @@ export class WalCursor {
    * @throws ShiplogError `position-gone` where the log begins later.
    * @throws ShiplogError `chain-mismatch` where `lsn` is above the durable end or inside a frame.
    */
-  static async open(wal: Wal, disk: Disk, afterLsn: number, chunkBytes: number = LIMITS.streamChunkBytes): Promise<WalCursor> {
+  static async open(
+    wal: Wal,
+    disk: Disk,
+    afterLsn: number,
+    chunkBytes: number = LIMITS.streamChunkBytes,
+  ): Promise<WalCursor> {
     const { end, segments } = wal;
     if (afterLsn === end.lsn) {
       const last = segments.at(-1);
-      return new WalCursor(wal, disk, { segment: last, offset: last?.sizeBytes ?? SEGMENT_HEADER_BYTES, point: end }, chunkBytes);
+      return new WalCursor(
+        wal,
+        disk,
+        { segment: last, offset: last?.sizeBytes ?? SEGMENT_HEADER_BYTES, point: end },
+        chunkBytes,
+      );
     }
-    if (afterLsn > end.lsn) throw new ShiplogError('chain-mismatch', `LSN ${afterLsn} is above the durable end ${end.lsn}`);
+    if (afterLsn > end.lsn) {
+      throw new ShiplogError('chain-mismatch', `LSN ${afterLsn} is above the durable end ${end.lsn}`);
+    }
     const segment = segments.findLast((each) => each.header.before.lsn <= afterLsn);
     if (segment === undefined) {
-      throw new ShiplogError('position-gone', `the log begins at LSN ${wal.start.lsn + 1}, asked for ${afterLsn + 1}; take a snapshot`);
+      throw new ShiplogError(
+        'position-gone',
+        `the log begins at LSN ${wal.start.lsn + 1}, asked for ${afterLsn + 1}; take a snapshot`,
+      );
     }
     const cursor = new WalCursor(wal, disk, { segment, offset: 0, point: segment.header.before }, chunkBytes);
     try {
@@ -89,17 +109,25 @@ export class WalCursor {
     if (boundary.point.lsn === afterLsn) return;
     this.#file = await this.#openFile(segment);
     const reader = new SegmentReader(this.#file, segment, boundary, segment.sizeBytes);
-    const next = (): Promise<unknown> => reader.next().catch((error: unknown) => this.#unread(segment, reader.offset, error));
+    const next = (): Promise<unknown> =>
+      reader.next().catch((error: unknown) => this.#unread(segment, reader.offset, error));
     while (reader.point.lsn < afterLsn && (await next()) !== undefined);
     if (reader.badReason !== undefined) throw this.#damage(segment, reader.offset, reader.badReason);
-    if (reader.point.lsn !== afterLsn) throw new ShiplogError('chain-mismatch', `LSN ${afterLsn} is within a batch, which ends with LSN ${reader.point.lsn}: ask for what comes after that`);
+    if (reader.point.lsn !== afterLsn) {
+      throw new ShiplogError(
+        'chain-mismatch',
+        `LSN ${afterLsn} is within a batch, which ends with LSN ${reader.point.lsn}: ` +
+          'ask for what comes after that',
+      );
+    }
     this.#offset = reader.offset;
     this.#point = reader.point;
   }
 
   /**
    * The next bytes, or undefined at the durable end: wait for `wal.durable` to pass `point.lsn`.
-   * @throws ShiplogError `position-gone` where retention was faster, `log-damaged` where a frame does not verify.
+   * @throws ShiplogError `position-gone` where retention was faster, `log-damaged` where a frame does not
+   * verify.
    */
   async next(): Promise<WalChunk | undefined> {
     const parts: Buffer[] = [];
@@ -132,10 +160,15 @@ export class WalCursor {
 
   async #enterNextSegment(): Promise<boolean> {
     const { segments } = this.#wal;
-    const next = segments.find((segment) => segment.header.before.lsn >= this.#point.lsn && segment !== this.#segment);
+    const next = segments.find(
+      (segment) => segment.header.before.lsn >= this.#point.lsn && segment !== this.#segment,
+    );
     if (next === undefined) return false;
     if (next.header.before.lsn !== this.#point.lsn) {
-      throw new ShiplogError('position-gone', `the log now begins at LSN ${next.firstLsn}, asked for ${this.#point.lsn + 1}; take a snapshot`);
+      throw new ShiplogError(
+        'position-gone',
+        `the log now begins at LSN ${next.firstLsn}, asked for ${this.#point.lsn + 1}; take a snapshot`,
+      );
     }
     await this.#file?.close();
     this.#file = undefined;
@@ -148,8 +181,12 @@ export class WalCursor {
     this.#file ??= await this.#openFile(segment);
     // Fresh for every read: whoever sends it may hold it until the socket has taken it.
     const bytes = Buffer.allocUnsafeSlow(Math.min(this.#chunkBytes, segment.sizeBytes - this.#offset));
-    const count = await this.#file.readAt(this.#offset, bytes).catch((error: unknown) => this.#unread(segment, this.#offset, error));
-    if (count < bytes.length) throw this.#damage(segment, this.#offset + count, 'the file is shorter than what was synced');
+    const count = await this.#file
+      .readAt(this.#offset, bytes)
+      .catch((error: unknown) => this.#unread(segment, this.#offset, error));
+    if (count < bytes.length) {
+      throw this.#damage(segment, this.#offset + count, 'the file is shorter than what was synced');
+    }
     return bytes;
   }
 
@@ -158,11 +195,18 @@ export class WalCursor {
       return await this.#disk.open(segment.path, { mode: 'read' });
     } catch (error) {
       if (this.#wal.segments.includes(segment)) return this.#unread(segment, 0, error);
-      throw new ShiplogError('position-gone', `the segment that holds LSN ${this.#point.lsn + 1} was removed; take a snapshot`, { cause: error });
+      throw new ShiplogError(
+        'position-gone',
+        `the segment that holds LSN ${this.#point.lsn + 1} was removed; take a snapshot`,
+        { cause: error },
+      );
     }
   }
 
-  /** Moves over `available`, adding frames' bytes to `parts` and passing over marks. @returns bytes added. */
+  /**
+   * Moves over `available`, adding frames' bytes to `parts` and passing over marks.
+   * @returns bytes added.
+   */
   #take(available: Buffer, bytesMax: number, segment: Segment, parts: Buffer[]): number {
     let at = 0;
     let added = 0;
@@ -189,7 +233,12 @@ export class WalCursor {
         continue;
       }
       // A header that is cut by the window or by what is left of the chunk waits for the next one.
-      if ((left < FRAME_HEADER_BYTES && this.#offset + available.length < segment.sizeBytes) || bytesMax - added < FRAME_HEADER_BYTES) break;
+      if (
+        (left < FRAME_HEADER_BYTES && this.#offset + available.length < segment.sizeBytes) ||
+        bytesMax - added < FRAME_HEADER_BYTES
+      ) {
+        break;
+      }
       this.#beginFrame(available, at, magic, segment);
       at += FRAME_HEADER_BYTES;
       added += FRAME_HEADER_BYTES;
@@ -214,7 +263,13 @@ export class WalCursor {
 
   #finishFrame(segment: Segment, endOffset: number): void {
     const { chain, expected } = this.#frame!;
-    if (chain !== expected.chain) throw this.#damage(segment, endOffset, `the frame that ends here at LSN ${expected.lsn} does not match its chain`);
+    if (chain !== expected.chain) {
+      throw this.#damage(
+        segment,
+        endOffset,
+        `the frame that ends here at LSN ${expected.lsn} does not match its chain`,
+      );
+    }
     this.#point = expected;
     this.#frame = undefined;
   }

@@ -7,7 +7,8 @@
  * 4. At the first bytes that are no record: zeros that were written ahead and a torn tail are cut off,
  *    damage is refused (FORMAT.md draws the line).
  * 5. Cut the file there in any case, write the last group again, same bytes, same place, and sync: if its
- *    sync failed just before the crash, Linux has marked the pages clean and would call a second sync a success.
+ *   sync failed just before the crash, Linux has marked the pages clean and would call a second sync a
+ *   success.
  */
 import type { EpochHistory, LogPoint } from '../base/epoch-history.ts';
 import { ShiplogError, assert } from '../base/errors.ts';
@@ -59,10 +60,20 @@ export async function recoverLog(options: RecoveryOptions): Promise<RecoveredLog
       throw damaged(directory, 0, `there is no segment, but the store has applied LSN ${applied.lsn}`);
     }
     await disk.syncDirectory(directory);
-    return { segments, end: { lsn: applied.lsn, chain: applied.chain }, history: options.history, isSealed: false, ended: undefined };
+    return {
+      segments,
+      end: { lsn: applied.lsn, chain: applied.chain },
+      history: options.history,
+      isSealed: false,
+      ended: undefined,
+    };
   }
   if (first.header.before.lsn > applied.lsn) {
-    throw damaged(first.path, 0, `the log begins at LSN ${first.firstLsn}, the store needs it from ${applied.lsn + 1} on`);
+    throw damaged(
+      first.path,
+      0,
+      `the log begins at LSN ${first.firstLsn}, the store needs it from ${applied.lsn + 1} on`,
+    );
   }
   return readToEnd(options, segments);
 }
@@ -80,10 +91,18 @@ async function openSegments(options: RecoveryOptions): Promise<Segment[]> {
       const count = await file.readAt(0, bytes);
       const header = decodeSegmentHeader(bytes.subarray(0, count), path);
       if (header.before.lsn + 1 !== firstLsn) {
-        throw damaged(path, 56, `the header names first LSN ${header.before.lsn + 1}, the file's name says ${firstLsn}`);
+        throw damaged(
+          path,
+          56,
+          `the header names first LSN ${header.before.lsn + 1}, the file's name says ${firstLsn}`,
+        );
       }
       if (header.clusterId !== clusterId) {
-        throw damaged(path, 16, `the segment belongs to cluster ${header.clusterId}, this node to ${clusterId}`);
+        throw damaged(
+          path,
+          16,
+          `the segment belongs to cluster ${header.clusterId}, this node to ${clusterId}`,
+        );
       }
       segments.push(new Segment(path, header, await file.size()));
     } finally {
@@ -100,13 +119,25 @@ async function joinedSegments(options: RecoveryOptions, segments: readonly Segme
     const segment = segments[index]!;
     const next = segments[index + 1]!;
     const sealed = await readSeal(disk, segment);
-    if (sealed === undefined) throw damaged(segment.path, segment.sizeBytes - MARK_BYTES, 'another segment follows, but this one has no valid seal');
+    if (sealed === undefined) {
+      throw damaged(
+        segment.path,
+        segment.sizeBytes - MARK_BYTES,
+        'another segment follows, but this one has no valid seal',
+      );
+    }
     if (sealed.lsn === next.header.before.lsn && sealed.chain === next.header.before.chain) continue;
     if (sealed.lsn >= next.header.before.lsn || next.header.before.lsn > applied.lsn) {
-      throw damaged(segment.path, segment.sizeBytes - MARK_BYTES, `it ends with LSN ${sealed.lsn}, but the next segment begins at LSN ${next.firstLsn}`);
+      throw damaged(
+        segment.path,
+        segment.sizeBytes - MARK_BYTES,
+        `it ends with LSN ${sealed.lsn}, but the next segment begins at LSN ${next.firstLsn}`,
+      );
     }
     for (const leftOver of segments.slice(0, index + 1)) {
-      logger.warn('removing a left-over segment that is not joined to the rest of the log', { path: leftOver.path });
+      logger.warn('removing a left-over segment that is not joined to the rest of the log', {
+        path: leftOver.path,
+      });
       await disk.remove(leftOver.path);
       await disk.syncDirectory(directory);
     }
@@ -146,7 +177,11 @@ async function readToEnd(options: RecoveryOptions, segments: Segment[]): Promise
           const control = controlOf(segment, record);
           const endedBefore = ended;
           ended = inThisLog(segment, record, () => endAfter(endedBefore, firstLsn, control, hasFrames));
-          if (firstLsn > applied.lsn) history = inThisLog(segment, record, () => historyAfter(history, { ...record.header, chainBefore }, control));
+          if (firstLsn > applied.lsn) {
+            history = inThisLog(segment, record, () =>
+              historyAfter(history, { ...record.header, chainBefore }, control),
+            );
+          }
         } else {
           ended = undefined;
         }
@@ -164,7 +199,11 @@ async function readToEnd(options: RecoveryOptions, segments: Segment[]): Promise
     }
   }
   if (end.lsn < applied.lsn) {
-    throw damaged(segments.at(-1)!.path, segments.at(-1)!.sizeBytes, `the log ends with LSN ${end.lsn}, but the store has applied ${applied.lsn}`);
+    throw damaged(
+      segments.at(-1)!.path,
+      segments.at(-1)!.sizeBytes,
+      `the log ends with LSN ${end.lsn}, but the store has applied ${applied.lsn}`,
+    );
   }
   await disk.syncDirectory(options.directory);
   // A crash between the last two steps of a rotation: what the log ends with is in the segment before.
@@ -175,7 +214,12 @@ async function readToEnd(options: RecoveryOptions, segments: Segment[]): Promise
 async function endOfSegment(disk: Disk, segment: Segment): Promise<EpochEndOperation | undefined> {
   const file = await disk.open(segment.path, { mode: 'read' });
   try {
-    const reader = new SegmentReader(file, segment, segment.boundaryBefore(segment.sizeBytes), segment.sizeBytes);
+    const reader = new SegmentReader(
+      file,
+      segment,
+      segment.boundaryBefore(segment.sizeBytes),
+      segment.sizeBytes,
+    );
     let ended: EpochEndOperation | undefined;
     for (let record = await reader.next(); record !== undefined; record = await reader.next()) {
       if (record.type === 'frame') {
@@ -190,10 +234,27 @@ async function endOfSegment(disk: Disk, segment: Segment): Promise<EpochEndOpera
   }
 }
 
-/** The store's position must be the end of a frame with the same chain; else log and store don't belong together. */
-function checkApplied(path: string, offset: number, end: LogPoint, applied: LogPoint, firstLsn = end.lsn): void {
-  if (end.lsn === applied.lsn ? end.chain === applied.chain : applied.lsn < firstLsn || applied.lsn > end.lsn) return;
-  throw damaged(path, offset, `the store has applied LSN ${applied.lsn} with chain ${applied.chain}, which is not in this log`);
+/**
+ * The store's position must be the end of a frame with the same chain; else log and store don't belong
+ * together.
+ */
+function checkApplied(
+  path: string,
+  offset: number,
+  end: LogPoint,
+  applied: LogPoint,
+  firstLsn = end.lsn,
+): void {
+  if (
+    end.lsn === applied.lsn ? end.chain === applied.chain : applied.lsn < firstLsn || applied.lsn > end.lsn
+  ) {
+    return;
+  }
+  throw damaged(
+    path,
+    offset,
+    `the store has applied LSN ${applied.lsn} with chain ${applied.chain}, which is not in this log`,
+  );
 }
 
 /** The record that a frame is, if it is one. */
@@ -232,7 +293,9 @@ async function refuseUnlessTorn(options: RecoveryOptions, bad: BadBytes): Promis
   if (!bad.isLast) refuse('another segment follows');
   if (options.applied.lsn > lsn) refuse(`the store has applied LSN ${options.applied.lsn}`);
   for await (const { position, mark } of marksFrom(bad.file, segment, reader.offset)) {
-    if (mark.durable.lsn > lsn) refuse(`the mark at offset ${position} says that LSN ${mark.durable.lsn} was durable`);
+    if (mark.durable.lsn > lsn) {
+      refuse(`the mark at offset ${position} says that LSN ${mark.durable.lsn} was durable`);
+    }
   }
   options.logger.warn('dropping a torn tail: a write group that was never acknowledged', {
     path: segment.path,
@@ -243,7 +306,11 @@ async function refuseUnlessTorn(options: RecoveryOptions, bad: BadBytes): Promis
   });
 }
 
-async function* marksFrom(file: DiskFile, segment: Segment, offset: number): AsyncGenerator<{ position: number; mark: { durable: LogPoint } }> {
+async function* marksFrom(
+  file: DiskFile,
+  segment: Segment,
+  offset: number,
+): AsyncGenerator<{ position: number; mark: { durable: LogPoint } }> {
   const window = Buffer.allocUnsafe(Math.min(1 * MIB, segment.sizeBytes - offset));
   let position = offset;
   while (position < segment.sizeBytes) {

@@ -59,8 +59,8 @@ export class WalTail {
   }
 
   /**
-   * The group's bytes from `offset` of `segment` on, or undefined where memory doesn't reach back.
-   * They may be overwritten at the next `roomFor`: whoever keeps them copies them before it waits for anything.
+   * The group's bytes from `offset` of `segment` on, or undefined where memory doesn't reach back. They may
+   * be overwritten at the next `roomFor`: whoever keeps them copies them before it waits for anything.
    */
   at(segment: Segment, offset: number): Buffer | undefined {
     let low = this.#first;
@@ -86,7 +86,9 @@ export class WalTail {
   /** A node that writes little needs little. */
   #grow(sizeBytes: number): void {
     if (sizeBytes <= this.#ring.length) return;
-    const larger = Buffer.allocUnsafeSlow(Math.min(this.#bytesMax, Math.max(sizeBytes, 2 * this.#ring.length, RING_BYTES_MIN)));
+    const larger = Buffer.allocUnsafeSlow(
+      Math.min(this.#bytesMax, Math.max(sizeBytes, 2 * this.#ring.length, RING_BYTES_MIN)),
+    );
     this.#ring.copy(larger);
     this.#ring = larger;
   }

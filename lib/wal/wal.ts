@@ -18,7 +18,14 @@ import { type Disk, type DiskFile, DiskFullError, writeFully } from '../env/disk
 import type { Random } from '../env/random.ts';
 import type { Logger } from '../observe/logger.ts';
 import type { Metrics } from '../observe/metrics.ts';
-import { FRAME_HEADER_BYTES, type FrameHeader, chainOfFrame, encodeFrame, lastLsnOf, sealFrameHeader } from './frame.ts';
+import {
+  FRAME_HEADER_BYTES,
+  type FrameHeader,
+  chainOfFrame,
+  encodeFrame,
+  lastLsnOf,
+  sealFrameHeader,
+} from './frame.ts';
 import { endAfter, historyAfter } from './history-check.ts';
 import { damaged } from './log-damage.ts';
 import { MARK_BYTES, type MarkKind, encodeMark } from './mark.ts';
@@ -57,11 +64,20 @@ export type FrameSource =
       readonly control: ControlOperation | undefined;
     };
 
-export function frameOf(operations: readonly Operation[], terms: { readonly epoch: EpochRef; readonly wallMs: number }): FrameSource {
+export function frameOf(
+  operations: readonly Operation[],
+  terms: { readonly epoch: EpochRef; readonly wallMs: number },
+): FrameSource {
   const [first] = operations;
   assert(first !== undefined, 'a frame has operations');
   const control = first.kind === 'epoch-begin' || first.kind === 'epoch-end' ? first : undefined;
-  return { type: 'operations', operationCount: operations.length, payloads: [encodeOperations(operations)], control, ...terms };
+  return {
+    type: 'operations',
+    operationCount: operations.length,
+    payloads: [encodeOperations(operations)],
+    control,
+    ...terms,
+  };
 }
 
 export interface WalOptions {
@@ -89,8 +105,8 @@ export class Wal {
   readonly #options: WalOptions;
   readonly #tail: WalTail;
   /**
-   * Of the wall clock before the monotonic one when the log was opened: how old a segment is must not change when somebody sets the
-   * clock. The next start has to believe the wall clock again.
+   * Of the wall clock before the monotonic one when the log was opened: how old a segment is must not change
+   * when somebody sets the clock. The next start has to believe the wall clock again.
    */
   readonly #wallOffsetMs: number;
   #segments: Segment[];
@@ -133,7 +149,13 @@ export class Wal {
     const recovered = await recoverLog({ ...options, history: options.applied.history });
     const wal = new Wal(options, recovered);
     const last = recovered.segments.at(-1);
-    if (last !== undefined) wal.#activeFile = new SegmentFile(await options.disk.open(last.path, { mode: 'write', dataSync: true }), last.sizeBytes, options.segmentBytes);
+    if (last !== undefined) {
+      wal.#activeFile = new SegmentFile(
+        await options.disk.open(last.path, { mode: 'write', dataSync: true }),
+        last.sizeBytes,
+        options.segmentBytes,
+      );
+    }
     await wal.#keepReserve();
     return wal;
   }
@@ -188,7 +210,9 @@ export class Wal {
     let bytes = 0;
     for (let index = this.#segments.length - 1; index >= 0; index -= 1) {
       const segment = this.#segments[index]!;
-      if (segment.header.before.lsn <= lsn) return bytes + segment.sizeBytes - segment.boundaryBefore(lsn).offset;
+      if (segment.header.before.lsn <= lsn) {
+        return bytes + segment.sizeBytes - segment.boundaryBefore(lsn).offset;
+      }
       bytes += segment.sizeBytes;
     }
     return bytes;
@@ -198,8 +222,10 @@ export class Wal {
    * Appends one group of frames and syncs it; calls don't overlap. Resolves, with the batches as
    * they stand in the log, once they would survive a power cut. Their payloads are valid until the next call.
    * @throws ShiplogError `disk-full`: nothing was written, a later call may succeed.
-   * @throws ShiplogError `log-poisoned`: whether the group survives is not known, and nothing may be appended any more.
-   * @throws ShiplogError `peer-protocol`, `history-diverged`: a received frame does not follow; nothing was written.
+   * @throws ShiplogError `log-poisoned`: whether the group survives is not known, and nothing may be appended
+   * any more.
+   * @throws ShiplogError `peer-protocol`, `history-diverged`: a received frame does not follow; nothing was
+   * written.
    */
   append(sources: readonly FrameSource[]): Promise<readonly Batch[]> {
     const appending = this.#append(sources);
@@ -216,7 +242,13 @@ export class Wal {
       return await this.#appendWithinSpace(sources);
     } catch (error) {
       // Once more, in the space that was held back for this.
-      if (!isShiplogError(error, 'disk-full') || !sources.some(({ control }) => control !== undefined) || !(await this.#releaseReserve())) throw error;
+      if (
+        !isShiplogError(error, 'disk-full') ||
+        !sources.some(({ control }) => control !== undefined) ||
+        !(await this.#releaseReserve())
+      ) {
+        throw error;
+      }
       return await this.#appendWithinSpace(sources);
     } finally {
       this.#isAppending = false;
@@ -267,7 +299,12 @@ export class Wal {
       if (source.type === 'operations') {
         ({ wallMs, operationCount } = source);
         epochNumber = source.epoch.number;
-        frame = encodeFrame({ firstLsn, epochNumber, wallMs, operationCount, payloads: source.payloads }, bytes, offset, { chain: end.chain, seed: segment.frameSeed });
+        frame = encodeFrame(
+          { firstLsn, epochNumber, wallMs, operationCount, payloads: source.payloads },
+          bytes,
+          offset,
+          { chain: end.chain, seed: segment.frameSeed },
+        );
       } else {
         ({ epochNumber, wallMs, operationCount } = source.header);
         frame = { end: offset + source.bytes.length, chain: checkedChain(source.header, source.bytes, end) };
@@ -278,7 +315,14 @@ export class Wal {
       ended = endAfter(ended, firstLsn, source.control, end.lsn > this.start.lsn);
       history = historyAfter(history, { firstLsn, epochNumber, chainBefore: end.chain }, source.control);
       end = { lsn: firstLsn + operationCount - 1, chain: frame.chain };
-      batches.push({ firstLsn, lastLsn: end.lsn, epochNumber, wallMs, chain: end.chain, payload: bytes.subarray(offset + FRAME_HEADER_BYTES, frame.end) });
+      batches.push({
+        firstLsn,
+        lastLsn: end.lsn,
+        epochNumber,
+        wallMs,
+        chain: end.chain,
+        payload: bytes.subarray(offset + FRAME_HEADER_BYTES, frame.end),
+      });
       offset = frame.end;
     }
     assert(offset === size, `group of ${offset} bytes, announced ${size}`);
@@ -296,11 +340,15 @@ export class Wal {
       await file.cut(offset).catch((cause: unknown) => {
         throw this.#poisoned('cutting back after a full disk', cause);
       });
-      // What is refused must not come back: some of it may have got to the disk, and a power cut could undo the cut.
-      // If it was the write's own sync that found no room, the kernel has dropped nothing but this group: the cut writes the
-      // block that it shared with the group before once more, and this sync brings it to the disk, or poisons the log.
+      // What is refused must not come back: some of it may have got to the disk, and a power cut could undo
+      // the cut. If it was the write's own sync that found no room, the kernel has dropped nothing but this
+      // group: the cut writes the block that it shared with the group before once more, and this sync brings
+      // it to the disk, or poisons the log.
       await this.#sync(file);
-      throw new ShiplogError('disk-full', `the log can not grow: ${messageOf(error)}`, { cause: error, retryAfterS: 5 });
+      throw new ShiplogError('disk-full', `the log can not grow: ${messageOf(error)}`, {
+        cause: error,
+        retryAfterS: 5,
+      });
     }
   }
 
@@ -314,17 +362,32 @@ export class Wal {
 
   #poisoned(what: string, cause: unknown): ShiplogError {
     const path = this.#segments.at(-1)?.path ?? this.directory;
-    this.#poison ??= new ShiplogError('log-poisoned', `${what} of ${path} failed: ${messageOf(cause)}; the node has to be restarted`, { cause });
-    this.#options.logger.error('the log is poisoned: no write is taken any more', { path, reason: messageOf(cause) });
+    this.#poison ??= new ShiplogError(
+      'log-poisoned',
+      `${what} of ${path} failed: ${messageOf(cause)}; the node has to be restarted`,
+      { cause },
+    );
+    this.#options.logger.error('the log is poisoned: no write is taken any more', {
+      path,
+      reason: messageOf(cause),
+    });
     return this.#poison;
   }
 
   #needsRotation(): boolean {
     const active = this.#segments.at(-1);
-    return active === undefined || this.#isActiveSealed || this.#isActiveDamaged || active.sizeBytes >= this.#options.segmentBytes;
+    return (
+      active === undefined ||
+      this.#isActiveSealed ||
+      this.#isActiveDamaged ||
+      active.sizeBytes >= this.#options.segmentBytes
+    );
   }
 
-  /** Seals the active segment and begins the next: header synced before the name exists, directory synced before any frame. */
+  /**
+   * Seals the active segment and begins the next: header synced before the name exists, directory synced
+   * before any frame.
+   */
   async #rotate(next: FrameSource): Promise<void> {
     const { disk, random, clock } = this.#options;
     if (this.#activeFile !== undefined && !this.#isActiveSealed) await this.#writeLastMark('seal');
@@ -348,7 +411,10 @@ export class Wal {
     } catch (error) {
       await file?.close();
       if (!(error instanceof DiskFullError)) throw this.#poisoned('making a segment', error);
-      throw new ShiplogError('disk-full', `no room for another segment: ${messageOf(error)}`, { cause: error, retryAfterS: 5 });
+      throw new ShiplogError('disk-full', `no room for another segment: ${messageOf(error)}`, {
+        cause: error,
+        retryAfterS: 5,
+      });
     }
     try {
       await disk.syncDirectory(this.directory);
@@ -365,7 +431,9 @@ export class Wal {
   #epochOf(source: Extract<FrameSource, { type: 'frame' }>): EpochRef {
     const { control } = source;
     const epoch = control?.kind === 'epoch-begin' ? control.epoch : this.#history.current;
-    if (epoch === undefined) throw new ShiplogError('history-diverged', 'the first frame of a log must open an epoch');
+    if (epoch === undefined) {
+      throw new ShiplogError('history-diverged', 'the first frame of a log must open an epoch');
+    }
     return epoch;
   }
 
@@ -396,7 +464,11 @@ export class Wal {
     } catch (error) {
       logger.warn('no disk space is held back for control records', { path, reason: messageOf(error) });
       // Half a reserve would take the last space from the log itself.
-      await disk.remove(path).catch((cause: unknown) => logger.warn('can not remove half a reserve', { path, reason: messageOf(cause) }));
+      await disk
+        .remove(path)
+        .catch((cause: unknown) =>
+          logger.warn('can not remove half a reserve', { path, reason: messageOf(cause) }),
+        );
     }
   }
 
@@ -447,9 +519,10 @@ export class Wal {
   }
 
   /**
-   * A frame of `segment` does not verify. The node lives on: SQLite has what it says, or gets it with the next checkpoint, and would
-   * not if the node ended now. But followers that need it have to take a snapshot (410). If it is in the last segment and no write
-   * follows, the next start refuses the log: only that segment tells whether the last epoch was ended.
+   * A frame of `segment` does not verify. The node lives on: SQLite has what it says, or gets it with the
+   * next checkpoint, and would not if the node ended now. But followers that need it have to take a snapshot
+   * (410). If it is in the last segment and no write follows, the next start refuses the log: only that
+   * segment tells whether the last epoch was ended.
    */
   noteDamage(segment: Segment, error: Error): void {
     const index = this.#segments.indexOf(segment);
@@ -457,12 +530,23 @@ export class Wal {
     // A start reads the last segment whole: what comes next goes into another one.
     if (index === this.#segments.length - 1) this.#isActiveDamaged = true;
     this.#damagedCount = Math.max(this.#damagedCount, index + 1);
-    this.#options.logger.error('a segment of the log is damaged; followers that need it will take a snapshot', { path: segment.path, reason: error.message });
+    this.#options.logger.error(
+      'a segment of the log is damaged; followers that need it will take a snapshot',
+      { path: segment.path, reason: error.message },
+    );
   }
 
-  /** Removes segments that nobody needs, or that there is no room for. @returns how many. */
-  async removeOldSegments(rules: RetentionRules, needs: LogNeeds, freeBytes = () => this.#options.disk.freeBytes(this.directory)): Promise<number> {
-    const removableWith = (bytes: number): readonly Segment[] => this.#segments.slice(0, planRetention(this.#retentionState(needs, bytes), rules));
+  /**
+   * Removes segments that nobody needs, or that there is no room for.
+   * @returns how many.
+   */
+  async removeOldSegments(
+    rules: RetentionRules,
+    needs: LogNeeds,
+    freeBytes = () => this.#options.disk.freeBytes(this.directory),
+  ): Promise<number> {
+    const removableWith = (bytes: number): readonly Segment[] =>
+      this.#segments.slice(0, planRetention(this.#retentionState(needs, bytes), rules));
     // How much room there is matters only where log is kept for somebody.
     const isAsked = removableWith(0).length > removableWith(Infinity).length;
     const removable = removableWith(isAsked ? await freeBytes() : Infinity);
@@ -475,8 +559,14 @@ export class Wal {
       await this.#options.disk.remove(segment.path);
       // Each on its own: after a crash at most the newest removal is undone, never one in the middle.
       await this.#options.disk.syncDirectory(this.directory);
-      const isNeeded = needs.neededAfterLsn !== null && this.#segments[0].header.before.lsn > needs.neededAfterLsn;
-      this.#options.logger.info(isNeeded ? 'removed a segment that a replica may need: it takes a snapshot then' : 'removed a segment that nobody needs', { path: segment.path });
+      const isNeeded =
+        needs.neededAfterLsn !== null && this.#segments[0].header.before.lsn > needs.neededAfterLsn;
+      this.#options.logger.info(
+        isNeeded
+          ? 'removed a segment that a replica may need: it takes a snapshot then'
+          : 'removed a segment that nobody needs',
+        { path: segment.path },
+      );
       removedCount += 1;
     }
     return removedCount;
@@ -525,12 +615,19 @@ function frameSize(source: FrameSource): number {
 /** The chain after a received frame, which must follow `before` directly and exactly once. */
 function checkedChain(header: FrameHeader, bytes: Buffer, before: LogPoint): number {
   if (header.firstLsn !== before.lsn + 1) {
-    throw new ShiplogError('peer-protocol', `got a frame that begins with LSN ${header.firstLsn}, expected ${before.lsn + 1}`);
+    throw new ShiplogError(
+      'peer-protocol',
+      `got a frame that begins with LSN ${header.firstLsn}, expected ${before.lsn + 1}`,
+    );
   }
   const chain = chainOfFrame(bytes, before.chain);
   if (chain !== header.chain) {
     // Not the verdict of a handshake: a bit that flipped on the way looks the same, and is sent again.
-    throw new ShiplogError('peer-protocol', `the frame at LSN ${header.firstLsn} has chain ${header.chain}, expected ${chain} after this node's log`);
+    throw new ShiplogError(
+      'peer-protocol',
+      `the frame at LSN ${header.firstLsn} has chain ${header.chain}, ` +
+        `expected ${chain} after this node's log`,
+    );
   }
   return chain;
 }

@@ -30,25 +30,37 @@ export class BatchReader {
       this.#recent.push({ ...batch, payload: Buffer.from(batch.payload) });
       this.#recentBytes += batch.payload.length + BATCH_EXTRA_BYTES;
     }
-    while (this.#recentBytes > RECENT_BYTES_MAX && this.#recent.length > batches.length) this.#recentBytes -= this.#recent.shift()!.payload.length + BATCH_EXTRA_BYTES;
+    while (this.#recentBytes > RECENT_BYTES_MAX && this.#recent.length > batches.length) {
+      this.#recentBytes -= this.#recent.shift()!.payload.length + BATCH_EXTRA_BYTES;
+    }
   }
 
   /**
-   * Visits batches from the one that holds the operation after `afterLsn`, which has to be visible. It visits at least that one.
-   * @returns a promise if it has to read files. That rejects with ShiplogError `position-compacted` or `log-damaged`.
+   * Visits batches from the one that holds the operation after `afterLsn`, which has to be visible. It visits
+   * at least that one.
+   * @returns a promise if it has to read files. That rejects with ShiplogError `position-compacted` or
+   * `log-damaged`.
    */
   read(afterLsn: number, visit: BatchVisitor): Promise<void> | undefined {
     const recent = this.#recent;
-    if (recent.length === 0 || afterLsn + 1 < recent[0]!.firstLsn) return this.inTurn(() => this.#readFiles(afterLsn, visit));
+    if (recent.length === 0 || afterLsn + 1 < recent[0]!.firstLsn) {
+      return this.inTurn(() => this.#readFiles(afterLsn, visit));
+    }
     let index = recent.findLastIndex(({ firstLsn }) => firstLsn <= afterLsn + 1);
     while (index < recent.length && visit(recent[index]!)) index += 1;
     return undefined;
   }
 
-  /** Reads of the disk run one at a time: thousands of watchers may come back at once, and each read takes a megabyte. */
+  /**
+   * Reads of the disk run one at a time: thousands of watchers may come back at once, and each read takes a
+   * megabyte.
+   */
   inTurn<Result>(read: () => Promise<Result>): Promise<Result> {
     const reading = this.#lastTurn.then(read);
-    this.#lastTurn = reading.then(() => {}, () => {});
+    this.#lastTurn = reading.then(
+      () => {},
+      () => {},
+    );
     return reading;
   }
 
@@ -57,7 +69,11 @@ export class BatchReader {
     const { start, history } = this.#wal;
     if (afterLsn >= start.lsn) return;
     const oldest = formatPosition(history.positionOf(start.lsn));
-    throw new ShiplogError('position-compacted', `the log of this node begins after ${oldest}: begin anew with initial=true`, { extra: { oldest } });
+    throw new ShiplogError(
+      'position-compacted',
+      `the log of this node begins after ${oldest}: begin anew with initial=true`,
+      { extra: { oldest } },
+    );
   }
 
   async #readFiles(afterLsn: number, visit: BatchVisitor): Promise<void> {

@@ -1,6 +1,6 @@
 /**
- * One pass over new operations for all watchers of a node. It hands nothing out: it tells each watcher concerned that the log has something
- * for it, and the watcher reads that when its client has room.
+ * One pass over new operations for all watchers of a node. It hands nothing out: it tells each watcher
+ * concerned that the log has something for it, and the watcher reads that when its client has room.
  *
  *   committer ─▶ batch-reader ─▶ change-feed ── "LSN 42 is for you" ─▶ watcher ─▶ GET /watch
  *                     └────────────────── the operations ─────────────────▲
@@ -85,7 +85,9 @@ export class ChangeFeed {
     let lsn = firstLsn;
     const tell = (member: FeedMember): void => member.noteMatch(lsn);
     for (; operation.next(); lsn += 1) {
-      if (operation.isData) this.#index.forEachOf(payload.toString('utf8', operation.keyStart, operation.valueStart), tell);
+      if (operation.isData) {
+        this.#index.forEachOf(payload.toString('utf8', operation.keyStart, operation.valueStart), tell);
+      }
     }
     this.#lsn = lastLsn;
     return lastLsn;

@@ -9,12 +9,17 @@ export class KeySelection {
   /** Without any prefix or key, it selects all keys. */
   constructor(wanted: Pick<KeySelection, 'prefixes' | 'keys'>) {
     const prefixes = wanted.prefixes.length + wanted.keys.length === 0 ? [''] : [...new Set(wanted.prefixes)];
-    this.prefixes = prefixes.filter((prefix) => !prefixes.some((other) => other !== prefix && prefix.startsWith(other)));
+    this.prefixes = prefixes.filter(
+      (prefix) => !prefixes.some((other) => other !== prefix && prefix.startsWith(other)),
+    );
     this.keys = [...new Set(wanted.keys)].filter((key) => !prefixes.some((prefix) => key.startsWith(prefix)));
   }
 
   get ranges(): readonly KeyRange[] {
-    return [...this.prefixes.map((prefix) => ({ prefix })), ...this.keys.map((key) => ({ from: key, before: `${key}\0` }))];
+    return [
+      ...this.prefixes.map((prefix) => ({ prefix })),
+      ...this.keys.map((key) => ({ from: key, before: `${key}\0` })),
+    ];
   }
 
   has(key: string): boolean {
@@ -25,7 +30,10 @@ export class KeySelection {
 /** Stands for the length of whole keys. */
 const WHOLE = Number.POSITIVE_INFINITY;
 
-/** Finds the members that have selected a key with one look-up for each length of prefix, however many members there are. */
+/**
+ * Finds the members that have selected a key with one look-up for each length of prefix, however many members
+ * there are.
+ */
 export class SelectionIndex<Member> {
   readonly #byLength = new Map<number, Map<string, Set<Member>>>();
 
@@ -53,5 +61,8 @@ export class SelectionIndex<Member> {
 }
 
 function entriesOf({ prefixes, keys }: KeySelection): readonly (readonly [length: number, text: string])[] {
-  return [...prefixes.map((prefix) => [prefix.length, prefix] as const), ...keys.map((key) => [WHOLE, key] as const)];
+  return [
+    ...prefixes.map((prefix) => [prefix.length, prefix] as const),
+    ...keys.map((key) => [WHOLE, key] as const),
+  ];
 }

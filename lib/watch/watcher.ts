@@ -1,9 +1,10 @@
 /**
- * One client's place in the log. It has no queue: two LSNs say which part of the log it still has to read, so a client that reads nothing
- * costs no more than one that keeps up.
+ * One client's place in the log. It has no queue: two LSNs say which part of the log it still has to read, so
+ * a client that reads nothing costs no more than one that keeps up.
  *
- * With `initial` it first lists the rows that were written up to one LSN, page by page, and then reads the log from there. A row that changes
- * meanwhile may be missing from its page, and comes from the log. So it names no position until it has read the log as far as the last page.
+ * With `initial` it first lists the rows that were written up to one LSN, page by page, and then reads the
+ * log from there. A row that changes meanwhile may be missing from its page, and comes from the log. So it
+ * names no position until it has read the log as far as the last page.
  */
 import type { EpochHistory } from '../base/epoch-history.ts';
 import type { KeyRange, PageRange } from '../base/key-range.ts';
@@ -24,7 +25,10 @@ export interface WatchEvent {
   readonly value?: string | Buffer | undefined;
   readonly expiresAtMs?: number | null | undefined;
   readonly deleted?: 'request' | 'expired';
-  /** A watcher that begins after it gets exactly the events that follow. Only the last event of a batch has one. */
+  /**
+   * A watcher that begins after it gets exactly the events that follow. Only the last event of a batch has
+   * one.
+   */
   position?: Position | undefined;
 }
 
@@ -50,7 +54,10 @@ export class Watcher implements FeedMember {
   readonly selection: KeySelection;
   readonly #options: WatcherOptions;
   readonly #bell: Bell;
-  /** Every match that the feed has passed and the client lacks is after the first of these, and at most at the second. */
+  /**
+   * Every match that the feed has passed and the client lacks is after the first of these, and at most at the
+   * second.
+   */
   #afterLsn: number;
   #dueLsn: number;
   /** Rows that are still to be listed. */
@@ -71,12 +78,13 @@ export class Watcher implements FeedMember {
   }
 
   /**
-   * The next events, at least one. If no selected key changes for `patienceMs`, that is a position alone. Calls must not overlap.
+   * The next events, at least one. If no selected key changes for `patienceMs`, that is a position alone.
+   * Calls must not overlap.
    * @throws what `fail` was called with; ShiplogError `position-compacted`, `log-damaged`, `store-failed`.
    */
   async next(patienceMs: number): Promise<readonly WatchEvent[]> {
     const { feed, clock } = this.#options;
-    for (const endMs = clock.monotonicMs() + patienceMs; ; ) {
+    for (const endMs = clock.monotonicMs() + patienceMs; ;) {
       if (this.#failure !== undefined) throw this.#failure;
       const events: WatchEvent[] = [];
       if (this.#ranges.length > 0) {
@@ -128,11 +136,21 @@ export class Watcher implements FeedMember {
   /** @param throughLsn no later operation of its batch is a match. */
   #read(events: WatchEvent[], throughLsn: number): Promise<void> | undefined {
     const piece = { events, bytes: 0 };
-    return this.#options.feed.batches.read(this.#afterLsn, (batch) => this.#take(batch, throughLsn, piece) && batch.lastLsn < throughLsn);
+    return this.#options.feed.batches.read(
+      this.#afterLsn,
+      (batch) => this.#take(batch, throughLsn, piece) && batch.lastLsn < throughLsn,
+    );
   }
 
-  /** @returns false where the piece is full: then it stops before a match, so that the last one of the batch gets the position. */
-  #take({ payload, firstLsn, lastLsn }: Batch, throughLsn: number, piece: { readonly events: WatchEvent[]; bytes: number }): boolean {
+  /**
+   * @returns false where the piece is full: then it stops before a match, so that the last one of the batch
+   * gets the position.
+   */
+  #take(
+    { payload, firstLsn, lastLsn }: Batch,
+    throughLsn: number,
+    piece: { readonly events: WatchEvent[]; bytes: number },
+  ): boolean {
     const { hasValues, history } = this.#options;
     const operation = new OperationCursor(payload);
     let last: WatchEvent | undefined;
@@ -141,8 +159,16 @@ export class Watcher implements FeedMember {
       const key = payload.toString('utf8', operation.keyStart, operation.valueStart);
       if (!this.selection.has(key)) continue;
       if (piece.bytes >= PIECE_BYTES) return false;
-      if (operation.isPut) last = { key, value: hasValues ? payload.subarray(operation.valueStart, operation.end) : undefined, expiresAtMs: operation.expiresAtMs, position: undefined };
-      else last = { key, deleted: operation.isExpiry ? 'expired' : 'request', position: undefined };
+      if (operation.isPut) {
+        last = {
+          key,
+          value: hasValues ? payload.subarray(operation.valueStart, operation.end) : undefined,
+          expiresAtMs: operation.expiresAtMs,
+          position: undefined,
+        };
+      } else {
+        last = { key, deleted: operation.isExpiry ? 'expired' : 'request', position: undefined };
+      }
       piece.events.push(last);
       piece.bytes += operation.end - operation.start;
       this.#afterLsn = lsn;

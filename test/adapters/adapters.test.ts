@@ -1,4 +1,7 @@
-/** What express-session and unstorage ask of a store; they publish no suites. Those of Keyv and abstract-level run in suites.long.test.ts. */
+/**
+ * What express-session and unstorage ask of a store; they publish no suites. Those of Keyv and abstract-level
+ * run in suites.long.test.ts.
+ */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -32,11 +35,21 @@ describe('the adapter', () => {
   afterEach(async () => void expect(await db.get('foreign')).to.equal('stays'));
   after(() => cluster.dispose());
 
-  const hoursLeft = async (key: string): Promise<number> => Math.round((Date.parse((await db.entry(key))!.expires!) - Date.now()) / HOUR_MS);
+  const hoursLeft = async (key: string): Promise<number> =>
+    Math.round((Date.parse((await db.entry(key))!.expires!) - Date.now()) / HOUR_MS);
 
   describe('for express-session', () => {
-    const lasting = (hours: number | undefined, more = {}): SessionData => ({ cookie: { originalMaxAge: null, ...(hours !== undefined && { expires: new Date(Date.now() + hours * HOUR_MS) }) }, ...more });
-    const call = (name: 'get' | 'set' | 'touch' | 'destroy' | 'all' | 'length' | 'clear', ...values: readonly unknown[]): Promise<unknown> => {
+    const lasting = (hours: number | undefined, more = {}): SessionData => ({
+      cookie: {
+        originalMaxAge: null,
+        ...(hours !== undefined && { expires: new Date(Date.now() + hours * HOUR_MS) }),
+      },
+      ...more,
+    });
+    const call = (
+      name: 'get' | 'set' | 'touch' | 'destroy' | 'all' | 'length' | 'clear',
+      ...values: readonly unknown[]
+    ): Promise<unknown> => {
       const store = new ShiplogStore(db);
       return promisify(store[name].bind(store) as (...values: readonly unknown[]) => void)(...(values as []));
     };
@@ -76,15 +89,26 @@ describe('the adapter', () => {
     });
 
     it('keeps a session behind the middleware', async () => {
-      const middleware = session({ store: new ShiplogStore(urls), secret: 'test', resave: false, saveUninitialized: false });
-      const server = createServer((request, response) => void middleware(request as never, response as never, () => {
-        const own = (request as unknown as { session: Session & { views?: number } }).session;
-        response.end(String((own.views = (own.views ?? 0) + 1)));
-      })).listen(0, '127.0.0.1');
+      const middleware = session({
+        store: new ShiplogStore(urls),
+        secret: 'test',
+        resave: false,
+        saveUninitialized: false,
+      });
+      const server = createServer(
+        (request, response) =>
+          void middleware(request as never, response as never, () => {
+            const own = (request as unknown as { session: Session & { views?: number } }).session;
+            response.end(String((own.views = (own.views ?? 0) + 1)));
+          }),
+      ).listen(0, '127.0.0.1');
       await once(server, 'listening');
       const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
       const first = await fetch(url);
-      const views = [await first.text(), await (await fetch(url, { headers: { cookie: first.headers.get('set-cookie')! } })).text()];
+      const views = [
+        await first.text(),
+        await (await fetch(url, { headers: { cookie: first.headers.get('set-cookie')! } })).text(),
+      ];
       server.close();
       expect(views).to.deep.equal(['1', '2']);
     });
@@ -93,7 +117,11 @@ describe('the adapter', () => {
   describe('for unstorage', () => {
     it('keeps values of every type, raw bytes and metadata', async () => {
       const storage = createStorage({ driver: shiplogDriver({ urls }) });
-      expect([await storage.hasItem('a:b'), await storage.getItem('a:b'), await storage.getKeys()]).to.deep.equal([false, null, []]);
+      expect([
+        await storage.hasItem('a:b'),
+        await storage.getItem('a:b'),
+        await storage.getKeys(),
+      ]).to.deep.equal([false, null, []]);
       for (const value of ['text', '', 0, true, { nested: [1] }]) {
         await storage.setItem('/a/b', value);
         expect([await storage.hasItem('a:b'), await storage.getItem('a:b')]).to.deep.equal([true, value]);
@@ -101,7 +129,9 @@ describe('the adapter', () => {
       await storage.setItemRaw('raw', Buffer.of(0, 255));
       expect([...(await storage.getItemRaw<Buffer>('raw'))!]).to.deep.equal([0, 255]);
       await storage.setMeta('raw', { owner: 'ann' });
-      expect(await storage.getMeta('raw')).to.include({ owner: 'ann' }).and.have.property('position');
+      expect(await storage.getMeta('raw'))
+        .to.include({ owner: 'ann' })
+        .and.have.property('position');
       await storage.removeItem('raw');
       expect(await storage.hasItem('raw')).to.equal(false);
     });
@@ -112,7 +142,10 @@ describe('the adapter', () => {
       const items = ['a:1', 'a:2:deep', 'ab', 'b:1'].map((key) => ({ key, value: key }));
       await storage.setItems(items);
       expect(await storage.getItems(items.map(({ key }) => key))).to.deep.equal(items);
-      expect([await storage.getKeys('a'), await storage.getKeys('', { maxDepth: 0 })]).to.deep.equal([['a:1', 'a:2:deep'], ['ab']]);
+      expect([await storage.getKeys('a'), await storage.getKeys('', { maxDepth: 0 })]).to.deep.equal([
+        ['a:1', 'a:2:deep'],
+        ['ab'],
+      ]);
       const saved = await snapshot(storage, '');
       await driver.clear!('a:', {});
       expect(await storage.getKeys()).to.deep.equal(['ab', 'b:1']);

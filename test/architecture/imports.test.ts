@@ -20,21 +20,21 @@ const IMPORTS: readonly Import[] = FILES.flatMap((file) => importsOf(file));
 
 /** Homes of libraries and of node: modules that reach the outside world. */
 const HOMES: Readonly<Record<string, readonly string[]>> = {
-  'koa': ['http'],
+  koa: ['http'],
   '@koa/router': ['http'],
   'better-sqlite3': ['store', 'table', 'env'],
-  'chokidar': ['config'],
-  'winston': ['observe'],
+  chokidar: ['config'],
+  winston: ['observe'],
   'prom-client': ['observe'],
-  'commander': ['cli'],
+  commander: ['cli'],
   'csv-parse': ['cli'],
   'cli-table3': ['cli'],
   'cli-progress': ['cli'],
-  'picocolors': ['cli', 'observe'],
+  picocolors: ['cli', 'observe'],
   'abstract-level': ['adapters'],
   'express-session': ['adapters'],
-  'unstorage': ['adapters'],
-  'uplot': ['console'],
+  unstorage: ['adapters'],
+  uplot: ['console'],
   'node:fs': ['env', 'store', 'cli', 'http'],
   'node:fs/promises': ['env', 'cli'],
   'node:http': ['env', 'http'],
@@ -46,10 +46,16 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
   'node:perf_hooks': ['observe', 'env', 'bench'],
 };
 
-/** An import of them makes every start load much that few need: cli/drawing, env/node-http and http/app have them in other ways. */
+/**
+ * An import of them makes every start load much that few need: cli/drawing, env/node-http and http/app have
+ * them in other ways.
+ */
 const COSTLY = ['cli-progress', 'cli-table3', '@koa/router', 'node:http', 'node:https'];
 
-/** Calls that reach past the four interfaces of env. The folders are the libraries' own insides, and the client and the console, which run where env does not. */
+/**
+ * Calls that reach past the four interfaces of env. The folders are the libraries' own insides, and the
+ * client and the console, which run where env does not.
+ */
 const BANNED_CALLS: readonly { readonly pattern: RegExp; readonly except: readonly string[] }[] = [
   { pattern: /\bDate\.now\(|\bnew Date\(\)/, except: ['env', 'observe', 'adapters', 'console'] },
   { pattern: /\bperformance\.now\(/, except: ['env', 'store', 'connect'] },
@@ -57,7 +63,10 @@ const BANNED_CALLS: readonly { readonly pattern: RegExp; readonly except: readon
   { pattern: /(?<![.\w])set(Timeout|Interval|Immediate)\(/, except: ['env', 'cli', 'connect', 'console'] },
   { pattern: /\bAbortSignal\.timeout\(/, except: ['connect', 'console'] },
   { pattern: /timers\/promises/, except: [] },
-  { pattern: /\bMath\.random\(|\brandomBytes\(|\brandomUUID\(|\brandomInt\(|\bgetRandomValues\(/, except: ['env', 'connect'] },
+  {
+    pattern: /\bMath\.random\(|\brandomBytes\(|\brandomUUID\(|\brandomInt\(|\bgetRandomValues\(/,
+    except: ['env', 'connect'],
+  },
   { pattern: /\bprocess\.(exit|on|once|kill)\(/, except: ['cli'] },
   { pattern: /\b(deflate|inflate|gzip|gunzip|brotliCompress|brotliDecompress)\(/, except: [] },
   { pattern: /(?<![.\w])fetch\(/, except: ['console'] },
@@ -67,7 +76,9 @@ describe('the architecture', () => {
   const allowed = tableOfImports();
 
   it('names every folder of lib in its table, and no other', () => {
-    const folders = readdirSync(LIB, { withFileTypes: true }).filter((entry) => entry.isDirectory()).map((entry) => entry.name);
+    const folders = readdirSync(LIB, { withFileTypes: true })
+      .filter((entry) => entry.isDirectory())
+      .map((entry) => entry.name);
     expect([...allowed.keys()].toSorted()).to.deep.equal(folders.toSorted());
   });
 
@@ -97,20 +108,34 @@ describe('the architecture', () => {
   });
 
   it('uses every dependency, and no package that is not one', () => {
-    const manifest = JSON.parse(readFileSync(join(PROJECT, 'package.json'), 'utf8')) as Record<'dependencies' | 'peerDependencies', Record<string, string>>;
-    const used = new Set(IMPORTS.map((each) => packageOf(each.specifier)).filter((name) => !name.startsWith('.') && !name.startsWith('node:')));
-    expect([...used].toSorted()).to.deep.equal(Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies }).toSorted());
+    const manifest = JSON.parse(readFileSync(join(PROJECT, 'package.json'), 'utf8')) as Record<
+      'dependencies' | 'peerDependencies',
+      Record<string, string>
+    >;
+    const used = new Set(
+      IMPORTS.map((each) => packageOf(each.specifier)).filter(
+        (name) => !name.startsWith('.') && !name.startsWith('node:'),
+      ),
+    );
+    expect([...used].toSorted()).to.deep.equal(
+      Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies }).toSorted(),
+    );
   });
 
   for (const { pattern, except } of BANNED_CALLS) {
     it(`keeps ${pattern.source} ${except.length === 0 ? 'out of lib' : `within ${except.join(', ')}`}`, () => {
-      const wrong = FILES.filter((file) => !except.includes(folderOf(file)!) && pattern.test(withoutComments(readFileSync(file, 'utf8'))));
+      const wrong = FILES.filter(
+        (file) =>
+          !except.includes(folderOf(file)!) && pattern.test(withoutComments(readFileSync(file, 'utf8'))),
+      );
       expect(wrong.map((file) => relative(PROJECT, file))).to.deep.equal([]);
     });
   }
 
   it('keeps state out of modules: several nodes live in one process', () => {
-    const wrong = FILES.filter((file) => /^(export )?(let|var) /m.test(readFileSync(file, 'utf8')) && folderOf(file) !== 'cli');
+    const wrong = FILES.filter(
+      (file) => /^(export )?(let|var) /m.test(readFileSync(file, 'utf8')) && folderOf(file) !== 'cli',
+    );
     expect(wrong.map((file) => relative(PROJECT, file))).to.deep.equal([]);
   });
 });
@@ -126,21 +151,30 @@ function tableOfImports(): ReadonlyMap<string, Rule> {
   const text = readFileSync(join(PROJECT, 'ARCHITECTURE.md'), 'utf8');
   const rows = text.slice(text.indexOf('| folder | may import |')).matchAll(/^\| ([a-z]+) \| (.+) \|$/gm);
   return new Map(
-    [...rows].filter(([, folder]) => folder !== 'folder').map(([, folder, list]) => [
-      folder!,
-      {
-        folders: new Set(list === 'nothing' ? [] : list!.split(', ').filter((name) => /^[a-z]+$/.test(name))),
-        typesOf: new Set([...list!.matchAll(/and ([a-z]+) as types/g)].map((match) => match[1]!)),
-        everything: list === 'everything',
-      },
-    ]),
+    [...rows]
+      .filter(([, folder]) => folder !== 'folder')
+      .map(([, folder, list]) => [
+        folder!,
+        {
+          folders: new Set(
+            list === 'nothing' ? [] : list!.split(', ').filter((name) => /^[a-z]+$/.test(name)),
+          ),
+          typesOf: new Set([...list!.matchAll(/and ([a-z]+) as types/g)].map((match) => match[1]!)),
+          everything: list === 'everything',
+        },
+      ]),
   );
 }
 
 function importsOf(file: string): Import[] {
   const text = withoutComments(readFileSync(file, 'utf8'));
   const statements = text.matchAll(/^\s*(?:import|export)\s+(type\s+)?(?:[^'";]*?\sfrom\s+)?'([^']+)'/gm);
-  return [...statements].map((match) => ({ file, folder: folderOf(file)!, specifier: match[2]!, isTypeOnly: match[1] !== undefined }));
+  return [...statements].map((match) => ({
+    file,
+    folder: folderOf(file)!,
+    specifier: match[2]!,
+    isTypeOnly: match[1] !== undefined,
+  }));
 }
 
 function folderOf(path: string): string | undefined {
@@ -150,7 +184,10 @@ function folderOf(path: string): string | undefined {
 
 function packageOf(specifier: string): string {
   if (specifier.startsWith('.') || specifier.startsWith('node:')) return specifier;
-  return specifier.split('/').slice(0, specifier.startsWith('@') ? 2 : 1).join('/');
+  return specifier
+    .split('/')
+    .slice(0, specifier.startsWith('@') ? 2 : 1)
+    .join('/');
 }
 
 function withoutComments(text: string): string {

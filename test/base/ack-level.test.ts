@@ -3,8 +3,16 @@ import { type AckLevel, parseAckLevel, strongerAck } from '../../lib/base/ack-le
 
 describe('a level of acknowledgement', () => {
   it('is a word or a number of replicas from 1 on', () => {
-    expect(['memory', 'local', 'all', '1', '9999'].map(parseAckLevel)).to.deep.equal(['memory', 'local', 'all', 1, 9_999]);
-    for (const text of ['', '0', '01', '-1', '1.0', '1e1', '10000', 'Local', ' 1']) expect(parseAckLevel(text), text).to.equal(undefined);
+    expect(['memory', 'local', 'all', '1', '9999'].map(parseAckLevel)).to.deep.equal([
+      'memory',
+      'local',
+      'all',
+      1,
+      9_999,
+    ]);
+    for (const text of ['', '0', '01', '-1', '1.0', '1e1', '10000', 'Local', ' 1']) {
+      expect(parseAckLevel(text), text).to.equal(undefined);
+    }
   });
 
   it('is stronger or weaker than another one', () => {

@@ -25,8 +25,10 @@ describe('EpochHistory', () => {
 
   it('contains a position only where number, tag and LSN agree', () => {
     expect(history.contains({ epochNumber: 1, epochTag: 'aaaa', lsn: 10 })).to.be.true;
-    expect(history.contains({ epochNumber: 1, epochTag: 'aaaa', lsn: 11 }), 'beyond the end of that epoch').to.be.false;
-    expect(history.contains({ epochNumber: 2, epochTag: 'cccc', lsn: 11 }), 'another epoch of that number').to.be.false;
+    expect(history.contains({ epochNumber: 1, epochTag: 'aaaa', lsn: 11 }), 'beyond the end of that epoch').to
+      .be.false;
+    expect(history.contains({ epochNumber: 2, epochTag: 'cccc', lsn: 11 }), 'another epoch of that number').to
+      .be.false;
     expect(history.contains({ epochNumber: 0, epochTag: '0000', lsn: 0 })).to.be.true;
   });
 
@@ -34,8 +36,20 @@ describe('EpochHistory', () => {
     const first = { ...A, firstLsn: 1, lastLsn: 10, endChain: 7 };
     const open = { firstLsn: 11, lastLsn: null, endChain: null };
     expect(() => new EpochHistory([first, { ...B, ...open, firstLsn: 12 }])).to.throw('without a gap');
-    expect(() => new EpochHistory([{ ...first, number: 2 }, { ...B, ...open }])).to.throw('numbers rise');
-    expect(() => new EpochHistory([{ ...first, lastLsn: null }, { ...B, ...open }])).to.throw('the last epoch is open');
+    expect(
+      () =>
+        new EpochHistory([
+          { ...first, number: 2 },
+          { ...B, ...open },
+        ]),
+    ).to.throw('numbers rise');
+    expect(
+      () =>
+        new EpochHistory([
+          { ...first, lastLsn: null },
+          { ...B, ...open },
+        ]),
+    ).to.throw('the last epoch is open');
     expect(() => new EpochHistory([first])).to.throw('the last epoch is open');
     expect(() => new EpochHistory([{ ...open, number: 1, id: 'short' }])).to.throw('32 hex digits');
   });
@@ -60,8 +74,12 @@ describe('forkPoint', () => {
   });
 
   it('is the end of the shared parent where two opened epochs of one number', () => {
-    expect(forkPoint(shared.opened(B, { lsn: 10, chain: 1 }), 20, shared.opened(C, { lsn: 10, chain: 1 }), 20)).to.equal(10);
-    expect(forkPoint(shared.opened(B, { lsn: 12, chain: 1 }), 20, shared.opened(C, { lsn: 10, chain: 1 }), 20)).to.equal(10);
+    expect(
+      forkPoint(shared.opened(B, { lsn: 10, chain: 1 }), 20, shared.opened(C, { lsn: 10, chain: 1 }), 20),
+    ).to.equal(10);
+    expect(
+      forkPoint(shared.opened(B, { lsn: 12, chain: 1 }), 20, shared.opened(C, { lsn: 10, chain: 1 }), 20),
+    ).to.equal(10);
   });
 
   it('is 0 where nothing is shared', () => {
@@ -71,7 +89,12 @@ describe('forkPoint', () => {
 
   it('is symmetric, and finds the place at which two histories were really parted', () => {
     const ends = fc.array(fc.integer({ min: 1, max: 9 }), { minLength: 1, maxLength: 5 });
-    const build = (start: EpochHistory, startLsn: number, lengths: readonly number[], tag: string): { history: EpochHistory; endLsn: number } => {
+    const build = (
+      start: EpochHistory,
+      startLsn: number,
+      lengths: readonly number[],
+      tag: string,
+    ): { history: EpochHistory; endLsn: number } => {
       let { history, lsn } = { history: start, lsn: startLsn };
       for (const length of lengths) {
         const number = (history.current?.number ?? 0) + 1;

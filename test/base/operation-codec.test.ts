@@ -2,7 +2,13 @@ import { expect } from 'chai';
 import * as fc from 'fast-check';
 import { LIMITS } from '../../lib/base/limits.ts';
 import type { Operation } from '../../lib/base/operation.ts';
-import { OPERATION_HEADER_BYTES, OperationFormatError, decodeOperations, encodeOperation, encodedSize } from '../../lib/base/operation-codec.ts';
+import {
+  OPERATION_HEADER_BYTES,
+  OperationFormatError,
+  decodeOperations,
+  encodeOperation,
+  encodedSize,
+} from '../../lib/base/operation-codec.ts';
 import { frameOperations } from './operation-samples.ts';
 
 const PUT: Operation = { kind: 'put', key: 'k', value: 'v' };
@@ -43,7 +49,10 @@ describe('the codec of operations', () => {
 
   it('tells an unknown accepted loss from none', () => {
     for (const acceptedLoss of [null, 0, Number.MAX_SAFE_INTEGER]) {
-      expect(decodeOperations(encode([{ ...BEGIN, acceptedLoss }]), 1)[0]).to.deep.equal({ ...BEGIN, acceptedLoss });
+      expect(decodeOperations(encode([{ ...BEGIN, acceptedLoss }]), 1)[0]).to.deep.equal({
+        ...BEGIN,
+        acceptedLoss,
+      });
     }
   });
 
@@ -58,30 +67,44 @@ describe('the codec of operations', () => {
   });
 
   it('refuses every flag that it does not know, and known ones where they have no place', () => {
-    const allowed = new Map<string, readonly number[]>([['put', [0, 1, 2, 3]], ['delete', [0, 2]], ['epoch-begin', [0]], ['epoch-end', [0]]]);
+    const allowed = new Map<string, readonly number[]>([
+      ['put', [0, 1, 2, 3]],
+      ['delete', [0, 2]],
+      ['epoch-begin', [0]],
+      ['epoch-end', [0]],
+    ]);
     for (const operation of [PUT, { kind: 'delete', key: 'k' }, BEGIN, END] as const) {
       for (let flags = 0; flags < 256; flags += 1) {
         if (allowed.get(operation.kind)!.includes(flags)) continue;
         // Room for optional fields, so that only the flag can be wrong.
         const bytes = Buffer.concat([encode([operation]), Buffer.alloc(24)]);
         bytes[1] = flags;
-        expect(() => decodeOperations(bytes, 1), `${operation.kind} with flags ${flags}`).to.throw(OperationFormatError);
+        expect(() => decodeOperations(bytes, 1), `${operation.kind} with flags ${flags}`).to.throw(
+          OperationFormatError,
+        );
       }
     }
   });
 
   it('refuses a count that is not exactly the number of operations', () => {
     const bytes = encode([PUT, PUT]);
-    for (const count of [0, 1, 3]) expect(() => decodeOperations(bytes, count)).to.throw(OperationFormatError, String(count));
+    for (const count of [0, 1, 3]) {
+      expect(() => decodeOperations(bytes, count)).to.throw(OperationFormatError, String(count));
+    }
   });
 
   it('refuses a payload that is cut anywhere, or has a byte too many', () => {
     for (const operation of [{ ...PUT, expiresAtMs: 5, requestId: 'ab'.repeat(16) }, BEGIN, END]) {
       const bytes = encode([operation]);
       for (let length = 0; length < bytes.length; length += 1) {
-        expect(() => decodeOperations(bytes.subarray(0, length), 1), `${operation.kind} cut at ${length}`).to.throw(OperationFormatError);
+        expect(
+          () => decodeOperations(bytes.subarray(0, length), 1),
+          `${operation.kind} cut at ${length}`,
+        ).to.throw(OperationFormatError);
       }
-      expect(() => decodeOperations(Buffer.concat([bytes, Buffer.alloc(1)]), 1)).to.throw(OperationFormatError);
+      expect(() => decodeOperations(Buffer.concat([bytes, Buffer.alloc(1)]), 1)).to.throw(
+        OperationFormatError,
+      );
     }
   });
 
@@ -112,7 +135,10 @@ describe('the codec of operations', () => {
     expect(decodeOperations(largest, 1)).to.have.length(1);
     const larger = Buffer.concat([largest, Buffer.from('v')]);
     larger.writeUInt32LE(LIMITS.valueBytesMax + 1, 4);
-    expect(() => decodeOperations(larger, 1)).to.throw(OperationFormatError, `value of ${LIMITS.valueBytesMax + 1} bytes`);
+    expect(() => decodeOperations(larger, 1)).to.throw(
+      OperationFormatError,
+      `value of ${LIMITS.valueBytesMax + 1} bytes`,
+    );
   });
 
   it('refuses texts that are not UTF-8, also where key and value would be valid only together', () => {
@@ -145,7 +171,9 @@ describe('the codec of operations', () => {
       // An epoch is higher than its parent.
       (body) => body.writeBigUInt64LE(1n, 8),
     ];
-    for (const [index, write] of changes.entries()) expect(change(BEGIN, write), `change ${index}`).to.throw(OperationFormatError);
+    for (const [index, write] of changes.entries()) {
+      expect(change(BEGIN, write), `change ${index}`).to.throw(OperationFormatError);
+    }
     expect(change(END, (body) => body.writeBigUInt64LE(2n ** 53n, 16))).to.throw(OperationFormatError);
     const expiry = encode([{ ...PUT, expiresAtMs: 1 }]);
     expiry.writeBigUInt64LE(2n ** 53n, OPERATION_HEADER_BYTES);

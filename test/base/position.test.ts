@@ -21,7 +21,20 @@ describe('a position', () => {
     );
   });
 
-  for (const text of ['', '1', '1.c04d', '1.c04d-', '01.c04d-1', '1.c04d-01', '1.C04D-1', '1.c04-1', '-1.c04d-1', '1.c04d-1 ', '1.c04d-1e3', '1.c04d-1234567890123456']) {
+  for (const text of [
+    '',
+    '1',
+    '1.c04d',
+    '1.c04d-',
+    '01.c04d-1',
+    '1.c04d-01',
+    '1.C04D-1',
+    '1.c04-1',
+    '-1.c04d-1',
+    '1.c04d-1 ',
+    '1.c04d-1e3',
+    '1.c04d-1234567890123456',
+  ]) {
     it(`is not ${JSON.stringify(text)}`, () => expect(parsePosition(text)).to.equal(undefined));
   }
 });

@@ -24,14 +24,20 @@ describe('a row', () => {
   });
 
   it('has the same digest as in releases without deadlines where it has none', () => {
-    expect([digestOf('a', '1', 2), digestOf('key', 'x'.repeat(100), 2 ** 33)]).to.deep.equal([4_173_745_876, 975_221_446]);
+    expect([digestOf('a', '1', 2), digestOf('key', 'x'.repeat(100), 2 ** 33)]).to.deep.equal([
+      4_173_745_876, 975_221_446,
+    ]);
   });
 
   it('is given in JSON with its deadline as a time, and without one where it never expires', () => {
     const put = { kind: 'put', key: 'a', value: '1' } as const;
     expect(documentOf(rowOf(put, 7))).to.deep.equal({ key: 'a', value: '1' });
     expect(documentOf(put)).to.deep.equal({ key: 'a', value: '1' });
-    for (const [expiresAtMs, expires] of [[0, '1970-01-01T00:00:00.000Z'], [1_800_000_000_123, '2027-01-15T08:00:00.123Z'], [Number.MAX_SAFE_INTEGER, '+275760-09-13T00:00:00.000Z']] as const) {
+    for (const [expiresAtMs, expires] of [
+      [0, '1970-01-01T00:00:00.000Z'],
+      [1_800_000_000_123, '2027-01-15T08:00:00.123Z'],
+      [Number.MAX_SAFE_INTEGER, '+275760-09-13T00:00:00.000Z'],
+    ] as const) {
       expect(documentOf(rowOf({ ...put, expiresAtMs }, 7))).to.deep.equal({ key: 'a', value: '1', expires });
       expect(documentOf({ ...put, expiresAtMs })).to.deep.equal({ key: 'a', value: '1', expires });
     }

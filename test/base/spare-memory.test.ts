@@ -16,6 +16,8 @@ describe('SpareMemory', () => {
     const spare = new SpareMemory(250);
     const buffers = [100, 100, 100, 251].map((bytes) => spare.take(bytes));
     for (const memory of buffers) spare.give(memory);
-    expect([100, 100, 100, 251].map((bytes) => buffers.indexOf(spare.take(bytes)))).to.deep.equal([2, 1, -1, -1]);
+    expect([100, 100, 100, 251].map((bytes) => buffers.indexOf(spare.take(bytes)))).to.deep.equal([
+      2, 1, -1, -1,
+    ]);
   });
 });

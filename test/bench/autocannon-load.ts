@@ -1,8 +1,18 @@
-/** What wrk-load.lua does, with autocannon: autocannon-load.ts URL get|set KEYS VALUE_BYTES CONNECTIONS SECONDS */
+/**
+ * What wrk-load.lua does, with autocannon: autocannon-load.ts URL get|set KEYS VALUE_BYTES CONNECTIONS
+ * SECONDS
+ */
 import autocannon from 'autocannon';
 import { keyAt } from '../../lib/bench/protocol.ts';
 
-const [url, method, keys, valueBytes, connections, seconds] = process.argv.slice(2) as [string, string, string, string, string, string];
+const [url, method, keys, valueBytes, connections, seconds] = process.argv.slice(2) as [
+  string,
+  string,
+  string,
+  string,
+  string,
+  string,
+];
 const value = 'v'.repeat(Number(valueBytes));
 const isGet = method === 'get';
 

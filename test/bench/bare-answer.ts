@@ -21,5 +21,8 @@ export function answerBarely(valueBytes: number, log?: BareLog): (socket: Socket
 }
 
 function answerWith(body: string): Buffer {
-  return Buffer.from(`HTTP/1.1 200 OK\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: ${body.length}\r\n\r\n${body}`);
+  return Buffer.from(
+    `HTTP/1.1 200 OK\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: ` +
+      `${body.length}\r\n\r\n${body}`,
+  );
 }

@@ -13,4 +13,6 @@ const server = createServer((request, response) => {
   if (request.method === 'GET') answer(value);
   else request.resume().once('end', () => answer(ok));
 });
-server.listen(0, '127.0.0.1', () => console.log(`ready at http://127.0.0.1:${(server.address() as AddressInfo).port}`));
+server.listen(0, '127.0.0.1', () =>
+  console.log(`ready at http://127.0.0.1:${(server.address() as AddressInfo).port}`),
+);

@@ -1,4 +1,7 @@
-/** The least that a durable write costs: the requests that came during one sync share the next. Nothing is parsed, checked or read again. */
+/**
+ * The least that a durable write costs: the requests that came during one sync share the next. Nothing is
+ * parsed, checked or read again.
+ */
 import { constants, openSync, write, writeSync } from 'node:fs';
 
 /** The file is a ring of blocks that exist already, so that no sync changes metadata. */

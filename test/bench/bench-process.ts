@@ -24,14 +24,21 @@ export class BenchProcess {
   #stdout = '';
   #stderr = '';
 
-  /** @param command program and arguments @param core undefined = any */
+  /**
+   * @param command program and arguments
+   * @param core undefined = any
+   */
   constructor(command: readonly string[], core: number | undefined) {
-    const [program, ...args] = CAN_PIN && core !== undefined ? ['taskset', '--cpu-list', String(core), ...command] : command;
+    const [program, ...args] =
+      CAN_PIN && core !== undefined ? ['taskset', '--cpu-list', String(core), ...command] : command;
     this.#name = command.join(' ');
     this.#child = spawn(program!, args, { stdio: ['ignore', 'pipe', 'pipe'], env: environment() });
     this.#child.stdout!.on('data', (chunk: Buffer) => (this.#stdout += chunk.toString()));
     // Only the end matters: it says why a process failed.
-    this.#child.stderr!.on('data', (chunk: Buffer) => (this.#stderr = (this.#stderr + chunk.toString()).slice(-OUTPUT_SHOWN_MAX)));
+    this.#child.stderr!.on(
+      'data',
+      (chunk: Buffer) => (this.#stderr = (this.#stderr + chunk.toString()).slice(-OUTPUT_SHOWN_MAX)),
+    );
     this.#exited = once(this.#child, 'close').then(([code]) => code as number | null);
   }
 
@@ -46,26 +53,45 @@ export class BenchProcess {
     return this.#stdout;
   }
 
-  /** Waits for `ready at URL`, or a node's `listens at URL`. @throws Error with what the process said, if it ends first. */
+  /**
+   * Waits for `ready at URL`, or a node's `listens at URL`.
+   * @throws Error with what the process said, if it ends first.
+   */
   async readyUrl(): Promise<string> {
     return (await this.said(/(?:ready|listens) at (\S+)\n/))[1]!;
   }
 
-  /** Waits until standard output has it. @throws Error with what the process said, if it ends first. */
+  /**
+   * Waits until standard output has it.
+   * @throws Error with what the process said, if it ends first.
+   */
   async said(pattern: RegExp): Promise<RegExpExecArray> {
     for (;;) {
       const match = pattern.exec(this.#stdout);
       if (match !== null) return match;
-      const more = await Promise.race([once(this.#child.stdout!, 'data').then(() => true), this.#exited.then(() => false)]);
-      if (!more) throw new Error(`${this.#name} ended without saying ${pattern}:\n${this.#stdout.slice(-OUTPUT_SHOWN_MAX)}\n${this.#stderr}`);
+      const more = await Promise.race([
+        once(this.#child.stdout!, 'data').then(() => true),
+        this.#exited.then(() => false),
+      ]);
+      if (!more) {
+        throw new Error(
+          `${this.#name} ended without saying ` +
+            `${pattern}:\n${this.#stdout.slice(-OUTPUT_SHOWN_MAX)}\n${this.#stderr}`,
+        );
+      }
     }
   }
 
-  /** Waits for the end and for a line `RESULT {…}`. @throws Error with what the process said. */
+  /**
+   * Waits for the end and for a line `RESULT {…}`.
+   * @throws Error with what the process said.
+   */
   async result<T>(): Promise<T> {
     const code = await this.#exited;
     const line = /^RESULT (.*)$/m.exec(this.#stdout)?.[1];
-    if (code !== 0 || line === undefined) throw new Error(`${this.#name} ended with ${code} and no result:\n${this.#stdout}\n${this.#stderr}`);
+    if (code !== 0 || line === undefined) {
+      throw new Error(`${this.#name} ended with ${code} and no result:\n${this.#stdout}\n${this.#stderr}`);
+    }
     return JSON.parse(line) as T;
   }
 
@@ -85,5 +111,7 @@ export class BenchProcess {
 
 /** Nodes run with their defaults, whatever is set around the bench. */
 function environment(): NodeJS.ProcessEnv {
-  return Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(SHIPLOG_|NODE_OPTIONS$|NOTIFY_SOCKET$)/.test(name)));
+  return Object.fromEntries(
+    Object.entries(process.env).filter(([name]) => !/^(SHIPLOG_|NODE_OPTIONS$|NOTIFY_SOCKET$)/.test(name)),
+  );
 }

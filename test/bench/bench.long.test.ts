@@ -29,7 +29,13 @@ describe('npm run bench', () => {
       const [round, ...others] = result.rounds;
       expect(others).to.deep.equal([]);
       const { get, set, oneConnection, syncGrown, syncOverwritten, log } = round!;
-      for (const figures of [...Object.values(get), ...Object.values(set), oneConnection, syncGrown, syncOverwritten]) {
+      for (const figures of [
+        ...Object.values(get),
+        ...Object.values(set),
+        oneConnection,
+        syncGrown,
+        syncOverwritten,
+      ]) {
         expect(figures.requestsPerS).to.be.above(0);
         expect(figures.p99Ms).to.be.at.least(figures.p50Ms);
         expect(figures.p50Ms).to.be.above(0);
@@ -44,7 +50,17 @@ describe('npm run bench', () => {
       expect(steps.filter((step) => step.startsWith('round 1 of 1'))).to.have.length(9);
 
       const report = renderReport(result);
-      for (const part of ['bare net socket', 'bare node:http', 'shiplog', '× http', 'syncs/s', 'fdatasync', 'Replication lag', 'Machine', 'Commit']) {
+      for (const part of [
+        'bare net socket',
+        'bare node:http',
+        'shiplog',
+        '× http',
+        'syncs/s',
+        'fdatasync',
+        'Replication lag',
+        'Machine',
+        'Commit',
+      ]) {
         expect(report).to.contain(part);
       }
       expect(report).to.not.match(/NaN|Infinity|undefined/);
@@ -55,7 +71,10 @@ describe('npm run bench', () => {
   });
 
   it('also works with autocannon, and refuses figures with failed requests in them', async () => {
-    const server = new BenchProcess([process.execPath, join(import.meta.dirname, 'bare-http.ts')], SERVER_CORE);
+    const server = new BenchProcess(
+      [process.execPath, join(import.meta.dirname, 'bare-http.ts')],
+      SERVER_CORE,
+    );
     const url = await server.readyUrl();
     const load = { url, method: 'set', connections: 2, keys: 10, valueBytes: 32, seconds: 1 } as const;
     try {

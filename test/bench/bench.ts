@@ -81,20 +81,33 @@ export async function runBench(options: BenchOptions): Promise<BenchResult> {
   try {
     options.onStep('starting the servers');
     const urls = {
-      'bare net socket': await start([process.execPath, join(import.meta.dirname, 'bare-net.ts'), String(options.valueBytes)], SERVER_CORE),
-      'bare node:http': await start([process.execPath, join(import.meta.dirname, 'bare-http.ts'), String(options.valueBytes)], SERVER_CORE),
+      'bare net socket': await start(
+        [process.execPath, join(import.meta.dirname, 'bare-net.ts'), String(options.valueBytes)],
+        SERVER_CORE,
+      ),
+      'bare node:http': await start(
+        [process.execPath, join(import.meta.dirname, 'bare-http.ts'), String(options.valueBytes)],
+        SERVER_CORE,
+      ),
       shiplog: await start(await serveCommand(join(directory, 'primary')), SERVER_CORE),
     };
     options.onStep(`writing ${options.keys} keys`);
     await fill(urls.shiplog, options);
 
-    const rounds = await eachRound(options, (_count, onStep) => runRound(urls, directory, { ...options, onStep }));
+    const rounds = await eachRound(options, (_count, onStep) =>
+      runRound(urls, directory, { ...options, onStep }),
+    );
 
-    // Each would have a machine of its own, or a core. Three that share two are not pinned: one core would have to do the work of two.
+    // Each would have a machine of its own, or a core. Three that share two are not pinned: one core would
+    // have to do the work of two.
     options.onStep('starting a primary and a replica');
     const primaryUrl = await start(await serveCommand(join(directory, 'followed')));
     await fill(primaryUrl, options);
-    const replicaUrl = await start([...(await serveCommand(join(directory, 'replica'))), '--follow', primaryUrl]);
+    const replicaUrl = await start([
+      ...(await serveCommand(join(directory, 'replica'))),
+      '--follow',
+      primaryUrl,
+    ]);
     await untilReady(replicaUrl);
     const lagWritesPerSWanted = Math.round(median(rounds.map(({ set }) => set.shiplog.requestsPerS)) / 2);
     const lag = await measureLag(primaryUrl, replicaUrl, lagWritesPerSWanted, options);
@@ -105,11 +118,26 @@ export async function runBench(options: BenchOptions): Promise<BenchResult> {
   }
 }
 
-async function runRound(urls: Readonly<Record<ServerName, string>>, directory: string, options: BenchOptions): Promise<Round> {
+async function runRound(
+  urls: Readonly<Record<ServerName, string>>,
+  directory: string,
+  options: BenchOptions,
+): Promise<Round> {
   const { generator, connections, keys, valueBytes, seconds, onStep } = options;
-  const load = async (server: ServerName, method: 'get' | 'set', connections: number): Promise<LoadFigures> => {
+  const load = async (
+    server: ServerName,
+    method: 'get' | 'set',
+    connections: number,
+  ): Promise<LoadFigures> => {
     onStep(`${method} on ${server}, ${connections} connection${connections === 1 ? '' : 's'}`);
-    const figures = await runLoad(generator, { url: urls[server], method, connections, keys, valueBytes, seconds });
+    const figures = await runLoad(generator, {
+      url: urls[server],
+      method,
+      connections,
+      keys,
+      valueBytes,
+      seconds,
+    });
     // What a load leaves to be done (a checkpoint, garbage) must not fall into the next one.
     await wait(300);
     return figures;
@@ -131,16 +159,39 @@ async function runRound(urls: Readonly<Record<ServerName, string>>, directory: s
   const groupBytes = Math.round(one.bytes / one.syncs);
   const syncLoop = (kind: string): Promise<LoadFigures> => {
     onStep(`write + fdatasync of ${groupBytes} bytes, ${kind} file`);
-    const command = [process.execPath, join(import.meta.dirname, 'sync-loop.ts'), join(directory, 'sync-loop'), String(groupBytes), String(seconds), kind];
+    const command = [
+      process.execPath,
+      join(import.meta.dirname, 'sync-loop.ts'),
+      join(directory, 'sync-loop'),
+      String(groupBytes),
+      String(seconds),
+      kind,
+    ];
     return new BenchProcess(command, SERVER_CORE).result<LoadFigures>();
   };
-  return { get, set, log: countersBetween(beforeSet, beforeOne), oneConnection, groupBytes, syncGrown: await syncLoop('grown'), syncOverwritten: await syncLoop('overwritten') };
+  return {
+    get,
+    set,
+    log: countersBetween(beforeSet, beforeOne),
+    oneConnection,
+    groupBytes,
+    syncGrown: await syncLoop('grown'),
+    syncOverwritten: await syncLoop('overwritten'),
+  };
 }
 
-async function measureLag(primaryUrl: string, replicaUrl: string, writesPerS: number, options: BenchOptions): Promise<LagFigures> {
+async function measureLag(
+  primaryUrl: string,
+  replicaUrl: string,
+  writesPerS: number,
+  options: BenchOptions,
+): Promise<LagFigures> {
   const probe = async (): Promise<LagFigures> => {
     const numbers = [writesPerS, options.seconds, options.keys, options.valueBytes].map(String);
-    return new BenchProcess([process.execPath, join(import.meta.dirname, 'lag-probe.ts'), primaryUrl, replicaUrl, ...numbers], undefined).result<LagFigures>();
+    return new BenchProcess(
+      [process.execPath, join(import.meta.dirname, 'lag-probe.ts'), primaryUrl, replicaUrl, ...numbers],
+      undefined,
+    ).result<LagFigures>();
   };
   if (options.warmUp) {
     options.onStep('warming up: lag');
@@ -151,7 +202,10 @@ async function measureLag(primaryUrl: string, replicaUrl: string, writesPerS: nu
     options.onStep(`lag ${count} of ${options.runs}, at ${writesPerS} writes/s`);
     runs.push(await probe());
   }
-  return { lagsMs: runs.flatMap(({ lagsMs }) => lagsMs), writesPerS: median(runs.map((run) => run.writesPerS)) };
+  return {
+    lagsMs: runs.flatMap(({ lagsMs }) => lagsMs),
+    writesPerS: median(runs.map((run) => run.writesPerS)),
+  };
 }
 
 /** Default configuration, but for where. */
@@ -159,7 +213,10 @@ export async function serveCommand(dataDirectory: string): Promise<readonly stri
   return [LAUNCHER, 'serve', '--data-dir', dataDirectory, '--port', String(await freePort())];
 }
 
-/** Starts and stops a node, which leaves its compiled code behind. One that had to strip types itself stays slower as long as it runs. */
+/**
+ * Starts and stops a node, which leaves its compiled code behind. One that had to strip types itself stays
+ * slower as long as it runs.
+ */
 export async function compileOnce(parent: string): Promise<void> {
   const directory = mkdtempSync(join(parent, 'first-'));
   const node = new BenchProcess(await serveCommand(join(directory, 'node')), undefined);

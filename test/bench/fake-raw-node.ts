@@ -23,7 +23,10 @@ export interface FakeRawNodeOptions {
 const SERVICE_MS = 1;
 
 /** Each connection answers one request after the other, each after a millisecond. */
-export function fakeRawNode(clock: FakeClock, { status = () => 200, answerAtMs = (atMs) => atMs }: FakeRawNodeOptions = {}): FakeRawNode {
+export function fakeRawNode(
+  clock: FakeClock,
+  { status = () => 200, answerAtMs = (atMs) => atMs }: FakeRawNodeOptions = {},
+): FakeRawNode {
   const requests: string[] = [];
   const open = new Set<RawHandlers>();
   const node: FakeRawNode = {
@@ -36,14 +39,18 @@ export function fakeRawNode(clock: FakeClock, { status = () => 200, answerAtMs =
       let freeAtMs = 0;
       return {
         write: (buffers) => {
-          for (const line of Buffer.concat(buffers).toString('latin1').matchAll(/(?:GET|POST|DELETE) \S+ HTTP\/1\.1/g)) {
+          for (const line of Buffer.concat(buffers)
+            .toString('latin1')
+            .matchAll(/(?:GET|POST|DELETE) \S+ HTTP\/1\.1/g)) {
             node.counts.set(handlers, (node.counts.get(handlers) ?? 0) + 1);
             requests.push(line[0].split(' HTTP')[0]!);
             const atMs = answerAtMs(Math.max(clock.monotonicMs(), freeAtMs) + SERVICE_MS);
             if (atMs === undefined) continue;
             freeAtMs = atMs;
             clock.setTimer(atMs - clock.monotonicMs(), () => {
-              if (open.has(handlers)) handlers.onBytes(Buffer.from(`HTTP/1.1 ${status()} X\r\nContent-Length: 2\r\n\r\nOK`));
+              if (open.has(handlers)) {
+                handlers.onBytes(Buffer.from(`HTTP/1.1 ${status()} X\r\nContent-Length: 2\r\n\r\nOK`));
+              }
             });
           }
         },

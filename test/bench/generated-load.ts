@@ -29,7 +29,12 @@ export async function generateLoad(load: GeneratedLoad): Promise<GeneratedFigure
   const child = new BenchProcess(loadCommand(load), GENERATOR_CORE);
   const figures = await child.result<GeneratedFigures>();
   const { answered, failed, missing, errors, gaveUp } = figures.load;
-  if (failed + missing > 0 || answered === 0 || gaveUp !== null) throw new Error(`${load.what} on ${load.url}: ${answered} answered, ${missing} found no key, ${failed} failed: ${JSON.stringify(errors)}`);
+  if (failed + missing > 0 || answered === 0 || gaveUp !== null) {
+    throw new Error(
+      `${load.what} on ${load.url}: ${answered} answered, ${missing} found no key, ${failed} failed: ` +
+        JSON.stringify(errors),
+    );
+  }
   return figures;
 }
 
@@ -39,6 +44,20 @@ export function loadCommand(load: GeneratedLoad): readonly string[] {
 }
 
 /** Writes each key once. */
-export async function fill(url: string, { keys, valueBytes, connections }: { readonly keys: number; readonly valueBytes: number; readonly connections: number }): Promise<void> {
-  await generateLoad({ url, protocol: 'http', what: 'fill', keys, valueBytes, plan: { connections, pipeline: 1 } });
+export async function fill(
+  url: string,
+  {
+    keys,
+    valueBytes,
+    connections,
+  }: { readonly keys: number; readonly valueBytes: number; readonly connections: number },
+): Promise<void> {
+  await generateLoad({
+    url,
+    protocol: 'http',
+    what: 'fill',
+    keys,
+    valueBytes,
+    plan: { connections, pipeline: 1 },
+  });
 }

@@ -23,21 +23,30 @@ const connect = realRawConnect(clock);
 const lagsMs: number[] = [];
 const countsFromMs = clock.monotonicMs() + WARM_UP_MS;
 const loadEnded = new AbortController();
-const probe = new LagProbe({ clock, connect, url, replicaUrl, index: 0, onLag: noteLag }).run(loadEnded.signal);
+const probe = new LagProbe({ clock, connect, url, replicaUrl, index: 0, onLag: noteLag }).run(
+  loadEnded.signal,
+);
 const generator = new LoadGenerator({
   clock,
   connect,
   url,
   protocol: new HttpProtocol({ url, valueBytes }),
   workload: mixedWorkload(new RealRandom(), 0, keys),
-  plan: { connections: CONNECTIONS, pipeline: 1, durationMs: WARM_UP_MS + seconds * 1_000, requestsPerS: writesPerS },
+  plan: {
+    connections: CONNECTIONS,
+    pipeline: 1,
+    durationMs: WARM_UP_MS + seconds * 1_000,
+    requestsPerS: writesPerS,
+  },
   // The nodes need these cores, too, and latencies are not asked for.
   spinMs: 0,
 });
 const { requestsPerS, failed, gaveUp, errors } = await generator.run();
 loadEnded.abort();
 const { error } = await probe;
-if (failed > 0 || gaveUp !== null || error !== null) throw new Error(`the lag can't be measured: ${error ?? JSON.stringify(errors)}`);
+if (failed > 0 || gaveUp !== null || error !== null) {
+  throw new Error(`the lag can't be measured: ${error ?? JSON.stringify(errors)}`);
+}
 console.log(`RESULT ${JSON.stringify({ lagsMs, writesPerS: requestsPerS })}`);
 
 function noteLag(lagMs: number): void {

@@ -15,7 +15,9 @@ describe('the rate schedule', () => {
   it('spreads requests evenly, the first at the start', () => {
     const schedule = new RateSchedule(1_000, 100);
     expect([0, 1, 100].map((index) => schedule.dueMs(index))).to.deep.equal([1_000, 1_010, 2_000]);
-    expect([999, 1_000, 1_009.9, 1_010, 2_000].map((nowMs) => schedule.dueCount(nowMs))).to.deep.equal([0, 1, 1, 2, 101]);
+    expect([999, 1_000, 1_009.9, 1_010, 2_000].map((nowMs) => schedule.dueCount(nowMs))).to.deep.equal([
+      0, 1, 1, 2, 101,
+    ]);
   });
 
   it('never calls a request due before its own moment, whatever rounding does', () => {
@@ -39,22 +41,43 @@ describe('the load generator', () => {
   function generatorFor(node: FakeRawNode, plan: Partial<LoadPlan>, readPercent = 50): LoadGenerator {
     const workload = mixedWorkload(new SeededRandom(1), readPercent, 10);
     const protocol = new HttpProtocol({ url: URL, valueBytes: 3 });
-    return new LoadGenerator({ clock, connect: node.connect, url: URL, protocol, workload, plan: { connections: 2, pipeline: 1, ...plan }, spinMs: 0 });
+    return new LoadGenerator({
+      clock,
+      connect: node.connect,
+      url: URL,
+      protocol,
+      workload,
+      plan: { connections: 2, pipeline: 1, ...plan },
+      spinMs: 0,
+    });
   }
 
-  const load = (node: FakeRawNode, plan: Partial<LoadPlan>, signal?: AbortSignal): Promise<LoadFigures> => clock.until(generatorFor(node, plan).run(signal));
+  const load = (node: FakeRawNode, plan: Partial<LoadPlan>, signal?: AbortSignal): Promise<LoadFigures> =>
+    clock.until(generatorFor(node, plan).run(signal));
 
   /** Nobody answers between 2 s and 3 s. */
-  const stalling = (): FakeRawNode => fakeRawNode(clock, { answerAtMs: (atMs) => (atMs > 2_000 && atMs < 3_000 ? 3_000 : atMs) });
+  const stalling = (): FakeRawNode =>
+    fakeRawNode(clock, { answerAtMs: (atMs) => (atMs > 2_000 && atMs < 3_000 ? 3_000 : atMs) });
 
   it('in a closed loop, keeps one request on its way on each connection until there were enough', async () => {
     const node = fakeRawNode(clock);
     const figures = await load(node, { requestsMax: 100 });
-    expect(figures).to.deep.include({ requests: 100, answered: 100, failed: 0, elapsedMs: 50, requestsPerS: 2_000, errors: {} });
+    expect(figures).to.deep.include({
+      requests: 100,
+      answered: 100,
+      failed: 0,
+      elapsedMs: 50,
+      requestsPerS: 2_000,
+      errors: {},
+    });
     expect(figures.all.latencyMs).to.deep.equal({ p50: 1, p90: 1, p99: 1, p999: 1, max: 1 });
     expect(figures.reads.answered + figures.writes.answered).to.equal(100);
     expect(node.requests).to.have.length(100);
-    expect(node.requests.every((request) => new RegExp(`^(GET /get|POST /set)/${KEY_PREFIX}0000000\\d$`).test(request))).to.equal(true);
+    expect(
+      node.requests.every((request) =>
+        new RegExp(`^(GET /get|POST /set)/${KEY_PREFIX}0000000\\d$`).test(request),
+      ),
+    ).to.equal(true);
     expect(clock.timerCount).to.equal(0);
   });
 
@@ -62,7 +85,9 @@ describe('the load generator', () => {
     const node = fakeRawNode(clock);
     const figures = await clock.until(generatorFor(node, { requestsMax: 1_000 }, 90).run());
     expect(figures.reads.answered).to.be.within(850, 950);
-    expect(node.requests.filter((request) => request.startsWith('GET'))).to.have.length(figures.reads.answered);
+    expect(node.requests.filter((request) => request.startsWith('GET'))).to.have.length(
+      figures.reads.answered,
+    );
   });
 
   it('fills the pipeline of each connection', async () => {
@@ -75,7 +100,16 @@ describe('the load generator', () => {
   it('sends each key once where it is told to', async () => {
     const node = fakeRawNode(clock);
     const protocol = new HttpProtocol({ url: URL, valueBytes: 40_000 });
-    await clock.until(new LoadGenerator({ clock, connect: node.connect, url: URL, protocol, workload: eachKeyOnce('set'), plan: { connections: 3, pipeline: 2, requestsMax: 120 } }).run());
+    await clock.until(
+      new LoadGenerator({
+        clock,
+        connect: node.connect,
+        url: URL,
+        protocol,
+        workload: eachKeyOnce('set'),
+        plan: { connections: 3, pipeline: 2, requestsMax: 120 },
+      }).run(),
+    );
     expect(new Set(node.requests).size).to.equal(120);
     expect(node.requests).to.include(`POST /set/${KEY_PREFIX}00000119`);
   });
@@ -116,7 +150,11 @@ describe('the load generator', () => {
   });
 
   it('at a rate that the node can not take, says how many were never sent, and counts their waiting', async () => {
-    const figures = await load(fakeRawNode(clock), { connections: 1, durationMs: 10_000, requestsPerS: 2_000 });
+    const figures = await load(fakeRawNode(clock), {
+      connections: 1,
+      durationMs: 10_000,
+      requestsPerS: 2_000,
+    });
     // A thousand a second for ten seconds and the five that are waited.
     expect(figures.requests).to.be.within(14_990, 15_010);
     expect(figures.requests + figures.unsent).to.equal(20_000);
@@ -126,10 +164,17 @@ describe('the load generator', () => {
   it('counts failures by status, apart from latency', async () => {
     const statuses = [200, 503, 404, 200];
     let next = 0;
-    const figures = await load(fakeRawNode(clock, { status: () => statuses[next++ % 4]! }), { requestsMax: 400 });
+    const figures = await load(fakeRawNode(clock, { status: () => statuses[next++ % 4]! }), {
+      requestsMax: 400,
+    });
     const writesAnswered404 = figures.errors['status 404'] ?? 0;
     expect(figures.errors['status 503']).to.equal(100);
-    expect(figures).to.deep.include({ requests: 400, answered: 300 - writesAnswered404, failed: 100 + writesAnswered404, missing: 100 - writesAnswered404 });
+    expect(figures).to.deep.include({
+      requests: 400,
+      answered: 300 - writesAnswered404,
+      failed: 100 + writesAnswered404,
+      missing: 100 - writesAnswered404,
+    });
     expect(figures.missing).to.be.above(0);
   });
 
@@ -159,11 +204,16 @@ describe('the load generator', () => {
       stop.abort();
       clock.monotonicMs = monotonicMs;
     });
-    expect(await load(fakeRawNode(clock), { requestsPerS: 100, durationMs: 60_000 }, stop.signal)).to.include({ unsent: 0, failed: 0 });
+    expect(await load(fakeRawNode(clock), { requestsPerS: 100, durationMs: 60_000 }, stop.signal)).to.include(
+      { unsent: 0, failed: 0 },
+    );
   });
 
   it('does not wait for ever for answers that do not come, and counts them', async () => {
-    const figures = await load(fakeRawNode(clock, { answerAtMs: (atMs) => (atMs < 100 ? atMs : undefined) }), { durationMs: 1_000 });
+    const figures = await load(
+      fakeRawNode(clock, { answerAtMs: (atMs) => (atMs < 100 ? atMs : undefined) }),
+      { durationMs: 1_000 },
+    );
     expect(figures.errors).to.deep.equal({ 'no answer': 2 });
     expect(figures.requests).to.equal(figures.answered + 2);
     expect(figures.all.latencyMs!.max).to.be.within(5_800, 6_000);
@@ -213,7 +263,9 @@ describe('the load generator', () => {
     expect(figures.answered).to.be.within(996, 1_000);
     expect(figures.requests).to.equal(figures.answered + figures.failed);
     expect(clock.monotonicMs()).to.be.within(10_000, 11_500);
-    expect(String(await load(node, { requestsMax: 1 }).catch((error: unknown) => error))).to.contain('ECONNREFUSED');
+    expect(String(await load(node, { requestsMax: 1 }).catch((error: unknown) => error))).to.contain(
+      'ECONNREFUSED',
+    );
     expect(clock.timerCount).to.equal(0);
   });
 

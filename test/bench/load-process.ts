@@ -10,14 +10,26 @@ import { RespProtocol } from './resp-protocol.ts';
 
 const READ_PERCENT = { get: 100, mixed: 50, set: 0 } as const;
 
-const { url, protocol, keys, valueBytes, what, plan, spinMs, replicas = 0 } = JSON.parse(process.argv[2]!) as GeneratedLoad;
+const {
+  url,
+  protocol,
+  keys,
+  valueBytes,
+  what,
+  plan,
+  spinMs,
+  replicas = 0,
+} = JSON.parse(process.argv[2]!) as GeneratedLoad;
 const clock = new RealClock();
 const cpuBefore = process.cpuUsage();
 const load = await new LoadGenerator({
   clock,
   connect: realRawConnect(clock),
   url,
-  protocol: protocol === 'http' ? new HttpProtocol({ url, valueBytes, ...(replicas > 0 && { ack: replicas }) }) : new RespProtocol(valueBytes, replicas),
+  protocol:
+    protocol === 'http'
+      ? new HttpProtocol({ url, valueBytes, ...(replicas > 0 && { ack: replicas }) })
+      : new RespProtocol(valueBytes, replicas),
   workload: what === 'fill' ? eachKeyOnce('set') : mixedWorkload(new RealRandom(), READ_PERCENT[what], keys),
   plan: what === 'fill' ? { ...plan, requestsMax: keys } : plan,
   ...(spinMs !== undefined && { spinMs }),

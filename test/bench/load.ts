@@ -29,20 +29,57 @@ export function chooseGenerator(): GeneratorName {
 /** @throws Error if any request failed: figures with errors in them mean nothing. */
 export async function runLoad(generator: GeneratorName, options: LoadOptions): Promise<LoadFigures> {
   const child = new BenchProcess(commandOf(generator, options), GENERATOR_CORE);
-  const { requests, seconds, errors, p50Ms, p99Ms } = await child.result<{ requests: number; seconds: number; errors: number; p50Ms: number; p99Ms: number }>();
-  if (errors > 0 || requests === 0) throw new Error(`${errors} of ${requests} ${options.method} requests to ${options.url} failed`);
+  const { requests, seconds, errors, p50Ms, p99Ms } = await child.result<{
+    requests: number;
+    seconds: number;
+    errors: number;
+    p50Ms: number;
+    p99Ms: number;
+  }>();
+  if (errors > 0 || requests === 0) {
+    throw new Error(`${errors} of ${requests} ${options.method} requests to ${options.url} failed`);
+  }
   return { requestsPerS: requests / seconds, p50Ms, p99Ms };
 }
 
-function commandOf(generator: GeneratorName, { url, method, connections, keys, valueBytes, seconds, pauseMs = 0 }: LoadOptions): readonly string[] {
+function commandOf(
+  generator: GeneratorName,
+  { url, method, connections, keys, valueBytes, seconds, pauseMs = 0 }: LoadOptions,
+): readonly string[] {
   const what = [method, String(keys), String(valueBytes)];
-  if (generator === 'autocannon') return [process.execPath, join(import.meta.dirname, 'autocannon-load.ts'), url, ...what, String(connections), String(seconds)];
+  if (generator === 'autocannon') {
+    return [
+      process.execPath,
+      join(import.meta.dirname, 'autocannon-load.ts'),
+      url,
+      ...what,
+      String(connections),
+      String(seconds),
+    ];
+  }
   const script = join(import.meta.dirname, 'wrk-load.lua');
-  return [...wrkFor(seconds), '--threads=1', `--connections=${connections}`, '--timeout=10s', `--script=${script}`, url, '--', ...what, String(pauseMs)];
+  return [
+    ...wrkFor(seconds),
+    '--threads=1',
+    `--connections=${connections}`,
+    '--timeout=10s',
+    `--script=${script}`,
+    url,
+    '--',
+    ...what,
+    String(pauseMs),
+  ];
 }
 
 /** wrk takes whole seconds only. Where it is interrupted, it ends as if its time were over. */
 export function wrkFor(seconds: number): readonly string[] {
   if (Number.isInteger(seconds)) return ['wrk', `--duration=${seconds}s`];
-  return ['timeout', '--preserve-status', '--signal=INT', String(seconds), 'wrk', `--duration=${Math.ceil(seconds) + 1}s`];
+  return [
+    'timeout',
+    '--preserve-status',
+    '--signal=INT',
+    String(seconds),
+    'wrk',
+    `--duration=${Math.ceil(seconds) + 1}s`,
+  ];
 }

@@ -35,7 +35,11 @@ export function describeMachine(directory: string): Machine {
 /** @throws Error on a file system in memory, where a sync costs nothing. */
 export function assertRealDisk(directory: string): void {
   const name = fileSystemOf(directory);
-  if (name === 'tmpfs' || name === 'ramfs') throw new Error(`${directory} is on ${name}, where a sync costs nothing: name a directory on a real disk with --dir`);
+  if (name === 'tmpfs' || name === 'ramfs') {
+    throw new Error(
+      `${directory} is on ${name}, where a sync costs nothing: name a directory on a real disk with --dir`,
+    );
+  }
 }
 
 function fileSystemOf(directory: string): string {
@@ -52,8 +56,14 @@ function operatingSystem(): string {
 }
 
 function commit(): string {
-  const git = (...args: readonly string[]): string => spawnSync('git', [...args], { cwd: join(import.meta.dirname, '../..'), encoding: 'utf8' }).stdout?.trim() ?? '';
+  const git = (...args: readonly string[]): string =>
+    spawnSync('git', [...args], {
+      cwd: join(import.meta.dirname, '../..'),
+      encoding: 'utf8',
+    }).stdout?.trim() ?? '';
   const head = git('rev-parse', '--short', 'HEAD');
   if (head === '') return 'not in a git repository';
-  return git('status', '--porcelain', '--', 'lib', 'bin', 'package-lock.json') === '' ? head : `${head} with uncommitted changes`;
+  return git('status', '--porcelain', '--', 'lib', 'bin', 'package-lock.json') === ''
+    ? head
+    : `${head} with uncommitted changes`;
 }

@@ -7,7 +7,14 @@ import { compileOnce, runBench } from './bench.ts';
 import { type GeneratorName, chooseGenerator } from './load.ts';
 import { sectionOf, withSection } from './markdown.ts';
 import { missingPeer, renderPeers, runPeers } from './peers.ts';
-import { CONNECTION_COUNTS, PERCENTS, latencyChart, renderPlots, runPlots, throughputChart } from './plots.ts';
+import {
+  CONNECTION_COUNTS,
+  PERCENTS,
+  latencyChart,
+  renderPlots,
+  runPlots,
+  throughputChart,
+} from './plots.ts';
 import { renderReport } from './report.ts';
 import { COUNTS, type RowsOptions } from './rows/row.ts';
 import { ROWS_HEADING, mergeRows } from './rows/rows-section.ts';
@@ -72,8 +79,18 @@ async function main(): Promise<void> {
     writeFileSync(join(import.meta.dirname, 'latency.svg'), latencyChart(result));
     return publish('By connections, and by load', renderPlots(result));
   }
-  if (values.rows) return await measureRows({ ...common, ...COUNTS, warmUp: true, generator: generatorName(values.generator) });
-  publish('Latest run', renderReport(await runBench({ ...common, warmUp: true, generator: generatorName(values.generator) })));
+  if (values.rows) {
+    return await measureRows({
+      ...common,
+      ...COUNTS,
+      warmUp: true,
+      generator: generatorName(values.generator),
+    });
+  }
+  publish(
+    'Latest run',
+    renderReport(await runBench({ ...common, warmUp: true, generator: generatorName(values.generator) })),
+  );
 }
 
 /** With --save each row is kept as soon as it is there. */
@@ -92,7 +109,9 @@ async function measureRows(options: RowsOptions): Promise<void> {
 
 /** Only --rows takes a list of names. */
 function wrongPositionals(): string | undefined {
-  if (positionals.length > (values.rows ? 1 : 0)) return `what is '${positionals.at(-1)}'? --help lists the options`;
+  if (positionals.length > (values.rows ? 1 : 0)) {
+    return `what is '${positionals.at(-1)}'? --help lists the options`;
+  }
   try {
     rowsNamed(positionals[0]);
   } catch (error) {
@@ -108,12 +127,16 @@ function refuse(message: string): void {
 
 function positive(name: 'runs' | 'seconds' | 'connections' | 'keys'): number {
   const value = Number(values[name]);
-  if (!Number.isInteger(value) || value < 1) throw new Error(`--${name} is '${values[name]}', expected a whole number from 1`);
+  if (!Number.isInteger(value) || value < 1) {
+    throw new Error(`--${name} is '${values[name]}', expected a whole number from 1`);
+  }
   return value;
 }
 
 function generatorName(name: string): GeneratorName {
-  if (name !== 'wrk' && name !== 'autocannon') throw new Error(`--generator is '${name}', expected wrk or autocannon`);
+  if (name !== 'wrk' && name !== 'autocannon') {
+    throw new Error(`--generator is '${name}', expected wrk or autocannon`);
+  }
   return name;
 }
 

@@ -4,9 +4,15 @@ import { median } from './statistics.ts';
 export type Row = readonly string[];
 
 export function table(head: Row, rows: readonly Row[]): readonly string[] {
-  const widths = head.map((title, column) => Math.max(3, title.length, ...rows.map((row) => row[column]!.length)));
-  const line = (cells: Row): string => `| ${cells.map((cell, column) => (column === 0 ? cell.padEnd(widths[column]!) : cell.padStart(widths[column]!))).join(' | ')} |`;
-  const rule = `| ${widths.map((width, column) => (column === 0 ? '-'.repeat(width) : `${'-'.repeat(width - 1)}:`)).join(' | ')} |`;
+  const widths = head.map((title, column) =>
+    Math.max(3, title.length, ...rows.map((row) => row[column]!.length)),
+  );
+  const line = (cells: Row): string =>
+    `| ${cells.map((cell, column) => (column === 0 ? cell.padEnd(widths[column]!) : cell.padStart(widths[column]!))).join(' | ')} ` +
+    '|';
+  const rule =
+    `| ${widths.map((width, column) => (column === 0 ? '-'.repeat(width) : `${'-'.repeat(width - 1)}:`)).join(' | ')} ` +
+    '|';
   return [line(head), rule, ...rows.map(line)];
 }
 
@@ -42,5 +48,7 @@ export function withSection(document: string, heading: string, body: string): st
   const start = document.indexOf(`## ${heading}\n`);
   if (start < 0) return `${document.trimEnd()}\n\n${section}`;
   const next = document.indexOf('\n## ', start);
-  return next < 0 ? `${document.slice(0, start)}${section}` : `${document.slice(0, start)}${section}${document.slice(next)}`;
+  return next < 0
+    ? `${document.slice(0, start)}${section}`
+    : `${document.slice(0, start)}${section}${document.slice(next)}`;
 }

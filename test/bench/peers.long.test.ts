@@ -14,12 +14,16 @@ describe('the bench beside Redis', () => {
     const { bytes, digitsAt } = protocol.template('set');
     setKey(bytes, digitsAt, 1_234);
     expect(bytes.toString()).to.equal('*3\r\n$3\r\nSET\r\n$14\r\nbench:00001234\r\n$3\r\nvvv\r\n');
-    expect(protocol.template('get').bytes.toString()).to.equal('*2\r\n$3\r\nGET\r\n$14\r\nbench:00000000\r\n');
+    expect(protocol.template('get').bytes.toString()).to.equal(
+      '*2\r\n$3\r\nGET\r\n$14\r\nbench:00000000\r\n',
+    );
   });
 
   it('waits for replicas where it is told to, and counts each write once', () => {
     const protocol = new RespProtocol(3, 1);
-    expect(protocol.template('set').bytes.toString()).to.match(/\r\nvvv\r\n\*3\r\n\$4\r\nWAIT\r\n\$1\r\n1\r\n\$1\r\n0\r\n$/);
+    expect(protocol.template('set').bytes.toString()).to.match(
+      /\r\nvvv\r\n\*3\r\n\$4\r\nWAIT\r\n\$1\r\n1\r\n\$1\r\n0\r\n$/,
+    );
     const statuses: number[] = [];
     protocol.parser((status) => statuses.push(status)).push(Buffer.from('+OK\r\n:1\r\n+OK\r\n:0\r\n'));
     expect(statuses).to.deep.equal([200, 404]);
@@ -34,14 +38,23 @@ describe('the bench beside Redis', () => {
       for (const piece of pieces) parser.push(piece);
       return statuses;
     };
-    for (let at = 0; at <= answers.length; at += 1) expect(parse(answers.subarray(0, at), answers.subarray(at)), `cut at ${at}`).to.deep.equal(expected);
+    for (let at = 0; at <= answers.length; at += 1) {
+      expect(parse(answers.subarray(0, at), answers.subarray(at)), `cut at ${at}`).to.deep.equal(expected);
+    }
     expect(parse(...[...answers].map((byte) => Buffer.of(byte)))).to.deep.equal(expected);
     expect(() => parse(Buffer.from('HTTP/1.1 200 OK\r\n'))).to.throw('expected RESP');
   });
 
   it('says what to install where there is no redis-server, and exits with 2', () => {
-    const { status, stderr, stdout } = spawnSync(process.execPath, [join(import.meta.dirname, 'main.ts'), '--peers'], { env: { PATH: '/nowhere' }, encoding: 'utf8' });
-    expect(stderr).to.equal('npm run bench: --peers needs redis-server on the PATH: apt-get install -y --no-install-recommends redis-server\n');
+    const { status, stderr, stdout } = spawnSync(
+      process.execPath,
+      [join(import.meta.dirname, 'main.ts'), '--peers'],
+      { env: { PATH: '/nowhere' }, encoding: 'utf8' },
+    );
+    expect(stderr).to.equal(
+      'npm run bench: --peers needs redis-server on the PATH: ' +
+        'apt-get install -y --no-install-recommends redis-server\n',
+    );
     expect(stdout).to.equal('');
     expect(status).to.equal(2);
   });
@@ -51,16 +64,41 @@ describe('the bench beside Redis', () => {
     const directory = mkdtempSync(join(tmpdir(), 'shiplog-peers-'));
     try {
       const steps: string[] = [];
-      const result = await runPeers({ runs: 2, warmUp: false, seconds: 1, connections: 4, keys: 100, valueBytes: 32, directory, onStep: (step) => steps.push(step) });
+      const result = await runPeers({
+        runs: 2,
+        warmUp: false,
+        seconds: 1,
+        connections: 4,
+        keys: 100,
+        valueBytes: 32,
+        directory,
+        onStep: (step) => steps.push(step),
+      });
       expect(result.rounds).to.have.length(2);
       for (const { get, set, log } of result.rounds) {
-        for (const { load } of [...Object.values(get), ...Object.values(set)]) expect(load).to.deep.include({ failed: 0, missing: 0 });
+        for (const { load } of [...Object.values(get), ...Object.values(set)]) {
+          expect(load).to.deep.include({ failed: 0, missing: 0 });
+        }
         expect(log.operations).to.equal(set.shiplog.load.answered);
         expect(log.syncs).to.be.above(0);
       }
-      expect(steps.filter((step) => /^round \d of 2: get/.test(step))).to.deep.equal(['round 1 of 2: get on shiplog', 'round 1 of 2: get on redis', 'round 2 of 2: get on redis', 'round 2 of 2: get on shiplog']);
+      expect(steps.filter((step) => /^round \d of 2: get/.test(step))).to.deep.equal([
+        'round 1 of 2: get on shiplog',
+        'round 1 of 2: get on redis',
+        'round 2 of 2: get on redis',
+        'round 2 of 2: get on shiplog',
+      ]);
       const report = renderPeers(result);
-      for (const part of [`Redis ${result.redisVersion}`, '`appendfsync always`', 'shiplog : redis = ', 'operations per batch', 'syncs', 'batches']) expect(report).to.contain(part);
+      for (const part of [
+        `Redis ${result.redisVersion}`,
+        '`appendfsync always`',
+        'shiplog : redis = ',
+        'operations per batch',
+        'syncs',
+        'batches',
+      ]) {
+        expect(report).to.contain(part);
+      }
       expect(report).to.not.match(/NaN|Infinity|undefined/);
       expect(readdirSync(directory)).to.deep.equal([]);
     } finally {
@@ -76,7 +114,16 @@ describe('the bench beside Redis', () => {
       this.skip();
     }
     try {
-      const error: unknown = await runPeers({ runs: 1, warmUp: false, seconds: 1, connections: 1, keys: 1, valueBytes: 1, directory: shm, onStep: () => {} }).catch((reason: unknown) => reason);
+      const error: unknown = await runPeers({
+        runs: 1,
+        warmUp: false,
+        seconds: 1,
+        connections: 1,
+        keys: 1,
+        valueBytes: 1,
+        directory: shm,
+        onStep: () => {},
+      }).catch((reason: unknown) => reason);
       expect(String(error)).to.contain('is on tmpfs');
     } finally {
       rmSync(shm, { recursive: true, force: true });

@@ -69,12 +69,17 @@ export async function runPeers(options: PeersOptions): Promise<PeersResult> {
     const redis = start(redisCommand(join(directory, 'redis'), port));
     const [, redisVersion] = await redis.said(/version=([\d.]+)/i);
     await redis.said(/ready to accept connections/i);
-    const urls = { shiplog: await start(await serveCommand(join(directory, 'shiplog'))).readyUrl(), redis: `http://127.0.0.1:${port}` };
+    const urls = {
+      shiplog: await start(await serveCommand(join(directory, 'shiplog'))).readyUrl(),
+      redis: `http://127.0.0.1:${port}`,
+    };
     for (const peer of PEERS) {
       options.onStep(`writing ${options.keys} keys to ${peer}`);
       await generateLoad(loadOn(urls, peer, 'fill', options));
     }
-    const rounds = await eachRound(options, (count, onStep) => runRound(urls, count % 2 === 0 ? PEERS.toReversed() : PEERS, { ...options, onStep }));
+    const rounds = await eachRound(options, (count, onStep) =>
+      runRound(urls, count % 2 === 0 ? PEERS.toReversed() : PEERS, { ...options, onStep }),
+    );
     return { options, machine, redisVersion: redisVersion!, rounds, loadAverageAtEnd: loadavg()[0]! };
   } finally {
     await Promise.all(processes.map((each) => each.stop()));
@@ -82,19 +87,42 @@ export async function runPeers(options: PeersOptions): Promise<PeersResult> {
   }
 }
 
-/** Its defaults but for what makes its promise the same: every answered write is synced. No snapshots beside. */
+/**
+ * Its defaults but for what makes its promise the same: every answered write is synced. No snapshots beside.
+ */
 export function redisCommand(directory: string, port: number, primaryPort?: number): readonly string[] {
   mkdirSync(directory);
-  return ['redis-server', '--port', String(port), '--bind', '127.0.0.1', '--dir', directory, '--appendonly', 'yes', '--appendfsync', 'always', '--save', '', ...(primaryPort === undefined ? [] : ['--replicaof', `127.0.0.1 ${primaryPort}`])];
+  return [
+    'redis-server',
+    '--port',
+    String(port),
+    '--bind',
+    '127.0.0.1',
+    '--dir',
+    directory,
+    '--appendonly',
+    'yes',
+    '--appendfsync',
+    'always',
+    '--save',
+    '',
+    ...(primaryPort === undefined ? [] : ['--replicaof', `127.0.0.1 ${primaryPort}`]),
+  ];
 }
 
-async function runRound(urls: Readonly<Record<PeerName, string>>, order: readonly PeerName[], options: PeersOptions): Promise<PeersRound> {
+async function runRound(
+  urls: Readonly<Record<PeerName, string>>,
+  order: readonly PeerName[],
+  options: PeersOptions,
+): Promise<PeersRound> {
   let log: LogCounters | undefined;
   const load = async (what: 'get' | 'set', peer: PeerName): Promise<GeneratedFigures> => {
     options.onStep(`${what} on ${peer}`);
     const before = peer === 'shiplog' ? await readLogCounters(urls.shiplog) : undefined;
     const figures = await generateLoad(loadOn(urls, peer, what, options));
-    if (before !== undefined && what === 'set') log = countersBetween(before, await readLogCounters(urls.shiplog));
+    if (before !== undefined && what === 'set') {
+      log = countersBetween(before, await readLogCounters(urls.shiplog));
+    }
     if (what === 'set') await restAfterWrites(options.seconds);
     return figures;
   };
@@ -106,23 +134,49 @@ async function runRound(urls: Readonly<Record<PeerName, string>>, order: readonl
   return { get: await both('get'), set: await both('set'), log: log! };
 }
 
-function loadOn(urls: Readonly<Record<PeerName, string>>, peer: PeerName, what: GeneratedLoad['what'], { connections, seconds, keys, valueBytes }: PeersOptions): GeneratedLoad {
+function loadOn(
+  urls: Readonly<Record<PeerName, string>>,
+  peer: PeerName,
+  what: GeneratedLoad['what'],
+  { connections, seconds, keys, valueBytes }: PeersOptions,
+): GeneratedLoad {
   const plan = { connections, pipeline: 1, ...(what !== 'fill' && { durationMs: seconds * 1_000 }) };
   return { url: urls[peer], protocol: peer === 'redis' ? 'resp' : 'http', what, keys, valueBytes, plan };
 }
 
-export function renderPeers({ options, machine, redisVersion, rounds, loadAverageAtEnd }: PeersResult): string {
+export function renderPeers({
+  options,
+  machine,
+  redisVersion,
+  rounds,
+  loadAverageAtEnd,
+}: PeersResult): string {
   const { runs, seconds, connections, keys, valueBytes } = options;
-  const pinning = CAN_PIN ? 'the server on one core, the generator on another' : 'nothing pinned to a core (no taskset, or one core)';
+  const pinning = CAN_PIN
+    ? 'the server on one core, the generator on another'
+    : 'nothing pinned to a core (no taskset, or one core)';
   const log = (figure: (round: PeersRound) => number): number => median(rounds.map(figure));
   return [
     `Machine: ${machine.description}, ${loadAverageAtEnd.toFixed(1)} at the end.`,
-    `Commit: ${machine.commit}. Redis ${redisVersion}, \`appendonly yes\`, \`appendfsync always\`, no snapshots.`,
-    `Method: medians of ${runs} interleaved rounds of ${seconds} s per load; the generator of \`shiplog bench\` for both (for Redis it speaks RESP), keep-alive, no pipelining, ${pinning}; ${whole(keys)} keys at random, values of ${valueBytes} bytes. Ratios are medians of the ratios within a round, in brackets the lowest and the highest of them. Where the generator's core is near 100 %, the server is faster than the figure.`,
+    `Commit: ${machine.commit}. Redis ${redisVersion}, \`appendonly yes\`, \`appendfsync always\`, ` +
+      'no snapshots.',
+    `Method: medians of ${runs} interleaved rounds of ${seconds} s per load; ` +
+      `the generator of \`shiplog bench\` for both (for Redis it speaks RESP), keep-alive, ` +
+      `no pipelining, ${pinning}; ${whole(keys)} keys at random, values of ${valueBytes} bytes. ` +
+      'Ratios are medians of the ratios within a round, in brackets the lowest and the highest of them. ' +
+      `Where the generator's core is near 100 %, the server is faster than the figure.`,
     '',
-    ...peersTable('GET', connections, rounds.map(({ get }) => get)),
+    ...peersTable(
+      'GET',
+      connections,
+      rounds.map(({ get }) => get),
+    ),
     '',
-    ...peersTable('SET', connections, rounds.map(({ set }) => set)),
+    ...peersTable(
+      'SET',
+      connections,
+      rounds.map(({ set }) => set),
+    ),
     '',
     "Shiplog's log during these SETs:",
     '',
@@ -141,10 +195,16 @@ export function renderPeers({ options, machine, redisVersion, rounds, loadAverag
   ].join('\n');
 }
 
-function peersTable(title: string, connections: number, rounds: readonly PeersRound['get'][]): readonly string[] {
+function peersTable(
+  title: string,
+  connections: number,
+  rounds: readonly PeersRound['get'][],
+): readonly string[] {
   const rows = PEERS.map((peer): Row => {
-    const figure = (read: (figures: GeneratedFigures) => number): number => median(rounds.map((round) => read(round[peer])));
-    const latencyOf = ({ load }: GeneratedFigures): NonNullable<typeof load.all.latencyMs> => load.all.latencyMs!;
+    const figure = (read: (figures: GeneratedFigures) => number): number =>
+      median(rounds.map((round) => read(round[peer])));
+    const latencyOf = ({ load }: GeneratedFigures): NonNullable<typeof load.all.latencyMs> =>
+      load.all.latencyMs!;
     return [
       peer,
       whole(figure(({ load }) => load.requestsPerS)),
@@ -154,13 +214,16 @@ function peersTable(title: string, connections: number, rounds: readonly PeersRo
       `${Math.round(100 * figure(({ cpuShare }) => cpuShare))} %`,
     ];
   });
-  const against = (read: (figures: GeneratedFigures) => number): readonly number[] => rounds.map((round) => read(round.shiplog) / read(round.redis));
+  const against = (read: (figures: GeneratedFigures) => number): readonly number[] =>
+    rounds.map((round) => read(round.shiplog) / read(round.redis));
   const throughput = against(({ load }) => load.requestsPerS);
   return [
     `### ${title}, ${connections} connections`,
     '',
     ...table(['', 'requests/s', 'p50', 'p99', 'p99.9', "generator's core"], rows),
     '',
-    `shiplog : redis = ${withRange(throughput)} in requests/s, ${ratio(against(({ load }) => load.all.latencyMs!.p50))} in p50, ${ratio(against(({ load }) => load.all.latencyMs!.p99))} in p99.`,
+    `shiplog : redis = ${withRange(throughput)} in requests/s, ` +
+      `${ratio(against(({ load }) => load.all.latencyMs!.p50))} in p50, ` +
+      `${ratio(against(({ load }) => load.all.latencyMs!.p99))} in p99.`,
   ];
 }

@@ -36,10 +36,17 @@ export interface PlotsResult {
   readonly options: PlotsOptions;
   readonly machine: Machine;
   readonly loadAverageAtEnd: number;
-  readonly throughput: readonly { readonly connections: number; readonly getsPerS: number; readonly setsPerS: number }[];
+  readonly throughput: readonly {
+    readonly connections: number;
+    readonly getsPerS: number;
+    readonly setsPerS: number;
+  }[];
   /** What a closed loop of `connections` reached. */
   readonly setsPerSMax: number;
-  readonly latency: readonly { readonly percent: number; readonly latencyMs: Pick<LatencyFigures, 'p50' | 'p99' | 'p999'> }[];
+  readonly latency: readonly {
+    readonly percent: number;
+    readonly latencyMs: Pick<LatencyFigures, 'p50' | 'p99' | 'p999'>;
+  }[];
 }
 
 export async function runPlots(options: PlotsOptions): Promise<PlotsResult> {
@@ -53,11 +60,20 @@ export async function runPlots(options: PlotsOptions): Promise<PlotsResult> {
     await node.fill();
     const throughput: PlotsResult['throughput'][number][] = [];
     for (const connections of options.connectionCounts) {
-      throughput.push({ connections, getsPerS: await node.throughput('get', connections), setsPerS: await node.throughput('set', connections) });
+      throughput.push({
+        connections,
+        getsPerS: await node.throughput('get', connections),
+        setsPerS: await node.throughput('set', connections),
+      });
     }
     const setsPerSMax = await node.throughput('set', options.connections);
     const latency: PlotsResult['latency'][number][] = [];
-    for (const percent of options.percents) latency.push({ percent, latencyMs: await node.latency(Math.max(1, Math.round((setsPerSMax * percent) / 100)), percent) });
+    for (const percent of options.percents) {
+      latency.push({
+        percent,
+        latencyMs: await node.latency(Math.max(1, Math.round((setsPerSMax * percent) / 100)), percent),
+      });
+    }
     return { options, machine, throughput, setsPerSMax, latency, loadAverageAtEnd: loadavg()[0]! };
   } finally {
     await server?.stop();
@@ -81,15 +97,28 @@ class MeasuredNode {
 
   async throughput(what: 'get' | 'set', connections: number): Promise<number> {
     this.#options.onStep(`${what}, ${connections} connections`);
-    const figures = await this.#repeat(what, { connections, pipeline: 1, durationMs: this.#options.seconds * 1_000 });
+    const figures = await this.#repeat(what, {
+      connections,
+      pipeline: 1,
+      durationMs: this.#options.seconds * 1_000,
+    });
     return median(figures.map(({ load }) => load.requestsPerS));
   }
 
-  async latency(requestsPerS: number, percent: number): Promise<Pick<LatencyFigures, 'p50' | 'p99' | 'p999'>> {
+  async latency(
+    requestsPerS: number,
+    percent: number,
+  ): Promise<Pick<LatencyFigures, 'p50' | 'p99' | 'p999'>> {
     const { connections, seconds, onStep } = this.#options;
     onStep(`set at ${requestsPerS}/s, ${percent} %`);
-    const figures = await this.#repeat('set', { connections, pipeline: 1, durationMs: seconds * 1_000, requestsPerS });
-    const of = (name: 'p50' | 'p99' | 'p999'): number => median(figures.map(({ load }) => load.all.latencyMs![name]));
+    const figures = await this.#repeat('set', {
+      connections,
+      pipeline: 1,
+      durationMs: seconds * 1_000,
+      requestsPerS,
+    });
+    const of = (name: 'p50' | 'p99' | 'p999'): number =>
+      median(figures.map(({ load }) => load.all.latencyMs![name]));
     return { p50: of('p50'), p99: of('p99'), p999: of('p999') };
   }
 
@@ -117,8 +146,14 @@ export function throughputChart(result: PlotsResult): string {
     x: { label: 'connections', scale: 'log', ticks: options.connectionCounts },
     y: { label: 'requests per second', scale: 'linear' },
     series: [
-      { name: 'GET', points: throughput.map(({ connections, getsPerS }) => ({ x: connections, y: getsPerS })) },
-      { name: 'SET, synced', points: throughput.map(({ connections, setsPerS }) => ({ x: connections, y: setsPerS })) },
+      {
+        name: 'GET',
+        points: throughput.map(({ connections, getsPerS }) => ({ x: connections, y: getsPerS })),
+      },
+      {
+        name: 'SET, synced',
+        points: throughput.map(({ connections, setsPerS }) => ({ x: connections, y: setsPerS })),
+      },
     ],
   };
   return renderChart(chart);
@@ -126,11 +161,18 @@ export function throughputChart(result: PlotsResult): string {
 
 export function latencyChart(result: PlotsResult): string {
   const { latency, setsPerSMax, options } = result;
-  const points = (name: 'p50' | 'p99' | 'p999'): { x: number; y: number }[] => latency.map(({ percent, latencyMs }) => ({ x: percent, y: latencyMs[name] }));
+  const points = (name: 'p50' | 'p99' | 'p999'): { x: number; y: number }[] =>
+    latency.map(({ percent, latencyMs }) => ({ x: percent, y: latencyMs[name] }));
   return renderChart({
     title: `Latency of SET by load, ${options.connections} connections`,
     note: noteOf(result),
-    x: { label: `fixed rate, percent of the most it takes (${Math.round(setsPerSMax).toLocaleString('en-US')} per second)`, scale: 'linear', ticks: [0, 20, 40, 60, 80, 100] },
+    x: {
+      label:
+        `fixed rate, percent of the most it takes (${Math.round(setsPerSMax).toLocaleString('en-US')} ` +
+        'per second)',
+      scale: 'linear',
+      ticks: [0, 20, 40, 60, 80, 100],
+    },
     y: { label: 'milliseconds', scale: 'log' },
     series: [
       { name: 'p50', points: points('p50') },
@@ -144,8 +186,12 @@ export function renderPlots(result: PlotsResult): string {
   const { machine, options, loadAverageAtEnd } = result;
   return [
     `Machine: ${machine.description}, ${loadAverageAtEnd.toFixed(1)} at the end. Commit: ${machine.commit}.`,
-    `Method: medians of ${options.runs} loads of ${options.seconds} s by the generator of \`shiplog bench\`; ${options.keys.toLocaleString('en-US')} keys at random, values of ${options.valueBytes} bytes. Latency counts from the moment a request was due.`,
-    ...(options.runs < RUNS_WANTED || options.seconds < SECONDS_WANTED ? ['', '**This was a short run, to show the form; its figures say little.**'] : []),
+    `Method: medians of ${options.runs} loads of ${options.seconds} s by the generator of \`shiplog ` +
+      `bench\`; ${options.keys.toLocaleString('en-US')} keys at random, ` +
+      `values of ${options.valueBytes} bytes. Latency counts from the moment a request was due.`,
+    ...(options.runs < RUNS_WANTED || options.seconds < SECONDS_WANTED
+      ? ['', '**This was a short run, to show the form; its figures say little.**']
+      : []),
     '',
     '![Throughput by connections](throughput.svg)',
     '',
@@ -157,5 +203,8 @@ const RUNS_WANTED = 3;
 const SECONDS_WANTED = 3;
 
 function noteOf({ machine, options }: PlotsResult): string {
-  return `${options.runs} × ${options.seconds} s each, values of ${options.valueBytes} bytes, commit ${machine.commit}`;
+  return (
+    `${options.runs} × ${options.seconds} s each, values of ${options.valueBytes} bytes, ` +
+    `commit ${machine.commit}`
+  );
 }

@@ -5,14 +5,26 @@ import type { LoadFigures } from './load.ts';
 import { type Row, ms, ratio, table, whole, withRange } from './markdown.ts';
 import { median, percentile } from './statistics.ts';
 
-export function renderReport({ options, machine, rounds, lag, lagWritesPerSWanted, loadAverageAtEnd }: BenchResult): string {
+export function renderReport({
+  options,
+  machine,
+  rounds,
+  lag,
+  lagWritesPerSWanted,
+  loadAverageAtEnd,
+}: BenchResult): string {
   const { runs, seconds, connections, keys, valueBytes, generator } = options;
-  const pinning = CAN_PIN ? 'the server on one core, the generator on another' : 'nothing pinned to a core (no taskset, or one core)';
+  const pinning = CAN_PIN
+    ? 'the server on one core, the generator on another'
+    : 'nothing pinned to a core (no taskset, or one core)';
   const log = (figure: (round: Round) => number): number => median(rounds.map(figure));
   return [
     `Machine: ${machine.description}, ${loadAverageAtEnd.toFixed(1)} at the end.`,
     `Commit: ${machine.commit}.`,
-    `Method: medians of ${runs} interleaved rounds of ${seconds} s per load, after one to warm up; ${generator}, keep-alive, no pipelining, ${pinning}; ${whole(keys)} keys at random, values of ${valueBytes} bytes. Ratios are medians of the ratios within a round, in brackets the lowest and the highest of them.`,
+    `Method: medians of ${runs} interleaved rounds of ${seconds} s per load, after one to warm up; ` +
+      `${generator}, keep-alive, no pipelining, ${pinning}; ${whole(keys)} keys at random, ` +
+      `values of ${valueBytes} bytes. Ratios are medians of the ratios within a round, ` +
+      'in brackets the lowest and the highest of them.',
     '',
     `### GET, ${connections} connections`,
     '',
@@ -37,15 +49,27 @@ export function renderReport({ options, machine, rounds, lag, lagWritesPerSWante
       ],
     ),
     '',
-    `### SET, 1 connection, against write + fdatasync of the same ${median(rounds.map(({ groupBytes }) => groupBytes))} bytes`,
+    '### SET, 1 connection, against write + fdatasync of the same ' +
+      `${median(rounds.map(({ groupBytes }) => groupBytes))} bytes`,
     '',
     ...oneConnectionTable(rounds),
     '',
-    `### Replication lag at half load: ${whole(lagWritesPerSWanted)} writes/s asked for, ${whole(lag.writesPerS)} answered`,
+    `### Replication lag at half load: ${whole(lagWritesPerSWanted)} writes/s asked for, ` +
+      `${whole(lag.writesPerS)} answered`,
     '',
     'Nothing is pinned: primary, replica and generator share the cores.',
     '',
-    ...table(['p50', 'p99', 'max', 'samples'], [[ms(percentile(lag.lagsMs, 50)), ms(percentile(lag.lagsMs, 99)), ms(percentile(lag.lagsMs, 100)), whole(lag.lagsMs.length)]]),
+    ...table(
+      ['p50', 'p99', 'max', 'samples'],
+      [
+        [
+          ms(percentile(lag.lagsMs, 50)),
+          ms(percentile(lag.lagsMs, 99)),
+          ms(percentile(lag.lagsMs, 100)),
+          whole(lag.lagsMs.length),
+        ],
+      ],
+    ),
   ].join('\n');
 }
 
@@ -56,8 +80,10 @@ function secondsOf({ log, set }: Round): number {
 
 function loadTable(rounds: readonly Round['get'][]): readonly string[] {
   const rows = SERVERS.map((server): Row => {
-    const figure = (read: (figures: LoadFigures) => number): number => median(rounds.map((round) => read(round[server])));
-    const against = (other: ServerName, read: (figures: LoadFigures) => number): readonly number[] => rounds.map((round) => read(round[server]) / read(round[other]));
+    const figure = (read: (figures: LoadFigures) => number): number =>
+      median(rounds.map((round) => read(round[server])));
+    const against = (other: ServerName, read: (figures: LoadFigures) => number): readonly number[] =>
+      rounds.map((round) => read(round[server]) / read(round[other]));
     return [
       server,
       whole(figure(({ requestsPerS }) => requestsPerS)),
@@ -70,7 +96,10 @@ function loadTable(rounds: readonly Round['get'][]): readonly string[] {
       ]),
     ];
   });
-  return table(['', 'requests/s', 'p50', 'p99', '× http', 'p50 × http', 'p99 × http', '× net', 'p50 × net', 'p99 × net'], rows);
+  return table(
+    ['', 'requests/s', 'p50', 'p99', '× http', 'p50 × http', 'p99 × http', '× net', 'p50 × net', 'p99 × net'],
+    rows,
+  );
 }
 
 function oneConnectionTable(rounds: readonly Round[]): readonly string[] {

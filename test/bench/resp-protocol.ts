@@ -1,5 +1,13 @@
 /** GET, SET and DEL as Redis takes them, for the same generator that measures Shiplog. */
-import { type AnswerParser, type OnAnswer, type Protocol, type RequestKind, type RequestTemplate, keyAt, templateOf } from '../../lib/bench/protocol.ts';
+import {
+  type AnswerParser,
+  type OnAnswer,
+  type Protocol,
+  type RequestKind,
+  type RequestTemplate,
+  keyAt,
+  templateOf,
+} from '../../lib/bench/protocol.ts';
 
 export class RespProtocol implements Protocol {
   readonly #value: Buffer;
@@ -15,7 +23,10 @@ export class RespProtocol implements Protocol {
     const key = `$${keyAt(0).length}\r\n${keyAt(0)}\r\n`;
     if (kind !== 'set') return templateOf(`*2\r\n$3\r\n${kind.toUpperCase()}\r\n${key}`, Buffer.alloc(0));
     const wait = this.#replicas === 0 ? '' : `*3\r\n$4\r\nWAIT\r\n$1\r\n${this.#replicas}\r\n$1\r\n0\r\n`;
-    return templateOf(`*3\r\n$3\r\nSET\r\n${key}$${this.#value.length}\r\n`, Buffer.concat([this.#value, Buffer.from(`\r\n${wait}`)]));
+    return templateOf(
+      `*3\r\n$3\r\nSET\r\n${key}$${this.#value.length}\r\n`,
+      Buffer.concat([this.#value, Buffer.from(`\r\n${wait}`)]),
+    );
   }
 
   parser(onAnswer: OnAnswer): AnswerParser {
@@ -53,7 +64,9 @@ export class RespAnswerParser implements AnswerParser {
       }
       const end = data.indexOf(LINE_END, at, 'latin1');
       if (end < 0) {
-        if (data.length - at > LINE_BYTES_MAX) throw new Error(`a line of an answer is longer than ${LINE_BYTES_MAX} bytes`);
+        if (data.length - at > LINE_BYTES_MAX) {
+          throw new Error(`a line of an answer is longer than ${LINE_BYTES_MAX} bytes`);
+        }
         this.#line = Buffer.from(data.subarray(at));
         return;
       }

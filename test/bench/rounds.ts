@@ -11,8 +11,14 @@ export interface RoundOptions {
   readonly onStep: (step: string) => void;
 }
 
-/** @param round is told its number, 0 for the one that does not count. @returns what came of those that count. */
-export async function eachRound<Result>({ runs, warmUp, onStep }: RoundOptions, round: (count: number, onStep: (step: string) => void) => Promise<Result>): Promise<readonly Result[]> {
+/**
+ * @param round is told its number, 0 for the one that does not count.
+ * @returns what came of those that count.
+ */
+export async function eachRound<Result>(
+  { runs, warmUp, onStep }: RoundOptions,
+  round: (count: number, onStep: (step: string) => void) => Promise<Result>,
+): Promise<readonly Result[]> {
   const results: Result[] = [];
   for (let count = warmUp ? 0 : 1; count <= runs; count += 1) {
     const name = count === 0 ? 'warming up' : `round ${count} of ${runs}`;
@@ -23,7 +29,8 @@ export async function eachRound<Result>({ runs, warmUp, onStep }: RoundOptions, 
 }
 
 /**
- * Waits until a node has applied its last writes to SQLite, so that this work does not slow down the next load.
+ * Waits until a node has applied its last writes to SQLite, so that this work does not slow down the next
+ * load.
  * @param seconds how long the load took; the wait is at most half as long.
  */
 export async function restAfterWrites(seconds: number): Promise<void> {

@@ -1,4 +1,7 @@
-/** The nearest-rank percentile. @throws Error for an empty list: there is no figure then. */
+/**
+ * The nearest-rank percentile.
+ * @throws Error for an empty list: there is no figure then.
+ */
 export function percentile(values: readonly number[], percent: number): number {
   if (values.length === 0) throw new Error('no values');
   const sorted = [...values].sort((a, b) => a - b);

@@ -9,8 +9,20 @@ const CHART: Chart = {
   x: { label: 'x', scale: 'log', ticks: [1, 2, 4, 8] },
   y: { label: 'per second', scale: 'linear' },
   series: [
-    { name: 'first', points: [{ x: 1, y: 0 }, { x: 8, y: 100 }] },
-    { name: 'second', points: [{ x: 2, y: 33.3333333 }, { x: 4, y: 50 }] },
+    {
+      name: 'first',
+      points: [
+        { x: 1, y: 0 },
+        { x: 8, y: 100 },
+      ],
+    },
+    {
+      name: 'second',
+      points: [
+        { x: 2, y: 33.3333333 },
+        { x: 4, y: 50 },
+      ],
+    },
   ],
 };
 
@@ -18,13 +30,24 @@ describe('the SVG writer', () => {
   it('places points on the scales, to a tenth of a pixel', () => {
     const svg = renderChart(CHART);
     const paths = [...svg.matchAll(/<path class="path" d="([^"]+)"/g)].map((match) => match[1]);
-    // The plot reaches from (76, 364) to (736, 72); on a logarithmic axis 2 is a third of the way from 1 to 8.
+    // The plot reaches from (76, 364) to (736, 72); on a logarithmic axis 2 is a third of the way from 1 to
+    // 8.
     expect(paths).to.deep.equal(['M76 364 L736 72', 'M296 266.7 L516 218']);
   });
 
   it('has a title, labels, a legend, and a mark for each point that says its figure', () => {
     const svg = renderChart(CHART);
-    for (const part of ['>per second<', '>x<', '>first<', '>second<', '<title>second, 2: 33.3</title>', '<title>first, 8: 100</title>', '>measured &quot;here&quot;<']) expect(svg).to.contain(part);
+    for (const part of [
+      '>per second<',
+      '>x<',
+      '>first<',
+      '>second<',
+      '<title>second, 2: 33.3</title>',
+      '<title>first, 8: 100</title>',
+      '>measured &quot;here&quot;<',
+    ]) {
+      expect(svg).to.contain(part);
+    }
     expect(svg).to.contain('<title>A &amp; B &lt;c&gt;</title>');
     expect(svg.match(/<circle/g)).to.have.length(3);
     expect(svg.match(/<rect class="mark"/g)).to.have.length(3);
@@ -41,7 +64,19 @@ describe('the SVG writer', () => {
   });
 
   it('writes the same text for the same figures, and changes few lines for another figure', () => {
-    const other = { ...CHART, series: [CHART.series[0]!, { name: 'second', points: [{ x: 2, y: 34 }, { x: 4, y: 50 }] }] };
+    const other = {
+      ...CHART,
+      series: [
+        CHART.series[0]!,
+        {
+          name: 'second',
+          points: [
+            { x: 2, y: 34 },
+            { x: 4, y: 50 },
+          ],
+        },
+      ],
+    };
     const lines = renderChart(CHART).split('\n');
     expect(renderChart(CHART).split('\n')).to.deep.equal(lines);
     const otherLines = renderChart(other).split('\n');
@@ -52,9 +87,15 @@ describe('the SVG writer', () => {
 
   it('refuses what has no place', () => {
     expect(() => renderChart({ ...CHART, series: [] })).to.throw('nothing to draw');
-    expect(() => renderChart({ ...CHART, y: { label: 'ms', scale: 'log' } })).to.throw('ms: 0 has no place on a log axis');
-    expect(() => renderChart({ ...CHART, series: [{ name: 'a', points: [{ x: 1, y: Number.NaN }] }] })).to.throw('NaN has no place');
-    expect(() => renderChart({ ...CHART, series: Array.from({ length: 5 }, () => CHART.series[0]!) })).to.throw('5 series');
+    expect(() => renderChart({ ...CHART, y: { label: 'ms', scale: 'log' } })).to.throw(
+      'ms: 0 has no place on a log axis',
+    );
+    expect(() =>
+      renderChart({ ...CHART, series: [{ name: 'a', points: [{ x: 1, y: Number.NaN }] }] }),
+    ).to.throw('NaN has no place');
+    expect(() =>
+      renderChart({ ...CHART, series: Array.from({ length: 5 }, () => CHART.series[0]!) }),
+    ).to.throw('5 series');
   });
 
   it('chooses round numbers for its lines', () => {
@@ -69,24 +110,53 @@ describe('the SVG writer', () => {
 
 describe('the plots of the bench', () => {
   const result: PlotsResult = {
-    options: { runs: 1, seconds: 1, connections: 64, keys: 10, valueBytes: 32, directory: '', connectionCounts: [1, 2], percents: [10, 90], onStep: () => {} },
+    options: {
+      runs: 1,
+      seconds: 1,
+      connections: 64,
+      keys: 10,
+      valueBytes: 32,
+      directory: '',
+      connectionCounts: [1, 2],
+      percents: [10, 90],
+      onStep: () => {},
+    },
     machine: { description: 'a machine', commit: 'abc1234' },
     loadAverageAtEnd: 0,
-    throughput: [{ connections: 1, getsPerS: 5_000, setsPerS: 1_000 }, { connections: 2, getsPerS: 9_000, setsPerS: 2_000 }],
+    throughput: [
+      { connections: 1, getsPerS: 5_000, setsPerS: 1_000 },
+      { connections: 2, getsPerS: 9_000, setsPerS: 2_000 },
+    ],
     setsPerSMax: 12_345.6,
-    latency: [{ percent: 10, latencyMs: { p50: 0.5, p99: 2, p999: 4 } }, { percent: 90, latencyMs: { p50: 1, p99: 30, p999: 80 } }],
+    latency: [
+      { percent: 10, latencyMs: { p50: 0.5, p99: 2, p999: 4 } },
+      { percent: 90, latencyMs: { p50: 1, p99: 30, p999: 80 } },
+    ],
   };
 
   it('show throughput by connections, and percentiles by load', () => {
     const throughput = throughputChart(result);
-    for (const part of ['<title>GET, 2: 9,000</title>', '<title>SET, synced, 1: 1,000</title>', 'commit abc1234']) expect(throughput).to.contain(part);
+    for (const part of [
+      '<title>GET, 2: 9,000</title>',
+      '<title>SET, synced, 1: 1,000</title>',
+      'commit abc1234',
+    ]) {
+      expect(throughput).to.contain(part);
+    }
     const latency = latencyChart(result);
-    for (const part of ['<title>p50, 10: 0.5</title>', '<title>p99.9, 90: 80</title>', '12,346 per second']) expect(latency).to.contain(part);
+    for (const part of ['<title>p50, 10: 0.5</title>', '<title>p99.9, 90: 80</title>', '12,346 per second']) {
+      expect(latency).to.contain(part);
+    }
   });
 
   it('say where a run was too short to mean much', () => {
-    expect(renderPlots(result)).to.contain('short run').and.to.contain('(throughput.svg)').and.to.contain('(latency.svg)');
-    expect(renderPlots({ ...result, options: { ...result.options, runs: 5, seconds: 3 } })).to.not.contain('short run');
+    expect(renderPlots(result))
+      .to.contain('short run')
+      .and.to.contain('(throughput.svg)')
+      .and.to.contain('(latency.svg)');
+    expect(renderPlots({ ...result, options: { ...result.options, runs: 5, seconds: 3 } })).to.not.contain(
+      'short run',
+    );
   });
 });
 
@@ -94,7 +164,9 @@ describe('a section of BENCHMARKS.md', () => {
   const document = '# T\n\n## A\n\nold a\n\n## B\n\nold b\n';
   it('is replaced, and the others stay', () => {
     expect(withSection(document, 'A', 'new a')).to.equal('# T\n\n## A\n\nnew a\n\n## B\n\nold b\n');
-    expect(withSection(document, 'B', 'new b\n### inner')).to.equal('# T\n\n## A\n\nold a\n\n## B\n\nnew b\n### inner\n');
+    expect(withSection(document, 'B', 'new b\n### inner')).to.equal(
+      '# T\n\n## A\n\nold a\n\n## B\n\nnew b\n### inner\n',
+    );
   });
 
   it('comes at the end where there is none yet', () => {

@@ -44,14 +44,29 @@ const STYLES = [
   { light: '#6f3fb5', dark: '#d2a8ff', shape: 'diamond' },
 ] as const;
 
-/** @throws Error for a chart that can't be drawn: nothing to show, too many lines, or zero on a logarithmic axis. */
+/**
+ * @throws Error for a chart that can't be drawn: nothing to show, too many lines, or zero on a logarithmic
+ * axis.
+ */
 export function renderChart(chart: Chart): string {
   const { title, note, x, y, series } = chart;
   const points = series.flatMap((each) => each.points);
   if (points.length === 0) throw new Error('there is nothing to draw');
-  if (series.length > STYLES.length) throw new Error(`${series.length} series, expected at most ${STYLES.length}`);
-  const xScale = scaleOf(x, points.map((point) => point.x), PLOT.left, PLOT.right);
-  const yScale = scaleOf(y, points.map((point) => point.y), PLOT.bottom, PLOT.top);
+  if (series.length > STYLES.length) {
+    throw new Error(`${series.length} series, expected at most ${STYLES.length}`);
+  }
+  const xScale = scaleOf(
+    x,
+    points.map((point) => point.x),
+    PLOT.left,
+    PLOT.right,
+  );
+  const yScale = scaleOf(
+    y,
+    points.map((point) => point.y),
+    PLOT.bottom,
+    PLOT.top,
+  );
   const lines = [
     `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${HEIGHT}" role="img" ${FONT}>`,
     `<title>${escaped(title)}</title>`,
@@ -59,12 +74,19 @@ export function renderChart(chart: Chart): string {
     `<rect class="back" width="${WIDTH}" height="${HEIGHT}"/>`,
     text(PLOT.left, 28, title, 'start', 'font-size="17" font-weight="600"'),
     ...legendLines(series),
-    ...yScale.ticks.flatMap((tick) => [line('grid', PLOT.left, yScale.at(tick), PLOT.right, yScale.at(tick)), text(PLOT.left - 8, yScale.at(tick) + 4, shown(tick), 'end', 'class="soft"')]),
-    ...xScale.ticks.flatMap((tick) => [line('grid', xScale.at(tick), PLOT.top, xScale.at(tick), PLOT.bottom), text(xScale.at(tick), PLOT.bottom + 18, shown(tick), 'middle', 'class="soft"')]),
+    ...yScale.ticks.flatMap((tick) => [
+      line('grid', PLOT.left, yScale.at(tick), PLOT.right, yScale.at(tick)),
+      text(PLOT.left - 8, yScale.at(tick) + 4, shown(tick), 'end', 'class="soft"'),
+    ]),
+    ...xScale.ticks.flatMap((tick) => [
+      line('grid', xScale.at(tick), PLOT.top, xScale.at(tick), PLOT.bottom),
+      text(xScale.at(tick), PLOT.bottom + 18, shown(tick), 'middle', 'class="soft"'),
+    ]),
     line('axis', PLOT.left, PLOT.bottom, PLOT.right, PLOT.bottom),
     line('axis', PLOT.left, PLOT.top, PLOT.left, PLOT.bottom),
     text((PLOT.left + PLOT.right) / 2, PLOT.bottom + 40, x.label, 'middle'),
-    `<text transform="translate(18 ${number((PLOT.top + PLOT.bottom) / 2)}) rotate(-90)" text-anchor="middle">${escaped(y.label)}</text>`,
+    `<text transform="translate(18 ${number((PLOT.top + PLOT.bottom) / 2)}) rotate(-90)" ` +
+      `text-anchor="middle">${escaped(y.label)}</text>`,
     ...series.flatMap((each, index) => seriesLines(each, index, xScale, yScale)),
     text(PLOT.left, HEIGHT - 12, note, 'start', 'class="soft" font-size="11"'),
     '</svg>',
@@ -77,7 +99,12 @@ interface PlacedScale {
   at(value: number): number;
 }
 
-function scaleOf({ label, scale, ticks: wanted }: Axis, values: readonly number[], from: number, to: number): PlacedScale {
+function scaleOf(
+  { label, scale, ticks: wanted }: Axis,
+  values: readonly number[],
+  from: number,
+  to: number,
+): PlacedScale {
   const wrong = values.find((value) => !Number.isFinite(value) || (scale === 'log' && value <= 0));
   if (wrong !== undefined) throw new Error(`${label}: ${wrong} has no place on a ${scale} axis`);
   const lowest = Math.min(...values);
@@ -99,7 +126,9 @@ export function linearTicks(highest: number): readonly number[] {
     for (const factor of STEPS) {
       const step = factor * power;
       const count = Math.ceil(highest / step);
-      if (count < LINEAR_TICKS_MAX) return Array.from({ length: count + 1 }, (_, index) => tidy(index * step));
+      if (count < LINEAR_TICKS_MAX) {
+        return Array.from({ length: count + 1 }, (_, index) => tidy(index * step));
+      }
     }
   }
 }
@@ -120,7 +149,8 @@ export function logTicks(lowest: number, highest: number): readonly number[] {
 
 function styleLines(count: number): readonly string[] {
   const used = STYLES.slice(0, count);
-  const colors = (mode: 'light' | 'dark'): readonly string[] => used.map((style, index) => `.s${index} { color: ${style[mode]}; }`);
+  const colors = (mode: 'light' | 'dark'): readonly string[] =>
+    used.map((style, index) => `.s${index} { color: ${style[mode]}; }`);
   return [
     '<style>',
     'text { fill: #1f2328; font-size: 13px; }',
@@ -158,12 +188,21 @@ function legendLines(series: readonly Series[]): readonly string[] {
   });
 }
 
-function seriesLines({ name, points }: Series, index: number, x: PlacedScale, y: PlacedScale): readonly string[] {
-  const path = points.map((point, at) => `${at === 0 ? 'M' : 'L'}${number(x.at(point.x))} ${number(y.at(point.y))}`).join(' ');
+function seriesLines(
+  { name, points }: Series,
+  index: number,
+  x: PlacedScale,
+  y: PlacedScale,
+): readonly string[] {
+  const path = points
+    .map((point, at) => `${at === 0 ? 'M' : 'L'}${number(x.at(point.x))} ${number(y.at(point.y))}`)
+    .join(' ');
   return [
     `<g class="s${index}">`,
     `<path class="path" d="${path}"/>`,
-    ...points.map((point) => mark(index, x.at(point.x), y.at(point.y), `${name}, ${shown(point.x)}: ${shown(point.y)}`)),
+    ...points.map((point) =>
+      mark(index, x.at(point.x), y.at(point.y), `${name}, ${shown(point.x)}: ${shown(point.y)}`),
+    ),
     '</g>',
   ];
 }
@@ -176,22 +215,49 @@ function mark(index: number, x: number, y: number, title = ''): string {
     case 'square':
       return `<rect class="mark" x="${number(x - 4)}" y="${number(y - 4)}" width="8" height="8">${inside}</rect>`;
     case 'triangle':
-      return polygon([[x, y - 5], [x + 5, y + 4], [x - 5, y + 4]], inside);
+      return polygon(
+        [
+          [x, y - 5],
+          [x + 5, y + 4],
+          [x - 5, y + 4],
+        ],
+        inside,
+      );
     case 'diamond':
-      return polygon([[x, y - 5], [x + 5, y], [x, y + 5], [x - 5, y]], inside);
+      return polygon(
+        [
+          [x, y - 5],
+          [x + 5, y],
+          [x, y + 5],
+          [x - 5, y],
+        ],
+        inside,
+      );
   }
 }
 
 function polygon(corners: readonly (readonly [number, number])[], inside: string): string {
-  return `<polygon class="mark" points="${corners.map(([x, y]) => `${number(x)},${number(y)}`).join(' ')}">${inside}</polygon>`;
+  return (
+    '<polygon class="mark" ' +
+    `points="${corners.map(([x, y]) => `${number(x)},${number(y)}`).join(' ')}">${inside}</polygon>`
+  );
 }
 
 function line(kind: string, x1: number, y1: number, x2: number, y2: number): string {
   return `<line class="${kind}" x1="${number(x1)}" y1="${number(y1)}" x2="${number(x2)}" y2="${number(y2)}"/>`;
 }
 
-function text(x: number, y: number, content: string, anchor: 'start' | 'middle' | 'end', attributes = ''): string {
-  return `<text x="${number(x)}" y="${number(y)}" text-anchor="${anchor}"${attributes === '' ? '' : ` ${attributes}`}>${escaped(content)}</text>`;
+function text(
+  x: number,
+  y: number,
+  content: string,
+  anchor: 'start' | 'middle' | 'end',
+  attributes = '',
+): string {
+  return (
+    `<text x="${number(x)}" y="${number(y)}" ` +
+    `text-anchor="${anchor}"${attributes === '' ? '' : ` ${attributes}`}>${escaped(content)}</text>`
+  );
 }
 
 /** A place, to a tenth of a pixel. */
@@ -210,5 +276,9 @@ function tidy(value: number): number {
 }
 
 function escaped(text: string): string {
-  return text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;').replaceAll('"', '&quot;');
+  return text
+    .replaceAll('&', '&amp;')
+    .replaceAll('<', '&lt;')
+    .replaceAll('>', '&gt;')
+    .replaceAll('"', '&quot;');
 }

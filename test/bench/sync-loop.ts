@@ -27,4 +27,6 @@ while (performance.now() < endMs) {
   if (kind === 'overwritten' && offset + block.length > OVERWRITTEN_BYTES) offset = 0;
 }
 closeSync(descriptor);
-console.log(`RESULT ${JSON.stringify({ requestsPerS: (tookMs.length / Number(secondsText)), p50Ms: percentile(tookMs, 50), p99Ms: percentile(tookMs, 99) })}`);
+console.log(
+  `RESULT ${JSON.stringify({ requestsPerS: tookMs.length / Number(secondsText), p50Ms: percentile(tookMs, 50), p99Ms: percentile(tookMs, 99) })}`,
+);

@@ -7,7 +7,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { stub } from 'sinon';
 import { ShiplogError } from '../../lib/base/errors.ts';
-import { type FoundData, curlLines, orderStart, planCluster, serveFlags, serveVariables } from '../../lib/cli/cluster-plan.ts';
+import {
+  type FoundData,
+  curlLines,
+  orderStart,
+  planCluster,
+  serveFlags,
+  serveVariables,
+} from '../../lib/cli/cluster-plan.ts';
 import { addClusterCommand } from '../../lib/cli/cluster.ts';
 import { writeDurableJson } from '../../lib/env/durable-file.ts';
 import { RealDisk } from '../../lib/env/real-disk.ts';
@@ -33,15 +40,31 @@ describe('cluster', () => {
     });
 
     it('shows three calls that fit the nodes there are', () => {
-      const linesOf = (replicas: number) => curlLines(planCluster({ replicas, port: 4455, dataDirectory: '/d' })).map((line) => /127[^/]*/.exec(line)![0]);
+      const linesOf = (replicas: number) =>
+        curlLines(planCluster({ replicas, port: 4455, dataDirectory: '/d' })).map(
+          (line) => /127[^/]*/.exec(line)![0],
+        );
       expect(linesOf(0)).to.deep.equal(['127.0.0.1:4455', '127.0.0.1:4455', '127.0.0.1:4455']);
       expect(linesOf(2)).to.deep.equal(['127.0.0.1:4455', '127.0.0.1:4466', '127.0.0.1:4477']);
     });
 
     it('hands settings for all nodes on, and keeps those that would make them one', () => {
-      const variables = { SHIPLOG_PORT: '1', SHIPLOG_CONFIG: 'x', SHIPLOG_TOKEN_FILE: 'mine', NOTIFY_SOCKET: '/run/x', SHIPLOG_LOG_LEVEL: 'debug', PATH: '/bin' };
-      expect(serveVariables(variables)).to.deep.equal({ SHIPLOG_ACK_DEFAULT: 'step', SHIPLOG_LOG_LEVEL: 'debug', PATH: '/bin' });
-      expect(serveVariables({ SHIPLOG_ACK_DEFAULT: 'local' })).to.deep.equal({ SHIPLOG_ACK_DEFAULT: 'local' });
+      const variables = {
+        SHIPLOG_PORT: '1',
+        SHIPLOG_CONFIG: 'x',
+        SHIPLOG_TOKEN_FILE: 'mine',
+        NOTIFY_SOCKET: '/run/x',
+        SHIPLOG_LOG_LEVEL: 'debug',
+        PATH: '/bin',
+      };
+      expect(serveVariables(variables)).to.deep.equal({
+        SHIPLOG_ACK_DEFAULT: 'step',
+        SHIPLOG_LOG_LEVEL: 'debug',
+        PATH: '/bin',
+      });
+      expect(serveVariables({ SHIPLOG_ACK_DEFAULT: 'local' })).to.deep.equal({
+        SHIPLOG_ACK_DEFAULT: 'local',
+      });
     });
   });
 
@@ -52,31 +75,57 @@ describe('cluster', () => {
         const [role, promisedNumberMax] = found[nodes.indexOf(node)]!;
         return { role, promisedNumberMax };
       });
-      return [first, ...others].map(({ name, follow }) => `${name}${follow === undefined ? '' : ` > ${follow.slice('http://127.0.0.1:'.length)}`}`);
+      return [first, ...others].map(
+        ({ name, follow }) =>
+          `${name}${follow === undefined ? '' : ` > ${follow.slice('http://127.0.0.1:'.length)}`}`,
+      );
     };
 
     it('is that of the names where there is no data', () => {
-      expect(order(['none', 0], ['none', 0], ['none', 0])).to.deep.equal(['primary', 'replica-1 > 4455', 'replica-2 > 4455']);
+      expect(order(['none', 0], ['none', 0], ['none', 0])).to.deep.equal([
+        'primary',
+        'replica-1 > 4455',
+        'replica-2 > 4455',
+      ]);
     });
 
     it('begins with the node that was promoted, and the others follow it', () => {
-      expect(order(['replica', 0], ['primary', 2], ['none', 0])).to.deep.equal(['replica-1', 'primary > 4466', 'replica-2 > 4466']);
+      expect(order(['replica', 0], ['primary', 2], ['none', 0])).to.deep.equal([
+        'replica-1',
+        'primary > 4466',
+        'replica-2 > 4466',
+      ]);
     });
 
     it('begins with the later of two primaries, and leaves the other to find out', () => {
-      expect(order(['primary', 0], ['replica', 0], ['primary', 4])).to.deep.equal(['replica-2', 'primary', 'replica-1 > 4477']);
+      expect(order(['primary', 0], ['replica', 0], ['primary', 4])).to.deep.equal([
+        'replica-2',
+        'primary',
+        'replica-1 > 4477',
+      ]);
     });
 
     it('has a fenced node start by what it knows itself', () => {
-      expect(order(['fenced', 7], ['primary', 2], ['replica', 2])).to.deep.equal(['replica-1', 'primary', 'replica-2 > 4466']);
+      expect(order(['fenced', 7], ['primary', 2], ['replica', 2])).to.deep.equal([
+        'replica-1',
+        'primary',
+        'replica-2 > 4466',
+      ]);
     });
 
     it('leaves all nodes what they know where none was the primary', () => {
-      expect(order(['replica', 1], ['replica', 2], ['none', 0])).to.deep.equal(['primary', 'replica-1', 'replica-2 > 4455']);
+      expect(order(['replica', 1], ['replica', 2], ['none', 0])).to.deep.equal([
+        'primary',
+        'replica-1',
+        'replica-2 > 4455',
+      ]);
     });
 
     it('refuses to found a second cluster', () => {
-      expect(() => order(['none', 0], ['none', 0], ['replica', 0])).to.throw(ShiplogError, /d\/primary holds no data, but \/d\/replica-2 does/);
+      expect(() => order(['none', 0], ['none', 0], ['replica', 0])).to.throw(
+        ShiplogError,
+        /d\/primary holds no data, but \/d\/replica-2 does/,
+      );
     });
   });
 
@@ -95,11 +144,18 @@ describe('cluster', () => {
 
     it('names a port that another node has, and starts nothing', async () => {
       const node = await startFakeNode(tableRoute({ name: 'elder' }));
-      const { code, stdout, stderr } = await shiplog(['cluster', '--port', String(node.port), '--data-dir', join(directory, 'data')]);
+      const { code, stdout, stderr } = await shiplog([
+        'cluster',
+        '--port',
+        String(node.port),
+        '--data-dir',
+        join(directory, 'data'),
+      ]);
       await node.close();
       expect({ code, stdout }).to.deep.equal({ code: 69, stdout: '' });
       expect(stderr).to.equal(
-        `shiplog: port ${node.port}, meant for primary, is taken by another Shiplog node (elder, data in /somewhere/data): stop that, or choose other ports with --port\n`,
+        `shiplog: port ${node.port}, meant for primary, is taken by another Shiplog node (elder, ` +
+          `data in /somewhere/data): stop that, or choose other ports with --port\n`,
       );
       expect(await readdir(directory)).to.deep.equal([]);
     });
@@ -111,10 +167,18 @@ describe('cluster', () => {
       const port = first + CLUSTER_PORTS[1]!;
       server.listen(port, '127.0.0.1');
       await once(server, 'listening');
-      const { code, stderr } = await shiplog(['cluster', '--port', String(first), '--data-dir', join(directory, 'data')]);
+      const { code, stderr } = await shiplog([
+        'cluster',
+        '--port',
+        String(first),
+        '--data-dir',
+        join(directory, 'data'),
+      ]);
       server.close();
       expect(code).to.equal(69);
-      expect(stderr).to.match(new RegExp(`^shiplog: port ${port}, meant for replica-1, is taken by another program: .*--port\n$`));
+      expect(stderr).to.match(
+        new RegExp(`^shiplog: port ${port}, meant for replica-1, is taken by another program: .*--port\n$`),
+      );
     });
   });
 
@@ -149,7 +213,9 @@ describe('cluster', () => {
       const running = run();
       await until(areReady);
       expect(context.said.stdout).to.include(`primary\tprimary\thttp://127.0.0.1:${port}\tdata/primary\n`);
-      expect(context.said.stdout).to.include(`replica-2\treplica\thttp://127.0.0.1:${port + 22}\tdata/replica-2\n`);
+      expect(context.said.stdout).to.include(
+        `replica-2\treplica\thttp://127.0.0.1:${port + 22}\tdata/replica-2\n`,
+      );
       expect(context.said.stderr.match(/curl /g)).to.have.lengthOf(3);
       context.signal();
       await running;
@@ -181,7 +247,9 @@ describe('cluster', () => {
 
     it('ends all nodes when one can not start, with its words and its exit code', async () => {
       await run({ FAKE_FAIL: 'replica-1' });
-      expect(context.said.stderr).to.include('shiplog: replica-1 ended (exit code 66): the log is damaged at byte 4096\n');
+      expect(context.said.stderr).to.include(
+        'shiplog: replica-1 ended (exit code 66): the log is damaged at byte 4096\n',
+      );
       expect(context.said.stderr).to.not.include('ready');
       expect(context.exitCode).to.equal(66);
       expect(await isAnswering(port)).to.equal(false);
@@ -202,7 +270,9 @@ describe('cluster', () => {
       await writeData('replica-2', 'replica');
       const failure = await failureOf(run());
       expect(failure).to.be.instanceOf(ShiplogError).with.property('code', 'data-directory-invalid');
-      expect((failure as Error).message).to.match(/data\/primary holds no data, but .*data\/replica-2 does: put the first directory back/);
+      expect((failure as Error).message).to.match(
+        /data\/primary holds no data, but .*data\/replica-2 does: put the first directory back/,
+      );
       expect(await readdir(join(directory, 'data'))).to.deep.equal(['replica-2']);
     });
 
@@ -212,9 +282,19 @@ describe('cluster', () => {
       const running = run();
       await until(areReady);
       expect(context.said.stdout).to.include(`primary\treplica\thttp://127.0.0.1:${port}\tdata/primary\n`);
-      expect(context.said.stdout).to.include(`replica-1\tprimary\thttp://127.0.0.1:${port + 11}\tdata/replica-1\n`);
-      const logs = await Promise.all(['primary', 'replica-1', 'replica-2'].map((name) => readFile(join(directory, `data/${name}.log`), 'utf8')));
-      expect(logs.map((log) => /"follow":("[^"]*"|null)/.exec(log)![1])).to.deep.equal([`"http://127.0.0.1:${port + 11}"`, 'null', `"http://127.0.0.1:${port + 11}"`]);
+      expect(context.said.stdout).to.include(
+        `replica-1\tprimary\thttp://127.0.0.1:${port + 11}\tdata/replica-1\n`,
+      );
+      const logs = await Promise.all(
+        ['primary', 'replica-1', 'replica-2'].map((name) =>
+          readFile(join(directory, `data/${name}.log`), 'utf8'),
+        ),
+      );
+      expect(logs.map((log) => /"follow":("[^"]*"|null)/.exec(log)![1])).to.deep.equal([
+        `"http://127.0.0.1:${port + 11}"`,
+        'null',
+        `"http://127.0.0.1:${port + 11}"`,
+      ]);
       context.signal();
       await running;
     });
@@ -223,7 +303,9 @@ describe('cluster', () => {
       await writeData('primary', 'replica');
       await writeData('replica-4', 'primary');
       const failure = await failureOf(run());
-      expect((failure as Error).message).to.match(/data\/replica-4 holds the primary's data, but this command would not start that node: add --replicas 4/);
+      expect((failure as Error).message).to.match(
+        /data\/replica-4 holds the primary's data, but this command would not start that node: add --replicas 4/,
+      );
       expect((await readdir(join(directory, 'data'))).toSorted()).to.deep.equal(['primary', 'replica-4']);
     });
 
@@ -231,7 +313,9 @@ describe('cluster', () => {
       await writeData('primary', 'replica');
       const running = run();
       await until(areReady);
-      expect(context.said.stderr).to.include('none of these nodes is the primary').and.to.include('bin/promote');
+      expect(context.said.stderr)
+        .to.include('none of these nodes is the primary')
+        .and.to.include('bin/promote');
       context.signal();
       await running;
     });
@@ -240,8 +324,20 @@ describe('cluster', () => {
       const path = join(directory, 'data', name);
       const disk = new RealDisk();
       await mkdir(path, { recursive: true });
-      await writeDurableJson(disk, path, 'node.json', { format: 1, nodeId: name, role, upstreamUrl: 'http://127.0.0.1:1' });
-      await writeDurableJson(disk, path, 'CURRENT', { format: 1, generation: 'gen-000001', clusterId: 'c', lsn: 0, chain: 0, history: [] });
+      await writeDurableJson(disk, path, 'node.json', {
+        format: 1,
+        nodeId: name,
+        role,
+        upstreamUrl: 'http://127.0.0.1:1',
+      });
+      await writeDurableJson(disk, path, 'CURRENT', {
+        format: 1,
+        generation: 'gen-000001',
+        clusterId: 'c',
+        lsn: 0,
+        chain: 0,
+        history: [],
+      });
     }
 
     it('starts no replica when the primary can not start', async () => {

@@ -19,7 +19,9 @@ describe('shiplog edit', () => {
     directory = await mkdtemp(join(tmpdir(), 'shiplog-edit-test-'));
     const route = tableRoute({ table });
     node = await startFakeNode((request, response, body) => {
-      if (request.method === 'POST') conditions.push(request.headers['if-match'] ?? request.headers['if-none-match']);
+      if (request.method === 'POST') {
+        conditions.push(request.headers['if-match'] ?? request.headers['if-none-match']);
+      }
       if (isTaken && request.method === 'POST') answerProblem(response, 412, 'precondition-failed');
       else route(request, response, body);
     });
@@ -31,13 +33,17 @@ describe('shiplog edit', () => {
 
   /** `script`: what the editor does with its file, "$1". */
   function edit(key: string, script: string): Promise<Finished> {
-    return shiplog(['edit', key, '--url', node.url], { variables: { TMPDIR: directory, VISUAL: '', EDITOR: `f() { ${script}; }; f` } });
+    return shiplog(['edit', key, '--url', node.url], {
+      variables: { TMPDIR: directory, VISUAL: '', EDITOR: `f() { ${script}; }; f` },
+    });
   }
 
   it('writes what the editor saved, on the condition that the key is as it was, and leaves no file', async () => {
     table.set('app.json', '{"a":1}');
     const { code, stderr } = await edit('app.json', 'sed -i s/1/2/ "$1"; echo >>"$1"; ls -l "$1" >&2');
-    expect(stderr).to.match(/^-rw------- .*\.json\n/).and.to.include('✓ OK, "app.json" written at');
+    expect(stderr)
+      .to.match(/^-rw------- .*\.json\n/)
+      .and.to.include('✓ OK, "app.json" written at');
     expect(code).to.equal(0);
     expect(table.get('app.json'), 'without the line end that the editor has added').to.equal('{"a":2}');
     expect(conditions).to.have.length(1);

@@ -11,7 +11,9 @@ describe('exit codes', () => {
     expect(exitCodeOf(describeSystemError(cause, 'write to', '/data/node.json.tmp'))).to.equal(67);
     expect(exitCodeOf(new Error('the identity is not saved', { cause }))).to.equal(67);
     const sqliteError = Object.assign(new Error('disk I/O error'), { code: 'SQLITE_IOERR_READ' });
-    expect(exitCodeOf(new Error('can not lock /data/lock: disk I/O error', { cause: sqliteError }))).to.equal(67);
+    expect(exitCodeOf(new Error('can not lock /data/lock: disk I/O error', { cause: sqliteError }))).to.equal(
+      67,
+    );
   });
 
   it('tell an address that may only not be there yet, for which a restart helps, from a lock file of another user, for which it does not', () => {

@@ -22,7 +22,9 @@ const { values } = parseArgs({
 });
 
 function log(level: string, message: string, fields: object = {}): void {
-  process.stderr.write(`${JSON.stringify({ time: '2026-01-01T00:00:00.000Z', level, node: values.name, message, ...fields })}\n`);
+  process.stderr.write(
+    `${JSON.stringify({ time: '2026-01-01T00:00:00.000Z', level, node: values.name, message, ...fields })}\n`,
+  );
 }
 
 /** The one in the data directory, as of a real node; else what the flags make of it. */
@@ -38,7 +40,18 @@ function status(): object {
   const doubt = role() === 'primary' && aloneAnswersLeft > 0 ? 'alone' : null;
   aloneAnswersLeft -= 1;
   const state = role() === 'primary' ? 'primary' : 'following';
-  return { name: values.name, nodeId: values.name, role: role(), state, doubt, url: `http://${values.host}:${values.port}`, upstream: null, members: [], followers: [], tasks: [] };
+  return {
+    name: values.name,
+    nodeId: values.name,
+    role: role(),
+    state,
+    doubt,
+    url: `http://${values.host}:${values.port}`,
+    upstream: null,
+    members: [],
+    followers: [],
+    tasks: [],
+  };
 }
 
 log('info', 'starting', { follow: values.follow ?? null });

@@ -9,7 +9,8 @@ import { SILENT_LOGGER } from '../../lib/observe/logger.ts';
 import { RunningClock } from '../http/test-clock.ts';
 
 const HOST = '127.0.0.1';
-const find = (port: number, host = HOST): Promise<number> => findPort({ host, port, clock: new RunningClock(), logger: SILENT_LOGGER });
+const find = (port: number, host = HOST): Promise<number> =>
+  findPort({ host, port, clock: new RunningClock(), logger: SILENT_LOGGER });
 
 describe('findPort', () => {
   afterEach(() => restore());

@@ -11,7 +11,10 @@ interface Read {
   readonly failure: string | undefined;
 }
 
-async function read(chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>, format?: NamedFormat): Promise<Read> {
+async function read(
+  chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+  format?: NamedFormat,
+): Promise<Read> {
   const bytes = (async function* () {
     yield* chunks;
   })();
@@ -27,36 +30,95 @@ async function read(chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>, fo
 }
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
-const ROWS = [['a', 'ü "1", \\ [{'], ['b', 'two\nlines'], ['c', '']] as const;
+const ROWS = [
+  ['a', 'ü "1", \\ [{'],
+  ['b', 'two\nlines'],
+  ['c', ''],
+] as const;
 const OBJECTS = ROWS.map(([key, value]) => ({ key, value }));
 const LINES = OBJECTS.map((each) => `${JSON.stringify(each)}\n`).join('');
-const csv = (delimiter: string): string => ROWS.map((cells) => cells.map((cell) => `"${cell.replaceAll('"', '""')}"`).join(delimiter)).join('\r\n');
+const csv = (delimiter: string): string =>
+  ROWS.map((cells) => cells.map((cell) => `"${cell.replaceAll('"', '""')}"`).join(delimiter)).join('\r\n');
 
 describe('ImportSource', () => {
   const taken: readonly (readonly [title: string, content: string, format?: NamedFormat])[] = [
     ['an array', JSON.stringify(OBJECTS)],
     ['an array over several lines, with a byte order mark', `\ufeff\n${JSON.stringify(OBJECTS, null, 2)}\n`],
-    ['objects over several lines, as jq writes them', OBJECTS.map((each) => JSON.stringify(each, null, 2)).join('\n')],
+    [
+      'objects over several lines, as jq writes them',
+      OBJECTS.map((each) => JSON.stringify(each, null, 2)).join('\n'),
+    ],
     ['an object', JSON.stringify(Object.fromEntries(ROWS))],
     ['an object over several lines', `${JSON.stringify(Object.fromEntries(ROWS), null, 2)}\n`],
     ['CSV', `key,value\r\n${csv(',')}\r\n\r\n`],
-    ['CSV with semicolons and a byte order mark, as spreadsheets write it', `\ufeff"Key";"Value"\r\n${csv(';')}\r\n;\r\n`],
-    ['CSV with a line for spreadsheets, and a delimiter behind the last cell', `sep=;\r\nKey;Value;\r\n${csv(';').replaceAll('"\r\n', '";\r\n')}\r\n   \r\n;;\r\n`],
+    [
+      'CSV with semicolons and a byte order mark, as spreadsheets write it',
+      `\ufeff"Key";"Value"\r\n${csv(';')}\r\n;\r\n`,
+    ],
+    [
+      'CSV with a line for spreadsheets, and a delimiter behind the last cell',
+      `sep=;\r\nKey;Value;\r\n${csv(';').replaceAll('"\r\n', '";\r\n')}\r\n   \r\n;;\r\n`,
+    ],
     ['CSV with spaces behind its delimiters', `key, value\n${csv(', ')}`],
     ['objects one behind the other', OBJECTS.map((each) => JSON.stringify(each)).join(' \r')],
     ['TSV', `key\tvalue\n${csv('\t')}`],
-    ['an export of Consul', JSON.stringify(ROWS.map(([key, value]) => ({ key, flags: 0, value: base64(value) })), null, '\t'), 'consul'],
-    ["an answer of Consul's HTTP API", JSON.stringify(ROWS.map(([Key, value]) => ({ LockIndex: 0, Key, Flags: 0, Value: value === '' ? null : base64(value) }))), 'consul'],
-    ['an export of etcd', JSON.stringify({ header: { revision: 4 }, kvs: ROWS.map(([key, value]) => ({ key: base64(key), mod_revision: 2, ...(value !== '' && { value: base64(value) }) })), count: 3 }), 'etcd'],
-    ['a dotenv file', `# of the service\n\nexport a='ü "1", \\ [{' # first\r\rb="two\nlines"\nc=\n`, 'dotenv'],
+    [
+      'an export of Consul',
+      JSON.stringify(
+        ROWS.map(([key, value]) => ({ key, flags: 0, value: base64(value) })),
+        null,
+        '\t',
+      ),
+      'consul',
+    ],
+    [
+      "an answer of Consul's HTTP API",
+      JSON.stringify(
+        ROWS.map(([Key, value]) => ({
+          LockIndex: 0,
+          Key,
+          Flags: 0,
+          Value: value === '' ? null : base64(value),
+        })),
+      ),
+      'consul',
+    ],
+    [
+      'an export of etcd',
+      JSON.stringify({
+        header: { revision: 4 },
+        kvs: ROWS.map(([key, value]) => ({
+          key: base64(key),
+          mod_revision: 2,
+          ...(value !== '' && { value: base64(value) }),
+        })),
+        count: 3,
+      }),
+      'etcd',
+    ],
+    [
+      'a dotenv file',
+      `# of the service\n\nexport a='ü "1", \\ [{' # first\r\rb="two\nlines"\nc=\n`,
+      'dotenv',
+    ],
   ];
   for (const [title, content, format] of taken) {
     it(`takes ${title}, wherever it is cut`, async () => {
       const bytes = Buffer.from(content);
       const expected = { text: LINES, unit: 'record', failure: undefined };
       expect(await read([bytes], format)).to.deep.equal(expected);
-      for (let cut = 1; cut < bytes.length; cut += 1) expect(await read([bytes.subarray(0, cut), bytes.subarray(cut)], format), `cut at ${cut}`).to.deep.equal(expected);
-      expect(await read(Array.from(bytes, (byte) => Buffer.of(byte)), format)).to.deep.equal(expected);
+      for (let cut = 1; cut < bytes.length; cut += 1) {
+        expect(
+          await read([bytes.subarray(0, cut), bytes.subarray(cut)], format),
+          `cut at ${cut}`,
+        ).to.deep.equal(expected);
+      }
+      expect(
+        await read(
+          Array.from(bytes, (byte) => Buffer.of(byte)),
+          format,
+        ),
+      ).to.deep.equal(expected);
     });
   }
 
@@ -73,30 +135,59 @@ describe('ImportSource', () => {
     ['nothing', ''],
   ] as const) {
     it(`hands over ${title} as it came`, async () => {
-      expect(await read([Buffer.from(content)])).to.deep.equal({ text: content, unit: 'line', failure: undefined });
+      expect(await read([Buffer.from(content)])).to.deep.equal({
+        text: content,
+        unit: 'line',
+        failure: undefined,
+      });
     });
   }
 
   it('reads the values of a dotenv file as Node.js does', async () => {
-    const content = 'A=b # c\nB = x y \nC="d#e\\nf"\nD=\'d#e\\nf\'\nE=a=b==\n__proto__=it\'s\nF= #\n  # G=1\nexport H=`"`';
+    const content =
+      'A=b # c\nB = x y \nC="d#e\\nf"\nD=\'d#e\\nf\'\nE=a=b==\n__proto__=it\'s\nF= #\n  # G=1\nexport H=`"`';
     const { text, failure } = await read([Buffer.from(content)], 'dotenv');
     expect(failure).to.equal(undefined);
-    expect(text.trimEnd().split('\n').map((line) => Object.values(JSON.parse(line) as object))).to.deep.equal([['A', 'b'], ['B', 'x y'], ['C', 'd#e\nf'], ['D', 'd#e\\nf'], ['E', 'a=b=='], ['__proto__', "it's"], ['F', ''], ['H', '"']]);
+    expect(
+      text
+        .trimEnd()
+        .split('\n')
+        .map((line) => Object.values(JSON.parse(line) as object)),
+    ).to.deep.equal([
+      ['A', 'b'],
+      ['B', 'x y'],
+      ['C', 'd#e\nf'],
+      ['D', 'd#e\\nf'],
+      ['E', 'a=b=='],
+      ['__proto__', "it's"],
+      ['F', ''],
+      ['H', '"'],
+    ]);
   });
 
   it('hands a line over before the next one is there', async () => {
     const more = Promise.withResolvers<void>();
-    const source = new ImportSource({ bytes: (async function* () {
-      yield Buffer.from('{"key":"a","value":"1"}\n');
-      await more.promise;
-    })(), file: '-', format: undefined });
-    expect(Buffer.from((await source.lines().next()).value!).toString()).to.equal('{"key":"a","value":"1"}\n');
+    const source = new ImportSource({
+      bytes: (async function* () {
+        yield Buffer.from('{"key":"a","value":"1"}\n');
+        await more.promise;
+      })(),
+      file: '-',
+      format: undefined,
+    });
+    expect(Buffer.from((await source.lines().next()).value!).toString()).to.equal(
+      '{"key":"a","value":"1"}\n',
+    );
     more.resolve();
   });
 
   it('holds little of a large array, object or table', async () => {
     const value = 'x'.repeat(1_000);
-    for (const [head, row, tail] of [['[', `{"key":"a","value":"${value}"},`, '{"key":"a","value":"1"}]'], ['{', `"a":"${value}",`, '"a":"1"}'], ['key,value\n', `a,${value}\n`, '']] as const) {
+    for (const [head, row, tail] of [
+      ['[', `{"key":"a","value":"${value}"},`, '{"key":"a","value":"1"}]'],
+      ['{', `"a":"${value}",`, '"a":"1"}'],
+      ['key,value\n', `a,${value}\n`, ''],
+    ] as const) {
       let sent = 0;
       const bytes = (async function* () {
         yield Buffer.from(head);
@@ -113,31 +204,88 @@ describe('ImportSource', () => {
   });
 
   const file = `'it'\\\\''s here'`;
-  const refused: readonly (readonly [title: string, content: string | Uint8Array, message: RegExp, format?: NamedFormat])[] = [
+  const refused: readonly (readonly [
+    title: string,
+    content: string | Uint8Array,
+    message: RegExp,
+    format?: NamedFormat,
+  ])[] = [
     ['gzip', gzipSync(LINES), new RegExp(`gzip: zcat ${file} \\| shiplog import$`)],
-    ['UTF-16', Buffer.from(`\ufeff${LINES}`, 'utf16le'), new RegExp(`UTF-16 .* iconv -f UTF-16 -t UTF-8 ${file} \\| shiplog import$`)],
+    [
+      'UTF-16',
+      Buffer.from(`\ufeff${LINES}`, 'utf16le'),
+      new RegExp(`UTF-16 .* iconv -f UTF-16 -t UTF-8 ${file} \\| shiplog import$`),
+    ],
     ['UTF-16 without a mark', Buffer.from(LINES, 'utf16le'), /iconv -f UTF-16LE/],
     ['a spreadsheet', Buffer.from('PK\x03\x04 and so on'), /save the sheet as CSV/],
-    ['a SQLite file', Buffer.from('SQLite format 3\0 and so on'), new RegExp(`shiplog snapshot restore ${file} DATA-DIRECTORY$`)],
-    ['a Redis dump', Buffer.from('REDIS0011\xfa\tredis-ver', 'latin1'), /a Redis dump, which Shiplog can't import$/],
-    ['lines of redis-dump', '{"db":0,"key":"a","ttl":-1,"type":"string","value":"1","size":1}\n', /redis-dump, which Shiplog can't import$/],
-    ['an export of Consul that nobody named', JSON.stringify([{ key: 'a', flags: 0, value: 'MQ==' }]), /Consul, with values in base64: add --format consul$/],
-    ['an export of etcd that nobody named', JSON.stringify({ header: {}, kvs: [{ key: 'YQ==', value: 'MQ==' }] }), /etcd, .*: add --format etcd$/],
-    ['entries of etcd', JSON.stringify([{ key: 'YQ==', mod_revision: 1, value: 'MQ==' }]), /add --format etcd$/],
+    [
+      'a SQLite file',
+      Buffer.from('SQLite format 3\0 and so on'),
+      new RegExp(`shiplog snapshot restore ${file} DATA-DIRECTORY$`),
+    ],
+    [
+      'a Redis dump',
+      Buffer.from('REDIS0011\xfa\tredis-ver', 'latin1'),
+      /a Redis dump, which Shiplog can't import$/,
+    ],
+    [
+      'lines of redis-dump',
+      '{"db":0,"key":"a","ttl":-1,"type":"string","value":"1","size":1}\n',
+      /redis-dump, which Shiplog can't import$/,
+    ],
+    [
+      'an export of Consul that nobody named',
+      JSON.stringify([{ key: 'a', flags: 0, value: 'MQ==' }]),
+      /Consul, with values in base64: add --format consul$/,
+    ],
+    [
+      'an export of etcd that nobody named',
+      JSON.stringify({ header: {}, kvs: [{ key: 'YQ==', value: 'MQ==' }] }),
+      /etcd, .*: add --format etcd$/,
+    ],
+    [
+      'entries of etcd',
+      JSON.stringify([{ key: 'YQ==', mod_revision: 1, value: 'MQ==' }]),
+      /add --format etcd$/,
+    ],
     ['dotenv', '# of the service\nDB_HOST=db1\n', /add --format dotenv$/],
     ['YAML', 'db:\n  host: db1\n', new RegExp(`looks like YAML: yq -o json ${file}`)],
     ['a table without a header', 'a,1\nb,2\n', /first line has to name the columns key and value/],
     ['a table with other columns', 'id,key,value\n1,a,1\n', /the column "id", expected key and value/],
     ['a row with too many cells', 'key,value\na,one, two\n', /line 2 of the table has too many cells/],
     ['a row with too few cells', 'key,value\n\na\n', /line 3 of the table has too few cells/],
-    ['a table in another encoding', Buffer.from('key,value\na,\xfc\n', 'latin1'), /not UTF-8 text: save it as UTF-8/],
-    ['base64 of what is no text', JSON.stringify([{ key: 'a', flags: 0, value: '/w==' }]), /record 1: .* not UTF-8 text/, 'consul'],
-    ['text where base64 is expected', JSON.stringify([{ key: 'a', value: 'a b' }]), /record 1: .* not base64/, 'consul'],
+    [
+      'a table in another encoding',
+      Buffer.from('key,value\na,\xfc\n', 'latin1'),
+      /not UTF-8 text: save it as UTF-8/,
+    ],
+    [
+      'base64 of what is no text',
+      JSON.stringify([{ key: 'a', flags: 0, value: '/w==' }]),
+      /record 1: .* not UTF-8 text/,
+      'consul',
+    ],
+    [
+      'text where base64 is expected',
+      JSON.stringify([{ key: 'a', value: 'a b' }]),
+      /record 1: .* not base64/,
+      'consul',
+    ],
     ['a dotenv file with a line that is no assignment', 'oops\nA=1\n', /line 1 of the dotenv file/, 'dotenv'],
-    ['a dotenv file with a value that some programs cut', 'A=b # c\nPASSWORD=ab#12\n', /line 2 of the dotenv file has a # within/, 'dotenv'],
+    [
+      'a dotenv file with a value that some programs cut',
+      'A=b # c\nPASSWORD=ab#12\n',
+      /line 2 of the dotenv file has a # within/,
+      'dotenv',
+    ],
     ['a dotenv value that begins with #', 'PASSWORD=#s3cret\n', /line 1 .* has a # within/, 'dotenv'],
     ['a dotenv value with # after its quotation mark', 'A="b"#c\n', /line 1 .* has a # within/, 'dotenv'],
-    ['a dotenv file whose quotation mark is not closed', '\nA="1\nB=2\n', /line 2 of the dotenv file/, 'dotenv'],
+    [
+      'a dotenv file whose quotation mark is not closed',
+      '\nA="1\nB=2\n',
+      /line 2 of the dotenv file/,
+      'dotenv',
+    ],
   ];
   for (const [title, content, message, format] of refused) {
     it(`names the way for ${title}`, async () => {
@@ -150,7 +298,11 @@ describe('ImportSource', () => {
   for (const [title, content, message] of [
     ['is cut', '[{"key":"a","value":"1"},{"key":"b"', /ends before its last bracket/],
     ['has a comma too many', '[{"key":"a","value":"1"},]', /^record 2: /],
-    ['has a value that is no string', '{"a":"1","port":5432}', /^record 2: the value of "port" is no string; .* jq -c/],
+    [
+      'has a value that is no string',
+      '{"a":"1","port":5432}',
+      /^record 2: the value of "port" is no string; .* jq -c/,
+    ],
     ['has something behind its end', '[{"key":"a","value":"1"}] oops', /something between or behind/],
   ] as const) {
     it(`says where JSON ${title}, after all before it`, async () => {
@@ -231,7 +383,13 @@ describe('ImportSource, with data that it could change', () => {
     for (const [title, entry, message, choices, record] of [
       ['flags', { key: 'a', flags: 42, value: 'MQ==' }, /"a" has flags/, { flags: 'drop' }, ['a', '1']],
       ['a session', { Key: 'a', Session: 'x', Value: 'MQ==' }, /"a" .* session/, { leased: 'skip' }, []],
-      ['a binary value', { key: 'a', value: '/wA=' }, /"a" is not UTF-8/, { binary: 'base64' }, ['a', '/wA=']],
+      [
+        'a binary value',
+        { key: 'a', value: '/wA=' },
+        /"a" is not UTF-8/,
+        { binary: 'base64' },
+        ['a', '/wA='],
+      ],
     ] as const) {
       it(`stops at a key with ${title} until the user chooses`, async () => {
         const content = JSON.stringify([entry]);
@@ -279,7 +437,11 @@ describe('ImportSource, with data that it could change', () => {
     });
 
     it("stops where a spreadsheet's quoting shows only after the sample", async () => {
-      const content = table(['"a, b"', ...Array.from({ length: 100 }, () => 'x'.repeat(1_000)), '"3"" disk"']);
+      const content = table([
+        '"a, b"',
+        ...Array.from({ length: 100 }, () => 'x'.repeat(1_000)),
+        '"3"" disk"',
+      ]);
       expect((await convert(content)).failure).to.match(/in line 103 of the table can be read in two ways/);
     });
   });

@@ -18,9 +18,20 @@ describe('bin/shiplog, as an installed package', () => {
   after(() => rmSync(directory, { recursive: true }));
 
   /** With a system Node.js that says it is this version, and nothing else. */
-  function start(version: string): { readonly status: number | null; readonly stdout: string; readonly stderr: string } {
-    writeFileSync(join(directory, 'node'), `#!/bin/sh\nif [ "$1" = --version ]; then echo ${version}; else echo "$@"; fi\n`, { mode: 0o755 });
-    return spawnSync(launcher, ['get', 'key'], { encoding: 'utf8', env: { PATH: `${directory}:/usr/bin:/bin` } });
+  function start(version: string): {
+    readonly status: number | null;
+    readonly stdout: string;
+    readonly stderr: string;
+  } {
+    writeFileSync(
+      join(directory, 'node'),
+      `#!/bin/sh\nif [ "$1" = --version ]; then echo ${version}; else echo "$@"; fi\n`,
+      { mode: 0o755 },
+    );
+    return spawnSync(launcher, ['get', 'key'], {
+      encoding: 'utf8',
+      env: { PATH: `${directory}:/usr/bin:/bin` },
+    });
   }
 
   for (const version of ['v24.18.1', 'v24.21.0', 'v26.0.0', 'v27.1.0-nightly2027']) {
@@ -34,7 +45,10 @@ describe('bin/shiplog, as an installed package', () => {
     it(`refuses Node.js ${version}, and says what it needs`, () => {
       const { status, stderr } = start(version);
       expect(status).to.equal(1);
-      expect(stderr).to.equal(`shiplog: needs Node.js 24.18.1 or newer, but ${directory}/node is ${version}: upgrade it (https://nodejs.org)\n`);
+      expect(stderr).to.equal(
+        `shiplog: needs Node.js 24.18.1 or newer, but ${directory}/node is ${version}: ` +
+          `upgrade it (https://nodejs.org)\n`,
+      );
     });
   }
 

@@ -13,12 +13,20 @@ describe('the signals of a node', () => {
     process = new EventEmitter();
     reloads = 0;
     terminals = new Set([2]);
-    signals = takeNodeSignals(process, { clock: new RealClock(), onReload: () => (reloads += 1), isTerminal: (descriptor) => terminals.has(descriptor) });
+    signals = takeNodeSignals(process, {
+      clock: new RealClock(),
+      onReload: () => (reloads += 1),
+      isTerminal: (descriptor) => terminals.has(descriptor),
+    });
   });
 
   /** What it comes to, or `nothing`. */
   function outcome(): Promise<unknown> {
-    return Promise.race([signals.stop, signals.killed.then(({ message }) => message), new Promise((resolve) => setImmediate(resolve, 'nothing'))]);
+    return Promise.race([
+      signals.stop,
+      signals.killed.then(({ message }) => message),
+      new Promise((resolve) => setImmediate(resolve, 'nothing')),
+    ]);
   }
 
   for (const name of ['SIGINT', 'SIGTERM', 'SIGQUIT', 'SIGPWR']) {

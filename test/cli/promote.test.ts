@@ -9,14 +9,25 @@ import { text } from 'node:stream/consumers';
 import { addPromoteCommand } from '../../lib/cli/promote.ts';
 import { TransportError } from '../../lib/env/transport.ts';
 import type { PromoteEvent, PromotionRefusal } from '../../lib/base/promotion-document.ts';
-import { type FakeNode, type FakeRoute, answerProblem, startFakeNode, tableRoute } from '../client/fake-node.ts';
+import {
+  type FakeNode,
+  type FakeRoute,
+  answerProblem,
+  startFakeNode,
+  tableRoute,
+} from '../client/fake-node.ts';
 import { OUTCOME, PLAN, STEPS, planOf, promotableRoute } from '../client/fake-promotion.ts';
 import { type TestContext, createTestContext, until } from './test-context.ts';
 import { shiplog } from './shiplog-process.ts';
 import { LAUNCHER } from '../support/program.ts';
 
 const EVENTS = [PLAN, ...STEPS, OUTCOME];
-const REFUSAL: PromotionRefusal = { code: 'promotion-refused', message: 'gone is further', betterUrl: 'http://gone:3', command: 'bin/promote http://gone:3' };
+const REFUSAL: PromotionRefusal = {
+  code: 'promotion-refused',
+  message: 'gone is further',
+  betterUrl: 'http://gone:3',
+  command: 'bin/promote http://gone:3',
+};
 
 describe('promote', () => {
   let nodes: FakeNode[];
@@ -38,7 +49,9 @@ describe('promote', () => {
 
   /** Runs the command as main.ts would, but for the process. */
   async function promote(...args: readonly string[]): Promise<unknown> {
-    const program = new Command('shiplog').exitOverride().configureOutput({ writeErr: (line) => context.terminal.note(line.trimEnd()) });
+    const program = new Command('shiplog')
+      .exitOverride()
+      .configureOutput({ writeErr: (line) => context.terminal.note(line.trimEnd()) });
     addPromoteCommand(program, context);
     return program.parseAsync(['promote', ...args], { from: 'user' }).then(
       () => undefined,
@@ -66,7 +79,8 @@ describe('promote', () => {
         '',
       ]);
       expect(context.said.stderr.split('\n')).to.deep.equal([
-        'Switchover to new (http://new:2): the primary is old (http://old:1) and answers. Nothing will be lost.',
+        'Switchover to new (http://new:2): the primary is old (http://old:1) and answers. ' +
+          'Nothing will be lost.',
         '1 of 4: old finishes its writes',
         '2 of 4: taking the rest',
         '3 of 4: opening epoch 2',
@@ -79,7 +93,12 @@ describe('promote', () => {
 
     it('prints the events themselves with --json, and nothing else', async () => {
       expect(await promote(await start(promotableRoute(EVENTS)), '--yes', '--json')).to.equal(undefined);
-      expect(context.said.stdout.trimEnd().split('\n').map((line) => JSON.parse(line) as PromoteEvent)).to.deep.equal(EVENTS);
+      expect(
+        context.said.stdout
+          .trimEnd()
+          .split('\n')
+          .map((line) => JSON.parse(line) as PromoteEvent),
+      ).to.deep.equal(EVENTS);
       expect(context.said.stderr).to.equal('');
     });
 
@@ -89,37 +108,81 @@ describe('promote', () => {
       await promote(url, '--yes', '--force', '--accept-loss', '12');
       await promote(url, '--yes', '--force', '--accept-loss', 'unknown');
       await promote(url, '--yes', '--force');
-      expect(asked.map((each) => (each as { acceptLoss: unknown }).acceptLoss)).to.deep.equal([12, 'unknown', null]);
+      expect(asked.map((each) => (each as { acceptLoss: unknown }).acceptLoss)).to.deep.equal([
+        12,
+        'unknown',
+        null,
+      ]);
     });
 
     it('says which positions are given up, and what the node warns of', async () => {
       const plan = planOf({ kind: 'forced', primary: null, warnings: ['overridden: no answer'] });
       const lost = { afterPosition: '1.c04d-30', throughPosition: '1.c04d-42', operations: 12 };
-      await promote(await start(promotableRoute([plan, { ...OUTCOME, kind: 'forced', lost, warnings: ['overridden: no answer', 'write soon'] }])), '--yes', '--force');
-      expect(context.said.stderr).to.include('given up: 12 operations, those after 1.c04d-30 through 1.c04d-42');
+      await promote(
+        await start(
+          promotableRoute([
+            plan,
+            { ...OUTCOME, kind: 'forced', lost, warnings: ['overridden: no answer', 'write soon'] },
+          ]),
+        ),
+        '--yes',
+        '--force',
+      );
+      expect(context.said.stderr).to.include(
+        'given up: 12 operations, those after 1.c04d-30 through 1.c04d-42',
+      );
       expect(context.said.stderr.match(/overridden: no answer/g)).to.have.lengthOf(1);
       expect(context.said.stderr).to.include('note: write soon');
     });
 
-    it('does not say of the target itself that it can\'t hand over', async () => {
-      await promote(await start(promotableRoute([planOf({ kind: 'failover', primary: PLAN.plan.target }), OUTCOME])), '--yes');
-      expect(context.said.stderr).to.match(/^Failover to new \(http:\/\/new:2\): it is itself the last known primary\.\n/);
+    it("does not say of the target itself that it can't hand over", async () => {
+      await promote(
+        await start(promotableRoute([planOf({ kind: 'failover', primary: PLAN.plan.target }), OUTCOME])),
+        '--yes',
+      );
+      expect(context.said.stderr).to.match(
+        /^Failover to new \(http:\/\/new:2\): it is itself the last known primary\.\n/,
+      );
     });
 
     it('exits with 7 and says what goes on where it is refused', async () => {
-      await promote(await start(promotableRoute([planOf({ refusal: REFUSAL }), { type: 'refused', ...REFUSAL }])), '--yes');
+      await promote(
+        await start(promotableRoute([planOf({ refusal: REFUSAL }), { type: 'refused', ...REFUSAL }])),
+        '--yes',
+      );
       expect(context.exitCode).to.equal(7);
-      expect(context.said.stderr).to.include('shiplog: refused: gone is further\nThe better node: http://gone:3\nTo go on, run: bin/promote http://gone:3\n');
+      expect(context.said.stderr).to.include(
+        'shiplog: refused: gone is further\nThe better node: http://gone:3\nTo go on, run: ' +
+          'bin/promote http://gone:3\n',
+      );
     });
 
     it('names what goes on as it was called: with the access token and the CA', async () => {
-      await promote(await start(promotableRoute([planOf({ refusal: REFUSAL }), { type: 'refused', ...REFUSAL }])), '--yes', '--token-file', 'my tokens', '--ca-file', 'ca.pem');
-      expect(context.said.stderr).to.include("To go on, run: bin/promote http://gone:3 --token-file 'my tokens' --ca-file ca.pem\n");
+      await promote(
+        await start(promotableRoute([planOf({ refusal: REFUSAL }), { type: 'refused', ...REFUSAL }])),
+        '--yes',
+        '--token-file',
+        'my tokens',
+        '--ca-file',
+        'ca.pem',
+      );
+      expect(context.said.stderr).to.include(
+        "To go on, run: bin/promote http://gone:3 --token-file 'my tokens' --ca-file ca.pem\n",
+      );
     });
 
     it('lets nothing that a node says steer the terminal', async () => {
       const refusal = { ...REFUSAL, message: '\u001b[2J', betterUrl: '\u001b[2J', command: '\u001b[2J' };
-      await promote(await start(promotableRoute([planOf({ warnings: ['\u001b[2J'] }), { type: 'step', step: 'opening', message: '\u001b[2J' }, { type: 'refused', ...refusal }])), '--yes');
+      await promote(
+        await start(
+          promotableRoute([
+            planOf({ warnings: ['\u001b[2J'] }),
+            { type: 'step', step: 'opening', message: '\u001b[2J' },
+            { type: 'refused', ...refusal },
+          ]),
+        ),
+        '--yes',
+      );
       expect(context.said.stderr).to.include('\\u001b[2J').and.to.not.include('\u001b');
     });
 
@@ -130,7 +193,9 @@ describe('promote', () => {
       context.signal();
       const failure = await running;
       expect(failure).to.have.property('code', 'outcome-unknown');
-      expect((failure as Error).message).to.include('left by SIGTERM').and.to.include('run it again');
+      expect((failure as Error).message)
+        .to.include('left by SIGTERM')
+        .and.to.include('run it again');
     });
   });
 
@@ -143,7 +208,9 @@ describe('promote', () => {
       expect(asked.map((each) => each.dryRun)).to.deep.equal([true, false]);
       // What was agreed to, and nothing riskier.
       expect(asked.map((each) => each.expectKind)).to.deep.equal([undefined, 'switchover']);
-      expect(context.said.stderr).to.include('Switch over from old to new? [y/N] ').and.to.include('is the primary now');
+      expect(context.said.stderr)
+        .to.include('Switch over from old to new? [y/N] ')
+        .and.to.include('is the primary now');
       // Shown once, although the node says it twice.
       expect(context.said.stdout.match(/new \(target\)/g)).to.have.lengthOf(1);
     });
@@ -177,7 +244,9 @@ describe('promote', () => {
       await promote(await start(promotableRoute([planOf({ refusal: REFUSAL })])));
       expect(context.exitCode).to.equal(7);
       await promote(await start(promotableRoute([planOf({ kind: 'none' }), { ...OUTCOME, kind: 'none' }])));
-      expect(context.said.stderr).to.include('is the primary already: epoch 2.beef').and.to.not.include('[y/N]');
+      expect(context.said.stderr)
+        .to.include('is the primary already: epoch 2.beef')
+        .and.to.not.include('[y/N]');
     });
   });
 
@@ -192,22 +261,33 @@ describe('promote', () => {
   it('tells scripts by exit code and last line what a dry run found', async () => {
     await promote(await start(promotableRoute([planOf({ refusal: REFUSAL })])), '--dry-run', '--json');
     expect(context.exitCode).to.equal(7);
-    expect(JSON.parse(context.said.stdout.trimEnd().split('\n').at(-1)!)).to.deep.equal({ type: 'refused', ...REFUSAL });
+    expect(JSON.parse(context.said.stdout.trimEnd().split('\n').at(-1)!)).to.deep.equal({
+      type: 'refused',
+      ...REFUSAL,
+    });
   });
 
   describe('without a URL', () => {
     /** The default node with members; each is a route of its own. */
-    async function withMembers(defaultStatus: object, ...members: readonly FakeRoute[]): Promise<readonly string[]> {
+    async function withMembers(
+      defaultStatus: object,
+      ...members: readonly FakeRoute[]
+    ): Promise<readonly string[]> {
       const urls: string[] = [];
       for (const member of members) urls.push(await start(member));
-      const own = await start(promotableRoute(EVENTS, { name: 'here', members: () => urls, status: defaultStatus }));
+      const own = await start(
+        promotableRoute(EVENTS, { name: 'here', members: () => urls, status: defaultStatus }),
+      );
       context = createTestContext({ SHIPLOG_URL: own });
       return [own, ...urls];
     }
 
     it('takes the one replica that the default node knows', async () => {
       const asked: unknown[] = [];
-      await withMembers({}, promotableRoute(EVENTS, { name: 'there', status: { role: 'replica', state: 'following' } }, asked));
+      await withMembers(
+        {},
+        promotableRoute(EVENTS, { name: 'there', status: { role: 'replica', state: 'following' } }, asked),
+      );
       expect(await promote('--dry-run')).to.equal(undefined);
       expect(asked).to.have.lengthOf(1);
     });
@@ -216,12 +296,17 @@ describe('promote', () => {
       const replica = tableRoute({ status: { role: 'replica', state: 'following' } });
       const [, one, two] = await withMembers({}, replica, replica);
       expect(await promote('--dry-run')).to.be.instanceOf(CommanderError);
-      expect(context.said.stderr).to.include(`there are 2 replicas, name one of them: ${one} (member-0), ${two} (member-1)`);
+      expect(context.said.stderr).to.include(
+        `there are 2 replicas, name one of them: ${one} (member-0), ${two} (member-1)`,
+      );
     });
 
     it('does not go back and forth when it is run twice by a script', async () => {
       const asked: unknown[] = [];
-      const [, url] = await withMembers({}, promotableRoute(EVENTS, { status: { role: 'replica', state: 'following' } }, asked));
+      const [, url] = await withMembers(
+        {},
+        promotableRoute(EVENTS, { status: { role: 'replica', state: 'following' } }, asked),
+      );
       expect(await promote('--yes')).to.be.instanceOf(CommanderError);
       expect(context.said.stderr).to.include(`with --yes, name the node: bin/promote ${url} --yes`);
       expect(asked).to.deep.equal([]);
@@ -234,7 +319,11 @@ describe('promote', () => {
       // The default node is the replica itself, which is a member too.
       let own = '';
       own = await start((request, response, body) =>
-        promotableRoute(EVENTS, { name: 'here', members: () => [gone], status: { role: 'replica', state: 'following', url: own } }, asked)(request, response, body),
+        promotableRoute(
+          EVENTS,
+          { name: 'here', members: () => [gone], status: { role: 'replica', state: 'following', url: own } },
+          asked,
+        )(request, response, body),
       );
       context = createTestContext({ SHIPLOG_URL: own });
       expect(await promote('--yes')).to.equal(undefined);
@@ -284,7 +373,10 @@ describe('promote', () => {
       const url = await start(promotableRoute(EVENTS));
       const { code, stdout, stderr } = await shiplog(['promote', url]);
       expect({ code, stdout }).to.deep.equal({ code: 2, stdout: '' });
-      expect(stderr).to.equal('shiplog: there is no terminal to ask at: add --yes to go on without being asked, or --dry-run to see the plan\n');
+      expect(stderr).to.equal(
+        'shiplog: there is no terminal to ask at: add --yes to go on without being asked, ' +
+          'or --dry-run to see the plan\n',
+      );
       expect(nodes[0]!.requests).to.deep.equal([]);
     });
 

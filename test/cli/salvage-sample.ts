@@ -9,7 +9,10 @@ export const CLUSTER_ID = 'c1'.repeat(16);
 export const OWN_EPOCH = { number: 1, id: `c04d${'0'.repeat(28)}` } as const;
 export const FORK_LSN = 10;
 
-export type SampleOperation = readonly ['put', key: string, value: string, expires?: string] | readonly ['delete', key: string] | readonly ['epoch-end'];
+export type SampleOperation =
+  | readonly ['put', key: string, value: string, expires?: string]
+  | readonly ['delete', key: string]
+  | readonly ['epoch-end'];
 
 export interface SampleOptions {
   readonly operations: readonly SampleOperation[];
@@ -20,8 +23,14 @@ export interface SampleOptions {
   readonly damage?: (text: string) => string;
 }
 
-/** The operations have the LSNs after the fork. @returns the file's name. */
-export async function writeSample(dataDirectory: string, { operations, header = {}, lsns, damage = (text) => text }: SampleOptions): Promise<string> {
+/**
+ * The operations have the LSNs after the fork.
+ * @returns the file's name.
+ */
+export async function writeSample(
+  dataDirectory: string,
+  { operations, header = {}, lsns, damage = (text) => text }: SampleOptions,
+): Promise<string> {
   const throughPosition = `1.c04d-${FORK_LSN + operations.length}`;
   const lines = [
     {
@@ -40,10 +49,21 @@ export async function writeSample(dataDirectory: string, { operations, header = 
       writtenAtMs: Date.UTC(2026, 0, 2, 3, 4, 5),
       ...header,
     },
-    ...operations.map(([kind, key, value, expires], index) => ({ position: `1.c04d-${lsns?.[index] ?? FORK_LSN + 1 + index}`, wallMs: 1_700_000_000_000, kind, key, value, expires })),
+    ...operations.map(([kind, key, value, expires], index) => ({
+      position: `1.c04d-${lsns?.[index] ?? FORK_LSN + 1 + index}`,
+      wallMs: 1_700_000_000_000,
+      kind,
+      key,
+      value,
+      expires,
+    })),
   ];
   const text = lines.map((line) => `${JSON.stringify(line)}\n`).join('');
-  const footer = { footer: true, operations: operations.length, crc32: crc32(text).toString(16).padStart(8, '0') };
+  const footer = {
+    footer: true,
+    operations: operations.length,
+    crc32: crc32(text).toString(16).padStart(8, '0'),
+  };
   const name = `${throughPosition}.ndjson`;
   await mkdir(join(dataDirectory, 'salvage'), { recursive: true });
   await writeFile(join(dataDirectory, 'salvage', name), damage(`${text}${JSON.stringify(footer)}\n`));
@@ -61,7 +81,8 @@ export class LiveTable {
   /** `POST /set/key?ack=1 "if-match"`: every write that arrived, and its condition. */
   readonly writes: string[] = [];
   /** May answer a write instead, or change the table just before it is carried out. */
-  beforeWrite: (key: string, request: IncomingMessage, response: ServerResponse) => 'answered' | void = () => {};
+  beforeWrite: (key: string, request: IncomingMessage, response: ServerResponse) => 'answered' | void =
+    () => {};
   /** Members of the status document that are to be different. */
   status: object = {};
   #lsn = 100;
@@ -105,7 +126,10 @@ export class LiveTable {
     this.writes.push(`${request.method} ${request.url} ${condition}`);
     if (this.beforeWrite(key, request, response) === 'answered') return;
     const row = this.rows.get(key);
-    const holds = request.headers['if-none-match'] === '*' ? row === undefined : row !== undefined && condition === `"${row.position}"`;
+    const holds =
+      request.headers['if-none-match'] === '*'
+        ? row === undefined
+        : row !== undefined && condition === `"${row.position}"`;
     if (!holds) answerProblem(response, 412, 'precondition-failed');
     else if (value === undefined) {
       this.rows.delete(key);

@@ -56,7 +56,9 @@ describe('shiplog salvage', () => {
   });
 
   function salvage(...args: readonly string[]): Promise<unknown> {
-    const program = new Command('shiplog').exitOverride().configureOutput({ writeErr: (text) => context.terminal.note(text) });
+    const program = new Command('shiplog')
+      .exitOverride()
+      .configureOutput({ writeErr: (text) => context.terminal.note(text) });
     addSalvageCommand(program, context);
     return program.parseAsync(['salvage', ...args, '--data-dir', directory.path], { from: 'user' });
   }
@@ -68,9 +70,18 @@ describe('shiplog salvage', () => {
     );
   }
 
-  const files = (path = 'salvage'): Promise<string[]> => readdir(join(directory.path, path)).then((names) => names.filter((name) => name !== 'done'), () => []);
-  const table = (): Record<string, string> => Object.fromEntries([...live.rows].map(([key, { value }]) => [key, value]));
-  const lines = (): string[][] => context.said.stdout.trimEnd().split('\n').map((line) => line.split('\t'));
+  const files = (path = 'salvage'): Promise<string[]> =>
+    readdir(join(directory.path, path)).then(
+      (names) => names.filter((name) => name !== 'done'),
+      () => [],
+    );
+  const table = (): Record<string, string> =>
+    Object.fromEntries([...live.rows].map(([key, { value }]) => [key, value]));
+  const lines = (): string[][] =>
+    context.said.stdout
+      .trimEnd()
+      .split('\n')
+      .map((line) => line.split('\t'));
 
   /** A terminal with somebody who types `answer`. */
   function atTerminal(answer: string): void {
@@ -84,8 +95,24 @@ describe('shiplog salvage', () => {
       const name = await writeSample(directory.path, { operations: OPERATIONS });
       await salvage('list');
       const [heading, row, ...others] = lines();
-      expect(heading).to.deep.equal(['file', 'operations', 'size', 'after', 'written', 'content', 'data directory']);
-      expect(row).to.deep.equal([name, '9', row![2]!, '1.c04d-10', '2026-01-02T03:04:05.000Z', 'complete', directory.path]);
+      expect(heading).to.deep.equal([
+        'file',
+        'operations',
+        'size',
+        'after',
+        'written',
+        'content',
+        'data directory',
+      ]);
+      expect(row).to.deep.equal([
+        name,
+        '9',
+        row![2]!,
+        '1.c04d-10',
+        '2026-01-02T03:04:05.000Z',
+        'complete',
+        directory.path,
+      ]);
       expect(others).to.deep.equal([]);
       expect(context.exitCode).to.equal(undefined);
     });
@@ -96,7 +123,10 @@ describe('shiplog salvage', () => {
     });
 
     it('names a file that is damaged, and exits with 5', async () => {
-      const name = await writeSample(directory.path, { operations: OPERATIONS, damage: (text) => text.slice(0, -5) });
+      const name = await writeSample(directory.path, {
+        operations: OPERATIONS,
+        damage: (text) => text.slice(0, -5),
+      });
       await salvage('list');
       expect(lines()[1]).to.include.members([name, 'damaged']);
       expect(context.said.stderr).to.include(`shiplog: ${directory.path}/salvage/${name} is damaged: `);
@@ -110,8 +140,14 @@ describe('shiplog salvage', () => {
       const config = join(directory.path, 'config.json');
       await writeFile(config, JSON.stringify({ dataDir: other }));
       await salvage('list', '--json', '--config', config);
-      const listed = JSON.parse(context.said.stdout) as { name: string; dataDirectory: string; operations: number }[];
-      expect(listed.map(({ name, dataDirectory, operations }) => [name, dataDirectory, operations])).to.deep.equal([
+      const listed = JSON.parse(context.said.stdout) as {
+        name: string;
+        dataDirectory: string;
+        operations: number;
+      }[];
+      expect(
+        listed.map(({ name, dataDirectory, operations }) => [name, dataDirectory, operations]),
+      ).to.deep.equal([
         ['1.c04d-19.ndjson', directory.path, 9],
         ['1.c04d-12.ndjson', other, 2],
       ]);
@@ -119,7 +155,9 @@ describe('shiplog salvage', () => {
 
     it('does not take a directory that is not there for one without files', async () => {
       await rm(directory.path, { recursive: true });
-      expect(await refusal('list')).to.have.property('message').that.includes(`there is no data directory ${directory.path}`);
+      expect(await refusal('list'))
+        .to.have.property('message')
+        .that.includes(`there is no data directory ${directory.path}`);
     });
   });
 
@@ -138,13 +176,18 @@ describe('shiplog salvage', () => {
         ['still newest', 'put', 'untouched', '"own"', '1.c04d-18'],
       ]);
       expect(context.said.stderr).to.equal(
-        `2 still newest, 2 superseded, 1 absent now, 2 in place; \`shiplog salvage apply ${name} --data-dir ${directory.path}\` writes back what is still newest, with --absent also what is absent now\n`,
+        '2 still newest, 2 superseded, 1 absent now, 2 in place; ' +
+          `\`shiplog salvage apply ${name} --data-dir ${directory.path}\` writes back what is still ` +
+          `newest, with --absent also what is absent now\n`,
       );
       expect(live.writes).to.deep.equal([]);
     });
 
     it('says why the operations were set aside', async () => {
-      await writeSample(directory.path, { operations: [['put', 'k', 'v']], header: { reason: 'b holds epoch 2' } });
+      await writeSample(directory.path, {
+        operations: [['put', 'k', 'v']],
+        header: { reason: 'b holds epoch 2' },
+      });
       await salvage('show');
       expect(context.said.stderr).to.match(/^set aside because b holds epoch 2\n1 absent now;/);
     });
@@ -153,23 +196,48 @@ describe('shiplog salvage', () => {
       const value = `${'long '.repeat(100)}\n\0😀`;
       await writeSample(directory.path, { operations: [['put', 'k', value]] });
       await salvage('show', '1.c04d-11', '--json');
-      const [file, operation, summary] = context.said.stdout.trimEnd().split('\n').map((line) => JSON.parse(line) as object);
+      const [file, operation, summary] = context.said.stdout
+        .trimEnd()
+        .split('\n')
+        .map((line) => JSON.parse(line) as object);
       expect(file).to.include({ type: 'file', name: '1.c04d-11.ndjson', comparedWith: node.url });
-      expect(operation).to.include({ type: 'operation', class: 'absent', kind: 'put', key: 'k', value, current: null });
-      expect(summary).to.deep.equal({ 'type': 'summary', 'keys': 1, 'still-newest': 0, 'superseded': 0, 'absent': 1, 'in-place': 0 });
+      expect(operation).to.include({
+        type: 'operation',
+        class: 'absent',
+        kind: 'put',
+        key: 'k',
+        value,
+        current: null,
+      });
+      expect(summary).to.deep.equal({
+        type: 'summary',
+        keys: 1,
+        'still-newest': 0,
+        superseded: 0,
+        absent: 1,
+        'in-place': 0,
+      });
     });
 
     it('shortens values, and lets none of them steer the terminal', async () => {
-      await writeSample(directory.path, { operations: [['put', 'k\u001b[2J', `\u001b[2J\t${'x'.repeat(500)}`]] });
+      await writeSample(directory.path, {
+        operations: [['put', 'k\u001b[2J', `\u001b[2J\t${'x'.repeat(500)}`]],
+      });
       await salvage('show');
       expect(context.said.stdout).to.not.include('\u001b');
-      expect(lines()[1]![3]).to.match(/^"\\u001b\[2J\\tx+"…$/).and.have.lengthOf.below(80);
+      expect(lines()[1]![3])
+        .to.match(/^"\\u001b\[2J\\tx+"…$/)
+        .and.have.lengthOf.below(80);
     });
 
     it('shows only the keys that are named, and refuses one that the file does not have', async () => {
       await writeSample(directory.path, { operations: OPERATIONS });
       await salvage('show', '--key', 'gone', '--key', 'doomed');
-      expect(lines().slice(1).map((row) => row[2])).to.deep.equal(['gone', 'doomed']);
+      expect(
+        lines()
+          .slice(1)
+          .map((row) => row[2]),
+      ).to.deep.equal(['gone', 'doomed']);
       expect(isShiplogError(await refusal('show', '--key', 'unknown'), 'not-found')).to.equal(true);
     });
 
@@ -187,16 +255,25 @@ describe('shiplog salvage', () => {
     });
 
     it('says of a file that is not complete what it may lack', async () => {
-      await writeSample(directory.path, { operations: OPERATIONS, header: { isComplete: false, completeAfterPosition: '1.c04d-12' } });
+      await writeSample(directory.path, {
+        operations: OPERATIONS,
+        header: { isComplete: false, completeAfterPosition: '1.c04d-12' },
+      });
       await salvage('show');
-      expect(context.said.stderr).to.include('is not complete: for the operations after 1.c04d-10 through 1.c04d-12');
+      expect(context.said.stderr).to.include(
+        'is not complete: for the operations after 1.c04d-10 through 1.c04d-12',
+      );
     });
 
     it('wants a name where several files wait', async () => {
       await writeSample(directory.path, { operations: OPERATIONS });
       await writeSample(directory.path, { operations: OPERATIONS.slice(0, 2) });
-      expect((await refusal('show')).message).to.equal('there are 2 salvage files, name one of them: 1.c04d-12.ndjson, 1.c04d-19.ndjson');
-      expect((await refusal('show', '1.c04d-99')).message).to.include('there is no open salvage file 1.c04d-99, only 1.c04d-12.ndjson');
+      expect((await refusal('show')).message).to.equal(
+        'there are 2 salvage files, name one of them: 1.c04d-12.ndjson, 1.c04d-19.ndjson',
+      );
+      expect((await refusal('show', '1.c04d-99')).message).to.include(
+        'there is no open salvage file 1.c04d-99, only 1.c04d-12.ndjson',
+      );
       await salvage('show', '1.c04d-12');
       expect(lines()).to.have.lengthOf(3);
     });
@@ -207,16 +284,31 @@ describe('shiplog salvage', () => {
       const expires = '2026-12-23T10:30:00.000Z';
       await writeSample(directory.path, { operations: [['put', 'untouched', 'own', expires]] });
       await salvage('apply', '--yes');
-      expect(live.writes).to.deep.equal([`POST /batch ${JSON.stringify({ operations: [{ set: 'untouched', value: 'own', expires, ifMatch: '1.c04d-5' }] })}`]);
+      expect(live.writes).to.deep.equal([
+        'POST /batch ' +
+          JSON.stringify({ operations: [{ set: 'untouched', value: 'own', expires, ifMatch: '1.c04d-5' }] }),
+      ]);
     });
 
     it('writes back what is still newest, each under the condition that it was judged by', async () => {
       const name = await writeSample(directory.path, { operations: OPERATIONS });
       await salvage('apply', '--yes');
-      expect(live.writes).to.have.members(['POST /set/untouched "1.c04d-5"', 'DELETE /del/doomed "1.c04d-10"']);
+      expect(live.writes).to.have.members([
+        'POST /set/untouched "1.c04d-5"',
+        'DELETE /del/doomed "1.c04d-10"',
+      ]);
       expect(table()).to.deep.equal({ untouched: 'own', newer: 'since', same: 'equal', reborn: 'since' });
-      expect(lines()).to.deep.equal([['what', 'keys'], ['written', '2'], ['in place already', '2'], ['superseded: left alone', '2'], ['absent now: left alone', '1']]);
-      expect(context.said.stderr).to.include(`${name} stays open: apply it with --absent or --overwrite, or put the rest away with \`shiplog salvage done ${name} --data-dir ${directory.path}\``);
+      expect(lines()).to.deep.equal([
+        ['what', 'keys'],
+        ['written', '2'],
+        ['in place already', '2'],
+        ['superseded: left alone', '2'],
+        ['absent now: left alone', '1'],
+      ]);
+      expect(context.said.stderr).to.include(
+        `${name} stays open: apply it with --absent or --overwrite, ` +
+          `or put the rest away with \`shiplog salvage done ${name} --data-dir ${directory.path}\``,
+      );
       expect(await files()).to.deep.equal([name]);
       expect(context.exitCode).to.equal(undefined);
     });
@@ -226,14 +318,25 @@ describe('shiplog salvage', () => {
       const content = await readFile(join(directory.path, 'salvage', name));
       await salvage('apply', '--yes', '--absent', '--overwrite');
       expect(table()).to.deep.equal({ untouched: 'own', newer: 'own', same: 'equal', gone: 'own' });
-      expect(live.writes).to.include.members(['POST /set/gone *', 'POST /set/newer "2.5e5e-14"', 'DELETE /del/reborn "2.5e5e-16"']);
+      expect(live.writes).to.include.members([
+        'POST /set/gone *',
+        'POST /set/newer "2.5e5e-14"',
+        'DELETE /del/reborn "2.5e5e-16"',
+      ]);
       expect(await files()).to.deep.equal([]);
       expect((await readFile(join(directory.path, 'salvage/done', name))).equals(content)).to.equal(true);
-      expect(context.said.stderr).to.include(`no key of ${name} is left to decide on: the file is now ${directory.path}/salvage/done/${name}`);
+      expect(context.said.stderr).to.include(
+        `no key of ${name} is left to decide on: the file is now ${directory.path}/salvage/done/${name}`,
+      );
     });
 
     it('finds on a second run what the first has written in place, and moves the file', async () => {
-      await writeSample(directory.path, { operations: [['put', 'untouched', 'own'], ['delete', 'doomed']] });
+      await writeSample(directory.path, {
+        operations: [
+          ['put', 'untouched', 'own'],
+          ['delete', 'doomed'],
+        ],
+      });
       live.beforeWrite = (key, _request, response) => {
         if (key !== 'doomed') return;
         response.socket!.destroy();
@@ -241,7 +344,9 @@ describe('shiplog salvage', () => {
       };
       await salvage('apply', '--yes');
       expect(context.exitCode).to.equal(6);
-      expect(context.said.stderr).to.include('not known whether written: "doomed"').and.to.include('stopped before the end');
+      expect(context.said.stderr)
+        .to.include('not known whether written: "doomed"')
+        .and.to.include('stopped before the end');
       expect(await files()).to.have.lengthOf(1);
       live.beforeWrite = () => {};
       await salvage('apply', '--yes');
@@ -251,7 +356,13 @@ describe('shiplog salvage', () => {
     });
 
     it('writes nothing over what is written between the judgement and the write, and says so', async () => {
-      await writeSample(directory.path, { operations: [['put', 'untouched', 'own'], ['put', 'gone', 'own'], ['delete', 'doomed']] });
+      await writeSample(directory.path, {
+        operations: [
+          ['put', 'untouched', 'own'],
+          ['put', 'gone', 'own'],
+          ['delete', 'doomed'],
+        ],
+      });
       live.beforeWrite = (key) => void live.set(key, 'just now');
       await salvage('apply', '--yes', '--absent', '--overwrite', '--json');
       expect(table()).to.include({ untouched: 'just now', gone: 'just now', doomed: 'just now' });
@@ -269,12 +380,20 @@ describe('shiplog salvage', () => {
         return 'answered';
       };
       await salvage('apply', '--yes');
-      expect(lines()).to.deep.equal([['what', 'keys'], ['written', '0'], ['in place already', '1']]);
+      expect(lines()).to.deep.equal([
+        ['what', 'keys'],
+        ['written', '0'],
+        ['in place already', '1'],
+      ]);
       expect(await files()).to.deep.equal([]);
     });
 
     it('stops where the node refuses, with an account that adds up', async () => {
-      const operations = Array.from({ length: 40 }, (_, index): SampleOperation => ['put', `key${index}`, 'own']);
+      const operations = Array.from({ length: 40 }, (_, index): SampleOperation => [
+        'put',
+        `key${index}`,
+        'own',
+      ]);
       await writeSample(directory.path, { operations });
       live.beforeWrite = (key, _request, response) => {
         if (key !== 'key20') return;
@@ -282,7 +401,12 @@ describe('shiplog salvage', () => {
         return 'answered';
       };
       await salvage('apply', '--yes', '--absent', '--json');
-      const account = JSON.parse(context.said.stdout) as { keys: number; applied: number; notTried: number; unknown: string[] };
+      const account = JSON.parse(context.said.stdout) as {
+        keys: number;
+        applied: number;
+        notTried: number;
+        unknown: string[];
+      };
       expect(account).to.deep.include({ keys: 40, applied: 31, notTried: 9, unknown: [] });
       expect(live.rows.size).to.equal(5 + account.applied);
       expect(context.exitCode).to.equal(75);
@@ -290,7 +414,11 @@ describe('shiplog salvage', () => {
     });
 
     it('ends at a signal, with an account', async () => {
-      const operations = Array.from({ length: 40 }, (_, index): SampleOperation => ['put', `key${index}`, 'own']);
+      const operations = Array.from({ length: 40 }, (_, index): SampleOperation => [
+        'put',
+        `key${index}`,
+        'own',
+      ]);
       await writeSample(directory.path, { operations });
       // Once: the second signal would insist.
       live.beforeWrite = () => {
@@ -307,7 +435,12 @@ describe('shiplog salvage', () => {
     it('says with --dry-run what it would do, and does nothing', async () => {
       await writeSample(directory.path, { operations: OPERATIONS });
       await salvage('apply', '--dry-run', '--absent');
-      expect(lines()).to.deep.equal([['what', 'keys'], ['would be written', '3'], ['in place already', '2'], ['superseded: left alone', '2']]);
+      expect(lines()).to.deep.equal([
+        ['what', 'keys'],
+        ['would be written', '3'],
+        ['in place already', '2'],
+        ['superseded: left alone', '2'],
+      ]);
       expect(context.said.stderr).to.equal('nothing was changed\n');
       expect(live.writes).to.deep.equal([]);
       expect(await files()).to.have.lengthOf(1);
@@ -317,14 +450,22 @@ describe('shiplog salvage', () => {
       await writeSample(directory.path, { operations: OPERATIONS });
       await salvage('apply', '--yes', '--absent', '--key', 'gone', '--key', 'newer');
       expect(live.writes).to.deep.equal(['POST /set/gone *']);
-      expect(lines()).to.deep.equal([['what', 'keys'], ['written', '1'], ['superseded: left alone', '1'], ['not among the keys that were named', '5']]);
+      expect(lines()).to.deep.equal([
+        ['what', 'keys'],
+        ['written', '1'],
+        ['superseded: left alone', '1'],
+        ['not among the keys that were named', '5'],
+      ]);
       expect(await files()).to.have.lengthOf(1);
     });
 
     it('asks for the durability that is named', async () => {
       await writeSample(directory.path, { operations: OPERATIONS });
       await salvage('apply', '--yes', '--ack', '1');
-      expect(live.writes).to.have.members(['POST /set/untouched?ack=1 "1.c04d-5"', 'DELETE /del/doomed?ack=1 "1.c04d-10"']);
+      expect(live.writes).to.have.members([
+        'POST /set/untouched?ack=1 "1.c04d-5"',
+        'DELETE /del/doomed?ack=1 "1.c04d-10"',
+      ]);
       expect(await refusal('apply', '--yes', '--ack', 'memory')).to.be.instanceOf(CommanderError);
     });
 
@@ -332,7 +473,9 @@ describe('shiplog salvage', () => {
       await writeSample(directory.path, { operations: OPERATIONS });
       atTerminal('n\n');
       await salvage('apply');
-      expect(context.said.stderr).to.include('Write 1 key and delete 1 key at live').and.to.include('nothing was changed');
+      expect(context.said.stderr)
+        .to.include('Write 1 key and delete 1 key at live')
+        .and.to.include('nothing was changed');
       expect(context.exitCode).to.equal(1);
       expect(live.writes).to.deep.equal([]);
     });
@@ -355,33 +498,68 @@ describe('shiplog salvage', () => {
       const name = await writeSample(directory.path, { operations: OPERATIONS });
       expect(isShiplogError(await refusal('apply', '--yes'), 'no-primary')).to.equal(true);
       live.status = {};
-      await writeSample(directory.path, { operations: OPERATIONS, damage: (text) => text.replace('"own"', '"owm"') });
-      expect((await refusal('apply', '--yes')).message).to.include(`${name} is damaged: its lines have the checksum`);
+      await writeSample(directory.path, {
+        operations: OPERATIONS,
+        damage: (text) => text.replace('"own"', '"owm"'),
+      });
+      expect((await refusal('apply', '--yes')).message).to.include(
+        `${name} is damaged: its lines have the checksum`,
+      );
       expect(live.writes).to.deep.equal([]);
     });
 
     it('keeps a file that is not complete until somebody says that it is decided', async () => {
-      const name = await writeSample(directory.path, { operations: [['put', 'untouched', 'own']], header: { isComplete: false, completeAfterPosition: '1.c04d-11' } });
+      const name = await writeSample(directory.path, {
+        operations: [['put', 'untouched', 'own']],
+        header: { isComplete: false, completeAfterPosition: '1.c04d-11' },
+      });
       await salvage('apply', '--yes');
       expect(table()).to.include({ untouched: 'own' });
       expect(await files()).to.deep.equal([name]);
-      expect(context.said.stderr).to.include(`look for the missing operations in ${directory.path}/gen-000001`);
+      expect(context.said.stderr).to.include(
+        `look for the missing operations in ${directory.path}/gen-000001`,
+      );
     });
 
     it('takes the later one of a row and an operation on the same key', async () => {
       const header = { isComplete: false, completeAfterPosition: '1.c04d-12' };
-      await writeSample(directory.path, { operations: [['put', 'untouched', 'second'], ['put', 'untouched', 'first']], header, lsns: [12, 11] });
+      await writeSample(directory.path, {
+        operations: [
+          ['put', 'untouched', 'second'],
+          ['put', 'untouched', 'first'],
+        ],
+        header,
+        lsns: [12, 11],
+      });
       await salvage('show');
       expect(lines().slice(1)).to.deep.equal([['still newest', 'put', 'untouched', '"second"', '1.c04d-12']]);
     });
 
     it('writes any text back as it was', async () => {
-      const odd = ['', '\0', '\uFEFFbom', '😀', 'e\u0301', '"\\', '\r\n\t', '\u2028', '%2F../?#', 'x'.repeat(100_000)];
+      const odd = [
+        '',
+        '\0',
+        '\uFEFFbom',
+        '😀',
+        'e\u0301',
+        '"\\',
+        '\r\n\t',
+        '\u2028',
+        '%2F../?#',
+        'x'.repeat(100_000),
+      ];
       const keys = odd.filter((text) => text !== '' && text.length < 100);
-      await writeSample(directory.path, { operations: [...keys.map((key): SampleOperation => ['put', key, key]), ...odd.map((value, index): SampleOperation => ['put', `value${index}`, value])] });
+      await writeSample(directory.path, {
+        operations: [
+          ...keys.map((key): SampleOperation => ['put', key, key]),
+          ...odd.map((value, index): SampleOperation => ['put', `value${index}`, value]),
+        ],
+      });
       await salvage('apply', '--yes', '--absent');
       for (const key of keys) expect(live.rows.get(key)?.value).to.equal(key);
-      for (const [index, value] of odd.entries()) expect(live.rows.get(`value${index}`)?.value === value, `value ${index}`).to.equal(true);
+      for (const [index, value] of odd.entries()) {
+        expect(live.rows.get(`value${index}`)?.value === value, `value ${index}`).to.equal(true);
+      }
       expect(await files()).to.deep.equal([]);
     });
   });
@@ -389,9 +567,14 @@ describe('shiplog salvage', () => {
   describe('done', () => {
     it('puts files away, also one that is damaged', async () => {
       const name = await writeSample(directory.path, { operations: OPERATIONS });
-      const damaged = await writeSample(directory.path, { operations: OPERATIONS.slice(0, 2), damage: (text) => text.slice(0, 50) });
+      const damaged = await writeSample(directory.path, {
+        operations: OPERATIONS.slice(0, 2),
+        damage: (text) => text.slice(0, 50),
+      });
       await salvage('done', name, damaged.replace('.ndjson', ''), '--json');
-      expect(JSON.parse(context.said.stdout)).to.deep.equal([name, damaged].map((each) => ({ name: each, movedTo: `${directory.path}/salvage/done/${each}` })));
+      expect(JSON.parse(context.said.stdout)).to.deep.equal(
+        [name, damaged].map((each) => ({ name: each, movedTo: `${directory.path}/salvage/done/${each}` })),
+      );
       expect(await files()).to.deep.equal([]);
       expect(await files('salvage/done')).to.have.members([name, damaged]);
     });
@@ -417,18 +600,49 @@ describe('shiplog salvage', () => {
     try {
       await server.put('untouched', 'before');
       await server.put('doomed', 'before');
-      const { clusterId, history, positions } = (await (await fetch(`${server.url}/status`)).json()) as { clusterId: string; history: object[]; positions: { durable: string } };
+      const { clusterId, history, positions } = (await (await fetch(`${server.url}/status`)).json()) as {
+        clusterId: string;
+        history: object[];
+        positions: { durable: string };
+      };
       await server.put('newer', 'since');
       const header = { clusterId, forkPosition: positions.durable, epochs: history };
       const name = await writeSample(dataDirectory, { operations: OPERATIONS, header });
-      const run = (...args: readonly string[]): ReturnType<typeof shiplog> => shiplog(['salvage', ...args, '--data-dir', dataDirectory], { variables: { SHIPLOG_URL: server.url } });
+      const run = (...args: readonly string[]): ReturnType<typeof shiplog> =>
+        shiplog(['salvage', ...args, '--data-dir', dataDirectory], {
+          variables: { SHIPLOG_URL: server.url },
+        });
 
       const shown = await run('show');
-      expect(shown.stdout.trimEnd().split('\n').slice(1).map((line) => line.split('\t')[0])).to.deep.equal(['superseded', 'absent now', 'absent now', 'still newest', 'in place', 'in place', 'still newest']);
+      expect(
+        shown.stdout
+          .trimEnd()
+          .split('\n')
+          .slice(1)
+          .map((line) => line.split('\t')[0]),
+      ).to.deep.equal([
+        'superseded',
+        'absent now',
+        'absent now',
+        'still newest',
+        'in place',
+        'in place',
+        'still newest',
+      ]);
       const applied = await run('apply', '--yes', '--json');
       expect(applied.code, applied.stderr).to.equal(0);
-      expect(JSON.parse(applied.stdout)).to.deep.include({ applied: 2, inPlace: 2, skipped: { 'still-newest': 0, 'absent': 2, 'superseded': 1 }, movedTo: null });
-      expect([await server.get('untouched'), await server.get('doomed'), await server.get('newer'), await server.get('gone')]).to.deep.equal(['own', undefined, 'since', undefined]);
+      expect(JSON.parse(applied.stdout)).to.deep.include({
+        applied: 2,
+        inPlace: 2,
+        skipped: { 'still-newest': 0, absent: 2, superseded: 1 },
+        movedTo: null,
+      });
+      expect([
+        await server.get('untouched'),
+        await server.get('doomed'),
+        await server.get('newer'),
+        await server.get('gone'),
+      ]).to.deep.equal(['own', undefined, 'since', undefined]);
       const all = await run('apply', '--yes', '--absent', '--overwrite');
       expect(all.code, all.stderr).to.equal(0);
       expect([await server.get('newer'), await server.get('gone')]).to.deep.equal(['own', 'own']);
@@ -443,7 +657,9 @@ describe('shiplog salvage', () => {
     for (const command of ['list', 'show', 'apply', 'done']) {
       const { code, stdout } = await shiplog(['salvage', command, '--help']);
       expect(code).to.equal(0);
-      expect(stdout).to.match(/^Usage: shiplog salvage /).and.to.include('Examples:\n  $ ');
+      expect(stdout)
+        .to.match(/^Usage: shiplog salvage /)
+        .and.to.include('Examples:\n  $ ');
     }
   });
 });
@@ -455,18 +671,25 @@ describe('the judgement of a salvaged write', () => {
   ]);
   const givenUp = { history, forkLsn: FORK_LSN };
   const write = { kind: 'put', key: 'k', value: 'own', position: '3.beef-12', wallMs: null } as const;
-  const judged = (position: string, value = 'other'): string => judgeWrite(write, { value, position }, givenUp);
+  const judged = (position: string, value = 'other'): string =>
+    judgeWrite(write, { value, position }, givenUp);
 
   it('takes a key for untouched up to the fork, in every epoch that both histories have', () => {
-    for (const position of ['1.c04d-1', '1.c04d-7', '3.beef-8', `3.beef-${FORK_LSN}`]) expect(judged(position), position).to.equal('still-newest');
+    for (const position of ['1.c04d-1', '1.c04d-7', '3.beef-8', `3.beef-${FORK_LSN}`]) {
+      expect(judged(position), position).to.equal('still-newest');
+    }
   });
 
   it('takes a key for superseded after the fork, whatever its epoch', () => {
-    for (const position of [`3.beef-${FORK_LSN + 1}`, '4.aaaa-11', '4.aaaa-99']) expect(judged(position), position).to.equal('superseded');
+    for (const position of [`3.beef-${FORK_LSN + 1}`, '4.aaaa-11', '4.aaaa-99']) {
+      expect(judged(position), position).to.equal('superseded');
+    }
   });
 
   it('is not deceived by an LSN before the fork that is of an epoch which ours does not have there', () => {
-    for (const position of ['2.aaaa-9', '1.c04d-8', '3.beef-7', '1.0000-5', '2.aaaa-5', 'odd']) expect(judged(position), position).to.equal('superseded');
+    for (const position of ['2.aaaa-9', '1.c04d-8', '3.beef-7', '1.0000-5', '2.aaaa-5', 'odd']) {
+      expect(judged(position), position).to.equal('superseded');
+    }
   });
 
   it('wants nothing done where the cluster says the same', () => {

@@ -42,7 +42,14 @@ describe('serveNode', () => {
     };
   };
 
-  function serve(flags: Readonly<Record<string, unknown>> = {}, more: { file?: string; environment?: Readonly<Record<string, string>>; start?: (input: ServeInput) => Promise<ServedNode> } = {}): Promise<void> {
+  function serve(
+    flags: Readonly<Record<string, unknown>> = {},
+    more: {
+      file?: string;
+      environment?: Readonly<Record<string, string>>;
+      start?: (input: ServeInput) => Promise<ServedNode>;
+    } = {},
+  ): Promise<void> {
     return serveNode(context, {
       input: { file: more.file, environment: more.environment ?? {}, flags },
       start: more.start ?? start,
@@ -73,12 +80,19 @@ describe('serveNode', () => {
   });
 
   it('says in one line which variables it passes over, since they belong to a service of its name', async () => {
-    const serving = serve({}, { environment: { SHIPLOG_PORT: 'tcp://10.96.0.7:4455', SHIPLOG_SERVICE_HOST: '10.96.0.7' } });
+    const serving = serve(
+      {},
+      { environment: { SHIPLOG_PORT: 'tcp://10.96.0.7:4455', SHIPLOG_SERVICE_HOST: '10.96.0.7' } },
+    );
     await until(isReady);
     expect(input!.config.port).to.equal(4455);
     context.signal();
     await serving;
-    expect(context.said.stderr.split('\n').filter((line) => line.includes('"variables":"SHIPLOG_PORT, SHIPLOG_SERVICE_HOST"'))).to.have.lengthOf(1);
+    expect(
+      context.said.stderr
+        .split('\n')
+        .filter((line) => line.includes('"variables":"SHIPLOG_PORT, SHIPLOG_SERVICE_HOST"')),
+    ).to.have.lengthOf(1);
   });
 
   it('stops when the parent process closes the line', async () => {
@@ -107,7 +121,10 @@ describe('serveNode', () => {
     it(`logs a start that fails with ${code} and exits with ${exitCode}`, async () => {
       await serve({}, { start: () => Promise.reject(new ShiplogError(code, 'what happened')) });
       expect(context.exitCode).to.equal(exitCode);
-      expect(JSON.parse(context.said.stderr.split('\n')[0]!)).to.include({ level: 'error', message: 'what happened' });
+      expect(JSON.parse(context.said.stderr.split('\n')[0]!)).to.include({
+        level: 'error',
+        message: 'what happened',
+      });
       expect(context.said.stdout).to.equal('');
     });
   }
@@ -132,7 +149,8 @@ describe('serveNode', () => {
   });
 
   it('exits with the reason for which a node can not go on, whatever else fails while it stops', async () => {
-    const stop = (): Promise<void> => Promise.reject(Object.assign(new Error('can not remove a snapshot'), { code: 'EROFS' }));
+    const stop = (): Promise<void> =>
+      Promise.reject(Object.assign(new Error('can not remove a snapshot'), { code: 'EROFS' }));
     const serving = serve({}, { start: async (given) => ({ ...(await start(given)), stop }) });
     await until(isReady);
     failed.resolve(new ShiplogError('log-poisoned', 'a sync failed'));

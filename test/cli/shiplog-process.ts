@@ -15,12 +15,20 @@ export interface RunOptions {
   readonly stdin?: string | Uint8Array;
 }
 
-export function spawnShiplog(args: readonly string[], variables: Readonly<Record<string, string>> = {}): ChildProcessWithoutNullStreams {
-  const inherited = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(SHIPLOG_|NO_COLOR|FORCE_COLOR)/.test(name)));
+export function spawnShiplog(
+  args: readonly string[],
+  variables: Readonly<Record<string, string>> = {},
+): ChildProcessWithoutNullStreams {
+  const inherited = Object.fromEntries(
+    Object.entries(process.env).filter(([name]) => !/^(SHIPLOG_|NO_COLOR|FORCE_COLOR)/.test(name)),
+  );
   return spawn(LAUNCHER, [...args], { env: { ...inherited, ...variables } });
 }
 
-export async function shiplog(args: readonly string[], { variables, stdin = '' }: RunOptions = {}): Promise<Finished> {
+export async function shiplog(
+  args: readonly string[],
+  { variables, stdin = '' }: RunOptions = {},
+): Promise<Finished> {
   const child = spawnShiplog(args, variables);
   child.stdin.on('error', () => {});
   child.stdin.end(stdin);

@@ -17,7 +17,7 @@ import { shiplog, spawnShiplog } from './shiplog-process.ts';
 const CONTENT = Buffer.alloc(400_000, 'snapshot ');
 const HEADERS = {
   'content-length': CONTENT.length,
-  'etag': `"sha256-${createHash('sha256').update(CONTENT).digest('hex')}"`,
+  etag: `"sha256-${createHash('sha256').update(CONTENT).digest('hex')}"`,
   'shiplog-position': '1.c04d-42',
   'shiplog-cluster': 'c'.repeat(32),
   'shiplog-epoch': `1.c04d${'0'.repeat(28)}`,
@@ -40,7 +40,10 @@ describe('shiplog snapshot save', () => {
   });
 
   /** `answer` sees the requests for the snapshot. */
-  async function start(answer: (response: ServerResponse, isRange: boolean) => void, status: object = {}): Promise<string> {
+  async function start(
+    answer: (response: ServerResponse, isRange: boolean) => void,
+    status: object = {},
+  ): Promise<string> {
     const table = tableRoute({ name: 'b', status });
     node = await startFakeNode((request, response, body) => {
       if (request.url!.startsWith('/snapshot')) answer(response, request.headers.range !== undefined);
@@ -60,10 +63,14 @@ describe('shiplog snapshot save', () => {
   });
 
   it('warns where the node knows that its table is damaged', async () => {
-    const url = await start((response) => response.writeHead(200, HEADERS).end(CONTENT), { table: { verdict: 'damaged', position: '1.c04d-40', reason: 'somebody was there' } });
+    const url = await start((response) => response.writeHead(200, HEADERS).end(CONTENT), {
+      table: { verdict: 'damaged', position: '1.c04d-40', reason: 'somebody was there' },
+    });
     const { code, stderr } = await shiplog(['snapshot', 'save', url, file]);
     expect(code).to.equal(0);
-    expect(stderr).to.include('the table of b is damaged since 1.c04d-40: somebody was there; better back up another node');
+    expect(stderr).to.include(
+      'the table of b is damaged since 1.c04d-40: somebody was there; better back up another node',
+    );
   });
 
   it('leaves nothing where it is interrupted', async () => {
@@ -88,21 +95,34 @@ describe('shiplog snapshot save', () => {
       const touched = new Date(Date.now() - ageMs);
       await utimes(join(directory, name), touched, touched);
     };
-    const kept = [`backup.sqlite.${process.pid}.part`, `other.sqlite.${gone}.part`, `backup.sqlite.old.${gone}.part`, 'backup.sqlite.part'];
+    const kept = [
+      `backup.sqlite.${process.pid}.part`,
+      `other.sqlite.${gone}.part`,
+      `backup.sqlite.old.${gone}.part`,
+      'backup.sqlite.part',
+    ];
     for (const name of [`backup.sqlite.${gone}.part`, ...kept]) await part(name, 3_600_000);
     // Who is not alive here may be on another machine, with the same disk.
     await part(`backup.sqlite.${2 ** 30}.part`, 0);
     const url = await start((response) => response.writeHead(200, HEADERS).end(CONTENT));
     const { code, stderr } = await shiplog(['snapshot', 'save', url, file]);
     expect(code, stderr).to.equal(0);
-    expect(await readdir(directory)).to.have.members(['backup.sqlite', `backup.sqlite.${2 ** 30}.part`, ...kept]);
+    expect(await readdir(directory)).to.have.members([
+      'backup.sqlite',
+      `backup.sqlite.${2 ** 30}.part`,
+      ...kept,
+    ]);
   });
 
   it('twice into one file leaves a whole one', async () => {
     const answers: ServerResponse[] = [];
     const url = await start((response, isRange) => {
       // What breaks off gets no more.
-      if (isRange) return void response.writeHead(403, { 'content-type': 'application/problem+json' }).end('{"code":"scope-required","title":"no","detail":"no"}');
+      if (isRange) {
+        return void response
+          .writeHead(403, { 'content-type': 'application/problem+json' })
+          .end('{"code":"scope-required","title":"no","detail":"no"}');
+      }
       response.writeHead(200, HEADERS).write(CONTENT.subarray(0, 100_000));
       answers.push(response);
     });
@@ -124,7 +144,10 @@ describe('shiplog snapshot restore', () => {
     const directory = await mkdtemp(join(tmpdir(), 'shiplog-restore-'));
     try {
       const ofDirectory = await shiplog(['snapshot', 'restore', directory, join(directory, 'restored')]);
-      expect(ofDirectory).to.include({ code: 1 }).with.property('stderr').that.match(/^shiplog: can not read \S+: there is a directory where a file is expected/);
+      expect(ofDirectory)
+        .to.include({ code: 1 })
+        .with.property('stderr')
+        .that.match(/^shiplog: can not read \S+: there is a directory where a file is expected/);
       expect(await readdir(directory)).to.deep.equal([]);
     } finally {
       await rm(directory, { recursive: true });
@@ -135,11 +158,19 @@ describe('shiplog snapshot restore', () => {
     const directory = await mkdtemp(join(tmpdir(), 'shiplog-restore-'));
     try {
       for (const [content, message] of [
-        ['{"type":"header","format":1}\n{"key":"a","value":"1"}\n', /is no snapshot, but holds JSON, .*: shiplog import \S+all\n$/],
+        [
+          '{"type":"header","format":1}\n{"key":"a","value":"1"}\n',
+          /is no snapshot, but holds JSON, .*: shiplog import \S+all\n$/,
+        ],
         [gzipSync('SQLite format 3'), /compressed with gzip: unpack it with gunzip first\n$/],
       ] as const) {
         await writeFile(join(directory, 'all'), content);
-        const { code, stderr } = await shiplog(['snapshot', 'restore', join(directory, 'all'), join(directory, 'restored')]);
+        const { code, stderr } = await shiplog([
+          'snapshot',
+          'restore',
+          join(directory, 'all'),
+          join(directory, 'restored'),
+        ]);
         expect(stderr).to.match(message);
         expect(code).to.equal(1);
         expect(await readdir(directory)).to.deep.equal(['all']);
@@ -162,7 +193,9 @@ describe('shiplog snapshot restore', () => {
       expect(code, stderr).to.equal(0);
       const paths = await readdir(restored, { recursive: true });
       expect(paths).to.include.members(['CURRENT', 'gen-000001/store.sqlite']);
-      for (const path of paths) expect(await stat(join(restored, path)), path).to.include({ uid: 12_345, gid: 12_346 });
+      for (const path of paths) {
+        expect(await stat(join(restored, path)), path).to.include({ uid: 12_345, gid: 12_346 });
+      }
     } finally {
       await rm(directory, { recursive: true });
     }

@@ -10,8 +10,17 @@ import { RealClock } from '../../lib/env/real-clock.ts';
 describe('Terminal', () => {
   function terminalOf(isTTY: boolean, variables: Readonly<Record<string, string>> = {}) {
     const said = { stdout: '', stderr: '' };
-    const stream = (name: keyof typeof said) => Object.assign(new PassThrough().on('data', (chunk) => (said[name] += String(chunk))), { isTTY });
-    const terminal = new Terminal({ stdout: stream('stdout'), stderr: stream('stderr'), environment: variables, clock: new RealClock() });
+    const stream = (name: keyof typeof said) =>
+      Object.assign(
+        new PassThrough().on('data', (chunk) => (said[name] += String(chunk))),
+        { isTTY },
+      );
+    const terminal = new Terminal({
+      stdout: stream('stdout'),
+      stderr: stream('stderr'),
+      environment: variables,
+      clock: new RealClock(),
+    });
     return { terminal, said };
   }
 
@@ -36,13 +45,19 @@ describe('Terminal', () => {
 
     it('keeps a command on one line', () => {
       const command = 'shiplog import all.ndjson --skip 2499 --ack 1';
-      expect(print((terminal) => terminal.warn(`go on with: ${command}`))).to.equal(`go on with:\n${command}\n`);
-      expect(print((terminal) => terminal.note(`run \`${command}\` now`))).to.equal(`run\n\`${command}\`\nnow\n`);
+      expect(print((terminal) => terminal.warn(`go on with: ${command}`))).to.equal(
+        `go on with:\n${command}\n`,
+      );
+      expect(print((terminal) => terminal.note(`run \`${command}\` now`))).to.equal(
+        `run\n\`${command}\`\nnow\n`,
+      );
     });
 
     it('fills the paragraphs of help, and leaves its examples', () => {
       const example = 'Examples:\n  $ shiplog status http://10.0.0.1:4455\n';
-      const help = print((terminal) => terminal.prose(`A table is CSV, or has tabs or some\nsemicolons.\n${example}`));
+      const help = print((terminal) =>
+        terminal.prose(`A table is CSV, or has tabs or some\nsemicolons.\n${example}`),
+      );
       expect(help).to.equal(`A table is CSV, or has tabs or\nsome semicolons.\n${example}`);
     });
   });
@@ -77,10 +92,19 @@ describe('Terminal', () => {
   it('shows a bar with the size that it is told, on a terminal and after a second only', () => {
     let nowMs = 0;
     const said = { terminal: '', pipe: '' };
-    const stream = (name: keyof typeof said) => Object.assign(new PassThrough().on('data', (chunk) => (said[name] += String(chunk))), { isTTY: name === 'terminal', columns: 120 });
+    const stream = (name: keyof typeof said) =>
+      Object.assign(
+        new PassThrough().on('data', (chunk) => (said[name] += String(chunk))),
+        { isTTY: name === 'terminal', columns: 120 },
+      );
     for (const name of ['terminal', 'pipe'] as const) {
       const clock = { monotonicMs: () => nowMs } as Clock;
-      const bar = new Terminal({ stdout: stream(name), stderr: stream(name), environment: {}, clock }).progress('export', (keys) => `${keys} keys`);
+      const bar = new Terminal({
+        stdout: stream(name),
+        stderr: stream(name),
+        environment: {},
+        clock,
+      }).progress('export', (keys) => `${keys} keys`);
       nowMs = 0;
       bar.show(1, 10);
       expect(said[name]).to.equal('');
@@ -93,8 +117,23 @@ describe('Terminal', () => {
   });
 
   it('names sizes and durations for people', () => {
-    expect([0, 1023, 1024, 1536, 10 * 1024 ** 2, 250 * 1024 ** 3].map(readableBytes)).to.deep.equal(['0 B', '1023 B', '1.0 KiB', '1.5 KiB', '10.0 MiB', '250 GiB']);
-    expect([0, 12.4, 999, 1_000, 61_000, 3_600_000, 90_061_000].map(readableDuration)).to.deep.equal(['0 ms', '12 ms', '999 ms', '1s', '1m 1s', '1h 0m', '1d 1h']);
+    expect([0, 1023, 1024, 1536, 10 * 1024 ** 2, 250 * 1024 ** 3].map(readableBytes)).to.deep.equal([
+      '0 B',
+      '1023 B',
+      '1.0 KiB',
+      '1.5 KiB',
+      '10.0 MiB',
+      '250 GiB',
+    ]);
+    expect([0, 12.4, 999, 1_000, 61_000, 3_600_000, 90_061_000].map(readableDuration)).to.deep.equal([
+      '0 ms',
+      '12 ms',
+      '999 ms',
+      '1s',
+      '1m 1s',
+      '1h 0m',
+      '1d 1h',
+    ]);
   });
 });
 

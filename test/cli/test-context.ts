@@ -78,7 +78,8 @@ function withoutForcedEnd(environment: Environment): Environment {
       monotonicMs: () => clock.monotonicMs(),
       wallMs: () => clock.wallMs(),
       sinceBootMs: () => clock.sinceBootMs(),
-      setTimer: (delayMs, callback) => (delayMs === LIMITS.cleanStopMs ? { cancel: () => {} } : clock.setTimer(delayMs, callback)),
+      setTimer: (delayMs, callback) =>
+        delayMs === LIMITS.cleanStopMs ? { cancel: () => {} } : clock.setTimer(delayMs, callback),
       defer: (callback) => clock.defer(callback),
     },
   };

@@ -27,7 +27,8 @@ describe('shiplog export and import', () => {
   });
 
   const path = (name: string): string => join(directory, name);
-  const rowsOf = async (node: NodeProcess): Promise<string[]> => (await node.request('GET', '/export')).body.trimEnd().split('\n').slice(1, -1);
+  const rowsOf = async (node: NodeProcess): Promise<string[]> =>
+    (await node.request('GET', '/export')).body.trimEnd().split('\n').slice(1, -1);
 
   describe('with real nodes', () => {
     let source: NodeProcess;
@@ -51,16 +52,24 @@ describe('shiplog export and import', () => {
       expect(await readdir(directory)).to.deep.equal(['all.ndjson']);
 
       const read = await shiplog(['import', file, '--url', replica.url, '--ack', 'all']);
-      expect(read).to.deep.equal({ code: 0, stdout: '', stderr: `✓ 502 lines are in the cluster, at ${(await target.status()).positions.visible}\n` });
+      expect(read).to.deep.equal({
+        code: 0,
+        stdout: '',
+        stderr: `✓ 502 lines are in the cluster, at ${(await target.status()).positions.visible}\n`,
+      });
       expect(await rowsOf(target)).to.deep.equal(await rowsOf(source));
     });
 
     it('speak JSON', async () => {
       const file = path('json.ndjson');
-      const written = JSON.parse((await shiplog(['export', file, '--prefix', 'key49', '--json', '--url', source.url])).stdout) as Record<string, unknown>;
+      const written = JSON.parse(
+        (await shiplog(['export', file, '--prefix', 'key49', '--json', '--url', source.url])).stdout,
+      ) as Record<string, unknown>;
       expect(written).to.include({ file, keys: 11, position: (await source.status()).positions.visible });
       expect(written['sizeBytes']).to.equal((await readFile(file)).length);
-      const read = JSON.parse((await shiplog(['import', file, '--skip', '10', '--json', '--url', target.url])).stdout) as Record<string, unknown>;
+      const read = JSON.parse(
+        (await shiplog(['import', file, '--skip', '10', '--json', '--url', target.url])).stdout,
+      ) as Record<string, unknown>;
       expect(read).to.deep.equal({ lines: 13, position: (await target.status()).positions.visible });
       const refused = await shiplog(['export', '--json', '--url', source.url]);
       expect(refused.code).to.equal(1);
@@ -68,7 +77,13 @@ describe('shiplog export and import', () => {
 
     it('meet in a pipe, and take part in others', async () => {
       await target.request('POST', '/import', { body: '{"del":"key7"}\n{"del":"key8"}\n' });
-      const child = spawn('sh', ['-c', '"$0" export --url "$1" | "$0" import - --url "$2"', LAUNCHER, source.url, target.url]);
+      const child = spawn('sh', [
+        '-c',
+        '"$0" export --url "$1" | "$0" import - --url "$2"',
+        LAUNCHER,
+        source.url,
+        target.url,
+      ]);
       const exited = once(child, 'close') as Promise<[number | null]>;
       expect(await text(child.stderr)).to.match(/^✓ 502 lines are in the cluster/);
       expect((await exited)[0]).to.equal(0);
@@ -84,25 +99,44 @@ describe('shiplog export and import', () => {
     it('write over no file, and leave none that is not complete', async () => {
       const file = path('mine.txt');
       await writeFile(file, 'mine');
-      expect(await shiplog(['export', file, '--url', source.url])).to.include({ code: 1, stderr: `shiplog: ${file} exists already: name another file, or remove it first\n` });
+      expect(await shiplog(['export', file, '--url', source.url])).to.include({
+        code: 1,
+        stderr: `shiplog: ${file} exists already: name another file, or remove it first\n`,
+      });
       expect(await readFile(file, 'utf8')).to.equal('mine');
-      expect((await shiplog(['export', path('lost'), '--url', `127.0.0.1:${await freePort()}`])).code).to.equal(4);
-      expect((await shiplog(['export', path('lost'), '--min', '0.abcd-1', '--url', source.url])).code).to.equal(8);
-      expect((await shiplog(['import', path('lost'), '--url', source.url])).stderr).to.match(/there is no file/);
+      expect(
+        (await shiplog(['export', path('lost'), '--url', `127.0.0.1:${await freePort()}`])).code,
+      ).to.equal(4);
+      expect(
+        (await shiplog(['export', path('lost'), '--min', '0.abcd-1', '--url', source.url])).code,
+      ).to.equal(8);
+      expect((await shiplog(['import', path('lost'), '--url', source.url])).stderr).to.match(
+        /there is no file/,
+      );
       expect((await readdir(directory)).filter((name) => name.startsWith('lost'))).to.deep.equal([]);
     });
 
     it('stop at a line that is wrong, and name the command that goes on, which does', async () => {
-      const file = path('it\'s mine.ndjson');
-      const lines = Array.from({ length: 3_000 }, (_, index) => JSON.stringify({ key: `line ${String(index).padStart(4, '0')}`, value: String(index) }));
+      const file = path("it's mine.ndjson");
+      const lines = Array.from({ length: 3_000 }, (_, index) =>
+        JSON.stringify({ key: `line ${String(index).padStart(4, '0')}`, value: String(index) }),
+      );
       await writeFile(file, lines.with(2_499, '{"key":"line"}').join('\n'));
       const broken = await shiplog(['import', file, '--url', replica.url, '--ack', '1']);
       expect(broken).to.include({ code: 1, stdout: '' });
       const [what, account, command] = broken.stderr.trimEnd().split('\n');
       expect(what).to.equal('shiplog: line 2500: value is missing, expected a string');
-      expect(account).to.equal(`shiplog: the first 2499 lines are in the cluster, at ${(await target.status()).positions.visible}, and nothing behind them`);
-      const go = /^shiplog: correct line 2500, then go on with: shiplog (import .* --skip 2499 --ack 1 --url .*)$/.exec(command!)![1]!;
-      expect((await rowsOf(target)).filter((row) => row.includes('"line '))).to.deep.equal(lines.slice(0, 2_499));
+      expect(account).to.equal(
+        'shiplog: the first 2499 lines are in the cluster, ' +
+          `at ${(await target.status()).positions.visible}, and nothing behind them`,
+      );
+      const go =
+        /^shiplog: correct line 2500, then go on with: shiplog (import .* --skip 2499 --ack 1 --url .*)$/.exec(
+          command!,
+        )![1]!;
+      expect((await rowsOf(target)).filter((row) => row.includes('"line '))).to.deep.equal(
+        lines.slice(0, 2_499),
+      );
 
       await writeFile(file, lines.join('\n'));
       const child = spawn('sh', ['-c', `exec "$0" ${go}`, LAUNCHER]);
@@ -110,7 +144,9 @@ describe('shiplog export and import', () => {
       expect(await text(child.stderr)).to.match(/^✓ 3000 lines/);
       expect((await exited)[0]).to.equal(0);
       expect((await rowsOf(target)).filter((row) => row.includes('"line '))).to.deep.equal(lines);
-      const json = await shiplog(['import', '--json', '--url', target.url], { stdin: '{"del":"none"}\noops' });
+      const json = await shiplog(['import', '--json', '--url', target.url], {
+        stdin: '{"del":"none"}\noops',
+      });
       expect(JSON.parse(json.stdout)).to.include({ lines: 1, line: 2, isExact: true, code: 'bad-json' });
     });
 
@@ -119,30 +155,49 @@ describe('shiplog export and import', () => {
       await writeFile(file, (await source.request('GET', '/export')).body.split('\n').slice(0, 3).join('\n'));
       for (const skipped of [[], ['--skip', '3']]) {
         const { code, stderr } = await shiplog(['import', file, '--url', target.url, ...skipped]);
-        expect(stderr).to.match(/has no footer, .*\nshiplog: the first 3 lines are in the cluster, .*\nshiplog: keys may be missing: make the export again, and import that one\n$/);
+        expect(stderr).to.match(
+          /has no footer, .*\nshiplog: the first 3 lines are in the cluster, .*\nshiplog: keys may be missing: make the export again, and import that one\n$/,
+        );
         expect(code).to.equal(1);
       }
     });
 
     it('ask for another first line where the file is none of theirs', async () => {
       const { stderr } = await shiplog(['import', '--url', target.url], { stdin: 'oops\n' });
-      expect(stderr).to.include(`\nshiplog: no line is in the cluster\nshiplog: correct line 1, then go on with: shiplog import - --url ${target.url}\n`);
-      expect((await shiplog(['import', '--url', target.url], { stdin: '{"key":"one","value":"1"}' })).stderr).to.match(/^✓ 1 line is in the cluster/);
+      expect(stderr).to.include(
+        `\nshiplog: no line is in the cluster\nshiplog: correct line 1, then go on with: ` +
+          `shiplog import - --url ${target.url}\n`,
+      );
+      expect(
+        (await shiplog(['import', '--url', target.url], { stdin: '{"key":"one","value":"1"}' })).stderr,
+      ).to.match(/^✓ 1 line is in the cluster/);
     });
 
     it('take a table in records, store all before one that is wrong, and go on behind them', async () => {
       const file = path('sheet.csv');
-      const rows = Array.from({ length: 3_000 }, (_, index) => [`row ${String(index).padStart(4, '0')}`, `"${index}",\n`] as const);
-      const write = (wrong: string): Promise<void> => writeFile(file, `key,value\r\n\r\n${rows.map(([key, value], index) => (index === 2_000 ? wrong : `${key},"${value.replaceAll('"', '""')}"`)).join('\r\n')}\r\n`);
-      const stored = async (): Promise<string[]> => (await rowsOf(target)).filter((row) => row.includes('"row '));
+      const rows = Array.from(
+        { length: 3_000 },
+        (_, index) => [`row ${String(index).padStart(4, '0')}`, `"${index}",\n`] as const,
+      );
+      const write = (wrong: string): Promise<void> =>
+        writeFile(
+          file,
+          `key,value\r\n\r\n${rows.map(([key, value], index) => (index === 2_000 ? wrong : `${key},"${value.replaceAll('"', '""')}"`)).join('\r\n')}\r\n`,
+        );
+      const stored = async (): Promise<string[]> =>
+        (await rowsOf(target)).filter((row) => row.includes('"row '));
       const expected = rows.map(([key, value]) => JSON.stringify({ key, value }));
       await write('row 2000,"half" a cell');
       const broken = await shiplog(['import', file, '--url', target.url]);
-      expect(broken.stderr).to.match(/^shiplog: the table can't be read: .*line 4003.*\nshiplog: the first 2000 records are in the cluster, .*\nshiplog: correct the file, then go on with: shiplog import \S+ --skip 2000 --url/);
+      expect(broken.stderr).to.match(
+        /^shiplog: the table can't be read: .*line 4003.*\nshiplog: the first 2000 records are in the cluster, .*\nshiplog: correct the file, then go on with: shiplog import \S+ --skip 2000 --url/,
+      );
       expect(broken.code).to.equal(1);
       expect(await stored()).to.deep.equal(expected.slice(0, 2_000));
       await write(',empty');
-      expect((await shiplog(['import', file, '--url', target.url])).stderr).to.match(/^shiplog: record 2001: key is empty.*\nshiplog: the first 2000 records are .*\nshiplog: correct record 2001, then go on with: /);
+      expect((await shiplog(['import', file, '--url', target.url])).stderr).to.match(
+        /^shiplog: record 2001: key is empty.*\nshiplog: the first 2000 records are .*\nshiplog: correct record 2001, then go on with: /,
+      );
       await write('row 2000,"""2000"",\n"');
       const rest = await shiplog(['import', file, '--url', target.url, '--skip', '2000']);
       expect(rest.stderr).to.match(/^✓ 3000 records are in the cluster/);
@@ -154,7 +209,8 @@ describe('shiplog export and import', () => {
       const entry = (key: string, value: string, lease = 0) => ({ key: btoa(`etcd/${key}`), value, lease });
       const kvs = [entry('a', 'MQ=='), entry('logo', '/wA='), entry('lock', 'MQ==', 7), entry('z', 'Mg==')];
       await writeFile(file, JSON.stringify({ kvs }));
-      const next = (stderr: string): string[] => /^shiplog: go on with: shiplog (.*)$/m.exec(stderr)![1]!.split(' ');
+      const next = (stderr: string): string[] =>
+        /^shiplog: go on with: shiplog (.*)$/m.exec(stderr)![1]!.split(' ');
       const first = await shiplog(['import', file, '--format', 'etcd', '--url', target.url]);
       expect(first.stderr).to.include('record 2: the value of "etcd/logo" is not UTF-8');
       const second = await shiplog(next(first.stderr));
@@ -172,7 +228,10 @@ describe('shiplog export and import', () => {
     it('name the format of what they can not read, before anything is sent', async () => {
       const before = (await target.status()).positions.visible;
       const { code, stderr } = await shiplog(['import', '--url', target.url], { stdin: 'color,blue\n' });
-      expect(stderr).to.equal('shiplog: this looks like a table: its first line has to name the columns key and value, and no others\n');
+      expect(stderr).to.equal(
+        'shiplog: this looks like a table: its first line has to name the columns key and value, ' +
+          'and no others\n',
+      );
       expect(code).to.equal(1);
       expect((await target.status()).positions.visible).to.equal(before);
     });
@@ -188,7 +247,9 @@ describe('shiplog export and import', () => {
       await eventually(async () => (await target.get('broken4')) === '1');
       proxy.cutAll();
       expect((await exited)[0]).to.equal(75);
-      expect(await said).to.match(/\nshiplog: the first 5 lines are in the cluster, at .*, and nothing behind them\nshiplog: go on with: shiplog import - --skip 5 --url http/);
+      expect(await said).to.match(
+        /\nshiplog: the first 5 lines are in the cluster, at .*, and nothing behind them\nshiplog: go on with: shiplog import - --skip 5 --url http/,
+      );
       expect((await rowsOf(target)).filter((row) => row.includes('"broken'))).to.deep.equal(rows);
       await proxy.close();
     });
@@ -202,12 +263,18 @@ describe('shiplog export and import', () => {
       await eventually(async () => (await target.get('left1')) === '1');
       child.kill('SIGINT');
       expect((await exited)[0]).to.equal(75);
-      expect(await said).to.match(/^shiplog: ended by SIGINT\nshiplog: the first 2 lines are in the cluster, at .*, and nothing behind them\nshiplog: go on with: shiplog import - --skip 2 /);
+      expect(await said).to.match(
+        /^shiplog: ended by SIGINT\nshiplog: the first 2 lines are in the cluster, at .*, and nothing behind them\nshiplog: go on with: shiplog import - --skip 2 /,
+      );
     });
 
     it('claim nothing of lines that a file does not have', async () => {
-      const { code, stderr } = await shiplog(['import', '--skip', '50', '--url', target.url], { stdin: '{"key":"one","value":"1"}\n' });
-      expect(stderr).to.match(/^shiplog: .*the body has 1 lines?, 50 were to be skipped: is it the same file\?\n$/);
+      const { code, stderr } = await shiplog(['import', '--skip', '50', '--url', target.url], {
+        stdin: '{"key":"one","value":"1"}\n',
+      });
+      expect(stderr).to.match(
+        /^shiplog: .*the body has 1 lines?, 50 were to be skipped: is it the same file\?\n$/,
+      );
       expect(code).to.equal(1);
     });
 
@@ -226,7 +293,8 @@ describe('shiplog export and import', () => {
       const exited = once(child, 'close') as Promise<[number | null]>;
       const [stdout, stderr] = [text(child.stdout), text(child.stderr)];
       let sent = 0;
-      // The node tells once a second how many lines it has: when it tells again, the client has read the first.
+      // The node tells once a second how many lines it has: when it tells again, the client has read the
+      // first.
       while ([...told.matchAll(/"lines":\d{3}/g)].length < 2) {
         child.stdin.write(`{"key":"k${String(sent).padStart(6, '0')}","value":"1"}\n`);
         sent += 1;
@@ -237,7 +305,11 @@ describe('shiplog export and import', () => {
       const account = JSON.parse(await stdout) as { lines: number; isExact: boolean };
       expect(account.isExact).to.equal(false);
       expect(account.lines).to.be.at.least(100);
-      expect(await stderr).to.match(new RegExp(`at least the first ${account.lines} lines are in the cluster, at .*; the node could not be asked`));
+      expect(await stderr).to.match(
+        new RegExp(
+          `at least the first ${account.lines} lines are in the cluster, at .*; the node could not be asked`,
+        ),
+      );
       await node.restart();
       expect((await rowsOf(node)).length).to.be.within(account.lines, sent);
     });
@@ -260,22 +332,25 @@ describe('shiplog export and import', () => {
     it('keep an export whole while another one is made under its name', async () => {
       const file = path('twice.ndjson');
       const answers: (() => void)[] = [];
-      await withNode((_request, response) => {
-        response.write(header);
-        answers.push(() => response.end(row + footer));
-      }, async (url) => {
-        const exports = [shiplog(['export', file, '--url', url])];
-        await eventually(() => answers.length === 1);
-        exports.push(shiplog(['export', file, '--url', url]));
-        await eventually(() => answers.length === 2);
-        // Until it has begun to write.
-        await pause(300);
-        for (const [index, answer] of answers.entries()) {
-          answer();
-          expect(await exports[index]).to.include({ code: 0 });
-          expect(await readFile(file, 'utf8')).to.equal(header + row + footer);
-        }
-      });
+      await withNode(
+        (_request, response) => {
+          response.write(header);
+          answers.push(() => response.end(row + footer));
+        },
+        async (url) => {
+          const exports = [shiplog(['export', file, '--url', url])];
+          await eventually(() => answers.length === 1);
+          exports.push(shiplog(['export', file, '--url', url]));
+          await eventually(() => answers.length === 2);
+          // Until it has begun to write.
+          await pause(300);
+          for (const [index, answer] of answers.entries()) {
+            answer();
+            expect(await exports[index]).to.include({ code: 0 });
+            expect(await readFile(file, 'utf8')).to.equal(header + row + footer);
+          }
+        },
+      );
       await rm(file);
     });
 
@@ -283,19 +358,26 @@ describe('shiplog export and import', () => {
       ['has no footer', header + row, /without its footer/],
       ['was cut within a line', header + row + footer.slice(0, -1), /without its footer/],
       ['lacks a line', header + footer, /counts 1 keys, 0 came/],
-      ['broke off', `${header}{"type":"failed","code":"stopping","message":"it stops"}\n`, /broke off: it stops/],
+      [
+        'broke off',
+        `${header}{"type":"failed","code":"stopping","message":"it stops"}\n`,
+        /broke off: it stops/,
+      ],
       ['is none', '<html>\n', /does not begin with the header/],
       ['is of a later format', header.replace('1', '2'), /format 2, this version reads 1/],
       ['is empty', '', /without its footer/],
     ];
     for (const [title, content, message] of wrong) {
       it(`keep no export that ${title}`, async () => {
-        await withNode((_request, response) => response.end(content), async (url) => {
-          const { code, stderr } = await shiplog(['export', path('bad'), '--url', url]);
-          expect(stderr).to.match(message);
-          expect(code).to.equal(1);
-          expect((await readdir(directory)).filter((name) => name.startsWith('bad'))).to.deep.equal([]);
-        });
+        await withNode(
+          (_request, response) => response.end(content),
+          async (url) => {
+            const { code, stderr } = await shiplog(['export', path('bad'), '--url', url]);
+            expect(stderr).to.match(message);
+            expect(code).to.equal(1);
+            expect((await readdir(directory)).filter((name) => name.startsWith('bad'))).to.deep.equal([]);
+          },
+        );
       });
     }
 
@@ -316,21 +398,44 @@ describe('shiplog export and import', () => {
     });
 
     it('import nothing where the node takes nothing, and do not read what is to be sent', async () => {
-      await withNode((_request, response) => answerProblem(response, 503, 'no-primary'), async (url) => {
-        expect(await shiplog(['import', '--url', url], { stdin: row })).to.include({ code: 75, stderr: 'shiplog: the detail of no-primary\n' });
-      });
-      await withNode((request, response) => response.writeHead(307, { location: `http://${request.headers.host}/import` }).end(), async (url) => {
-        expect((await shiplog(['import', '--url', url], { stdin: row })).stderr).to.match(/in a circle/);
-      });
+      await withNode(
+        (_request, response) => answerProblem(response, 503, 'no-primary'),
+        async (url) => {
+          expect(await shiplog(['import', '--url', url], { stdin: row })).to.include({
+            code: 75,
+            stderr: 'shiplog: the detail of no-primary\n',
+          });
+        },
+      );
+      await withNode(
+        (request, response) =>
+          response.writeHead(307, { location: `http://${request.headers.host}/import` }).end(),
+        async (url) => {
+          expect((await shiplog(['import', '--url', url], { stdin: row })).stderr).to.match(/in a circle/);
+        },
+      );
     });
 
     it('say what may be there beyond what is certain', async () => {
-      const documents = ['{"type":"progress","lines":1000,"position":"1.c04d-1001"}', '{"type":"failed","lines":2000,"position":"1.c04d-2001","code":"ack-timeout","message":"late","uncertainThroughLine":3000}'];
-      await withNode((_request, response, body) => response.end(body === '' ? '{"type":"done","lines":0,"position":"1.c04d-1"}\n' : `${documents.join('\n')}\n`), async (url) => {
-        const { code, stderr } = await shiplog(['import', '--url', url], { stdin: row });
-        expect(code).to.equal(6);
-        expect(stderr).to.equal(`shiplog: late\nshiplog: the first 2000 lines are in the cluster, at 1.c04d-2001; lines 2001 to 3000 may be, and can be imported again\nshiplog: go on with: shiplog import - --skip 2000 --url ${url}\n`);
-      });
+      const documents = [
+        '{"type":"progress","lines":1000,"position":"1.c04d-1001"}',
+        '{"type":"failed","lines":2000,"position":"1.c04d-2001","code":"ack-timeout","message":"late","uncertainThroughLine":3000}',
+      ];
+      await withNode(
+        (_request, response, body) =>
+          response.end(
+            body === '' ? '{"type":"done","lines":0,"position":"1.c04d-1"}\n' : `${documents.join('\n')}\n`,
+          ),
+        async (url) => {
+          const { code, stderr } = await shiplog(['import', '--url', url], { stdin: row });
+          expect(code).to.equal(6);
+          expect(stderr).to.equal(
+            `shiplog: late\nshiplog: the first 2000 lines are in the cluster, at 1.c04d-2001; ` +
+              `lines 2001 to 3000 may be, and can be imported again\nshiplog: go on with: ` +
+              `shiplog import - --skip 2000 --url ${url}\n`,
+          );
+        },
+      );
     });
 
     for (const [args, message] of [

@@ -25,7 +25,10 @@ describe('shiplog verify DIRECTORY', () => {
     const before = await contentsOf(node.path);
     const { code, stdout, stderr } = await shiplog(['verify', node.path]);
     expect(stderr).to.equal(`✓ ${node.path} is sound\n`);
-    expect(stdout).to.include('rows\t1\n').and.to.include('… equal to their last write in the log\t1\n').and.to.include('deleted keys that are gone\t1\n');
+    expect(stdout)
+      .to.include('rows\t1\n')
+      .and.to.include('… equal to their last write in the log\t1\n')
+      .and.to.include('deleted keys that are gone\t1\n');
     expect(code).to.equal(0);
     expect(await contentsOf(node.path)).to.deep.equal(before);
   });
@@ -59,11 +62,19 @@ describe('shiplog verify DIRECTORY', () => {
     await rm(`${directory}/${oldest}`);
     const { code, stderr } = await shiplog(['verify', node.path]);
     expect(code).to.equal(9);
-    expect(stderr).to.match(/found nothing wrong in .*, but its log does not reach back far enough to check \d+ older rows/).and.not.to.include('✓');
+    expect(stderr)
+      .to.match(
+        /found nothing wrong in .*, but its log does not reach back far enough to check \d+ older rows/,
+      )
+      .and.not.to.include('✓');
 
-    await tamper(node.path, (database) => database.exec(`DELETE FROM kv WHERE lsn < ${Number.parseInt(next!, 10)}`));
+    await tamper(node.path, (database) =>
+      database.exec(`DELETE FROM kv WHERE lsn < ${Number.parseInt(next!, 10)}`),
+    );
     const without = await shiplog(['verify', node.path]);
-    expect(without.stderr, 'nor where none of them is left').to.match(/does not reach back far enough to check whether older rows are missing/);
+    expect(without.stderr, 'nor where none of them is left').to.match(
+      /does not reach back far enough to check whether older rows are missing/,
+    );
     expect(without.code).to.equal(9);
   });
 
@@ -72,9 +83,13 @@ describe('shiplog verify DIRECTORY', () => {
     await tamper(node.path, (database) => database.exec("UPDATE kv SET value = 'public'"));
     const { code, stdout, stderr } = await shiplog(['verify', node.path]);
     expect(code).to.equal(5);
-    expect(stderr).to.include('shiplog: key "kept": its row has another value than the log wrote at LSN 2\n').and.to.include('is damaged: keep a copy');
+    expect(stderr)
+      .to.include('shiplog: key "kept": its row has another value than the log wrote at LSN 2\n')
+      .and.to.include('is damaged: keep a copy');
     expect(stdout + stderr).not.to.match(/secret|public/);
-    expect((JSON.parse((await shiplog(['verify', node.path, '--json'])).stdout) as { findings: unknown }).findings).to.deep.equal([
+    expect(
+      (JSON.parse((await shiplog(['verify', node.path, '--json'])).stdout) as { findings: unknown }).findings,
+    ).to.deep.equal([
       { about: 'row', key: 'kept', message: 'its row has another value than the log wrote at LSN 2' },
     ]);
   });

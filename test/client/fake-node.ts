@@ -36,9 +36,19 @@ export async function startFakeNode(route: FakeRoute): Promise<FakeNode> {
   };
 }
 
-export function answerProblem(response: ServerResponse, status: number, code: string, extra: object = {}): void {
-  response.writeHead(status, { 'content-type': 'application/problem+json', ...(status === 503 ? { 'retry-after': '1' } : {}) });
-  response.end(`${JSON.stringify({ type: 'about:blank', title: 'Refused', status, detail: `the detail of ${code}`, code, ...extra })}\n`);
+export function answerProblem(
+  response: ServerResponse,
+  status: number,
+  code: string,
+  extra: object = {},
+): void {
+  response.writeHead(status, {
+    'content-type': 'application/problem+json',
+    ...(status === 503 ? { 'retry-after': '1' } : {}),
+  });
+  response.end(
+    `${JSON.stringify({ type: 'about:blank', title: 'Refused', status, detail: `the detail of ${code}`, code, ...extra })}\n`,
+  );
 }
 
 export interface TableRouteOptions {
@@ -88,14 +98,27 @@ export function tableRoute(options: TableRouteOptions = {}): FakeRoute {
     } else if (verb === 'status') {
       response.end(JSON.stringify(fakeStatus({ ...options, name }, position(), options.members?.() ?? [])));
     } else if (verb === 'peer') {
-      response.end(JSON.stringify({ position: position(), lsn, chain: 7, rowCount: table.size, sha256: JSON.stringify([...table]), isSound: options.isSound }));
+      response.end(
+        JSON.stringify({
+          position: position(),
+          lsn,
+          chain: 7,
+          rowCount: table.size,
+          sha256: JSON.stringify([...table]),
+          isSound: options.isSound,
+        }),
+      );
     } else {
       answerProblem(response, 404, 'not-found');
     }
   };
 }
 
-function fakeStatus({ name, clusterId, status }: TableRouteOptions, position: string, members: readonly string[]): object {
+function fakeStatus(
+  { name, clusterId, status }: TableRouteOptions,
+  position: string,
+  members: readonly string[],
+): object {
   return {
     name,
     nodeId: name,
@@ -109,7 +132,12 @@ function fakeStatus({ name, clusterId, status }: TableRouteOptions, position: st
     positions: { durable: position, visible: position, applied: position },
     uptimeMs: 90_000,
     upstream: null,
-    members: members.map((url, index) => ({ nodeId: `member-${index}`, name: `member-${index}`, url, isSettled: true })),
+    members: members.map((url, index) => ({
+      nodeId: `member-${index}`,
+      name: `member-${index}`,
+      url,
+      isSettled: true,
+    })),
     followers: [],
     tasks: [],
     promise: null,

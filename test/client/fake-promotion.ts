@@ -3,12 +3,47 @@ import type { ServerResponse } from 'node:http';
 import type { PlannedMember, PromoteEvent, PromotionPlan } from '../../lib/base/promotion-document.ts';
 import { type FakeRoute, tableRoute } from './fake-node.ts';
 
-const PRIMARY: PlannedMember = { nodeId: 'p', name: 'old', url: 'http://old:1', role: 'primary', state: 'primary', position: '1.c04d-42', behindTarget: 0 };
-const TARGET: PlannedMember = { nodeId: 't', name: 'new', url: 'http://new:2', role: 'replica', state: 'following', position: '1.c04d-42', behindTarget: 0 };
-const SILENT: PlannedMember = { nodeId: 's', name: 'gone', url: 'http://gone:3', role: null, state: null, position: null, behindTarget: null };
+const PRIMARY: PlannedMember = {
+  nodeId: 'p',
+  name: 'old',
+  url: 'http://old:1',
+  role: 'primary',
+  state: 'primary',
+  position: '1.c04d-42',
+  behindTarget: 0,
+};
+const TARGET: PlannedMember = {
+  nodeId: 't',
+  name: 'new',
+  url: 'http://new:2',
+  role: 'replica',
+  state: 'following',
+  position: '1.c04d-42',
+  behindTarget: 0,
+};
+const SILENT: PlannedMember = {
+  nodeId: 's',
+  name: 'gone',
+  url: 'http://gone:3',
+  role: null,
+  state: null,
+  position: null,
+  behindTarget: null,
+};
 
 export function planOf(change: Partial<PromotionPlan> = {}): Extract<PromoteEvent, { type: 'plan' }> {
-  return { type: 'plan', plan: { kind: 'switchover', target: TARGET, primary: PRIMARY, members: [PRIMARY, TARGET, SILENT], refusal: null, warnings: [], ...change } };
+  return {
+    type: 'plan',
+    plan: {
+      kind: 'switchover',
+      target: TARGET,
+      primary: PRIMARY,
+      members: [PRIMARY, TARGET, SILENT],
+      refusal: null,
+      warnings: [],
+      ...change,
+    },
+  };
 }
 
 export const PLAN = planOf();
@@ -37,8 +72,15 @@ export function answerEvents(response: ServerResponse, events: readonly unknown[
   response.end();
 }
 
-/** A node that can be promoted: `asked` takes the bodies of the requests. A dry run is answered with the plan alone. */
-export function promotableRoute(events: readonly PromoteEvent[], options: Parameters<typeof tableRoute>[0] = {}, asked: unknown[] = []): FakeRoute {
+/**
+ * A node that can be promoted: `asked` takes the bodies of the requests. A dry run is answered with the plan
+ * alone.
+ */
+export function promotableRoute(
+  events: readonly PromoteEvent[],
+  options: Parameters<typeof tableRoute>[0] = {},
+  asked: unknown[] = [],
+): FakeRoute {
   const table = tableRoute(options);
   return (request, response, body) => {
     if (request.url !== '/promote') return table(request, response, body);

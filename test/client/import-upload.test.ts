@@ -11,14 +11,27 @@ describe('ImportUpload', () => {
     it(`asks the node how far it came where a proxy answered ${status}`, async () => {
       const { transport, clock } = createRealEnvironment();
       const node = await startFakeNode((request, response) => {
-        if (request.method === 'GET') response.end(JSON.stringify({ state: 'failed', lines: 2, position: '1.c04d-9' }));
-        else if (request.url!.includes('id=')) response.writeHead(status, { 'content-type': 'text/html' }).end('<html><body><h1>Gateway Time-out</h1></body></html>\n');
-        else response.end('{"type":"done","lines":0,"position":"1.c04d-1"}\n');
+        if (request.method === 'GET') {
+          response.end(JSON.stringify({ state: 'failed', lines: 2, position: '1.c04d-9' }));
+        } else if (request.url!.includes('id=')) {
+          response
+            .writeHead(status, { 'content-type': 'text/html' })
+            .end('<html><body><h1>Gateway Time-out</h1></body></html>\n');
+        } else {
+          response.end('{"type":"done","lines":0,"position":"1.c04d-1"}\n');
+        }
       });
       const lines = (async function* () {
         yield Buffer.from(LINES);
       })();
-      const { account } = await new ImportUpload({ transport, clock, url: node.url, id: 'x', skip: 0, lines }).run();
+      const { account } = await new ImportUpload({
+        transport,
+        clock,
+        url: node.url,
+        id: 'x',
+        skip: 0,
+        lines,
+      }).run();
       await transport.close();
       await node.close();
       expect(account).to.deep.include({ lines: 2, isExact: true });
@@ -27,7 +40,9 @@ describe('ImportUpload', () => {
 
   it('sends nothing before there is a first line: a node gives up a body that waits for an export', async () => {
     const { transport, clock } = createRealEnvironment();
-    const node = await startFakeNode((_request, response) => response.end('{"type":"done","lines":3,"position":"1.c04d-9"}\n'));
+    const node = await startFakeNode((_request, response) =>
+      response.end('{"type":"done","lines":3,"position":"1.c04d-9"}\n'),
+    );
     const isAsked = (): boolean => node.requests.some((request) => request.includes('id='));
     let wasAsked: boolean | undefined;
     const lines = (async function* () {
@@ -35,7 +50,14 @@ describe('ImportUpload', () => {
       wasAsked = isAsked();
       yield Buffer.from(LINES);
     })();
-    const { error } = await new ImportUpload({ transport, clock, url: node.url, id: 'x', skip: 0, lines }).run();
+    const { error } = await new ImportUpload({
+      transport,
+      clock,
+      url: node.url,
+      id: 'x',
+      skip: 0,
+      lines,
+    }).run();
     await transport.close();
     await node.close();
     expect(error).to.equal(undefined);
@@ -44,7 +66,9 @@ describe('ImportUpload', () => {
 
   it('can be left before there is a first line', async () => {
     const { transport, clock } = createRealEnvironment();
-    const node = await startFakeNode((_request, response) => response.end('{"type":"done","lines":0,"position":"1.c04d-1"}\n'));
+    const node = await startFakeNode((_request, response) =>
+      response.end('{"type":"done","lines":0,"position":"1.c04d-1"}\n'),
+    );
     const leave = new AbortController();
     let isGivenBack = false;
     const source: AsyncIterator<Uint8Array> = {
@@ -58,7 +82,15 @@ describe('ImportUpload', () => {
       },
     };
     const lines = { [Symbol.asyncIterator]: () => source };
-    const { account, error } = await new ImportUpload({ transport, clock, url: node.url, id: 'x', skip: 7, lines, leave: leave.signal }).run();
+    const { account, error } = await new ImportUpload({
+      transport,
+      clock,
+      url: node.url,
+      id: 'x',
+      skip: 7,
+      lines,
+      leave: leave.signal,
+    }).run();
     await transport.close();
     await node.close();
     expect(error).to.have.property('message', 'ended by SIGINT');

@@ -19,7 +19,10 @@ describe('jsonLines', () => {
   it('finds the lines wherever the chunks are cut, also within a character', async () => {
     const text = Buffer.from('{"a":"ü"}\n\n[2]\r\n').toString('latin1');
     for (let cut = 0; cut <= text.length; cut += 1) {
-      expect(await all(chunks(text.slice(0, cut), text.slice(cut)))).to.deep.equal({ documents: [{ a: 'ü' }, [2]], failure: undefined });
+      expect(await all(chunks(text.slice(0, cut), text.slice(cut)))).to.deep.equal({
+        documents: [{ a: 'ü' }, [2]],
+        failure: undefined,
+      });
     }
   });
 
@@ -40,7 +43,11 @@ describe('jsonLines', () => {
   for (const [title, texts, message] of [
     ['a line that is cut', ['1\n{"a"'], /ends in the middle of a line/],
     ['a line that is no JSON', ['1\n', '<html>\n'], /got "<html>", expected JSON/],
-    ['a line without end', ['1\n', 'x'.repeat(3 * 1024 * 1024), 'x'.repeat(3 * 1024 * 1024)], /a line of more than 4194304 bytes/],
+    [
+      'a line without end',
+      ['1\n', 'x'.repeat(3 * 1024 * 1024), 'x'.repeat(3 * 1024 * 1024)],
+      /a line of more than 4194304 bytes/,
+    ],
   ] as const) {
     it(`calls ${title} a protocol error, after what came before it`, async () => {
       const { documents, failure } = await all(chunks(...texts));

@@ -42,22 +42,37 @@ describe('ShiplogClient, of promotions', () => {
     let asked: unknown;
     const client = await clientOf((request, response, body) => {
       asked = [request.method, request.url, request.headers['content-type'], JSON.parse(body)];
-      answerEvents(response, [PLAN, { type: 'refused', code: 'promotion-refused', message: 'no', betterUrl: null, command: null }]);
+      answerEvents(response, [
+        PLAN,
+        { type: 'refused', code: 'promotion-refused', message: 'no', betterUrl: null, command: null },
+      ]);
     });
-    const { events, failure } = await eventsOf(client.promote({ force: true, acceptLoss: 12, isDryRun: false }));
+    const { events, failure } = await eventsOf(
+      client.promote({ force: true, acceptLoss: 12, isDryRun: false }),
+    );
     expect(failure).to.equal(undefined);
     expect(events.map((event) => event.type)).to.deep.equal(['plan', 'refused']);
-    expect(asked).to.deep.equal(['POST', '/promote', 'application/json', { force: true, acceptLoss: 12, dryRun: false }]);
+    expect(asked).to.deep.equal([
+      'POST',
+      '/promote',
+      'application/json',
+      { force: true, acceptLoss: 12, dryRun: false },
+    ]);
   });
 
   it('passes over an event of a later version', async () => {
-    const client = await clientOf((_request, response) => answerEvents(response, [PLAN, { type: 'applause' }, null, OUTCOME]));
+    const client = await clientOf((_request, response) =>
+      answerEvents(response, [PLAN, { type: 'applause' }, null, OUTCOME]),
+    );
     expect((await eventsOf(client.promote(REQUEST))).events).to.deep.equal([PLAN, OUTCOME]);
   });
 
   it('is content with the plan of a dry run', async () => {
     const client = await clientOf((_request, response) => answerEvents(response, [PLAN]));
-    expect(await eventsOf(client.promote({ ...REQUEST, isDryRun: true }))).to.deep.equal({ events: [PLAN], failure: undefined });
+    expect(await eventsOf(client.promote({ ...REQUEST, isDryRun: true }))).to.deep.equal({
+      events: [PLAN],
+      failure: undefined,
+    });
   });
 
   for (const [title, end] of [
@@ -73,18 +88,24 @@ describe('ShiplogClient, of promotions', () => {
       const { events, failure } = await eventsOf(client.promote(REQUEST));
       expect(events).to.deep.equal([PLAN]);
       expect(failure).to.have.property('code', 'outcome-unknown');
-      expect((failure as Error).message).to.include('run it again').and.to.include('shiplog status');
+      expect((failure as Error).message)
+        .to.include('run it again')
+        .and.to.include('shiplog status');
     });
   }
 
   it('does not know the outcome of a promotion whose answer never began', async () => {
     const client = await clientOf((request) => request.socket.destroy());
     expect((await eventsOf(client.promote(REQUEST))).failure).to.have.property('code', 'outcome-unknown');
-    expect((await eventsOf(client.promote({ ...REQUEST, isDryRun: true }))).failure).to.be.instanceOf(TransportError);
+    expect((await eventsOf(client.promote({ ...REQUEST, isDryRun: true }))).failure).to.be.instanceOf(
+      TransportError,
+    );
   });
 
   it('knows that nothing was promoted where nothing listens, or the node refused at once', async () => {
-    const client = await clientOf((_request, response) => answerProblem(response, 409, 'promotion-under-way'));
+    const client = await clientOf((_request, response) =>
+      answerProblem(response, 409, 'promotion-under-way'),
+    );
     expect((await eventsOf(client.promote(REQUEST))).failure).to.have.property('code', 'promotion-under-way');
     const silent = await clientOf(tableRoute());
     await nodes.pop()!.close();
@@ -94,7 +115,9 @@ describe('ShiplogClient, of promotions', () => {
   it('leaves when it is told to, without knowing the outcome', async () => {
     const client = await clientOf((_request, response) => void response.write(`${JSON.stringify(PLAN)}\n`));
     const leave = new AbortController();
-    const { failure } = await eventsOf(client.promote(REQUEST, leave.signal), () => leave.abort(new Error('enough')));
+    const { failure } = await eventsOf(client.promote(REQUEST, leave.signal), () =>
+      leave.abort(new Error('enough')),
+    );
     expect(failure).to.have.property('code', 'outcome-unknown');
     expect((failure as Error).message).to.include('enough');
   });
@@ -110,7 +133,9 @@ describe('ShiplogClient, of promotions', () => {
     const client = await clientOf((request) => request.socket.destroy());
     const failure = await client.forget('a').catch((error: unknown) => error);
     expect(failure).to.have.property('code', 'outcome-unknown');
-    expect((failure as Error).message).to.include('shiplog status').and.to.not.include('read the key');
+    expect((failure as Error).message)
+      .to.include('shiplog status')
+      .and.to.not.include('read the key');
   });
 
   it('takes what a node of 0.1 does not say for nothing', async () => {
@@ -133,7 +158,13 @@ describe('ShiplogClient, of promotions', () => {
       const primary = await start(tableRoute({ name: 'p' }));
       const silent = await start(tableRoute());
       await nodes.pop()!.close();
-      const replica = await clientOf(tableRoute({ name: 'r', members: () => [silent.url, primary.url], status: { role: 'replica', state: 'following' } }));
+      const replica = await clientOf(
+        tableRoute({
+          name: 'r',
+          members: () => [silent.url, primary.url],
+          status: { role: 'replica', state: 'following' },
+        }),
+      );
       const found = await findPrimary(replica, clientAt);
       expect(found.primary!.status.name).to.equal('p');
       expect(found.primary!.client.url).to.equal(primary.url);
@@ -143,19 +174,26 @@ describe('ShiplogClient, of promotions', () => {
 
     it('believes the later of two that call themselves primary', async () => {
       const later = await start(tableRoute({ name: 'later', status: { epoch: epoch(3) } }));
-      const earlier = await clientOf(tableRoute({ name: 'earlier', members: () => [later.url], status: { epoch: epoch(2) } }));
+      const earlier = await clientOf(
+        tableRoute({ name: 'earlier', members: () => [later.url], status: { epoch: epoch(2) } }),
+      );
       expect((await findPrimary(earlier, clientAt)).primary!.status.name).to.equal('later');
     });
 
     it('finds none where the only one was fenced, or belongs to another cluster', async () => {
       const foreign = await start(tableRoute({ clusterId: 'other' }));
-      const fenced = await clientOf(tableRoute({ members: () => [foreign.url], status: { state: 'fenced' } }));
+      const fenced = await clientOf(
+        tableRoute({ members: () => [foreign.url], status: { state: 'fenced' } }),
+      );
       expect((await findPrimary(fenced, clientAt)).primary).to.equal(undefined);
     });
   });
 });
 
-async function eventsOf(source: AsyncIterable<PromoteEvent>, onEvent: () => void = () => {}): Promise<{ events: PromoteEvent[]; failure: unknown }> {
+async function eventsOf(
+  source: AsyncIterable<PromoteEvent>,
+  onEvent: () => void = () => {},
+): Promise<{ events: PromoteEvent[]; failure: unknown }> {
   const events: PromoteEvent[] = [];
   try {
     for await (const event of source) {

@@ -68,7 +68,10 @@ describe('ShiplogClient', () => {
   it('believes no level that there is not', async () => {
     const client = await clientOf(tableRoute({ ack: 'plenty' }));
     const failure = await failureOf(client.set('a', 'b'));
-    expect(failure, 'it was answered 200: the write may well be there').to.have.property('code', 'outcome-unknown');
+    expect(failure, 'it was answered 200: the write may well be there').to.have.property(
+      'code',
+      'outcome-unknown',
+    );
     expect((failure as Error).cause).to.include({ code: 'peer-protocol' });
   });
 
@@ -90,9 +93,13 @@ describe('ShiplogClient', () => {
   }
 
   it('raises the error that the node raised', async () => {
-    const client = await clientOf((_request, response) => answerProblem(response, 503, 'no-primary', { hint: 7 }));
+    const client = await clientOf((_request, response) =>
+      answerProblem(response, 503, 'no-primary', { hint: 7 }),
+    );
     const error = await failureOf(client.set('a', 'b'));
-    expect(error).to.be.instanceOf(ShiplogError).that.includes({ code: 'no-primary', message: 'the detail of no-primary', retryAfterS: 1 });
+    expect(error)
+      .to.be.instanceOf(ShiplogError)
+      .that.includes({ code: 'no-primary', message: 'the detail of no-primary', retryAfterS: 1 });
     expect((error as ShiplogError).extra).to.deep.equal({ hint: 7 });
   });
 
@@ -110,14 +117,18 @@ describe('ShiplogClient', () => {
       const client = await clientOf((_request, response) => response.writeHead(502).end(body));
       const error = await failureOf(client.get('a'));
       expect(error).to.have.property('code', 'peer-protocol');
-      expect((error as Error).message).to.include('HTTP 502').and.to.include(body);
+      expect((error as Error).message)
+        .to.include('HTTP 502')
+        .and.to.include(body);
     });
   }
 
   it('says that there is no answer where nothing listens', async () => {
     const client = await clientOf(tableRoute());
     await nodes.pop()!.close();
-    const failures = await Promise.all([client.get('a'), client.set('a', 'b'), client.status()].map(failureOf));
+    const failures = await Promise.all(
+      [client.get('a'), client.set('a', 'b'), client.status()].map(failureOf),
+    );
     for (const failure of failures) expect(failure).to.be.instanceOf(TransportError);
   });
 
@@ -130,12 +141,19 @@ describe('ShiplogClient', () => {
 
   it('gives up a node that says nothing', async () => {
     const client = await clientOf(() => {}, 50);
-    expect(await failureOf(client.get('a'))).to.be.instanceOf(TransportError).with.property('message').that.includes('within 50 ms');
+    expect(await failureOf(client.get('a')))
+      .to.be.instanceOf(TransportError)
+      .with.property('message')
+      .that.includes('within 50 ms');
     expect(await failureOf(client.set('a', 'b'))).to.have.property('code', 'outcome-unknown');
   });
 
   it('gives up a node that stops in the middle of its answer', async () => {
-    const client = await clientOf((_request, response) => response.writeHead(200, { 'content-length': '10', etag: '"1.c04d-2"' }).write('hel'), 50);
+    const client = await clientOf(
+      (_request, response) =>
+        response.writeHead(200, { 'content-length': '10', etag: '"1.c04d-2"' }).write('hel'),
+      50,
+    );
     expect(await failureOf(client.get('a'))).to.be.instanceOf(TransportError);
   });
 
@@ -145,13 +163,16 @@ describe('ShiplogClient', () => {
   });
 
   describe('compareTables', () => {
-    const named = (name: string, table: Map<string, string>): Promise<ShiplogClient> => clientOf(tableRoute({ name, table }));
+    const named = (name: string, table: Map<string, string>): Promise<ShiplogClient> =>
+      clientOf(tableRoute({ name, table }));
 
     it('finds equal tables equal', async () => {
       const clients = [await named('a', new Map([['k', 'v']])), await named('b', new Map([['k', 'v']]))];
       const comparison = await compareTables(clients, environment.clock);
       expect(comparison.isEqual).to.equal(true);
-      expect(comparison.digests.map((digest) => digest.url)).to.deep.equal(clients.map((client) => client.url));
+      expect(comparison.digests.map((digest) => digest.url)).to.deep.equal(
+        clients.map((client) => client.url),
+      );
     });
 
     it('finds one different value', async () => {
@@ -161,14 +182,22 @@ describe('ShiplogClient', () => {
 
     it('does not compare a node with itself', async () => {
       const client = await named('a', new Map());
-      expect(await failureOf(compareTables([client, client], environment.clock))).to.have.property('code', 'bad-request');
+      expect(await failureOf(compareTables([client, client], environment.clock))).to.have.property(
+        'code',
+        'bad-request',
+      );
     });
 
     it('does not compare nodes of two clusters', async () => {
-      const clients = [await clientOf(tableRoute({ name: 'a', clusterId: 'c1' })), await clientOf(tableRoute({ name: 'b', clusterId: 'c2' }))];
+      const clients = [
+        await clientOf(tableRoute({ name: 'a', clusterId: 'c1' })),
+        await clientOf(tableRoute({ name: 'b', clusterId: 'c2' })),
+      ];
       const failure = await failureOf(compareTables(clients, environment.clock));
       expect(failure).to.have.property('code', 'other-cluster');
-      expect((failure as Error).message).to.include(`${clients[0]!.url} to c1`).and.to.include(`${clients[1]!.url} to c2`);
+      expect((failure as Error).message)
+        .to.include(`${clients[0]!.url} to c1`)
+        .and.to.include(`${clients[1]!.url} to c2`);
     });
 
     it('meets nodes that go on while they are asked', async () => {
@@ -179,7 +208,9 @@ describe('ShiplogClient', () => {
           const asked = Number(/at=(\d+)/.exec(request.url!)?.[1]);
           if (Number.isNaN(asked)) return fixed(request, response, body);
           const lsn = Math.max(asked, headStart);
-          return void response.end(JSON.stringify({ position: `1.c04d-${lsn}`, lsn, chain: 7, rowCount: 1, sha256: 'same' }));
+          return void response.end(
+            JSON.stringify({ position: `1.c04d-${lsn}`, lsn, chain: 7, rowCount: 1, sha256: 'same' }),
+          );
         };
       };
       const clients = [await clientOf(running('a', 20)), await clientOf(running('b', 50))];

@@ -13,7 +13,11 @@ function underTest(...durable: (number | null)[]) {
   const clock = new FakeClock();
   const step = { lsn: Number.POSITIVE_INFINITY };
   const others = durable.map((durableLsn, index) => ({ nodeId: `n${index}`, durableLsn }));
-  const acknowledgements = new Acknowledgements({ clock, others: () => others, everywhereLsn: () => step.lsn });
+  const acknowledgements = new Acknowledgements({
+    clock,
+    others: () => others,
+    everywhereLsn: () => step.lsn,
+  });
   const confirm = (index: number, durableLsn: number | null): void => {
     others[index] = { nodeId: `n${index}`, durableLsn };
     acknowledgements.noteChange();
@@ -26,7 +30,11 @@ describe('Acknowledgements', () => {
     const { acknowledgements, confirm, step } = underTest(0, 0);
     const answers: string[] = [];
     step.lsn = 4;
-    for (const level of ['step', 1] as const) void acknowledgements.reached(5, level, 1_000, late).then((replicas) => answers.push(`${level} by ${replicas}`));
+    for (const level of ['step', 1] as const) {
+      void acknowledgements
+        .reached(5, level, 1_000, late)
+        .then((replicas) => answers.push(`${level} by ${replicas}`));
+    }
     confirm(0, 5);
     await Promise.resolve();
     expect(answers).to.deep.equal([]);
@@ -41,7 +49,11 @@ describe('Acknowledgements', () => {
   it('wait for as many as asked for, and say how many there were', async () => {
     const { acknowledgements, confirm } = underTest(0, 0, 0);
     const answers: string[] = [];
-    for (const level of [1, 2, 'all'] as const) void acknowledgements.reached(5, level, 1_000, late).then((replicas) => answers.push(`${level} by ${replicas}`));
+    for (const level of [1, 2, 'all'] as const) {
+      void acknowledgements
+        .reached(5, level, 1_000, late)
+        .then((replicas) => answers.push(`${level} by ${replicas}`));
+    }
     confirm(0, 4);
     await Promise.resolve();
     expect(answers).to.deep.equal([]);
@@ -94,30 +106,47 @@ describe('Acknowledgements', () => {
 
   it('answer everybody exactly when enough have everything, whatever the order', () => {
     const confirmation = fc.tuple(fc.nat({ max: 2 }), fc.option(fc.nat({ max: 12 })));
-    const wait = fc.tuple(fc.nat({ max: 12 }), fc.constantFrom<Exclude<ReplicaLevel, 'step'>>(1, 2, 3, 'all'));
+    const wait = fc.tuple(
+      fc.nat({ max: 12 }),
+      fc.constantFrom<Exclude<ReplicaLevel, 'step'>>(1, 2, 3, 'all'),
+    );
     fc.assert(
-      fc.property(fc.array(fc.oneof(confirmation.map((each) => ({ confirmation: each })), wait.map((each) => ({ wait: each }))), { maxLength: 40 }), (steps) => {
-        const { acknowledgements, others, confirm } = underTest(0, 0, 0);
-        const waiting: { lsn: number; needed: number }[] = [];
-        const isDue = ({ lsn, needed }: { lsn: number; needed: number }): boolean => others.filter(({ durableLsn }) => durableLsn !== null && durableLsn >= lsn).length >= needed;
-        for (const step of steps) {
-          if ('wait' in step) {
-            const [lsn, level] = step.wait;
-            void acknowledgements.reached(lsn, level, 1_000, late);
-            waiting.push({ lsn, needed: level === 'all' ? 3 : level });
-          } else {
-            confirm(...step.confirmation);
+      fc.property(
+        fc.array(
+          fc.oneof(
+            confirmation.map((each) => ({ confirmation: each })),
+            wait.map((each) => ({ wait: each })),
+          ),
+          { maxLength: 40 },
+        ),
+        (steps) => {
+          const { acknowledgements, others, confirm } = underTest(0, 0, 0);
+          const waiting: { lsn: number; needed: number }[] = [];
+          const isDue = ({ lsn, needed }: { lsn: number; needed: number }): boolean =>
+            others.filter(({ durableLsn }) => durableLsn !== null && durableLsn >= lsn).length >= needed;
+          for (const step of steps) {
+            if ('wait' in step) {
+              const [lsn, level] = step.wait;
+              void acknowledgements.reached(lsn, level, 1_000, late);
+              waiting.push({ lsn, needed: level === 'all' ? 3 : level });
+            } else {
+              confirm(...step.confirmation);
+            }
+            for (const each of waiting.filter(isDue)) waiting.splice(waiting.indexOf(each), 1);
+            expect(acknowledgements.waiterCount).to.equal(waiting.length);
           }
-          for (const each of waiting.filter(isDue)) waiting.splice(waiting.indexOf(each), 1);
-          expect(acknowledgements.waiterCount).to.equal(waiting.length);
-        }
-      }),
+        },
+      ),
     );
   });
 
   describe('before anything is stored', () => {
-    const admit = (durable: (number | null)[], asked: AckLevel | undefined, ackDefault: AckLevel = 'local', ackMinimum: AckLevel = 'memory'): AckLevel =>
-      underTest(...durable).acknowledgements.admit(asked, { ackDefault, ackMinimum });
+    const admit = (
+      durable: (number | null)[],
+      asked: AckLevel | undefined,
+      ackDefault: AckLevel = 'local',
+      ackMinimum: AckLevel = 'memory',
+    ): AckLevel => underTest(...durable).acknowledgements.admit(asked, { ackDefault, ackMinimum });
     const codeOf = (work: () => unknown): string => {
       try {
         work();

@@ -1,4 +1,7 @@
-/** Log, table, committer and group commit on a disk and a store in memory, with every step in the test's hands. */
+/**
+ * Log, table, committer and group commit on a disk and a store in memory, with every step in the test's
+ * hands.
+ */
 import { EpochHistory, type EpochRef } from '../../lib/base/epoch-history.ts';
 import { LIMITS } from '../../lib/base/limits.ts';
 import { Committer } from '../../lib/commit/committer.ts';
@@ -69,7 +72,12 @@ export class CommitUnderTest {
   refusalOfPuts: GroupCommitOptions['refusalOfPuts'];
   checkpointRoom: () => Promise<void> = () => Promise.resolve();
 
-  static async create(options: { onCall?: (call: DiskCall) => DiskFault | undefined; delay?: (call: DiskCall) => Promise<void> } = {}): Promise<CommitUnderTest> {
+  static async create(
+    options: {
+      onCall?: (call: DiskCall) => DiskFault | undefined;
+      delay?: (call: DiskCall) => Promise<void>;
+    } = {},
+  ): Promise<CommitUnderTest> {
     const calls: DiskCall[] = [];
     let isReady = false;
     const disk = new MemoryDisk({
@@ -97,7 +105,19 @@ export class CommitUnderTest {
     const test = new CommitUnderTest(clock, disk, wal, calls);
     await clock.until(
       test.committer.commit([
-        frameOf([{ kind: 'epoch-begin', begin: 'first', epoch: EPOCH, parent: null, parentEnd: { lsn: 0, chain: 0 }, acceptedLoss: 0 }], { epoch: EPOCH, wallMs: 1 }),
+        frameOf(
+          [
+            {
+              kind: 'epoch-begin',
+              begin: 'first',
+              epoch: EPOCH,
+              parent: null,
+              parentEnd: { lsn: 0, chain: 0 },
+              acceptedLoss: 0,
+            },
+          ],
+          { epoch: EPOCH, wallMs: 1 },
+        ),
       ]),
     );
     await clock.settle();
@@ -115,9 +135,35 @@ export class CommitUnderTest {
     const metrics = noMetrics();
     const logger: Logger = { ...SILENT_LOGGER, warn: (message) => void this.warnings.push(message) };
     this.gate = new StoreGate(MemoryStore.create({ disk, clock, clusterId: CLUSTER_ID }));
-    this.table = new VisibleTable({ store: this.gate.store, cacheBytes: 4_000, applyDelayMs: 0, clock, time: new ClusterTime({ clock, leads: () => true }), logger, metrics, onApplied: () => {}, onFailed: (error) => this.failures.push(error) });
-    this.committer = new Committer({ wal, table: this.table, metrics, checkpointRoom: () => this.checkpointRoom(), onPoisoned: (error) => this.poisons.push(error), onDiskFull: () => {} });
-    this.groupCommit = new GroupCommit({ committer: this.committer, table: this.table, clock, metrics, logger, writableEpoch: () => this.epoch, queueBytesMax: () => this.queueBytesMax, refusalOfPuts: () => this.refusalOfPuts?.() });
+    this.table = new VisibleTable({
+      store: this.gate.store,
+      cacheBytes: 4_000,
+      applyDelayMs: 0,
+      clock,
+      time: new ClusterTime({ clock, leads: () => true }),
+      logger,
+      metrics,
+      onApplied: () => {},
+      onFailed: (error) => this.failures.push(error),
+    });
+    this.committer = new Committer({
+      wal,
+      table: this.table,
+      metrics,
+      checkpointRoom: () => this.checkpointRoom(),
+      onPoisoned: (error) => this.poisons.push(error),
+      onDiskFull: () => {},
+    });
+    this.groupCommit = new GroupCommit({
+      committer: this.committer,
+      table: this.table,
+      clock,
+      metrics,
+      logger,
+      writableEpoch: () => this.epoch,
+      queueBytesMax: () => this.queueBytesMax,
+      refusalOfPuts: () => this.refusalOfPuts?.(),
+    });
   }
 
   put(key: string, value: string, condition?: CommitCondition): Promise<CommitOutcome> {

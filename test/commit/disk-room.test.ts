@@ -2,8 +2,20 @@ import { expect } from 'chai';
 import { GIB, MIB } from '../../lib/base/limits.ts';
 import { DiskRoom } from '../../lib/commit/disk-room.ts';
 
-function roomUnderTest(state: { freeBytes: number; unappliedBytes?: number; tableBytes?: number; freeNowBytes?: number; growthBytes?: number }) {
-  const { freeBytes, unappliedBytes = 0, tableBytes = GIB, freeNowBytes = freeBytes, growthBytes = 0 } = state;
+function roomUnderTest(state: {
+  freeBytes: number;
+  unappliedBytes?: number;
+  tableBytes?: number;
+  freeNowBytes?: number;
+  growthBytes?: number;
+}) {
+  const {
+    freeBytes,
+    unappliedBytes = 0,
+    tableBytes = GIB,
+    freeNowBytes = freeBytes,
+    growthBytes = 0,
+  } = state;
   const asked = { disk: 0, log: 0 };
   const room = new DiskRoom({
     store: { freeBytes, sizeBytes: () => tableBytes, growthBytes: () => growthBytes },
@@ -30,12 +42,22 @@ describe('DiskRoom', () => {
   });
 
   it('counts what the table does not have yet', async () => {
-    expect(await roomUnderTest({ freeBytes: 100 * MIB, unappliedBytes: 40 * MIB }).room.refusal()).to.include({ code: 'disk-full' });
-    expect(await roomUnderTest({ freeBytes: 100 * MIB, unappliedBytes: 20 * MIB }).room.refusal()).to.equal(undefined);
+    expect(await roomUnderTest({ freeBytes: 100 * MIB, unappliedBytes: 40 * MIB }).room.refusal()).to.include(
+      { code: 'disk-full' },
+    );
+    expect(await roomUnderTest({ freeBytes: 100 * MIB, unappliedBytes: 20 * MIB }).room.refusal()).to.equal(
+      undefined,
+    );
   });
 
   it('counts what the next checkpoint adds to the file of the table', async () => {
-    expect(await roomUnderTest({ freeBytes: 10 * MIB, freeNowBytes: 40 * MIB, growthBytes: 30 * MIB }).room.refusal()).to.include({ code: 'disk-full' });
+    expect(
+      await roomUnderTest({
+        freeBytes: 10 * MIB,
+        freeNowBytes: 40 * MIB,
+        growthBytes: 30 * MIB,
+      }).room.refusal(),
+    ).to.include({ code: 'disk-full' });
   });
 
   it('refuses nothing any more when there is room again', async () => {

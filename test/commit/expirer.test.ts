@@ -8,12 +8,25 @@ async function expirerUnderTest() {
   const test = await CommitUnderTest.create();
   const { table, groupCommit, clock } = test;
   const state = { isWritable: true, seconds: 0 };
-  const expirer = new Expirer({ table, groupCommit, clock, logger: SILENT_LOGGER, expired: { increment: () => {} }, isWritable: () => state.isWritable, onSecond: () => (state.seconds += 1) });
-  const setFor = (key: string, ttlMs: number): Promise<unknown> => groupCommit.submit({ kind: 'timed-put', key, value: 'v', expiry: { ttlMs } });
+  const expirer = new Expirer({
+    table,
+    groupCommit,
+    clock,
+    logger: SILENT_LOGGER,
+    expired: { increment: () => {} },
+    isWritable: () => state.isWritable,
+    onSecond: () => (state.seconds += 1),
+  });
+  const setFor = (key: string, ttlMs: number): Promise<unknown> =>
+    groupCommit.submit({ kind: 'timed-put', key, value: 'v', expiry: { ttlMs } });
   /** Of the log from there on. */
   const deletesAfter = async (lsn: number): Promise<readonly (readonly string[])[]> => {
     const frames: string[][] = [];
-    for await (const batch of test.wal.readBatches(lsn)) frames.push(operationsOf(batch).flatMap((operation) => (operation.kind === 'delete' ? [operation.key] : [])));
+    for await (const batch of test.wal.readBatches(lsn)) {
+      frames.push(
+        operationsOf(batch).flatMap((operation) => (operation.kind === 'delete' ? [operation.key] : [])),
+      );
+    }
     return frames.filter((keys) => keys.length > 0);
   };
   return { test, state, expirer, setFor, deletesAfter };
@@ -22,14 +35,18 @@ async function expirerUnderTest() {
 describe('the expirer', () => {
   it('deletes what has expired through the log, some at a time, and each key once', async () => {
     const { test, expirer, setFor, deletesAfter } = await expirerUnderTest();
-    await test.clock.until(Promise.all(Array.from({ length: 1_200 }, (_, index) => setFor(`k${index}`, 5_000))));
+    await test.clock.until(
+      Promise.all(Array.from({ length: 1_200 }, (_, index) => setFor(`k${index}`, 5_000))),
+    );
     await test.clock.until(setFor('later', 3_600_000));
     await test.clock.advance(100);
     expirer.noteApplied();
     const { lsn } = test.wal.end;
     await test.clock.advance(10_000);
     const frames = await test.clock.until(deletesAfter(lsn));
-    expect(frames.flat().toSorted()).to.deep.equal(Array.from({ length: 1_200 }, (_, index) => `k${index}`).toSorted());
+    expect(frames.flat().toSorted()).to.deep.equal(
+      Array.from({ length: 1_200 }, (_, index) => `k${index}`).toSorted(),
+    );
     expect(Math.max(...frames.map((keys) => keys.length))).to.be.at.most(512);
     expect(test.table.get('later')?.value).to.equal('v');
     expirer.stop();

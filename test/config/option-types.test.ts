@@ -1,6 +1,17 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
-import { Refusal, duration, flag, formatDuration, formatSize, integer, listOf, nodeUrl, path, size } from '../../lib/config/option-types.ts';
+import {
+  Refusal,
+  duration,
+  flag,
+  formatDuration,
+  formatSize,
+  integer,
+  listOf,
+  nodeUrl,
+  path,
+  size,
+} from '../../lib/config/option-types.ts';
 
 const KIB = 1024;
 
@@ -28,7 +39,7 @@ describe('option types', () => {
     ['url', nodeUrl(), 'http://10.0.0.1:4455/', 'http://10.0.0.1:4455'],
     ['url', nodeUrl(), 'http://[::1]:4455', 'http://[::1]:4455'],
     ['url', nodeUrl(), 'https://a.example:443', 'https://a.example'],
-    ['path', path('a file'), './~/Zürich/the primary\'s $data', './~/Zürich/the primary\'s $data'],
+    ['path', path('a file'), "./~/Zürich/the primary's $data", "./~/Zürich/the primary's $data"],
   ] as const;
   for (const [name, type, raw, value] of accepted) {
     it(`takes ${JSON.stringify(raw)} as the ${name} ${JSON.stringify(value)}`, () => {
@@ -37,13 +48,41 @@ describe('option types', () => {
   }
 
   const refused = [
-    ['size', size(0, 2 ** 40), ['64kb', '64 M', '-1', '1.3B', '', 'KiB', -1, 1.5, null, true, '9999999TiB', '1e6']],
+    [
+      'size',
+      size(0, 2 ** 40),
+      ['64kb', '64 M', '-1', '1.3B', '', 'KiB', -1, 1.5, null, true, '9999999TiB', '1e6'],
+    ],
     ['duration', duration(0, 1e9), ['5 sec', '5  min', '1.0001s', '-5s', 's', 0.5, NaN, [], '100d']],
     ['integer', integer(1, 65_535), ['0', '65536', '1.5', ' 1', '0x10', '', true, 1.5, null]],
     ['flag', flag(), ['yes', 'TRUE', '', 1, 0, null]],
-    ['url', nodeUrl(), ['10.0.0.1:4455', 'ftp://a:1', 'http://a:1/path', 'http://u:p@a:1', 'http://a:1?x', 'http://', 7]],
+    [
+      'url',
+      nodeUrl(),
+      ['10.0.0.1:4455', 'ftp://a:1', 'http://a:1/path', 'http://u:p@a:1', 'http://a:1?x', 'http://', 7],
+    ],
     // Each names a place that nobody meant, where a node would find no data.
-    ['path', path('a directory'), ['', '~', '~/data', '~ann/data', '$HOME/data', '${DATA}', '"/data"', "'/data'", 'file:///data', 'data\r', ' data', 'data\r/node', 'data-Z\uFFFDrich', 7, null]],
+    [
+      'path',
+      path('a directory'),
+      [
+        '',
+        '~',
+        '~/data',
+        '~ann/data',
+        '$HOME/data',
+        '${DATA}',
+        '"/data"',
+        "'/data'",
+        'file:///data',
+        'data\r',
+        ' data',
+        'data\r/node',
+        'data-Z\uFFFDrich',
+        7,
+        null,
+      ],
+    ],
   ] as const;
   for (const [name, type, values] of refused) {
     for (const raw of values) {

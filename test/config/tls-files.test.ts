@@ -12,7 +12,12 @@ import { eventually } from '../support/cluster.ts';
 import { requires } from '../support/requires.ts';
 import { type IssuedCertificate, TestCa } from '../support/test-ca.ts';
 
-const NO_FILES: TlsFiles = { certFile: undefined, keyFile: undefined, caFile: undefined, clientCaFile: undefined };
+const NO_FILES: TlsFiles = {
+  certFile: undefined,
+  keyFile: undefined,
+  caFile: undefined,
+  clientCaFile: undefined,
+};
 
 describe('the files of certificates', () => {
   const disk = new RealDisk();
@@ -35,14 +40,20 @@ describe('the files of certificates', () => {
   }
 
   it('say for what names, and until when', async () => {
-    const { identity, serverCas, clientCas } = await readTls(disk, { ...issued, caFile: ca.certFile, clientCaFile: undefined });
+    const { identity, serverCas, clientCas } = await readTls(disk, {
+      ...issued,
+      caFile: ca.certFile,
+      clientCaFile: undefined,
+    });
     expect(namesInCertificate(identity!)).to.equal('DNS:localhost, IP Address:127.0.0.1');
     expect(expiryOf(identity!).getTime() - Date.now()).to.be.within(29 * 86_400_000, 30 * 86_400_000);
     expect([serverCas, clientCas]).to.deep.equal([ca.certificate, undefined]);
     // Whoever checks the chain looks at all of it.
     const old = ca.issue('old', { days: 3 });
     const { certificates } = (await readTls(disk, { ...NO_FILES, ...old })).identity!;
-    expect(expiryOf({ ...identity!, certificates: identity!.certificates + certificates }).getTime()).to.be.lessThan(Date.now() + 4 * 86_400_000);
+    expect(
+      expiryOf({ ...identity!, certificates: identity!.certificates + certificates }).getTime(),
+    ).to.be.lessThan(Date.now() + 4 * 86_400_000);
   });
 
   it('are refused where they are missing, empty, damaged, or of two pairs, and what they hold is not repeated', async () => {
@@ -51,8 +62,14 @@ describe('the files of certificates', () => {
     const cases: readonly [TlsFiles, RegExp][] = [
       [{ ...NO_FILES, caFile: join(directory, 'none.pem') }, /none\.pem can't be read/],
       [{ ...NO_FILES, caFile: other.keyFile }, /other\.key has no certificate, expected PEM/],
-      [{ ...NO_FILES, clientCaFile: await fileWith(ca.certificate + damaged) }, /wrong\.pem: certificate 2 can't be read/],
-      [{ ...NO_FILES, certFile: issued.certFile, keyFile: other.keyFile }, /other\.key is not the key .*key values mismatch/],
+      [
+        { ...NO_FILES, clientCaFile: await fileWith(ca.certificate + damaged) },
+        /wrong\.pem: certificate 2 can't be read/,
+      ],
+      [
+        { ...NO_FILES, certFile: issued.certFile, keyFile: other.keyFile },
+        /other\.key is not the key .*key values mismatch/,
+      ],
       [{ ...NO_FILES, certFile: issued.certFile, keyFile: other.certFile }, /other\.pem is not the key/],
     ];
     for (const [files, message] of cases) {

@@ -15,7 +15,10 @@ import { TestCa } from '../support/test-ca.ts';
 
 /** A deployment writes all files anew, also that of the CAs, whose content stays what it was. */
 describe('TlsWatch, while a file is written again with what it already says', () => {
-  for (const [what, keptBytes] of [['empty', () => 0], ['half there', (text: string) => text.length / 2]] as const) {
+  for (const [what, keptBytes] of [
+    ['empty', () => 0],
+    ['half there', (text: string) => text.length / 2],
+  ] as const) {
     it(`ends with all of the new credentials, also where it looked while that file was ${what}`, async () => {
       const directory = await mkdtemp(`${tmpdir()}/shiplog-tls-retry-`);
       const [ca, otherCa] = [new TestCa(directory), new TestCa(directory, 'other-ca')];
@@ -29,7 +32,9 @@ describe('TlsWatch, while a file is written again with what it already says', ()
       const readAll = disk.readAll.bind(disk);
       let isCertificateSeen = false;
       disk.readAll = async (path, bytesMax) => {
-        if (path === live.certFile && readFileSync(path, 'utf8') === readFileSync(next.certFile, 'utf8')) isCertificateSeen = true;
+        if (path === live.certFile && readFileSync(path, 'utf8') === readFileSync(next.certFile, 'utf8')) {
+          isCertificateSeen = true;
+        }
         if (path !== caFile || !isCertificateSeen) return readAll(path, bytesMax);
         disk.readAll = readAll;
         writeFileSync(caFile, cas.slice(0, keptBytes(cas)));
@@ -52,7 +57,12 @@ describe('TlsWatch, while a file is written again with what it already says', ()
         await sleep(1_000);
         copyFileSync(next.keyFile, live.keyFile);
         copyFileSync(next.certFile, live.certFile);
-        await eventually(() => credentials.identity!.certificates === readFileSync(next.certFile, 'utf8') && credentials.serverCas === cas, 25_000);
+        await eventually(
+          () =>
+            credentials.identity!.certificates === readFileSync(next.certFile, 'utf8') &&
+            credentials.serverCas === cas,
+          25_000,
+        );
       } finally {
         await watch.close();
         await rm(directory, { recursive: true });
@@ -70,7 +80,15 @@ it('TlsWatch keeps what a pipe said when the other files change', async () => {
   const files = { ...live, caFile, clientCaFile: undefined };
   const disk = new RealDisk();
   let [credentials] = await Promise.all([readTls(disk, files), writeFile(caFile, ca.certificate)]);
-  const watch = new TlsWatch({ clock: new RealClock(), disk, files, credentials, onChange: (changed) => (credentials = changed), onInvalid: () => {}, onExpiring: () => {} });
+  const watch = new TlsWatch({
+    clock: new RealClock(),
+    disk,
+    files,
+    credentials,
+    onChange: (changed) => (credentials = changed),
+    onInvalid: () => {},
+    onExpiring: () => {},
+  });
   try {
     copyFileSync(next.keyFile, live.keyFile);
     copyFileSync(next.certFile, live.certFile);

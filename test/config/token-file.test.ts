@@ -5,7 +5,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type AccessToken, SCOPES } from '../../lib/base/access-token.ts';
 import { ShiplogError } from '../../lib/base/errors.ts';
-import { countScopes, describeScopes, formatToken, newToken, parseClientToken, parseTokens, readTokens } from '../../lib/config/token-file.ts';
+import {
+  countScopes,
+  describeScopes,
+  formatToken,
+  newToken,
+  parseClientToken,
+  parseTokens,
+  readTokens,
+} from '../../lib/config/token-file.ts';
 import { watchTokens } from '../../lib/config/token-watch.ts';
 import type { FileWatch } from '../../lib/config/file-watch.ts';
 import { RealClock } from '../../lib/env/real-clock.ts';
@@ -17,7 +25,9 @@ const TWO = `${'two-._~+/'.repeat(4)}==`;
 
 describe('the file of access tokens', () => {
   it('has a token a line, several of a scope where they are replaced', () => {
-    expect(parseTokens('t', `\uFEFF# ours\n\nadmin ${ONE}\r\n  client-read\t${TWO}  \nclient-read ${ONE}`)).to.deep.equal([
+    expect(
+      parseTokens('t', `\uFEFF# ours\n\nadmin ${ONE}\r\n  client-read\t${TWO}  \nclient-read ${ONE}`),
+    ).to.deep.equal([
       { scope: 'admin', secret: ONE },
       { scope: 'client-read', secret: TWO },
       { scope: 'client-read', secret: ONE },
@@ -33,10 +43,18 @@ describe('the file of access tokens', () => {
 
   const wrong: readonly (readonly [title: string, text: string, message: RegExp])[] = [
     ['nothing', '# nothing\n\n', /^t has no token/],
-    ['a token alone', `\n${ONE}`, /^t: line 2 begins with no scope, expected one of admin, replication, client-write, client-read/],
+    [
+      'a token alone',
+      `\n${ONE}`,
+      /^t: line 2 begins with no scope, expected one of admin, replication, client-write, client-read/,
+    ],
     ['an unknown scope', `root ${ONE}`, /^t: line 1 begins with no scope/],
     ['a scope alone', 'admin', /^t: line 1 has no token behind the scope/],
-    ['a short token', `admin ${ONE.slice(1)}`, /^t: line 1 has no token behind the scope, expected 32 to 256/],
+    [
+      'a short token',
+      `admin ${ONE.slice(1)}`,
+      /^t: line 1 has no token behind the scope, expected 32 to 256/,
+    ],
     ['a long token', `admin ${'l'.repeat(257)}`, /^t: line 1/],
     ['a token that no header can carry', `admin ${ONE}é`, /^t: line 1/],
     ['more than a token', `admin ${ONE} ${TWO}`, /^t: line 1/],
@@ -46,14 +64,24 @@ describe('the file of access tokens', () => {
       expect(() => parseTokens('t', text))
         .to.throw(ShiplogError, message)
         .with.property('message')
-        .that.satisfies((said: string) => !said.includes('1111') && !said.includes('llll') && !said.includes('root'));
+        .that.satisfies(
+          (said: string) => !said.includes('1111') && !said.includes('llll') && !said.includes('root'),
+        );
     });
   }
 
   it('says how many there are of each scope', () => {
     const tokens = parseTokens('t', `admin ${ONE}\nclient-read ${ONE}\nclient-read ${TWO}`);
-    expect(describeScopes(tokens)).to.equal('admin 1, replication none, client-write none, client-read 2, monitor none');
-    expect(countScopes(tokens)).to.deep.equal({ 'admin': 1, 'replication': 0, 'client-write': 0, 'client-read': 2, 'monitor': 0 });
+    expect(describeScopes(tokens)).to.equal(
+      'admin 1, replication none, client-write none, client-read 2, monitor none',
+    );
+    expect(countScopes(tokens)).to.deep.equal({
+      admin: 1,
+      replication: 0,
+      'client-write': 0,
+      'client-read': 2,
+      monitor: 0,
+    });
   });
 
   it('gives a client its token alone, its first, or that of an admin', () => {
@@ -102,7 +130,10 @@ describe('the file of access tokens', () => {
 
     it('takes over what it says, also where it is replaced', async () => {
       await writeFile(file, `admin ${ONE}\nadmin ${TWO}\n`);
-      expect(await told()).to.deep.equal([{ scope: 'admin', secret: ONE }, { scope: 'admin', secret: TWO }] satisfies AccessToken[]);
+      expect(await told()).to.deep.equal([
+        { scope: 'admin', secret: ONE },
+        { scope: 'admin', secret: TWO },
+      ] satisfies AccessToken[]);
       await writeFile(`${file}.new`, `admin ${TWO}\n`);
       await rename(`${file}.new`, file);
       expect(await told()).to.deep.equal([{ scope: 'admin', secret: TWO }] satisfies AccessToken[]);
@@ -119,7 +150,9 @@ describe('the file of access tokens', () => {
       await new Promise((resolve) => setTimeout(resolve, 400));
       await writeFile(file, `client-read ${ONE}\n`);
       await told();
-      expect(log.slice(3)).to.deep.equal(['admin none, replication none, client-write none, client-read 1, monitor none']);
+      expect(log.slice(3)).to.deep.equal([
+        'admin none, replication none, client-write none, client-read 1, monitor none',
+      ]);
     });
   });
 });

@@ -1,4 +1,7 @@
-/** Three nodes in step, a switchover each second, and between them kills and cut connections. `CHAOS_SECONDS=60` makes it longer. */
+/**
+ * Three nodes in step, a switchover each second, and between them kills and cut connections.
+ * `CHAOS_SECONDS=60` makes it longer.
+ */
 import { expect } from 'chai';
 import { connect } from '../../lib/connect/index.ts';
 import { type NodeProcess, TestCluster, eventually, pause } from '../support/cluster.ts';
@@ -23,8 +26,11 @@ describe('the client under chaos', () => {
     await cluster.start('third', { 'ack-default': 'step', follow: first.url });
     await cluster.inStep();
     proxies = await Promise.all(cluster.nodes.map(({ port }) => TcpProxy.to(port)));
-    for (const proxy of proxies) proxy.faultOf = () => ({ cutAfterBytes: Math.floor(Math.random() * 30_000) });
-    const urlsFrom = (index: number): readonly string[] => proxies.map((_, offset) => proxies[(index + offset) % proxies.length]!.url);
+    for (const proxy of proxies) {
+      proxy.faultOf = () => ({ cutAfterBytes: Math.floor(Math.random() * 30_000) });
+    }
+    const urlsFrom = (index: number): readonly string[] =>
+      proxies.map((_, offset) => proxies[(index + offset) % proxies.length]!.url);
     const after = (await first.status()).positions.visible;
     const [written, watched] = [new Map<string, number>(), new Map<string, number>()];
     let isOver = false;
@@ -40,21 +46,33 @@ describe('the client under chaos', () => {
       }
     };
     const watch = async (): Promise<void> => {
-      for await (const { key, value } of connect(urlsFrom(0), { timeout: '1m' }).watch({ prefix: 'count/', after, signal: end.signal })) {
+      for await (const { key, value } of connect(urlsFrom(0), { timeout: '1m' }).watch({
+        prefix: 'count/',
+        after,
+        signal: end.signal,
+      })) {
         expect(Number(value), key).to.equal((watched.get(key) ?? 0) + 1);
         watched.set(key, Number(value));
       }
     };
     const work = async (): Promise<void> => {
-      await Promise.all([disturb(first).finally(() => (isOver = true)), ...Array.from({ length: WRITERS }, (_, index) => write(index))]);
+      await Promise.all([
+        disturb(first).finally(() => (isOver = true)),
+        ...Array.from({ length: WRITERS }, (_, index) => write(index)),
+      ]);
       await eventually(() => [...written].every(([key, count]) => watched.get(key) === count));
     };
     await Promise.race([work(), watch()]);
 
     expect(Math.min(...written.values())).to.be.above(SECONDS);
     await cluster.inStep();
-    for (const node of cluster.nodes) for (const [key, count] of written) expect(await node.get(key)).to.equal(String(count));
-    process.stdout.write(`      ${[...written.values()].join(' + ')} writes over ${proxies.reduce((sum, proxy) => sum + proxy.connectionCount, 0)} connections\n`);
+    for (const node of cluster.nodes) {
+      for (const [key, count] of written) expect(await node.get(key)).to.equal(String(count));
+    }
+    process.stdout.write(
+      `      ${[...written.values()].join(' + ')} writes over ` +
+        `${proxies.reduce((sum, proxy) => sum + proxy.connectionCount, 0)} connections\n`,
+    );
   });
 
   /** Kills the primary and a replica in turn. */
@@ -62,12 +80,13 @@ describe('the client under chaos', () => {
     const { nodes } = cluster;
     let primary = first;
     let turn = 0;
-    const promoteAnother = (): Promise<void> => eventually(async () => {
-      const next = nodes[(turn += 1) % nodes.length]!;
-      if (next === primary || !(await next.promote())) return false;
-      primary = next;
-      return true;
-    });
+    const promoteAnother = (): Promise<void> =>
+      eventually(async () => {
+        const next = nodes[(turn += 1) % nodes.length]!;
+        if (next === primary || !(await next.promote())) return false;
+        primary = next;
+        return true;
+      });
     for (let second = 1; second <= SECONDS; second += 1) {
       await Promise.all([promoteAnother(), pause(1_000)]);
       if (second % KILL_EVERY !== 0) continue;

@@ -37,9 +37,14 @@ describe('the console', () => {
 
   async function visit({ url }: NodeProcess, options: BrowserContextOptions = {}): Promise<void> {
     await replica.caughtUpWith(primary);
-    page = await (await browser!.newContext({ viewport: { width: 1_440, height: 900 }, ...options })).newPage();
+    page = await (
+      await browser!.newContext({ viewport: { width: 1_440, height: 900 }, ...options })
+    ).newPage();
     page.on('pageerror', ({ message }) => complaints.push(message));
-    page.on('console', (message) => message.text().includes('Security Policy') && complaints.push(message.text()));
+    page.on(
+      'console',
+      (message) => message.text().includes('Security Policy') && complaints.push(message.text()),
+    );
     page.on('request', (request) => !request.url().includes(url) && complaints.push(request.url()));
     await page.goto(url);
   }
@@ -51,20 +56,41 @@ describe('the console', () => {
 
   async function open(key: string, shownAs = key): Promise<void> {
     await field('Keys that begin with').fill(key.slice(0, key.lastIndexOf('/') + 1));
-    await page.getByRole('list', { name: 'Keys' }).getByRole('button', { name: shownAs, exact: true }).click();
+    await page
+      .getByRole('list', { name: 'Keys' })
+      .getByRole('button', { name: shownAs, exact: true })
+      .click();
     await eventually(async () => (await field('Key').inputValue()) === shownAs);
   }
 
   async function expectAccessible(): Promise<void> {
     await page.evaluate(axe.source);
-    expect(await page.evaluate('axe.run().then(({ violations }) => violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`))')).to.deep.equal([]);
-    expect(await page.evaluate('document.documentElement.scrollWidth - innerWidth'), 'pixels beyond the window').to.be.at.most(0);
+    expect(
+      await page.evaluate(
+        'axe.run().then(({ violations }) => violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`))',
+      ),
+    ).to.deep.equal([]);
+    expect(
+      await page.evaluate('document.documentElement.scrollWidth - innerWidth'),
+      'pixels beyond the window',
+    ).to.be.at.most(0);
   }
 
-  for (const [width, colorScheme, picture] of [[1_440, 'light', 'console'], [360, 'dark', 'console-narrow'], [1_440, 'dark'], [360, 'light']] as const) {
+  for (const [width, colorScheme, picture] of [
+    [1_440, 'light', 'console'],
+    [360, 'dark', 'console-narrow'],
+    [1_440, 'dark'],
+    [360, 'light'],
+  ] as const) {
     it(`shows changes as they happen, and axe finds nothing: ${width} px, ${colorScheme}`, async () => {
       const isPictured = picture !== undefined && process.env['SCREENSHOTS'] === '1';
-      await Promise.all(['1041', '1042', '1043', 'archive/1'].map((id) => db.set(`order/${id}`, JSON.stringify({ items: 2, total: '48.90', state: 'paid' }, null, 2), { ttl: '7d' })));
+      await Promise.all(
+        ['1041', '1042', '1043', 'archive/1'].map((id) =>
+          db.set(`order/${id}`, JSON.stringify({ items: 2, total: '48.90', state: 'paid' }, null, 2), {
+            ttl: '7d',
+          }),
+        ),
+      );
       await visit(primary, { viewport: { width, height: 900 }, colorScheme });
       await open('order/1042');
       await button('Watch').click();
@@ -73,10 +99,23 @@ describe('the console', () => {
       for (const change of [/setorder\/1044/, /deletedorder\/1041/, /expiredorder\/1044/]) await sees(change);
       await button('Refresh').click();
       await sees('Entries 1 to 3');
-      for (let round = 0; round < (isPictured ? 400 : 0); round += 1) await Promise.all([primary.fill(round % 90), ...Array.from({ length: 120 }, () => db.get('order/1042')), pause(30)]);
-      await eventually(() => db.get('order/1042').then(() => page.getByText(/[1-9][\d.K]* reads\/s/).isVisible()));
+      for (let round = 0; round < (isPictured ? 400 : 0); round += 1) {
+        await Promise.all([
+          primary.fill(round % 90),
+          ...Array.from({ length: 120 }, () => db.get('order/1042')),
+          pause(30),
+        ]);
+      }
+      await eventually(() =>
+        db.get('order/1042').then(() => page.getByText(/[1-9][\d.K]* reads\/s/).isVisible()),
+      );
       await page.evaluate('scrollTo(0, 0)');
-      if (isPictured) await page.screenshot({ path: join(import.meta.dirname, `../../docs/${picture}.png`), fullPage: width > 360 });
+      if (isPictured) {
+        await page.screenshot({
+          path: join(import.meta.dirname, `../../docs/${picture}.png`),
+          fullPage: width > 360,
+        });
+      }
       await expectAccessible();
     });
   }
@@ -136,10 +175,15 @@ describe('the console', () => {
     const markup = '<img src=x onerror="throw 1">';
     const script = '</textarea><script>throw 2</script>';
     const large = 'x'.repeat(LIMITS.valueBytesMax);
-    for (const [key, value] of Object.entries({ [markup]: script, 'a\u202Etxt\n': 'one\r\ntwo', large })) await db.set(`odd/${key}`, value);
+    for (const [key, value] of Object.entries({ [markup]: script, 'a\u202Etxt\n': 'one\r\ntwo', large })) {
+      await db.set(`odd/${key}`, value);
+    }
     await visit(replica, { viewport: { width: 360, height: 900 } });
     await open(`odd/${markup}`);
-    expect([await field('Text').inputValue(), await page.locator('body img, body script').count()]).to.deep.equal([script, 0]);
+    expect([
+      await field('Text').inputValue(),
+      await page.locator('body img, body script').count(),
+    ]).to.deep.equal([script, 0]);
     await open('odd/a\u202Etxt\n', 'odd/a\\u202etxt\\u000a');
     expect(await field('Text').isEditable()).to.equal(false);
     await open('odd/large');
@@ -175,7 +219,10 @@ describe('the console', () => {
 
   it('browses a million keys', async () => {
     const large = await cluster.start('large');
-    const body = Array.from({ length: 1_000_000 }, (_, index) => `{"key":"user/${1_000_000 + index}","value":"${index}"}\n`).join('');
+    const body = Array.from(
+      { length: 1_000_000 },
+      (_, index) => `{"key":"user/${1_000_000 + index}","value":"${index}"}\n`,
+    ).join('');
     expect((await large.request('POST', '/import', { body })).body).to.contain('"done"');
     await visit(large);
     await button('user/').click();

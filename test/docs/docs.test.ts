@@ -1,20 +1,40 @@
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
-import { cpSync, existsSync, globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  globSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { expect } from 'chai';
 import { TypingShell } from './typing-shell.ts';
 
 /**
- * The manual, typed by a new user: every line of the blocks fenced `sh`, from top to bottom, the README first, then each page of docs/,
- * in a copy of the project with nothing but what git tracks. A page has a shell of its own, and the cluster that `npm start` in the README
- * has started. `# → text` behind a line is its whole output. Blocks fenced `console` need another machine, or root: they are not typed.
+ * The manual, typed by a new user: every line of the blocks fenced `sh`, from top to bottom, the README
+ * first, then each page of docs/, in a copy of the project with nothing but what git tracks. A page has a
+ * shell of its own, and the cluster that `npm start` in the README has started. `# → text` behind a line is
+ * its whole output. Blocks fenced `console` need another machine, or root: they are not typed.
  */
 const PROJECT = resolve(import.meta.dirname, '../..');
 const PAGES = ['README.md', ...globSync('docs/*.md', { cwd: PROJECT }).toSorted()].map((name) => {
   const text = readFileSync(join(PROJECT, name), 'utf8');
-  const blocks = [...text.matchAll(/^```(\w*)\n([\s\S]*?)^```$/gm)].map(([, language, code]) => ({ language: language!, code: code! }));
-  return { name, text, blocks, lines: blocks.filter((block) => block.language === 'sh').flatMap((block) => block.code.split('\n').filter((line) => line.trim() !== '')) };
+  const blocks = [...text.matchAll(/^```(\w*)\n([\s\S]*?)^```$/gm)].map(([, language, code]) => ({
+    language: language!,
+    code: code!,
+  }));
+  return {
+    name,
+    text,
+    blocks,
+    lines: blocks
+      .filter((block) => block.language === 'sh')
+      .flatMap((block) => block.code.split('\n').filter((line) => line.trim() !== '')),
+  };
 });
 const README = PAGES[0]!;
 
@@ -24,7 +44,10 @@ describe('the manual', () => {
 
   before(() => {
     directory = mkdtempSync(join(tmpdir(), 'shiplog-manual-'));
-    const files = execFileSync('git', ['ls-files', '--cached', '--others', '--exclude-standard', '-z'], { cwd: PROJECT, encoding: 'utf8' });
+    const files = execFileSync('git', ['ls-files', '--cached', '--others', '--exclude-standard', '-z'], {
+      cwd: PROJECT,
+      encoding: 'utf8',
+    });
     for (const file of files.split('\0').filter((name) => name !== '' && !name.startsWith('test/'))) {
       mkdirSync(dirname(join(directory, file)), { recursive: true });
       cpSync(join(PROJECT, file), join(directory, file));
@@ -57,17 +80,28 @@ describe('the manual', () => {
   });
 
   it('quotes the apt line that CI runs', () => {
-    const [, packages] = /^apt-get install -y --no-install-recommends (.+)$/m.exec(readFileSync(join(PROJECT, '.ci/run'), 'utf8'))!;
-    expect(PAGES.some(({ text }) => text.includes(`apt-get install -y --no-install-recommends ${packages}`))).to.equal(true);
+    const [, packages] = /^apt-get install -y --no-install-recommends (.+)$/m.exec(
+      readFileSync(join(PROJECT, '.ci/run'), 'utf8'),
+    )!;
+    expect(
+      PAGES.some(({ text }) => text.includes(`apt-get install -y --no-install-recommends ${packages}`)),
+    ).to.equal(true);
   });
 
   it('leads to files and headings that are there, as all documents beside it do', () => {
     const documents = globSync(['*.md', 'docs/*.md'], { cwd: PROJECT });
-    const links = documents.flatMap((name) => [...readFileSync(join(PROJECT, name), 'utf8').matchAll(/\]\((?!https?:)([^)#\s]*)(?:#([^)\s]+))?\)/g)].map(([, path, heading]) => ({ from: name, path: path!, heading })));
+    const links = documents.flatMap((name) =>
+      [
+        ...readFileSync(join(PROJECT, name), 'utf8').matchAll(/\]\((?!https?:)([^)#\s]*)(?:#([^)\s]+))?\)/g),
+      ].map(([, path, heading]) => ({ from: name, path: path!, heading })),
+    );
     expect(links.length).to.be.greaterThan(10);
     const broken = links.filter(({ from, path, heading }) => {
       const target = path === '' ? join(PROJECT, from) : resolve(PROJECT, dirname(from), path);
-      return !existsSync(target) || (heading !== undefined && !headingsOf(readFileSync(target, 'utf8')).includes(heading));
+      return (
+        !existsSync(target) ||
+        (heading !== undefined && !headingsOf(readFileSync(target, 'utf8')).includes(heading))
+      );
     });
     expect(broken).to.deep.equal([]);
   });
@@ -80,8 +114,13 @@ describe('the manual', () => {
       });
       after(() => shell.end());
 
-      it(`has these blocks that are not typed: ${blocks.filter((block) => block.language === 'console').map((block) => block.code.trim().split('\n')[0]).join(' · ')}`, () => {
-        expect(blocks.filter(({ language }) => !['sh', 'console', 'json', 'js', 'ts', ''].includes(language))).to.deep.equal([]);
+      it(`has these blocks that are not typed: ${blocks
+        .filter((block) => block.language === 'console')
+        .map((block) => block.code.trim().split('\n')[0])
+        .join(' · ')}`, () => {
+        expect(
+          blocks.filter(({ language }) => !['sh', 'console', 'json', 'js', 'ts', ''].includes(language)),
+        ).to.deep.equal([]);
       });
 
       for (const [index, line] of lines.entries()) {
@@ -93,8 +132,11 @@ describe('the manual', () => {
             return;
           }
           let output = await run(shell, command!);
-          // A replica may be behind for a moment, as the manual says: a read that asks for no position may be repeated.
-          for (let tries = 0; tries < 20 && isPlainRead(command!) && output !== expected; tries += 1) output = await run(shell, `sleep 0.1; ${command}`);
+          // A replica may be behind for a moment, as the manual says: a read that asks for no position may be
+          // repeated.
+          for (let tries = 0; tries < 20 && isPlainRead(command!) && output !== expected; tries += 1) {
+            output = await run(shell, `sleep 0.1; ${command}`);
+          }
           if (expected !== undefined) expect(output).to.equal(expected);
         });
       }
@@ -104,7 +146,12 @@ describe('the manual', () => {
 
 /** As anchors, in the way of GitHub. */
 function headingsOf(text: string): readonly string[] {
-  return [...text.matchAll(/^#+ (.+)$/gm)].map(([, title]) => title!.toLowerCase().replaceAll(/[^\p{L}\p{N} _-]/gu, '').replaceAll(' ', '-'));
+  return [...text.matchAll(/^#+ (.+)$/gm)].map(([, title]) =>
+    title!
+      .toLowerCase()
+      .replaceAll(/[^\p{L}\p{N} _-]/gu, '')
+      .replaceAll(' ', '-'),
+  );
 }
 
 async function run(shell: TypingShell, command: string): Promise<string> {

@@ -34,19 +34,33 @@ export class TypingShell {
     this.#child.once('exit', () => this.#onData());
   }
 
-  /** Resolves when the line has come to its end. @throws Error where it does not, or ends the shell. */
+  /**
+   * Resolves when the line has come to its end.
+   * @throws Error where it does not, or ends the shell.
+   */
   async type(line: string, timeoutMs: number): Promise<TypedLine> {
     this.#stdout = '';
     this.#stderr = '';
     const done = Promise.withResolvers<TypedLine>();
     const said = (): string => `${JSON.stringify(line)} said ${JSON.stringify(this.#stdout + this.#stderr)}`;
-    const timer = setTimeout(() => done.reject(new Error(`no end after ${timeoutMs} ms: ${said()}`)), timeoutMs);
+    const timer = setTimeout(
+      () => done.reject(new Error(`no end after ${timeoutMs} ms: ${said()}`)),
+      timeoutMs,
+    );
     this.#onData = () => {
       const end = END.exec(this.#stdout);
-      if (end !== null) done.resolve({ stdout: this.#stdout.slice(0, end.index), stderr: this.#stderr, code: Number(end[1]) });
-      else if (this.#child.exitCode !== null || this.#child.signalCode !== null) done.reject(new Error(`the shell has ended: ${said()}`));
+      if (end !== null) {
+        done.resolve({
+          stdout: this.#stdout.slice(0, end.index),
+          stderr: this.#stderr,
+          code: Number(end[1]),
+        });
+      } else if (this.#child.exitCode !== null || this.#child.signalCode !== null) {
+        done.reject(new Error(`the shell has ended: ${said()}`));
+      }
     };
-    // Lines are whole commands. Without an end of input of its own, `curl` and others would read the next line.
+    // Lines are whole commands. Without an end of input of its own, `curl` and others would read the next
+    // line.
     this.#child.stdin.write(`{ ${line}\n} </dev/null\n${SAY_END}`);
     try {
       return await done.promise;

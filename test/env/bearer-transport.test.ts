@@ -16,7 +16,11 @@ describe('BearerTransport', () => {
     const peers: Transport = {
       request: async (baseUrl, { headers }) => {
         shown.push(`${baseUrl} ${headers['authorization'] ?? 'nothing'}`);
-        return { status: headers['authorization'] === `Bearer ${known[baseUrl]}` ? 200 : 401, headers: {}, body: once() };
+        return {
+          status: headers['authorization'] === `Bearer ${known[baseUrl]}` ? 200 : 401,
+          headers: {},
+          body: once(),
+        };
       },
       close: async () => {},
     };
@@ -24,12 +28,25 @@ describe('BearerTransport', () => {
   });
 
   async function ask(baseUrl: string, body?: TransportRequest['body']): Promise<number> {
-    return (await transport.request(baseUrl, { method: 'POST', target: '/', headers: {}, ...(body !== undefined && { body }) })).status;
+    return (
+      await transport.request(baseUrl, {
+        method: 'POST',
+        target: '/',
+        headers: {},
+        ...(body !== undefined && { body }),
+      })
+    ).status;
   }
 
   it('shows each peer the token that it knows, and finds out once', async () => {
     for (const peer of ['a', 'b', 'b', 'a']) expect(await ask(peer, Buffer.from('x'))).to.equal(200);
-    expect(shown).to.deep.equal(['a Bearer old', 'b Bearer old', 'b Bearer new', 'b Bearer new', 'a Bearer old']);
+    expect(shown).to.deep.equal([
+      'a Bearer old',
+      'b Bearer old',
+      'b Bearer new',
+      'b Bearer new',
+      'a Bearer old',
+    ]);
   });
 
   it('shows the next one where a peer forgets the last', async () => {

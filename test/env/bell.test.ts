@@ -30,12 +30,16 @@ describe('a timer that many share', () => {
     const begunMs = clock.monotonicMs();
     const waiters = new Set<TimedWaiter>();
     const seen: number[] = [];
-    const timer = new SharedTimer<TimedWaiter>(clock, () => waiters, (late) => {
-      for (const waiter of late) {
-        waiters.delete(waiter);
-        seen.push(waiter.deadlineMs - begunMs, clock.monotonicMs() - begunMs);
-      }
-    });
+    const timer = new SharedTimer<TimedWaiter>(
+      clock,
+      () => waiters,
+      (late) => {
+        for (const waiter of late) {
+          waiters.delete(waiter);
+          seen.push(waiter.deadlineMs - begunMs, clock.monotonicMs() - begunMs);
+        }
+      },
+    );
     for (const afterMs of [500, 200, 300, 900]) {
       const waiter = { deadlineMs: begunMs + afterMs };
       waiters.add(waiter);

@@ -58,7 +58,11 @@ export function diskSuite(name: string, make: () => Promise<DiskUnderTest>): voi
       await file.close();
       expect((await disk.readAll(`${root}/a`, 100_000)).equals(Buffer.alloc(100_000, 'abc'))).to.equal(true);
       expect((await disk.readAll(`${root}/a`, 9)).toString()).to.equal('abcabcabca');
-      expect([await disk.isStream(`${root}/a`), await disk.isStream(root), await disk.isStream(`${root}/none`)]).to.deep.equal([false, false, false]);
+      expect([
+        await disk.isStream(`${root}/a`),
+        await disk.isStream(root),
+        await disk.isStream(`${root}/none`),
+      ]).to.deep.equal([false, false, false]);
       expect(await rejectionOf(disk.readAll(`${root}/none`, 9))).to.be.instanceOf(Error);
     });
 

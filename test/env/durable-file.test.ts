@@ -9,9 +9,13 @@ describe('a small durable file of a running node', () => {
     await disk.makeDirectory('/node');
     const file = new DurableJsonFile(disk, '/node', 'count.json');
     let count = 0;
-    const writeNext = (): Promise<void> => file.write(() => ({ count: count + 1 }), (content) => {
-      count = content.count;
-    });
+    const writeNext = (): Promise<void> =>
+      file.write(
+        () => ({ count: count + 1 }),
+        (content) => {
+          count = content.count;
+        },
+      );
     const writing = [writeNext(), writeNext()];
     await Promise.resolve();
     const closing = file.close();
@@ -19,7 +23,10 @@ describe('a small durable file of a running node', () => {
     await closing;
     expect(disk.openFiles).to.deep.equal([]);
     expect(await late).to.include({ code: 'stopping' });
-    expect((await Promise.allSettled(writing)).map(({ status }) => status)).to.deep.equal(['fulfilled', 'rejected']);
+    expect((await Promise.allSettled(writing)).map(({ status }) => status)).to.deep.equal([
+      'fulfilled',
+      'rejected',
+    ]);
     expect(await readDurableJson(disk, '/node', 'count.json')).to.deep.equal({ format: 1, count: 1 });
   });
 });

@@ -105,7 +105,9 @@ describe('RealClock', () => {
       import { RealClock } from ${JSON.stringify(import.meta.resolve('../../lib/env/real-clock.ts'))};
       new RealClock().setTimer(3_600_000, () => {});
     `;
-    const { status, signal } = spawnSync(process.execPath, ['--input-type=module', '-e', script], { timeout: 15_000 });
+    const { status, signal } = spawnSync(process.execPath, ['--input-type=module', '-e', script], {
+      timeout: 15_000,
+    });
     expect({ status, signal }).to.deep.equal({ status: 0, signal: null });
   });
 

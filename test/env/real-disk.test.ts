@@ -3,7 +3,17 @@ import { array, assert, asyncProperty, nat, uint8Array } from 'fast-check';
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
-import { chmod, mkdir, readdir, readFile, readlink, stat, statfs, symlink, writeFile } from 'node:fs/promises';
+import {
+  chmod,
+  mkdir,
+  readdir,
+  readFile,
+  readlink,
+  stat,
+  statfs,
+  symlink,
+  writeFile,
+} from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import { constants } from 'node:os';
 import { stub } from 'sinon';
@@ -51,13 +61,17 @@ describe('RealDisk', () => {
   it('writes any list of buffers as one run of bytes', async () => {
     const file = await disk.open(`${root}/a`, { mode: 'create' });
     await assert(
-      asyncProperty(array(uint8Array({ maxLength: 40 }), { maxLength: 20 }), nat(10_000), async (buffers, offset) => {
-        const whole = Buffer.concat(buffers);
-        expect(await file.writeAt(offset, buffers)).to.equal(whole.length);
-        const into = Buffer.alloc(whole.length);
-        expect(await file.readAt(offset, into)).to.equal(whole.length);
-        expect(into.equals(whole)).to.equal(true);
-      }),
+      asyncProperty(
+        array(uint8Array({ maxLength: 40 }), { maxLength: 20 }),
+        nat(10_000),
+        async (buffers, offset) => {
+          const whole = Buffer.concat(buffers);
+          expect(await file.writeAt(offset, buffers)).to.equal(whole.length);
+          const into = Buffer.alloc(whole.length);
+          expect(await file.readAt(offset, into)).to.equal(whole.length);
+          expect(into.equals(whole)).to.equal(true);
+        },
+      ),
     );
     await file.close();
   });
@@ -76,7 +90,9 @@ describe('RealDisk', () => {
 
   it('ends the calls that are under way before it closes a file', async () => {
     const file = await disk.open(`${root}/a`, { mode: 'create' });
-    const writes = Array.from({ length: 50 }, (_, index) => file.writeAt(index * 4096, [Buffer.alloc(4096, index)]));
+    const writes = Array.from({ length: 50 }, (_, index) =>
+      file.writeAt(index * 4096, [Buffer.alloc(4096, index)]),
+    );
     await file.close();
     await file.close();
     await Promise.all(writes);
@@ -91,7 +107,11 @@ describe('RealDisk', () => {
   });
 
   it('counts free space in blocks of the file system, not of the size in which it likes to be read', async () => {
-    const statfsOfZfs = stub(fs.promises, 'statfs').resolves({ bavail: 1_000, bsize: 131_072, frsize: 512 } as never);
+    const statfsOfZfs = stub(fs.promises, 'statfs').resolves({
+      bavail: 1_000,
+      bsize: 131_072,
+      frsize: 512,
+    } as never);
     syncBuiltinESMExports();
     try {
       expect(await disk.freeBytes(root)).to.equal(512_000);
@@ -135,10 +155,15 @@ describe('RealDisk', () => {
 
   it('calls a used-up quota a full disk, for which Node has no name', () => {
     const errno = -constants.errno.EDQUOT;
-    const cause = Object.assign(new Error(`Unknown system error ${errno}: Unknown system error ${errno}, write`), { code: `Unknown system error ${errno}`, errno });
+    const cause = Object.assign(
+      new Error(`Unknown system error ${errno}: Unknown system error ${errno}, write`),
+      { code: `Unknown system error ${errno}`, errno },
+    );
     for (const action of ['write to', 'truncate']) {
       const error = describeSystemError(cause, action, '/data/a');
-      expect(error).to.be.instanceOf(DiskFullError).with.property('message', `can not ${action} /data/a: the user's disk quota is used up (EDQUOT)`);
+      expect(error)
+        .to.be.instanceOf(DiskFullError)
+        .with.property('message', `can not ${action} /data/a: the user's disk quota is used up (EDQUOT)`);
       expect(error.cause).to.equal(cause);
     }
     expect(describeSyncError(cause, '/data/a')).to.be.instanceOf(SystemError).and.include({ code: 'EDQUOT' });
@@ -156,7 +181,11 @@ describe('RealDisk', () => {
     await mkdir(`${root}/fixed`);
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'ro', 'tmpfs', `${root}/fixed`]);
     try {
-      const calls = [disk.open(`${root}/fixed/a`, { mode: 'create' }), disk.makeDirectory(`${root}/fixed/b`), disk.lock(`${root}/fixed/c`)];
+      const calls = [
+        disk.open(`${root}/fixed/a`, { mode: 'create' }),
+        disk.makeDirectory(`${root}/fixed/b`),
+        disk.lock(`${root}/fixed/c`),
+      ];
       for (const error of await Promise.all(calls.map(rejectionOf))) {
         expect(error).to.be.instanceOf(SystemError).and.include({ code: 'EROFS' });
         expect(error.message).to.match(new RegExp(`${root}/fixed/[abc]: the file system is read-only`));
@@ -168,12 +197,15 @@ describe('RealDisk', () => {
 
   it('names the file and the way out where a file may not grow', async function () {
     requires(this, 'prlimit');
-    const limitTo = (bytes: string): unknown => execFileSync('prlimit', ['--pid', String(process.pid), `--fsize=${bytes}:`]);
+    const limitTo = (bytes: string): unknown =>
+      execFileSync('prlimit', ['--pid', String(process.pid), `--fsize=${bytes}:`]);
     const file = await disk.open(`${root}/a`, { mode: 'create' });
     limitTo('5000');
     try {
       // First it takes what fits.
-      expect((await rejectionOf(writeFully(file, 0, Buffer.alloc(8_192)))).message).to.include(`${root}/a: the file may not grow any further (EFBIG); raise the limit`);
+      expect((await rejectionOf(writeFully(file, 0, Buffer.alloc(8_192)))).message).to.include(
+        `${root}/a: the file may not grow any further (EFBIG); raise the limit`,
+      );
       expect(await file.size()).to.equal(5_000);
     } finally {
       limitTo('unlimited');
@@ -213,7 +245,9 @@ describe('RealDisk', () => {
       const child = await spawnHolder(`${root}/lock`);
       const error = await rejectionOf(disk.lock(`${root}/lock`));
       expect(error).to.include({ code: 'data-directory-in-use' });
-      expect(error.message).to.match(/another process holds .*\/lock; stop it .* or give this node another data directory/);
+      expect(error.message).to.match(
+        /another process holds .*\/lock; stop it .* or give this node another data directory/,
+      );
 
       child.kill('SIGKILL');
       await once(child, 'exit');
@@ -257,7 +291,11 @@ describe('RealDisk', () => {
         console.log('held');
         setInterval(() => {}, 1000);
       `;
-      const child = spawn(process.execPath, ['--expose-gc', '--input-type=module', '-e', script, `${root}/lock`], { stdio: ['ignore', 'pipe', 'inherit'] });
+      const child = spawn(
+        process.execPath,
+        ['--expose-gc', '--input-type=module', '-e', script, `${root}/lock`],
+        { stdio: ['ignore', 'pipe', 'inherit'] },
+      );
       children.push(child);
       await once(child.stdout, 'data');
       expect(await rejectionOf(disk.lock(`${root}/lock`))).to.include({ code: 'data-directory-in-use' });
@@ -293,7 +331,9 @@ describe('RealDisk', () => {
         await new RealDisk().lock(process.argv[1]).then(() => console.log('held'), (error) => { console.log(error.code); process.exit(1); });
         setInterval(() => {}, 1000);
       `;
-      const child = spawn(process.execPath, ['--input-type=module', '-e', script, path], { stdio: ['ignore', 'pipe', 'inherit'] });
+      const child = spawn(process.execPath, ['--input-type=module', '-e', script, path], {
+        stdio: ['ignore', 'pipe', 'inherit'],
+      });
       children.push(child);
       const [said] = (await once(child.stdout, 'data')) as [Buffer];
       if (said.toString().trim() !== 'held') throw new Error(said.toString());

@@ -9,7 +9,9 @@ describe('createRealEnvironment', () => {
     const other = createRealEnvironment();
     const request = { method: 'GET', target: '/', headers: {} };
     await one.transport.close();
-    expect((await rejectionOf(one.transport.request('http://127.0.0.1:1', request))).message).to.contain('is closed');
+    expect((await rejectionOf(one.transport.request('http://127.0.0.1:1', request))).message).to.contain(
+      'is closed',
+    );
     const error = await rejectionOf(other.transport.request('http://127.0.0.1:1', request));
     expect(error).to.be.instanceOf(TransportError);
     expect(error.message).to.contain('ECONNREFUSED');

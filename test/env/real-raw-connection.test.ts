@@ -115,7 +115,14 @@ describe('the raw connection over TLS', () => {
   async function serve(issued: IssuedCertificate): Promise<string> {
     const { certificates, key } = identityIn(issued);
     received = '';
-    server = createTlsServer({ cert: certificates, key }, (socket) => void socket.on('data', (bytes) => (received += String(bytes))).on('error', () => {}).pipe(socket));
+    server = createTlsServer(
+      { cert: certificates, key },
+      (socket) =>
+        void socket
+          .on('data', (bytes) => (received += String(bytes)))
+          .on('error', () => {})
+          .pipe(socket),
+    );
     await once(server.listen(0, '127.0.0.1'), 'listening');
     return `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
   }
@@ -140,7 +147,10 @@ describe('the raw connection over TLS', () => {
 
   it('sends nothing to a server that can not prove its name, and says why', async () => {
     const cases: readonly [IssuedCertificate, RegExp][] = [
-      [new TestCa(directory.path, 'stranger').issue('by-a-stranger'), /no trusted CA has signed its certificate/],
+      [
+        new TestCa(directory.path, 'stranger').issue('by-a-stranger'),
+        /no trusted CA has signed its certificate/,
+      ],
       [ca.issue('elsewhere', { altNames: 'DNS:elsewhere.example' }), /does not match certificate's altnames/],
     ];
     for (const [issued, reason] of cases) {

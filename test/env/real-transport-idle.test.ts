@@ -19,7 +19,9 @@ describe('RealTransport and a server that says for how long it keeps an idle con
           socket.resetAndDestroy();
           return;
         }
-        socket.write('HTTP/1.1 200 OK\r\nConnection: keep-alive\r\nKeep-Alive: timeout=2\r\nContent-Length: 2\r\n\r\nOK');
+        socket.write(
+          'HTTP/1.1 200 OK\r\nConnection: keep-alive\r\nKeep-Alive: timeout=2\r\nContent-Length: 2\r\n\r\nOK',
+        );
         idleSinceMs = performance.now();
       });
     });
@@ -27,7 +29,12 @@ describe('RealTransport and a server that says for how long it keeps an idle con
     await once(server, 'listening');
     const transport = new RealTransport({ clock: new RealClock(), connectTimeoutMs: 1_000 });
     const write = async (): Promise<string> => {
-      const answer = await transport.request(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, { method: 'POST', target: '/set/a', headers: {}, body: Buffer.from('x') });
+      const answer = await transport.request(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, {
+        method: 'POST',
+        target: '/set/a',
+        headers: {},
+        body: Buffer.from('x'),
+      });
       return (await readBody(answer.body, 10)).toString();
     };
     try {

@@ -34,7 +34,11 @@ describe('RealTransport over HTTPS', () => {
   beforeEach(() => {
     requestCount = 0;
     credentials = { ...NO_TLS, serverCas: ca.certificate };
-    transport = new RealTransport({ clock: new RealClock(), connectTimeoutMs: 1_000, tls: () => credentials });
+    transport = new RealTransport({
+      clock: new RealClock(),
+      connectTimeoutMs: 1_000,
+      tls: () => credentials,
+    });
     hold = setInterval(() => {}, 60_000);
   });
   afterEach(async () => {
@@ -69,7 +73,9 @@ describe('RealTransport over HTTPS', () => {
     const url = await serve(ca.issue('server'));
     let connectionCount = 0;
     servers[0]!.on('connection', () => (connectionCount += 1));
-    for (const each of [url, url, url.replace('127.0.0.1', 'localhost')]) expect(await bodyFrom(each)).to.equal('undefined');
+    for (const each of [url, url, url.replace('127.0.0.1', 'localhost')]) {
+      expect(await bodyFrom(each)).to.equal('undefined');
+    }
     expect(connectionCount).to.equal(2);
   });
 
@@ -83,9 +89,15 @@ describe('RealTransport over HTTPS', () => {
 
   it('sends nothing to a server that can not prove its name, and says why', async () => {
     const cases: readonly [IssuedCertificate, RegExp][] = [
-      [new TestCa(directory, 'stranger').issue('by-a-stranger'), /no trusted CA has signed its certificate; .* caFile/],
+      [
+        new TestCa(directory, 'stranger').issue('by-a-stranger'),
+        /no trusted CA has signed its certificate; .* caFile/,
+      ],
       [ca.issue('expired', { days: -1 }), /certificate has expired/],
-      [ca.issue('elsewhere', { altNames: 'DNS:elsewhere.example,IP:10.0.0.1' }), /does not match certificate's altnames/],
+      [
+        ca.issue('elsewhere', { altNames: 'DNS:elsewhere.example,IP:10.0.0.1' }),
+        /does not match certificate's altnames/,
+      ],
     ];
     for (const [issued, reason] of cases) {
       const url = await serve(issued);
@@ -102,9 +114,15 @@ describe('RealTransport over HTTPS', () => {
   });
 
   it('is certain that nothing arrived where the peer speaks no TLS, or says nothing', async () => {
-    const plain = await listen(http.createServer((_request, response) => response.end()), 'https');
+    const plain = await listen(
+      http.createServer((_request, response) => response.end()),
+      'https',
+    );
     const silent = await listen(net.createServer(), 'https');
-    for (const [url, reason] of [[plain, /speaks no known version of TLS/], [silent, /no connection within 1000 ms/]] as const) {
+    for (const [url, reason] of [
+      [plain, /speaks no known version of TLS/],
+      [silent, /no connection within 1000 ms/],
+    ] as const) {
       const error = (await rejectionOf(transport.request(url, GET))) as TransportError;
       expect(error.message).to.match(reason);
       expect(error.mayHaveArrived).to.equal(false);
@@ -115,7 +133,10 @@ describe('RealTransport over HTTPS', () => {
     const url = await serve(ca.issue('server'));
     const plain = url.replace('https:', 'http:');
     const error = await rejectionOf(transport.request(plain, GET));
-    expect(error.message).to.equal(`GET ${plain}/: it closed the connection without an answer; maybe it speaks HTTPS (then its URL begins with https://)`);
+    expect(error.message).to.equal(
+      `GET ${plain}/: it closed the connection without an answer; ` +
+        'maybe it speaks HTTPS (then its URL begins with https://)',
+    );
   });
 
   it('takes back what is still on its way: a write that was given up must not arrive when the network is whole again', async () => {
@@ -126,7 +147,9 @@ describe('RealTransport over HTTPS', () => {
     const connected = once(server, 'secureConnection') as Promise<[TLSSocket]>;
     const controller = new AbortController();
     const body = Buffer.alloc(1_000_000, 'v');
-    const answer = rejectionOf(transport.request(url, { ...GET, method: 'POST', body, signal: controller.signal }));
+    const answer = rejectionOf(
+      transport.request(url, { ...GET, method: 'POST', body, signal: controller.signal }),
+    );
     const [peer] = await connected;
     await new Promise((resolve) => setTimeout(resolve, 100));
     controller.abort(new Error('given up'));

@@ -7,36 +7,54 @@ import { promote, stateOf, threeNodes, untilEqual } from './three-nodes.ts';
 const LOCAL = 'http://localhost';
 
 /** Each calls itself `localhost`, and reaches the others through tunnels of its own. */
-async function tunnelled(names: string, more: Partial<NodeOptions> = {}): Promise<{ cluster: MemoryCluster; machines: Machine[] }> {
+async function tunnelled(
+  names: string,
+  more: Partial<NodeOptions> = {},
+): Promise<{ cluster: MemoryCluster; machines: Machine[] }> {
   const cluster = new MemoryCluster();
   const machines: Machine[] = [];
   for (const name of names) {
-    const machine = cluster.machine(name, { advertiseUrl: LOCAL, ...more, ...(name !== 'a' && { follow: 'http://tunnel-a' }) });
+    const machine = cluster.machine(name, {
+      advertiseUrl: LOCAL,
+      ...more,
+      ...(name !== 'a' && { follow: 'http://tunnel-a' }),
+    });
     cluster.network.lead(machine.url, LOCAL, machine.url);
     for (const other of names) cluster.network.lead(machine.url, `http://tunnel-${other}`, `http://${other}`);
     await machine.start({ isNewCluster: name === 'a' });
     machines.push(machine);
   }
-  await cluster.clock.untilTrue(() => machines.every(({ node }) => node.readiness().ok && node.status().members.length === names.length));
+  await cluster.clock.untilTrue(() =>
+    machines.every(({ node }) => node.readiness().ok && node.status().members.length === names.length),
+  );
   return { cluster, machines };
 }
 
 describe('nodes that give themselves the same address', () => {
   it('are two: writes pass, and the replica can take over, with and without the primary', async () => {
     for (const isAlive of [true, false]) {
-      const { cluster, machines: [a, b] } = await tunnelled('ab');
+      const {
+        cluster,
+        machines: [a, b],
+      } = await tunnelled('ab');
       await a!.fill(5);
       await untilEqual(cluster, a!, b!);
       expect(b!.node.writeRoute()).to.deep.equal({ kind: 'forward', primaryUrl: 'http://tunnel-a' });
       if (!isAlive) a!.crash();
-      expect(await promote(cluster, b!)).to.include({ type: 'promoted', kind: isAlive ? 'switchover' : 'failover' });
+      expect(await promote(cluster, b!)).to.include({
+        type: 'promoted',
+        kind: isAlive ? 'switchover' : 'failover',
+      });
       expect(b!.get('key4')).to.include('4');
       await cluster.stopAll();
     }
   });
 
   it('find each other by their peers in a failover, and afterwards', async () => {
-    const { cluster, machines: [a, b, c] } = await tunnelled('abc', { peers: ['http://tunnel-a', 'http://tunnel-b', 'http://tunnel-c'] });
+    const {
+      cluster,
+      machines: [a, b, c],
+    } = await tunnelled('abc', { peers: ['http://tunnel-a', 'http://tunnel-b', 'http://tunnel-c'] });
     await a!.fill(5);
     await untilEqual(cluster, a!, b!, c!);
     a!.crash();
@@ -56,7 +74,9 @@ describe('nodes that also have the same name', () => {
     // As machines that were made from one image.
     const { cluster, machines } = await tunnelled('abcd', { name: 'debian-4455' });
     const [a, , , d] = machines;
-    await cluster.clock.untilTrue(() => a!.node.status().members.every(({ isSettled }) => isSettled === true));
+    await cluster.clock.untilTrue(() =>
+      a!.node.status().members.every(({ isSettled }) => isSettled === true),
+    );
     await d!.stop();
     await cluster.clock.advance(20_000);
     expect(a!.node.status().members).to.have.length(4);

@@ -1,12 +1,22 @@
 /**
  * "Killed at any step (old primary, target, another replica, the command itself), run twice, run against two
- * replicas at once: one primary or a clear refusal, and a second run finishes the job." The steps are those of
- * an undisturbed run: each node's calls that change its disk, each request between nodes, each event that the
- * command prints. Every story disturbs one of them, in a cluster of its own, under load.
+ * replicas at once: one primary or a clear refusal, and a second run finishes the job." The steps are those
+ * of an undisturbed run: each node's calls that change its disk, each request between nodes, each event that
+ * the command prints. Every story disturbs one of them, in a cluster of its own, under load.
  */
 import { expect } from 'chai';
 import { messageOf } from '../../lib/base/errors.ts';
-import { type CommandEnd, type Course, type Crash, DisturbedCluster, NAMES, type Name, type OldPrimary, type Operation, assertClear } from './disturbed-cluster.ts';
+import {
+  type CommandEnd,
+  type Course,
+  type Crash,
+  DisturbedCluster,
+  NAMES,
+  type Name,
+  type OldPrimary,
+  type Operation,
+  assertClear,
+} from './disturbed-cluster.ts';
 
 const OPERATIONS: readonly Operation[] = ['switchover', 'failover'];
 
@@ -26,28 +36,57 @@ const CUT_AFTER: Ending = { title: 'loses its power after', crash: { kind: 'powe
 const STOPPED: Ending = { title: 'is stopped at', crash: { kind: 'stop', isEffective: true } };
 
 /**
- * All but this call has happened, or nothing but it and what was synced. Their opposites add nothing: a kill after a call leaves the files that a kill
- * before the next call leaves, and a power cut before a call those that a power cut after the previous one leaves.
+ * All but this call has happened, or nothing but it and what was synced. Their opposites add nothing: a kill
+ * after a call leaves the files that a kill before the next call leaves, and a power cut before a call those
+ * that a power cut after the previous one leaves.
  */
 const CRASHES = [KILLED_BEFORE, CUT_AFTER];
 const ALL = [...CRASHES, STOPPED];
 
-/** All for those that act. `c` only answers, and the old primary of a failover only rejoins, which is the longest course of all. */
-function endingsOf(operation: Operation, victim: Name): { readonly back: readonly Ending[]; readonly away: readonly Ending[] } {
-  if (victim === 'b' || operation === 'switchover') return { back: victim === 'c' ? CRASHES : ALL, away: CRASHES };
+/**
+ * All for those that act. `c` only answers, and the old primary of a failover only rejoins, which is the
+ * longest course of all.
+ */
+function endingsOf(
+  operation: Operation,
+  victim: Name,
+): { readonly back: readonly Ending[]; readonly away: readonly Ending[] } {
+  if (victim === 'b' || operation === 'switchover') {
+    return { back: victim === 'c' ? CRASHES : ALL, away: CRASHES };
+  }
   return { back: CRASHES, away: victim === 'a' ? [] : CRASHES };
 }
 
-const TROUBLES: readonly { readonly title: string; readonly arrange: (cluster: DisturbedCluster, index: number) => void }[] = [
-  { title: 'a request between the nodes is lost', arrange: (cluster, index) => cluster.spoilRequest(index, { refuse: true }) },
-  { title: 'a request between the nodes is carried out, and its answer lost', arrange: (cluster, index) => cluster.spoilRequest(index, { loseAnswer: true }) },
-  { title: 'all connections break when one node asks another', arrange: (cluster, index) => cluster.atRequest(index, () => cluster.breakConnections()) },
+const TROUBLES: readonly {
+  readonly title: string;
+  readonly arrange: (cluster: DisturbedCluster, index: number) => void;
+}[] = [
+  {
+    title: 'a request between the nodes is lost',
+    arrange: (cluster, index) => cluster.spoilRequest(index, { refuse: true }),
+  },
+  {
+    title: 'a request between the nodes is carried out, and its answer lost',
+    arrange: (cluster, index) => cluster.spoilRequest(index, { loseAnswer: true }),
+  },
+  {
+    title: 'all connections break when one node asks another',
+    arrange: (cluster, index) => cluster.atRequest(index, () => cluster.breakConnections()),
+  },
 ];
 
-const RETURNS: readonly { readonly title: string; readonly oldPrimary: OldPrimary; readonly act: (cluster: DisturbedCluster) => void }[] = [
+const RETURNS: readonly {
+  readonly title: string;
+  readonly oldPrimary: OldPrimary;
+  readonly act: (cluster: DisturbedCluster) => void;
+}[] = [
   { title: 'starts again', oldPrimary: 'dead', act: (cluster) => cluster.start('a') },
   { title: 'is heard by the target again', oldPrimary: 'cut off', act: (cluster) => cluster.join('a', 'b') },
-  { title: 'is heard by the other replica again', oldPrimary: 'cut off', act: (cluster) => cluster.join('a', 'c') },
+  {
+    title: 'is heard by the other replica again',
+    oldPrimary: 'cut off',
+    act: (cluster) => cluster.join('a', 'c'),
+  },
   { title: 'is heard by both again', oldPrimary: 'cut off', act: (cluster) => cluster.heal() },
 ];
 
@@ -143,7 +182,12 @@ describe('a promotion that is disturbed at any step', () => {
 
       it('it is run twice on both replicas, all at once: one primary, or all are told to run it again', async () => {
         await each(inOrder(['at once']), operation, async (cluster) => {
-          const [ofB, ofC, ...others] = [cluster.promoting('b'), cluster.promoting('c'), cluster.promoting('b'), cluster.promoting('c')];
+          const [ofB, ofC, ...others] = [
+            cluster.promoting('b'),
+            cluster.promoting('c'),
+            cluster.promoting('b'),
+            cluster.promoting('c'),
+          ];
           for (const other of others) expectToldToRunAgain(await cluster.endOf(other));
           await expectOnePrimary(cluster, await cluster.endOf(ofB), await cluster.endOf(ofC), operation);
         });
@@ -154,22 +198,32 @@ describe('a promotion that is disturbed at any step', () => {
   for (const { title, oldPrimary, act } of RETURNS) {
     it(`(failover) the old primary ${title} at any request`, async () => {
       const { requests } = await undisturbed('failover', oldPrimary);
-      await each(requestsToDisturb(requests), 'failover', async (cluster, index) => {
-        cluster.atRequest(index, () => act(cluster));
-        expectEnded(await cluster.promote('b'));
-        await cluster.untilRequest(index);
-        await cluster.waitForSecondLook();
-        cluster.heal();
-        await cluster.waitForSecondLook();
-        await cluster.untilSettled('failover');
-        expectPromoted(await cluster.promote('b'));
-        await cluster.comeToRest('b');
-      }, oldPrimary);
+      await each(
+        requestsToDisturb(requests),
+        'failover',
+        async (cluster, index) => {
+          cluster.atRequest(index, () => act(cluster));
+          expectEnded(await cluster.promote('b'));
+          await cluster.untilRequest(index);
+          await cluster.waitForSecondLook();
+          cluster.heal();
+          await cluster.waitForSecondLook();
+          await cluster.untilSettled('failover');
+          expectPromoted(await cluster.promote('b'));
+          await cluster.comeToRest('b');
+        },
+        oldPrimary,
+      );
     });
   }
 
   /** Tells a story for each of `steps`; every one has to end well. */
-  async function each(steps: readonly Step[], operation: Operation, story: (cluster: DisturbedCluster, index: number) => Promise<void>, oldPrimary?: OldPrimary): Promise<void> {
+  async function each(
+    steps: readonly Step[],
+    operation: Operation,
+    story: (cluster: DisturbedCluster, index: number) => Promise<void>,
+    oldPrimary?: OldPrimary,
+  ): Promise<void> {
     const failures: string[] = [];
     for (const { index, what } of steps) {
       const cluster = await DisturbedCluster.begin(operation, oldPrimary);
@@ -193,10 +247,25 @@ async function undisturbed(operation: Operation, oldPrimary?: OldPrimary): Promi
   await cluster.comeToRest('b');
   cluster.close();
   // Where less was counted, most of the steps would be left out.
-  for (const file of ['promises.json', 'node.json', '/wal/']) expect(course.changes.b.join(), 'what b changes').to.contain(file);
+  for (const file of ['promises.json', 'node.json', '/wal/']) {
+    expect(course.changes.b.join(), 'what b changes').to.contain(file);
+  }
   for (const name of NAMES) expect(course.changes[name].length, `changes of ${name}`).to.be.at.least(24);
-  for (const path of ['/peer/state', operation === 'switchover' ? '/peer/handover' : '/peer/promise', '/wal', '/peer/confirm']) expect(course.requests.join(), 'requests').to.contain(path);
-  expect(course.events).to.have.ordered.members(['plan', ...(operation === 'switchover' ? ['stopping-writes', 'catching-up'] : ['collecting-promises']), 'opening', 'announcing', 'promoted']);
+  for (const path of [
+    '/peer/state',
+    operation === 'switchover' ? '/peer/handover' : '/peer/promise',
+    '/wal',
+    '/peer/confirm',
+  ]) {
+    expect(course.requests.join(), 'requests').to.contain(path);
+  }
+  expect(course.events).to.have.ordered.members([
+    'plan',
+    ...(operation === 'switchover' ? ['stopping-writes', 'catching-up'] : ['collecting-promises']),
+    'opening',
+    'announcing',
+    'promoted',
+  ]);
   return course;
 }
 
@@ -204,12 +273,18 @@ function inOrder(all: readonly string[]): readonly Step[] {
   return all.map((what, index) => ({ index, what }));
 }
 
-/** Until a file that is written aside gets its name, it only is there, whole or not, and the next start removes it: its write stands for the other calls. */
+/**
+ * Until a file that is written aside gets its name, it only is there, whole or not, and the next start
+ * removes it: its write stands for the other calls.
+ */
 function changesToDisturb(changes: readonly string[]): readonly Step[] {
   return inOrder(changes).filter(({ what }) => !/^(remove|open|sync) .*\.tmp$/.test(what));
 }
 
-/** While nodes wait for each other, they ask the same again and again: the first two times and the last one stand for those between. */
+/**
+ * While nodes wait for each other, they ask the same again and again: the first two times and the last one
+ * stand for those between.
+ */
 function requestsToDisturb(requests: readonly string[]): readonly Step[] {
   return inOrder(requests).filter(({ index, what }) => {
     const before = requests.slice(0, index).filter((other) => other === what).length;
@@ -236,7 +311,12 @@ function expectPromotedOrWayOut(end: CommandEnd): void {
 }
 
 /** Where the second one began after the first had come to its end, it takes over from that one. */
-async function expectOnePrimary(cluster: DisturbedCluster, ofB: CommandEnd, ofC: CommandEnd, operation: Operation): Promise<void> {
+async function expectOnePrimary(
+  cluster: DisturbedCluster,
+  ofB: CommandEnd,
+  ofC: CommandEnd,
+  operation: Operation,
+): Promise<void> {
   const [numberOfB, numberOfC] = [epochNumberOf(ofB), epochNumberOf(ofC)];
   for (const end of [ofB, ofC]) {
     expectEnded(end);
@@ -244,7 +324,8 @@ async function expectOnePrimary(cluster: DisturbedCluster, ofB: CommandEnd, ofC:
   }
   if (numberOfB === 0 && numberOfC === 0) {
     for (const end of [ofB, ofC]) expectToldToRunAgain(end);
-    // Each had promised itself, and so could not promise itself to the other one. Where a primary lives, it decides between the two.
+    // Each had promised itself, and so could not promise itself to the other one. Where a primary lives, it
+    // decides between the two.
     expect(operation).to.equal('failover');
     expectPromoted(await cluster.promote('b'), 'failover');
   }
@@ -257,5 +338,7 @@ function epochNumberOf(end: CommandEnd): number {
 
 function expectToldToRunAgain(end: CommandEnd): void {
   expect(end).to.include({ type: 'refused', code: 'promotion-under-way' });
-  expect(end).to.have.property('command').that.matches(/^bin\/promote http:\/\/[bc]$/);
+  expect(end)
+    .to.have.property('command')
+    .that.matches(/^bin\/promote http:\/\/[bc]$/);
 }

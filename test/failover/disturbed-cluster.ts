@@ -26,8 +26,8 @@ export const NAMES: readonly Name[] = ['a', 'b', 'c'];
 /** How a process ends in the middle of a disk call. */
 export interface Crash {
   /**
-   * `kill`: the page cache survives, and others notice. `power-cut`: what is unsynced is lost, and nobody is told.
-   * `stop`: it is asked to stop, while the next sync takes longer than it has patience with requests.
+   * `kill`: the page cache survives, and others notice. `power-cut`: what is unsynced is lost, and nobody is
+   * told. `stop`: it is asked to stop, while the next sync takes longer than it has patience with requests.
    */
   readonly kind: 'kill' | 'power-cut' | 'stop';
   /** Did the call have its effect before? Of a stop it always has, afterwards. */
@@ -55,7 +55,11 @@ interface Formed {
   readonly images: Readonly<Record<Name, DiskImage>>;
 }
 
-const OPTIONS: Readonly<Record<Name, Partial<NodeOptions>>> = { a: {}, b: { follow: 'http://a' }, c: { follow: 'http://a' } };
+const OPTIONS: Readonly<Record<Name, Partial<NodeOptions>>> = {
+  a: {},
+  b: { follow: 'http://a' },
+  c: { follow: 'http://a' },
+};
 const PLAIN: PromoteOptions = { force: false, acceptLoss: null, isDryRun: false };
 
 /** A little time passes with every exchange and every sync, so that there is something between two steps. */
@@ -66,7 +70,10 @@ const SLOW_SYNC_MS = 300;
 const RESTART_MS = 300;
 const SECOND_LOOK_MS = 1_200;
 const LOOK_MS = 50;
-/** Once the epoch is opened, or something has gone wrong, writers only have to be there: more of them would only take time. */
+/**
+ * Once the epoch is opened, or something has gone wrong, writers only have to be there: more of them would
+ * only take time.
+ */
 const CALM_PAUSE_MS = 700;
 /** Longer than any wait of a promotion. */
 const PATIENCE_MS = 60_000;
@@ -138,7 +145,11 @@ export class DisturbedCluster {
 
   get course(): Course {
     const { a, b, c } = this.#hosts;
-    return { changes: { a: [...a.changes], b: [...b.changes], c: [...c.changes] }, requests: [...this.#requests], events: [...this.#events] };
+    return {
+      changes: { a: [...a.changes], b: [...b.changes], c: [...c.changes] },
+      requests: [...this.#requests],
+      events: [...this.#events],
+    };
   }
 
   // ——— what goes wrong ———
@@ -188,7 +199,10 @@ export class DisturbedCluster {
   /** As `promote`, without letting time pass. `onEvent` is told how many events there have been. */
   async promoting(name: Name, onEvent: (count: number) => void = () => {}): Promise<CommandEnd> {
     const host = this.#hosts[name];
-    const end = await Promise.race([this.#saidBy(host, onEvent), host.gone.then((): CommandEnd => ({ type: 'lost' }))]);
+    const end = await Promise.race([
+      this.#saidBy(host, onEvent),
+      host.gone.then((): CommandEnd => ({ type: 'lost' })),
+    ]);
     if (end.type === 'promoted') this.#haveNewPrimary();
     return end;
   }
@@ -202,7 +216,9 @@ export class DisturbedCluster {
       count += 1;
       onEvent(count);
     }
-    if (last?.type !== 'promoted' && last?.type !== 'refused') throw new Error(`the command on ${name} ended with ${last?.type}`);
+    if (last?.type !== 'promoted' && last?.type !== 'refused') {
+      throw new Error(`the command on ${name} ended with ${last?.type}`);
+    }
     return last;
   }
 
@@ -214,12 +230,18 @@ export class DisturbedCluster {
   /** The client that runs the command goes away after so many events. */
   async promoteAndLeave(name: Name, eventCount: number): Promise<void> {
     const events = this.#hosts[name].machine.node.promote(PLAIN)[Symbol.asyncIterator]();
-    for (let count = 0; count < eventCount; count += 1) await this.#cluster.clock.until(events.next(), PATIENCE_MS);
+    for (let count = 0; count < eventCount; count += 1) {
+      await this.#cluster.clock.until(events.next(), PATIENCE_MS);
+    }
     await events.return?.(undefined);
   }
 
   async untilPrimary(name: Name): Promise<void> {
-    await this.#within(PATIENCE_MS, () => this.#hosts[name].node?.status().state === 'primary', `${name} does not become the primary`);
+    await this.#within(
+      PATIENCE_MS,
+      () => this.#hosts[name].node?.status().state === 'primary',
+      `${name} does not become the primary`,
+    );
     this.#haveNewPrimary();
   }
 
@@ -259,8 +281,16 @@ export class DisturbedCluster {
   /** Until the crash that was asked for has come about, and what followed from it is settled. */
   async untilCrashed(name: Name): Promise<void> {
     const host = this.#hosts[name];
-    await this.#within(PATIENCE_MS, () => host.hasCrashed, `${name} does not get to the change at which it should crash`);
-    await this.#within(PATIENCE_MS, () => host.isStayingAway || host.node !== undefined, `${name} does not start again`);
+    await this.#within(
+      PATIENCE_MS,
+      () => host.hasCrashed,
+      `${name} does not get to the change at which it should crash`,
+    );
+    await this.#within(
+      PATIENCE_MS,
+      () => host.isStayingAway || host.node !== undefined,
+      `${name} does not start again`,
+    );
     await this.waitForSecondLook();
   }
 
@@ -279,8 +309,18 @@ export class DisturbedCluster {
   /** What was broken off leaves no promise, and ends a switchover with a primary, without anybody's help. */
   async untilSettled(operation: Operation): Promise<void> {
     const states = (): readonly (NodeStatus | undefined)[] => this.#all.map(({ node }) => node?.status());
-    await this.#within(PATIENCE_MS, () => states().every((status) => status === undefined || status.promise === null), 'somebody is still promised');
-    if (operation === 'switchover') await this.#within(PATIENCE_MS, () => states().some((status) => status?.state === 'primary'), 'nobody is the primary');
+    await this.#within(
+      PATIENCE_MS,
+      () => states().every((status) => status === undefined || status.promise === null),
+      'somebody is still promised',
+    );
+    if (operation === 'switchover') {
+      await this.#within(
+        PATIENCE_MS,
+        () => states().some((status) => status?.state === 'primary'),
+        'nobody is the primary',
+      );
+    }
   }
 
   /** Until `name` is the primary that everybody follows, and nothing is left of the change. */
@@ -290,9 +330,17 @@ export class DisturbedCluster {
     const isInPlace = (host: Host): boolean => {
       const status = host.node?.status();
       if (status === undefined || status.promise !== null || status.fence !== null) return false;
-      return host.node === primary ? status.state === 'primary' : status.state === 'following' && status.upstream?.connected === true && status.upstream.url === `http://${name}`;
+      return host.node === primary
+        ? status.state === 'primary'
+        : status.state === 'following' &&
+            status.upstream?.connected === true &&
+            status.upstream.url === `http://${name}`;
     };
-    await this.#within(PATIENCE_MS, () => this.#all.every((host) => isInPlace(host)), `not all follow ${name}`);
+    await this.#within(
+      PATIENCE_MS,
+      () => this.#all.every((host) => isInPlace(host)),
+      `not all follow ${name}`,
+    );
   }
 
   /**
@@ -303,11 +351,17 @@ export class DisturbedCluster {
   async comeToRest(name: Name): Promise<void> {
     await this.untilInPlace(name);
     const counts = this.#all.map((host) => this.#writers.countOf(host));
-    await this.#within(PATIENCE_MS, () => this.#all.every((host, index) => this.#writers.countOf(host) > counts[index]!), 'writes do not go on through every node');
+    await this.#within(
+      PATIENCE_MS,
+      () => this.#all.every((host, index) => this.#writers.countOf(host) > counts[index]!),
+      'writes do not go on through every node',
+    );
     this.#writers.end();
     const machines = this.#all.map(({ machine }) => machine);
     await this.#within(PATIENCE_MS, () => areAllEqual(machines), 'the nodes do not become equal');
-    const digests = await this.#cluster.clock.until(Promise.all(machines.map((machine) => digestOf(machine))));
+    const digests = await this.#cluster.clock.until(
+      Promise.all(machines.map((machine) => digestOf(machine))),
+    );
     if (new Set(digests).size !== 1) throw this.#failure(`logs or tables differ: ${digests.join(', ')}`);
     this.#assertNothingLeft();
     await this.#assertNothingLost(this.#hosts[name].machine.node);
@@ -317,9 +371,13 @@ export class DisturbedCluster {
     for (const host of this.#all) {
       const files = host.machine.disk.contents('/data/node');
       const promises = readField(files.get('promises.json'), 'promises') ?? [];
-      if ((promises as unknown[]).length > 0) throw this.#failure(`${host.name} still holds promises: ${JSON.stringify(promises)}`);
+      if ((promises as unknown[]).length > 0) {
+        throw this.#failure(`${host.name} still holds promises: ${JSON.stringify(promises)}`);
+      }
       const fence = readField(files.get('node.json'), 'fence') ?? null;
-      if (fence !== null) throw this.#failure(`${host.name} is still fenced on disk: ${JSON.stringify(fence)}`);
+      if (fence !== null) {
+        throw this.#failure(`${host.name} is still fenced on disk: ${JSON.stringify(fence)}`);
+      }
     }
   }
 
@@ -327,10 +385,14 @@ export class DisturbedCluster {
     const violations = [...this.#writers.violations, ...this.#all.flatMap(({ troubles }) => troubles)];
     if (violations.length > 0) throw this.#failure(violations.join('; '));
     const lost = this.#writers.acknowledged.filter(({ key, value }) => survivor.read(key)?.value !== value);
-    if (lost.length > 0) throw this.#failure(`confirmed by a replica, and lost: ${lost.map(({ key }) => key).join(', ')}`);
+    if (lost.length > 0) {
+      throw this.#failure(`confirmed by a replica, and lost: ${lost.map(({ key }) => key).join(', ')}`);
+    }
     if (this.#lonelyKey === undefined || survivor.read(this.#lonelyKey) !== undefined) return;
     const salvaged = (await readSalvage(this.#hosts.a.machine)).flatMap(({ writes }) => writes);
-    if (!salvaged.some(({ key }) => key === this.#lonelyKey)) throw this.#failure('what only the old primary had is neither in the table nor set aside');
+    if (!salvaged.some(({ key }) => key === this.#lonelyKey)) {
+      throw this.#failure('what only the old primary had is neither in the table nor set aside');
+    }
   }
 
   async #within(limitMs: number, condition: () => boolean, otherwise: string): Promise<void> {
@@ -356,7 +418,11 @@ export class DisturbedCluster {
 
 async function form(): Promise<Formed> {
   const cluster = new MemoryCluster(1, nodeHandler);
-  const [a, b, c] = [cluster.machine('a', OPTIONS.a), cluster.machine('b', OPTIONS.b), cluster.machine('c', OPTIONS.c)];
+  const [a, b, c] = [
+    cluster.machine('a', OPTIONS.a),
+    cluster.machine('b', OPTIONS.b),
+    cluster.machine('c', OPTIONS.c),
+  ];
   for (const machine of cluster.machines) await machine.start();
   await cluster.clock.untilTrue(() => areFormed(cluster.machines));
   for (const machine of [c, b, a]) await machine.stop();
@@ -364,7 +430,9 @@ async function form(): Promise<Formed> {
 }
 
 function areFormed(machines: readonly Machine[]): boolean {
-  return machines.every(({ isRunning, node }) => isRunning && node.health().ok && node.status().members.length === NAMES.length);
+  return machines.every(
+    ({ isRunning, node }) => isRunning && node.health().ok && node.status().members.length === NAMES.length,
+  );
 }
 
 /** A machine whose disk calls are counted, and the service manager on it. */
@@ -500,11 +568,17 @@ class Host implements Entrance {
     const { node } = this;
     if (node === undefined) return `${this.name} is down`;
     const { state, positions, upstream, promise, fence } = node.status();
-    return `${this.name} is ${state} at ${positions.durable}, follows ${upstream?.url ?? 'nobody'}${upstream?.connected === true ? '' : ' without a stream'}, promised to ${promise?.targetUrl ?? 'nobody'}, fence ${fence?.reason ?? 'none'}`;
+    return (
+      `${this.name} is ${state} at ${positions.durable}, ` +
+      `follows ${upstream?.url ?? 'nobody'}${upstream?.connected === true ? '' : ' without a stream'}, ` +
+      `promised to ${promise?.targetUrl ?? 'nobody'}, fence ${fence?.reason ?? 'none'}`
+    );
   }
 }
 
-/** A crash in a call that only reads leaves what a crash before the next one that changes something leaves. */
+/**
+ * A crash in a call that only reads leaves what a crash before the next one that changes something leaves.
+ */
 function changesDisk({ name, mode }: DiskCall): boolean {
   switch (name) {
     case 'open':

@@ -24,7 +24,10 @@ describe('a replica that lost its data, and came back', () => {
     expect(b.get('more9')).to.be.a('string');
     // Its own name means what it was.
     await cluster.clock.until(b.node.forget(b.name));
-    expect(b.node.status().members.map(({ nodeId }) => nodeId)).to.have.members([formerPrimaryId, b.node.nodeId]);
+    expect(b.node.status().members.map(({ nodeId }) => nodeId)).to.have.members([
+      formerPrimaryId,
+      b.node.nodeId,
+    ]);
     await cluster.stopAll();
   });
 
@@ -39,7 +42,10 @@ describe('a replica that lost its data, and came back', () => {
     await b.start();
     await cluster.clock.advance(15_000);
     const outcome = await promote(cluster, c);
-    expect(outcome).to.include({ type: 'refused' }).with.property('message').that.contains(`what b (${b.url}) was before it lost its data can't be asked`);
+    expect(outcome)
+      .to.include({ type: 'refused' })
+      .with.property('message')
+      .that.contains(`what b (${b.url}) was before it lost its data can't be asked`);
     await cluster.stopAll();
   });
 });

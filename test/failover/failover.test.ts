@@ -11,7 +11,10 @@ describe('a change of the primary', () => {
       const { cluster, a, b, c } = await threeNodes({}, file.disk);
       await a.fill(10);
       await untilEqual(cluster, a, b, c);
-      b.logger = { ...SILENT_LOGGER, info: (message) => void (message === 'opening an epoch' && (file.failing = name)) };
+      b.logger = {
+        ...SILENT_LOGGER,
+        info: (message) => void (message === 'opening an epoch' && (file.failing = name)),
+      };
       const promoting = promote(cluster, b);
       await cluster.clock.advance(5_000);
       file.failing = undefined;
@@ -32,14 +35,20 @@ describe('a change of the primary', () => {
       return undefined;
     };
     const outcome = await promote(cluster, b);
-    expect([...roles]).to.include.members(['primary primary', 'handed-over replica']).and.not.include('handed-over primary');
+    expect([...roles])
+      .to.include.members(['primary primary', 'handed-over replica'])
+      .and.not.include('handed-over primary');
     cluster.network.faultOf = () => undefined;
     expect(outcome).to.include({ type: 'promoted', kind: 'switchover', url: b.url });
     const settled = await cluster.clock.until(Promise.allSettled(late));
-    await cluster.clock.untilTrue(() => a.node.status().state === 'following' && c.node.status().upstream?.url === b.url);
+    await cluster.clock.untilTrue(
+      () => a.node.status().state === 'following' && c.node.status().upstream?.url === b.url,
+    );
     await cluster.clock.until(b.put('after', 'y'));
     await untilEqual(cluster, a, b, c);
-    for (const [index, each] of settled.entries()) if (each.status === 'fulfilled') expect(a.get(`late${index}`)).to.equal('x');
+    for (const [index, each] of settled.entries()) {
+      if (each.status === 'fulfilled') expect(a.get(`late${index}`)).to.equal('x');
+    }
     expect([a, b, c].map((machine) => machine.get('after'))).to.deep.equal(['y', 'y', 'y']);
     expect(b.node.status().epoch!.number).to.equal(2);
     await cluster.stopAll();
@@ -98,13 +107,20 @@ describe('a change of the primary', () => {
     await promote(cluster, b);
     const states: string[] = [];
     const complaints: string[] = [];
-    a.logger = { ...SILENT_LOGGER, warn: (message) => complaints.push(`warn: ${message}`), error: (message) => complaints.push(`error: ${message}`) };
+    a.logger = {
+      ...SILENT_LOGGER,
+      warn: (message) => complaints.push(`warn: ${message}`),
+      error: (message) => complaints.push(`error: ${message}`),
+    };
     const starting = a.starting();
     await cluster.clock.until(starting);
     states.push(a.node.status().state);
     await cluster.clock.untilTrue(() => a.node.status().state === 'following');
     expect(states).to.not.include('primary');
-    expect(complaints).to.deep.equal(['warn: this node is fenced: it acknowledges nothing more, and follows the new primary by itself once it has found it']);
+    expect(complaints).to.deep.equal([
+      'warn: this node is fenced: it acknowledges nothing more, ' +
+        'and follows the new primary by itself once it has found it',
+    ]);
     await untilEqual(cluster, a, b, c);
     expect(a.node.status().upstream!.url).to.equal(b.url);
     await cluster.stopAll();
@@ -133,7 +149,10 @@ describe('a change of the primary', () => {
     await cluster.clock.advance(5_000);
     expect(await promote(cluster, b)).to.include({ type: 'refused', code: 'promotion-refused' });
     expect(b.node.status().promise).to.equal(null);
-    expect(await promote(cluster, b, { force: true, acceptLoss: 'unknown' })).to.include({ type: 'promoted', kind: 'forced' });
+    expect(await promote(cluster, b, { force: true, acceptLoss: 'unknown' })).to.include({
+      type: 'promoted',
+      kind: 'forced',
+    });
     await cluster.stopAll();
   });
 
@@ -142,7 +161,8 @@ describe('a change of the primary', () => {
     await a.fill(5);
     await untilEqual(cluster, a, b, c);
     // The target is asked for its state, and hears nothing of the log any more.
-    cluster.network.faultOf = ({ target, to }) => (to === a.url && target === '/peer/handover' ? { loseAnswer: true } : undefined);
+    cluster.network.faultOf = ({ target, to }) =>
+      to === a.url && target === '/peer/handover' ? { loseAnswer: true } : undefined;
     const promoting = promote(cluster, b);
     await cluster.clock.untilTrue(() => a.node.status().state !== 'primary');
     b.crash();
@@ -167,10 +187,15 @@ describe('a change of the primary', () => {
     await cluster.clock.untilTrue(() => c.get('more2') !== undefined);
     await cluster.clock.advance(15_000);
     a.crash();
-    expect(await promote(cluster, b, { force: true, acceptLoss: 'unknown' })).to.include({ type: 'promoted', kind: 'forced' });
+    expect(await promote(cluster, b, { force: true, acceptLoss: 'unknown' })).to.include({
+      type: 'promoted',
+      kind: 'forced',
+    });
     cluster.network.heal();
     await cluster.clock.untilTrue(() => c.node.status().state === 'diverged');
-    expect(() => c.get('more2')).to.throw('this node did not write as a primary').with.property('code', 'not-ready');
+    expect(() => c.get('more2'))
+      .to.throw('this node did not write as a primary')
+      .with.property('code', 'not-ready');
     await c.stop();
     await c.start();
     await cluster.clock.advance(5_000);
@@ -186,7 +211,8 @@ describe('a change of the primary', () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(5);
     await untilEqual(cluster, a, b, c);
-    cluster.network.faultOf = ({ target, to }) => (to === a.url && target === '/peer/handover' ? { loseAnswer: true } : undefined);
+    cluster.network.faultOf = ({ target, to }) =>
+      to === a.url && target === '/peer/handover' ? { loseAnswer: true } : undefined;
     promote(cluster, b).catch(() => {});
     await cluster.clock.untilTrue(() => a.node.status().state === 'handed-over');
     b.crash();
@@ -200,14 +226,20 @@ describe('a change of the primary', () => {
     expect(a.metrics.gauges().isPrimary).to.equal(false);
     expect(a.node.health().ok).to.equal(true);
     expect(a.node.readiness().ok).to.equal(false);
-    const refused = await cluster.clock.until(a.put('late', 'x').then(() => 'written', (error: { code: string }) => error.code));
+    const refused = await cluster.clock.until(
+      a.put('late', 'x').then(
+        () => 'written',
+        (error: { code: string }) => error.code,
+      ),
+    );
     expect(refused).to.equal('not-primary');
     await cluster.stopAll();
   });
 
   it('lets the new primary say nothing of those who followed it before, and do not now', async () => {
     const { cluster, a, b, c } = await threeNodes();
-    const away = ({ node }: Machine): string[] => node.status().followers.flatMap(({ name, connected }) => (connected ? [] : [name]));
+    const away = ({ node }: Machine): string[] =>
+      node.status().followers.flatMap(({ name, connected }) => (connected ? [] : [name]));
     const d = cluster.machine('d', { follow: b.url });
     await d.start();
     await untilEqual(cluster, a, b, c, d);
@@ -229,7 +261,9 @@ describe('a change of the primary', () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(5);
     await promote(cluster, b);
-    await cluster.clock.untilTrue(() => a.node.status().state === 'following' && c.node.status().upstream?.url === b.url);
+    await cluster.clock.untilTrue(
+      () => a.node.status().state === 'following' && c.node.status().upstream?.url === b.url,
+    );
     await b.stop();
     await b.start();
     await cluster.clock.untilTrue(() => b.node.status().state === 'primary');

@@ -9,11 +9,15 @@ describe('a node that was promoted by force before it had a list of members', ()
     await cluster.clock.advance(3_000);
     const d = cluster.machine('d', { follow: a.url });
     // It gets its snapshot, and no stream.
-    cluster.network.faultOf = ({ from, target }) => (from === d.url && target.startsWith('/wal') ? { refuse: true } : undefined);
+    cluster.network.faultOf = ({ from, target }) =>
+      from === d.url && target.startsWith('/wal') ? { refuse: true } : undefined;
     await d.start();
     await cluster.clock.untilTrue(() => stateOf(d) === 'following');
     for (const each of [a, b, c]) cluster.network.partition(each.url, d.url);
-    expect(await promote(cluster, d, { force: true, acceptLoss: 'unknown' })).to.include({ type: 'promoted', kind: 'forced' });
+    expect(await promote(cluster, d, { force: true, acceptLoss: 'unknown' })).to.include({
+      type: 'promoted',
+      kind: 'forced',
+    });
     // Two more epochs, so that the others are right.
     expect(await promote(cluster, b)).to.include({ type: 'promoted' });
     await untilEqual(cluster, a, b, c);

@@ -14,7 +14,10 @@ describe('a former primary that fetches a snapshot while the primary changes', (
     await cluster.clock.until(b.put('after', 'y'));
     await untilEqual(cluster, b, c);
     // The snapshot takes its time.
-    cluster.network.faultOf = ({ from, target }) => (from === a.url && target.startsWith('/snapshot') ? { responseBody: { stallAfterBytes: 10 } } : undefined);
+    cluster.network.faultOf = ({ from, target }) =>
+      from === a.url && target.startsWith('/snapshot')
+        ? { responseBody: { stallAfterBytes: 10 } }
+        : undefined;
     cluster.network.heal();
     await cluster.clock.untilTrue(() => stateOf(a) === 'bootstrapping');
     await cluster.clock.advance(2_000);

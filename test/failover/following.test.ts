@@ -4,7 +4,8 @@ import { MemoryCluster } from '../support/memory-cluster.ts';
 import type { DiskCall, DiskFault } from '../support/memory-disk.ts';
 import { FaultyFile, promote, stateOf, threeNodes, untilEqual, untilMembers } from './three-nodes.ts';
 
-const upstreamOf = (machine: Parameters<typeof stateOf>[0]): string | undefined => machine.node.status().upstream?.url;
+const upstreamOf = (machine: Parameters<typeof stateOf>[0]): string | undefined =>
+  machine.node.status().upstream?.url;
 
 describe('a replica', () => {
   it('that was emptied and comes back takes its own place: nobody waits for what it was', async () => {
@@ -16,7 +17,9 @@ describe('a replica', () => {
     b.mount(undefined);
     await b.start();
     await untilMembers(cluster, 3, a, b, c);
-    expect(a.node.status().members.map(({ nodeId }) => nodeId)).to.include(b.node.nodeId).and.not.include(former);
+    expect(a.node.status().members.map(({ nodeId }) => nodeId))
+      .to.include(b.node.nodeId)
+      .and.not.include(former);
     await cluster.clock.until(a.node.write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 2 }));
     a.crash();
     await cluster.clock.advance(12_000);
@@ -61,8 +64,10 @@ describe('a replica', () => {
     await cluster.clock.advance(5_000);
     await a.stop();
     a.mount(undefined);
-    // It has its snapshot, and no list of members for as long as it waits for the stream behind it. Meanwhile the others follow it.
-    cluster.network.faultOf = ({ from, target }) => (from === a.url && target.startsWith('/wal') ? { delayMs: 4_000 } : undefined);
+    // It has its snapshot, and no list of members for as long as it waits for the stream behind it. Meanwhile
+    // the others follow it.
+    cluster.network.faultOf = ({ from, target }) =>
+      from === a.url && target.startsWith('/wal') ? { delayMs: 4_000 } : undefined;
     await a.start({ peers: [b.url, c.url] });
     await cluster.clock.advance(15_000);
     cluster.network.faultOf = () => undefined;
@@ -79,7 +84,11 @@ describe('a replica', () => {
     replica.mount(undefined);
     await replica.start();
     await cluster.clock.advance(5_000);
-    const write = primary.node.write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1, timeoutMs: 1_000 });
+    const write = primary.node.write(
+      { kind: 'put', key: 'paid', value: 'yes' },
+      {},
+      { ack: 1, timeoutMs: 1_000 },
+    );
     expect(await rejectionOf(cluster.clock.until(write))).to.include({ code: 'ack-timeout' });
     await cluster.clock.until(primary.node.forget('replica'));
     await cluster.clock.until(primary.node.write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1 }));
@@ -202,12 +211,20 @@ describe('a replica', () => {
     // Whatever tells d what its upstream is, comes when that is no longer true.
     cluster.network.latencyMs = (_from, to) => (to === d.url ? 100 : 0);
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'switchover' });
-    await cluster.clock.untilTrue(() => c.node.status().upstream?.url === b.url && c.node.status().upstream?.connected === true);
+    await cluster.clock.untilTrue(
+      () => c.node.status().upstream?.url === b.url && c.node.status().upstream?.connected === true,
+    );
     expect(d.node.status().members.map(({ name }) => name)).not.to.include('d');
     expect(await promote(cluster, c)).to.include({ type: 'promoted', kind: 'switchover' });
     await cluster.clock.untilTrue(() => upstreamOf(d) === c.url);
-    await cluster.clock.untilTrue(() => c.node.status().members.filter(({ isSettled }) => isSettled === true).length === 4);
-    expect(await cluster.clock.until(c.node.write({ kind: 'put', key: 'all', value: 'v' }, {}, { ack: 'all', timeoutMs: 5_000 }))).to.include({ ack: 3 });
+    await cluster.clock.untilTrue(
+      () => c.node.status().members.filter(({ isSettled }) => isSettled === true).length === 4,
+    );
+    expect(
+      await cluster.clock.until(
+        c.node.write({ kind: 'put', key: 'all', value: 'v' }, {}, { ack: 'all', timeoutMs: 5_000 }),
+      ),
+    ).to.include({ ack: 3 });
     await cluster.stopAll();
   });
 
@@ -236,7 +253,13 @@ describe('a replica', () => {
     await cluster.clock.untilTrue(() => d.get('after') === 'y');
     expect(upstreamOf(d)).to.equal(a.url);
     expect(stateOf(b)).to.equal('promised');
-    const told = JSON.parse(d.disk.contents('/data/node').get('promises.json')!.toString('utf8').replace(/crc32:.*\n$/, '')) as { heard: { primaryNodeId: string } };
+    const told = JSON.parse(
+      d.disk
+        .contents('/data/node')
+        .get('promises.json')!
+        .toString('utf8')
+        .replace(/crc32:.*\n$/, ''),
+    ) as { heard: { primaryNodeId: string } };
     expect(told.heard.primaryNodeId).to.equal(a.node.nodeId);
     await cluster.stopAll();
   });
@@ -252,7 +275,10 @@ describe('a replica', () => {
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
     await cluster.clock.until(b.put('after', 'y'));
     await untilEqual(cluster, b, c);
-    cluster.network.faultOf = ({ from, to, target }) => (from === a.url && to === b.url && target.startsWith('/snapshot') ? { responseBody: { stallAfterBytes: 10 } } : undefined);
+    cluster.network.faultOf = ({ from, to, target }) =>
+      from === a.url && to === b.url && target.startsWith('/snapshot')
+        ? { responseBody: { stallAfterBytes: 10 } }
+        : undefined;
     cluster.network.heal();
     await cluster.clock.untilTrue(() => stateOf(a) === 'bootstrapping');
     await cluster.clock.advance(2_000);
@@ -270,7 +296,10 @@ describe('a replica', () => {
     await untilEqual(cluster, a, b, c);
     const fresh = cluster.machine('fresh', { follow: a.url });
     let isHeld = true;
-    cluster.network.faultOf = ({ from, target }) => (from === fresh.url && target.startsWith('/snapshot') && isHeld ? { responseBody: { stallAfterBytes: 10 } } : undefined);
+    cluster.network.faultOf = ({ from, target }) =>
+      from === fresh.url && target.startsWith('/snapshot') && isHeld
+        ? { responseBody: { stallAfterBytes: 10 } }
+        : undefined;
     await fresh.start();
     await cluster.clock.advance(3_000);
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'switchover' });
@@ -285,7 +314,8 @@ describe('a replica', () => {
     it(`ends where a sync of ${file} fails, whatever it was written for: its disk has failed`, async () => {
       const cluster = new MemoryCluster();
       let isFailing = false;
-      const intercept = ({ name, path }: DiskCall): DiskFault | undefined => (isFailing && name === 'sync' && path.includes(file) ? { kind: 'error', code: 'EIO' } : undefined);
+      const intercept = ({ name, path }: DiskCall): DiskFault | undefined =>
+        isFailing && name === 'sync' && path.includes(file) ? { kind: 'error', code: 'EIO' } : undefined;
       const a = cluster.machine('a');
       await a.start();
       const b = cluster.machine('b', { follow: a.url }, { intercept });
@@ -318,7 +348,10 @@ describe('a replica', () => {
     c.crash();
     await cluster.clock.advance(15_000);
     file.failing = 'members';
-    expect(await cluster.clock.until(rejectionOf(a.node.forget('c')))).to.have.property('name', 'DiskFullError');
+    expect(await cluster.clock.until(rejectionOf(a.node.forget('c')))).to.have.property(
+      'name',
+      'DiskFullError',
+    );
     await b.stop();
     await b.start();
     await cluster.clock.advance(3_000);
@@ -336,7 +369,9 @@ describe('a replica', () => {
     const b = cluster.machine('b', { follow: a.url });
     await b.start();
     await cluster.clock.advance(10_000);
-    expect(b.node.status().upstream?.lastError).to.contain('the primary has no disk space to save this replica');
+    expect(b.node.status().upstream?.lastError).to.contain(
+      'the primary has no disk space to save this replica',
+    );
     file.failing = undefined;
     await untilMembers(cluster, 2, a, b);
     await cluster.stopAll();
@@ -345,7 +380,10 @@ describe('a replica', () => {
   it('that can not strike out a fulfilled promise lives on', async () => {
     const cluster = new MemoryCluster();
     let isFailing = false;
-    const intercept = (call: DiskCall): DiskFault | undefined => (isFailing && call.path.includes('promises') && call.name === 'open' ? { kind: 'error', code: 'EMFILE' } : undefined);
+    const intercept = (call: DiskCall): DiskFault | undefined =>
+      isFailing && call.path.includes('promises') && call.name === 'open'
+        ? { kind: 'error', code: 'EMFILE' }
+        : undefined;
     const a = cluster.machine('a');
     await a.start();
     const b = cluster.machine('b', { follow: a.url });

@@ -12,7 +12,10 @@ describe('a node that was forgotten', () => {
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'switchover' });
     await untilEqual(cluster, a, b);
     await cluster.clock.advance(5_000);
-    expect([a, b].map(({ node }) => node.status().members.map(({ name }) => name))).to.deep.equal([['a', 'b'], ['a', 'b']]);
+    expect([a, b].map(({ node }) => node.status().members.map(({ name }) => name))).to.deep.equal([
+      ['a', 'b'],
+      ['a', 'b'],
+    ]);
     await cluster.stopAll();
   });
 

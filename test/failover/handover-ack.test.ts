@@ -9,7 +9,9 @@ describe('a write that waits for replicas during a switchover', () => {
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'switchover' });
     await cluster.clock.untilTrue(() => stateOf(a) === 'following');
     await cluster.clock.advance(2_000);
-    const outcome = b.node.write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1, timeoutMs: 20_000 }).catch((error: unknown) => error);
+    const outcome = b.node
+      .write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1, timeoutMs: 20_000 })
+      .catch((error: unknown) => error);
     await cluster.clock.advance(1_000);
     expect(await promote(cluster, a)).to.include({ type: 'promoted', kind: 'switchover' });
     const result = await cluster.clock.until(outcome);
@@ -34,7 +36,9 @@ describe('a write that waits for replicas during a switchover', () => {
     b.mount(undefined);
     await b.start();
     await cluster.clock.advance(5_000);
-    const outcome = a.node.write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1, timeoutMs: 20_000 }).catch((error: unknown) => error);
+    const outcome = a.node
+      .write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1, timeoutMs: 20_000 })
+      .catch((error: unknown) => error);
     await cluster.clock.advance(1_000);
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'switchover' });
     const result = await cluster.clock.until(outcome);
@@ -53,13 +57,17 @@ describe('a write that waits for replicas during a switchover', () => {
 
   it('is not acknowledged by an emptied node that has the address of a known one', async () => {
     const { cluster, a, b, c } = await withNewcomer();
-    const outcome = a.node.write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1, timeoutMs: 60_000 }).catch((error: unknown) => error);
+    const outcome = a.node
+      .write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1, timeoutMs: 60_000 })
+      .catch((error: unknown) => error);
     await cluster.clock.advance(1_000);
     // It hands over, and hears only of the promotion after that.
     let isHandedOver = false;
     cluster.network.faultOf = ({ from, to, target }) => {
       isHandedOver ||= target === '/peer/handover';
-      return isHandedOver && target === '/peer/state' && (from === a.url || to === a.url) ? { refuse: true } : undefined;
+      return isHandedOver && target === '/peer/state' && (from === a.url || to === a.url)
+        ? { refuse: true }
+        : undefined;
     };
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'switchover' });
     c.mount(undefined);
@@ -81,7 +89,9 @@ describe('a write that waits for replicas during a switchover', () => {
     await cluster.clock.advance(3_000);
     cluster.network.partition(a.url, b.url);
     await cluster.clock.advance(15_000);
-    const outcome = a.node.write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 'all', timeoutMs: 60_000 }).catch((error: unknown) => error);
+    const outcome = a.node
+      .write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 'all', timeoutMs: 60_000 })
+      .catch((error: unknown) => error);
     await cluster.clock.advance(1_000);
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
     await a.node.forget('replica');

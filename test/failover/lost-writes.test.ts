@@ -7,7 +7,10 @@ import { type Machine, MemoryCluster, handlerOf } from '../support/memory-cluste
 import type { DiskCall } from '../support/memory-disk.ts';
 import { promote, stateOf, threeNodes, untilEqual, untilMembers, withNewcomer } from './three-nodes.ts';
 
-/** Rare orders of events, each of which once lost a write that a replica had confirmed, or could not be found again. */
+/**
+ * Rare orders of events, each of which once lost a write that a replica had confirmed, or could not be found
+ * again.
+ */
 describe('a write that others have confirmed', () => {
   it('survives an old primary that hears late of a switchover which was given up', async () => {
     const { cluster, a, b, c } = await threeNodes();
@@ -47,9 +50,12 @@ describe('a write that others have confirmed', () => {
     a.crash();
     await cluster.clock.advance(5_000);
     // Nothing of the new epoch comes to c before its primary has lost its power.
-    cluster.network.faultOf = ({ to, target }) => (to === b.url && target.startsWith('/wal') ? { delayMs: 60_000 } : undefined);
+    cluster.network.faultOf = ({ to, target }) =>
+      to === b.url && target.startsWith('/wal') ? { delayMs: 60_000 } : undefined;
     expect((await promote(cluster, b)).type).to.equal('promoted');
-    await cluster.clock.untilTrue(() => stateOf(c) === 'following' && c.node.status().upstream?.url === b.url);
+    await cluster.clock.untilTrue(
+      () => stateOf(c) === 'following' && c.node.status().upstream?.url === b.url,
+    );
     b.crash();
     cluster.network.faultOf = () => undefined;
     await c.stop();
@@ -63,7 +69,9 @@ describe('a write that others have confirmed', () => {
     await untilEqual(cluster, a, b, c);
     expect(stateOf(b)).to.equal('primary');
     await cluster.clock.untilTrue(() => c.node.status().promise === null);
-    expect((await readSalvage(a)).flatMap(({ writes }) => writes.map(({ key }) => key))).to.deep.equal(['paid']);
+    expect((await readSalvage(a)).flatMap(({ writes }) => writes.map(({ key }) => key))).to.deep.equal([
+      'paid',
+    ]);
     await cluster.stopAll();
   });
 
@@ -85,7 +93,10 @@ describe('a write that others have confirmed', () => {
       const outcome = paid(cluster, a).catch((error: unknown) => error);
       await cluster.clock.advance(1_000);
       expect((await promote(cluster, b)).type).to.equal('promoted');
-      expect(isShiplogError(await cluster.clock.until(outcome), 'ack-timeout'), String(await outcome)).to.equal(true);
+      expect(
+        isShiplogError(await cluster.clock.until(outcome), 'ack-timeout'),
+        String(await outcome),
+      ).to.equal(true);
       await cluster.stopAll();
     });
   });
@@ -128,27 +139,38 @@ describe('a write that others have confirmed', () => {
     await cluster.clock.advance(5_000);
     await b.start();
     // Nothing of the new epoch comes to c.
-    cluster.network.faultOf = ({ from, to, target }) => (from === c.url && to === b.url && target.startsWith('/wal') ? { delayMs: 600_000 } : undefined);
+    cluster.network.faultOf = ({ from, to, target }) =>
+      from === c.url && to === b.url && target.startsWith('/wal') ? { delayMs: 600_000 } : undefined;
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
     // c has promised itself, and hears nothing more.
     cluster.network.partition(b.url, c.url);
     cluster.network.partition(a.url, c.url);
     await a.start();
     await untilEqual(cluster, a, b);
-    const outcome = await cluster.clock.until(b.node.write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1 })).catch((error: unknown) => error);
+    const outcome = await cluster.clock
+      .until(b.node.write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1 }))
+      .catch((error: unknown) => error);
     await cluster.clock.advance(15_000);
-    expect(await promote(cluster, c), 'whom it is promised to may be the primary').to.include({ type: 'refused' });
+    expect(await promote(cluster, c), 'whom it is promised to may be the primary').to.include({
+      type: 'refused',
+    });
     cluster.network.faultOf = () => undefined;
     cluster.network.heal();
     await cluster.clock.advance(60_000);
-    expect(isShiplogError(outcome, 'ack-timeout') || c.get('paid') === 'yes', 'an acknowledged write is lost').to.equal(true);
+    expect(
+      isShiplogError(outcome, 'ack-timeout') || c.get('paid') === 'yes',
+      'an acknowledged write is lost',
+    ).to.equal(true);
     await cluster.stopAll();
   });
 
   it('is none of a fenced node that is stopped before its disk has answered', async () => {
     const { cluster, a, log } = await overtakenPrimary();
     log.delayMs = 5_000;
-    const late = a.put('late', 'y').then((result) => result, (error: unknown) => error);
+    const late = a.put('late', 'y').then(
+      (result) => result,
+      (error: unknown) => error,
+    );
     await cluster.clock.advance(10);
     cluster.network.heal();
     await cluster.clock.untilTrue(() => stateOf(a) === 'fenced');
@@ -174,7 +196,9 @@ describe('what a fenced primary had taken', () => {
       log.delayMs = 0;
       await untilEqual(cluster, a, b, c);
       const keys = (await readSalvage(a)).flatMap(({ writes }) => writes.map(({ key }) => key));
-      expect(keys).to.include('late').and.to.have.lengthOf(1 + alone);
+      expect(keys)
+        .to.include('late')
+        .and.to.have.lengthOf(1 + alone);
       await cluster.stopAll();
     });
   }
@@ -204,7 +228,9 @@ describe('a replica that is promised while it fetches a snapshot', () => {
 
 /** `c` fetches a snapshot of `a`, which holds a write more than `b` when that takes its place. */
 async function promisedInBootstrap(): Promise<{ cluster: MemoryCluster; b: Machine; c: Machine }> {
-  const { cluster, a, b, c } = await threeNodes({ retention: { bytesMin: 8_000, msMin: 0, bytesMax: 16_000, msMax: 3_600_000 } });
+  const { cluster, a, b, c } = await threeNodes({
+    retention: { bytesMin: 8_000, msMin: 0, bytesMax: 16_000, msMax: 3_600_000 },
+  });
   await a.fill(10);
   await untilEqual(cluster, a, b, c);
   await c.stop();
@@ -216,7 +242,9 @@ async function promisedInBootstrap(): Promise<{ cluster: MemoryCluster; b: Machi
   const newVerifier = c.stores.newVerifier.bind(c.stores);
   c.stores.newVerifier = () => {
     const verifier = newVerifier();
-    const verify = async (...args: Parameters<typeof verifier.verify>): ReturnType<typeof verifier.verify> => {
+    const verify = async (
+      ...args: Parameters<typeof verifier.verify>
+    ): ReturnType<typeof verifier.verify> => {
       isChecking = true;
       await sleep(cluster.clock, 20_000);
       return verifier.verify(...args);
@@ -234,12 +262,23 @@ async function promisedInBootstrap(): Promise<{ cluster: MemoryCluster; b: Machi
   return { cluster, b, c };
 }
 
-/** `a` is cut off, still takes writes, and has not heard that `b` is the primary now. Its log can be made slow. */
-async function overtakenPrimary(): Promise<{ cluster: MemoryCluster; a: Machine; b: Machine; c: Machine; log: { delayMs: number } }> {
+/**
+ * `a` is cut off, still takes writes, and has not heard that `b` is the primary now. Its log can be made
+ * slow.
+ */
+async function overtakenPrimary(): Promise<{
+  cluster: MemoryCluster;
+  a: Machine;
+  b: Machine;
+  c: Machine;
+  log: { delayMs: number };
+}> {
   const cluster = new MemoryCluster();
   const log = { delayMs: 0 };
   const delay = async (call: DiskCall): Promise<void> => {
-    if (log.delayMs > 0 && call.path.includes('/wal/') && ['writeAt', 'sync'].includes(call.name)) await sleep(cluster.clock, log.delayMs);
+    if (log.delayMs > 0 && call.path.includes('/wal/') && ['writeAt', 'sync'].includes(call.name)) {
+      await sleep(cluster.clock, log.delayMs);
+    }
   };
   const a = cluster.machine('a', {}, { delay });
   await a.start();

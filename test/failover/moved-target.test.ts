@@ -3,7 +3,11 @@ import { type Machine, MemoryCluster, handlerOf } from '../support/memory-cluste
 import { promote, stateOf, threeNodes, untilEqual, untilMembers } from './three-nodes.ts';
 
 describe('a replica that is promised to a node', () => {
-  for (const [where, moved] of [['', []], [' at another address', ['b']], [' at another address, as the primary is', ['a', 'b']]] as const) {
+  for (const [where, moved] of [
+    ['', []],
+    [' at another address', ['b']],
+    [' at another address, as the primary is', ['a', 'b']],
+  ] as const) {
     it(`follows the primary again once that one is back${where}`, async () => {
       const { cluster, a, b, c } = await promisedToTheDead();
       for (const name of moved) {
@@ -27,7 +31,10 @@ describe('a replica that is promised to a node', () => {
     await a.node.forget('b');
     expect(await promote(cluster, a)).to.include({ type: 'promoted', kind: 'failover' });
     await untilEqual(cluster, a, c);
-    expect(c.node.status()).to.deep.include({ state: 'following', promise: null }).and.to.have.property('members').with.lengthOf(2);
+    expect(c.node.status())
+      .to.deep.include({ state: 'following', promise: null })
+      .and.to.have.property('members')
+      .with.lengthOf(2);
     await cluster.stopAll();
   });
 
@@ -47,7 +54,11 @@ describe('a replica that is promised to a node', () => {
     const { network } = cluster;
     const a = cluster.machine('a');
     await a.start();
-    const [b, c, d] = ['b', 'c', 'd'].map((name) => cluster.machine(name, { follow: a.url })) as [Machine, Machine, Machine];
+    const [b, c, d] = ['b', 'c', 'd'].map((name) => cluster.machine(name, { follow: a.url })) as [
+      Machine,
+      Machine,
+      Machine,
+    ];
     for (const each of [b, c, d]) await each.start();
     await untilMembers(cluster, 4, a, b, c, d);
     await a.fill(10);
@@ -84,7 +95,8 @@ async function promisedToTheDead(): ReturnType<typeof threeNodes> {
   cluster.network.partition(a.url, b.url);
   cluster.network.partition(a.url, c.url);
   await cluster.clock.advance(15_000);
-  cluster.network.faultOf = ({ to, target }) => (to === c.url && target === '/peer/promise' ? { loseAnswer: true } : undefined);
+  cluster.network.faultOf = ({ to, target }) =>
+    to === c.url && target === '/peer/promise' ? { loseAnswer: true } : undefined;
   promote(cluster, b).catch(() => {});
   await cluster.clock.untilTrue(() => stateOf(c) === 'promised');
   b.crash();

@@ -5,7 +5,12 @@ import { MemoryDisk } from '../support/memory-disk.ts';
 const OWN = '0'.repeat(32);
 
 function promiseTo(target: string, number: number): EpochPromise {
-  return { kind: 'failover', epoch: { number, id: String(number).repeat(32) }, targetNodeId: target, targetUrl: 'http://target' };
+  return {
+    kind: 'failover',
+    epoch: { number, id: String(number).repeat(32) },
+    targetNodeId: target,
+    targetUrl: 'http://target',
+  };
 }
 
 describe('the promise book', () => {
@@ -13,7 +18,11 @@ describe('the promise book', () => {
     const disk = new MemoryDisk({ seed: 1 });
     await disk.makeDirectory('/data');
     const book = await PromiseBook.load(disk, '/data', OWN);
-    const [first, second, third] = [promiseTo('a'.repeat(32), 2), promiseTo('b'.repeat(32), 3), promiseTo('a'.repeat(32), 4)];
+    const [first, second, third] = [
+      promiseTo('a'.repeat(32), 2),
+      promiseTo('b'.repeat(32), 3),
+      promiseTo('a'.repeat(32), 4),
+    ];
     for (const promise of [first, second, third]) await book.make(promise);
     await book.withdraw(third.epoch.id);
     expect(book.promises).to.deep.equal([first, second]);

@@ -3,7 +3,17 @@ import { ShiplogError } from '../../lib/base/errors.ts';
 import { sleep } from '../../lib/env/clock.ts';
 import type { PromoteEvent } from '../../lib/base/promotion-document.ts';
 import { handlerOf } from '../support/memory-cluster.ts';
-import { FaultyFile, end, promote, promotionEvents, stateOf, threeNodes, untilEqual, untilMembers, withNewcomer } from './three-nodes.ts';
+import {
+  FaultyFile,
+  end,
+  promote,
+  promotionEvents,
+  stateOf,
+  threeNodes,
+  untilEqual,
+  untilMembers,
+  withNewcomer,
+} from './three-nodes.ts';
 
 describe('a promotion', () => {
   it('is refused on a node that has no list of members from the primary: it would ask nobody', async () => {
@@ -12,7 +22,8 @@ describe('a promotion', () => {
     await untilEqual(cluster, a, b, c);
     const fresh = cluster.machine('fresh', { follow: a.url });
     // Its snapshot arrives, the stream that would bring the members never does.
-    cluster.network.faultOf = ({ from, target }) => (from === fresh.url && target.startsWith('/wal') ? { refuse: true } : undefined);
+    cluster.network.faultOf = ({ from, target }) =>
+      from === fresh.url && target.startsWith('/wal') ? { refuse: true } : undefined;
     await fresh.start();
     await cluster.clock.untilTrue(() => stateOf(fresh) === 'following');
     await a.fill(20, 'later');
@@ -21,7 +32,11 @@ describe('a promotion', () => {
     await cluster.clock.advance(15_000);
     expect(fresh.node.status().members).to.deep.equal([]);
     const refused = await promote(cluster, fresh);
-    expect(refused).to.include({ type: 'refused', code: 'promotion-refused', command: `bin/promote ${fresh.url} --force --accept-loss unknown` });
+    expect(refused).to.include({
+      type: 'refused',
+      code: 'promotion-refused',
+      command: `bin/promote ${fresh.url} --force --accept-loss unknown`,
+    });
     expect(refused).to.have.property('message').that.contains('no list of members');
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
     expect(b.get('later19')).to.be.a('string');
@@ -89,7 +104,10 @@ describe('a promotion', () => {
     const promoted = await promote(cluster, b);
     expect(promoted).to.include({ type: 'promoted', kind: 'failover' });
     // The very number that the old primary has promised itself to.
-    expect(promoted).to.have.nested.property('epoch.number', a.disk.contents('/data/node').get('promises.json')!.toString('utf8').includes('"number": 3') ? 3 : 0);
+    expect(promoted).to.have.nested.property(
+      'epoch.number',
+      a.disk.contents('/data/node').get('promises.json')!.toString('utf8').includes('"number": 3') ? 3 : 0,
+    );
     await a.start();
     await cluster.clock.untilTrue(() => stateOf(a) === 'following' && a.node.status().promise === null);
     await cluster.clock.until(b.put('after', 'y'));
@@ -103,7 +121,10 @@ describe('a promotion', () => {
     await untilEqual(cluster, a, b, c);
     for (const each of [b, c]) cluster.network.partition(a.url, each.url);
     await cluster.clock.advance(15_000);
-    cluster.network.faultOf = ({ from, to, target }) => (from === b.url && to === c.url && target === '/peer/state' && stateOf(c) === 'promised' ? { refuse: true } : undefined);
+    cluster.network.faultOf = ({ from, to, target }) =>
+      from === b.url && to === c.url && target === '/peer/state' && stateOf(c) === 'promised'
+        ? { refuse: true }
+        : undefined;
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
     expect(stateOf(c)).to.equal('promised');
     b.crash();
@@ -112,10 +133,17 @@ describe('a promotion', () => {
     await cluster.clock.advance(5_000);
     expect([stateOf(a), stateOf(c)]).to.deep.equal(['primary', 'promised']);
     const refused = await promote(cluster, c);
-    expect(refused).to.include({ type: 'refused', code: 'promotion-refused', command: `bin/promote ${a.url}` });
+    expect(refused).to.include({
+      type: 'refused',
+      code: 'promotion-refused',
+      command: `bin/promote ${a.url}`,
+    });
     expect(refused).to.have.property('message').that.contains(`promised itself to ${b.url} for epoch 2`);
     // b has opened the later epoch, and may have taken writes in it.
-    expect(await promote(cluster, a)).to.include({ type: 'refused', command: `bin/promote ${a.url} --force --accept-loss unknown` });
+    expect(await promote(cluster, a)).to.include({
+      type: 'refused',
+      command: `bin/promote ${a.url} --force --accept-loss unknown`,
+    });
     await b.start();
     await untilEqual(cluster, a, b, c);
     expect(stateOf(b)).to.equal('primary');
@@ -130,7 +158,9 @@ describe('a promotion', () => {
     // The epoch ends for b, which hears nothing of it and goes.
     cluster.network.faultOf = ({ from, target }) => {
       const isHandover = from === b.url && target === '/peer/handover';
-      if (isHandover) cluster.network.cut((exchange) => exchange.from === b.url && exchange.target.startsWith('/wal'));
+      if (isHandover) {
+        cluster.network.cut((exchange) => exchange.from === b.url && exchange.target.startsWith('/wal'));
+      }
       return isHandover || (from === b.url && target.startsWith('/wal')) ? { loseAnswer: true } : undefined;
     };
     promote(cluster, b).catch(() => {});
@@ -165,7 +195,9 @@ describe('a promotion', () => {
     for (const away of ['b', 'c']) await cluster.clock.until(a.node.forget(away));
     await cluster.clock.until(a.put('alone', 'only here'));
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
-    await cluster.clock.until(b.node.write({ kind: 'put', key: 'confirmed', value: 'y' }, {}, { ack: 1, timeoutMs: 5_000 }));
+    await cluster.clock.until(
+      b.node.write({ kind: 'put', key: 'confirmed', value: 'y' }, {}, { ack: 1, timeoutMs: 5_000 }),
+    );
     // It learns of the new epoch, and gets no further before the others are gone.
     file.failing = 'salvage/';
     cluster.network.heal();
@@ -174,10 +206,19 @@ describe('a promotion', () => {
     c.crash();
     file.failing = undefined;
     const end = await promote(cluster, a);
-    expect(end).to.include({ type: 'refused', code: 'promotion-refused', command: `bin/promote ${a.url} --force --accept-loss unknown` });
-    expect(end).to.have.property('message').that.matches(/^a is fenced: b \(http:..b\) (holds|has opened) epoch 2/);
+    expect(end).to.include({
+      type: 'refused',
+      code: 'promotion-refused',
+      command: `bin/promote ${a.url} --force --accept-loss unknown`,
+    });
+    expect(end)
+      .to.have.property('message')
+      .that.matches(/^a is fenced: b \(http:..b\) (holds|has opened) epoch 2/);
     expect(await promote(cluster, a, { force: true, acceptLoss: 20 })).to.include({ type: 'refused' });
-    expect(await promote(cluster, a, { force: true, acceptLoss: 'unknown' })).to.include({ type: 'promoted', kind: 'forced' });
+    expect(await promote(cluster, a, { force: true, acceptLoss: 'unknown' })).to.include({
+      type: 'promoted',
+      kind: 'forced',
+    });
     await cluster.stopAll();
   });
 
@@ -244,11 +285,16 @@ describe('a promotion', () => {
     const { cluster, b, file } = await failingAfterPromises('node.json', 'ENOSPC');
     const told: string[] = [];
     const promoting = (async () => {
-      for await (const event of b.node.promote({ force: false, acceptLoss: null, isDryRun: false })) told.push(event.type === 'step' ? `${event.step}: ${event.message}` : event.type);
+      for await (const event of b.node.promote({ force: false, acceptLoss: null, isDryRun: false })) {
+        told.push(event.type === 'step' ? `${event.step}: ${event.message}` : event.type);
+      }
     })();
     await cluster.clock.advance(10_000);
     expect(told.at(-1)).to.match(/^opening: no disk space to take up epoch 2 .*trying again/);
-    expect(told.filter((line) => line.startsWith('opening:')), 'said once').to.have.length(2);
+    expect(
+      told.filter((line) => line.startsWith('opening:')),
+      'said once',
+    ).to.have.length(2);
     file.failing = undefined;
     await cluster.clock.until(promoting);
     expect(told.at(-1)).to.equal('promoted');
@@ -282,13 +328,31 @@ describe('a promotion', () => {
       await a.fill(10);
       await untilEqual(cluster, a, b, c);
       const { clusterId, history } = a.node.status();
-      const other = { nodeId: 'e'.repeat(32), name: 'other', url: 'http://other', state: 'following', clusterId, history, end: { lsn: 1_000, chain: 0 }, promises: [], heard: null, members: [] };
-      const told = { rubbish: 'rubbish', nothing: null, 'half a state': { ...other, nodeId: c.node.nodeId, history: 7 }, 'a state of another node': other }[kind];
+      const other = {
+        nodeId: 'e'.repeat(32),
+        name: 'other',
+        url: 'http://other',
+        state: 'following',
+        clusterId,
+        history,
+        end: { lsn: 1_000, chain: 0 },
+        promises: [],
+        heard: null,
+        members: [],
+      };
+      const told = {
+        rubbish: 'rubbish',
+        nothing: null,
+        'half a state': { ...other, nodeId: c.node.nodeId, history: 7 },
+        'a state of another node': other,
+      }[kind];
       a.crash();
       await cluster.clock.advance(5_000);
       cluster.network.unlisten(c.url);
       cluster.network.listen(c.url, (request) => {
-        if (request.target === '/peer/promise') throw new ShiplogError('promotion-refused', 'c does not want to', { extra: { state: told } });
+        if (request.target === '/peer/promise') {
+          throw new ShiplogError('promotion-refused', 'c does not want to', { extra: { state: told } });
+        }
         return handlerOf(c.node)(request);
       });
       const refused = await promote(cluster, b);
@@ -313,13 +377,19 @@ describe('a promotion', () => {
     cluster.network.unlisten(b.url);
     cluster.network.listen(b.url, async (request) => {
       const answer = await handlerOf(b.node)(request);
-      if (request.target !== '/peer/state' || !Buffer.from(request.body as Uint8Array).includes(`"nodeId":"${c.node.nodeId}","name":"c"`)) return answer;
+      if (
+        request.target !== '/peer/state' ||
+        !Buffer.from(request.body as Uint8Array).includes(`"nodeId":"${c.node.nodeId}","name":"c"`)
+      ) {
+        return answer;
+      }
       answered += 1;
       await sleep(cluster.clock, 1_200);
       return answer;
     });
     // d holds the promotion open for longer than that.
-    cluster.network.faultOf = ({ to, target }) => (to === d.url && target === '/peer/promise' ? { delayMs: 5_000 } : undefined);
+    cluster.network.faultOf = ({ to, target }) =>
+      to === d.url && target === '/peer/promise' ? { delayMs: 5_000 } : undefined;
     await cluster.clock.untilTrue(() => answered > 0);
     expect(c.node.status().promise).to.equal(null);
     const promoting = promote(cluster, b);
@@ -338,17 +408,33 @@ describe('a promotion', () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(10);
     await untilEqual(cluster, a, b, c);
-    expect(await promote(cluster, b, { expectKind: 'none' })).to.include({ type: 'refused', code: 'promotion-refused' });
+    expect(await promote(cluster, b, { expectKind: 'none' })).to.include({
+      type: 'refused',
+      code: 'promotion-refused',
+    });
     a.crash();
     await cluster.clock.advance(5_000);
     const refused = await promote(cluster, b, { expectKind: 'switchover' });
-    expect(refused).to.include({ type: 'refused', code: 'promotion-refused', command: `bin/promote ${b.url}` });
-    expect(refused).to.have.property('message').that.contains('you agreed to a switchover').and.contains('a failover');
+    expect(refused).to.include({
+      type: 'refused',
+      code: 'promotion-refused',
+      command: `bin/promote ${b.url}`,
+    });
+    expect(refused)
+      .to.have.property('message')
+      .that.contains('you agreed to a switchover')
+      .and.contains('a failover');
     expect(b.node.status().promise).to.equal(null);
-    expect(await promote(cluster, b, { expectKind: 'failover' })).to.include({ type: 'promoted', kind: 'failover' });
+    expect(await promote(cluster, b, { expectKind: 'failover' })).to.include({
+      type: 'promoted',
+      kind: 'failover',
+    });
     await cluster.clock.untilTrue(() => c.node.status().upstream?.url === b.url);
     // Less risk than agreed to is welcome.
-    expect(await promote(cluster, c, { expectKind: 'failover' })).to.include({ type: 'promoted', kind: 'switchover' });
+    expect(await promote(cluster, c, { expectKind: 'failover' })).to.include({
+      type: 'promoted',
+      kind: 'switchover',
+    });
     await cluster.stopAll();
   });
 
@@ -360,19 +446,45 @@ describe('a promotion', () => {
     await cluster.clock.advance(5_000);
     const wish = { force: true, acceptLoss: 'unknown' } as const;
     const { clusterId, history } = c.node.status();
-    const told = { nodeId: c.node.nodeId, name: 'c', url: c.url, state: 'following', clusterId, history, end: { lsn: 1, chain: 0 }, promises: [], heard: null, members: [] };
+    const told = {
+      nodeId: c.node.nodeId,
+      name: 'c',
+      url: c.url,
+      state: 'following',
+      clusterId,
+      history,
+      end: { lsn: 1, chain: 0 },
+      promises: [],
+      heard: null,
+      members: [],
+    };
     cluster.network.unlisten(c.url);
     cluster.network.listen(c.url, (request) => {
-      if (request.target === '/peer/promise') throw new ShiplogError('promotion-refused', 'c does not want to', { extra: { state: told } });
+      if (request.target === '/peer/promise') {
+        throw new ShiplogError('promotion-refused', 'c does not want to', { extra: { state: told } });
+      }
       return handlerOf(c.node)(request);
     });
     // Who makes no promise may go on confirming writes to the old primary.
-    expect(await promote(cluster, b, { force: true, acceptLoss: 0 })).to.include({ type: 'refused', command: `bin/promote ${b.url} --force --accept-loss unknown` });
-    expect(await promote(cluster, b, { ...wish, expectKind: 'failover' })).to.include({ type: 'refused', command: `bin/promote ${b.url} --force --accept-loss unknown` });
-    cluster.network.faultOf = ({ to, target }) => (to === c.url && target === '/peer/promise' ? { refuse: true } : undefined);
-    expect(await promote(cluster, b, { ...wish, expectKind: 'failover' })).to.include({ type: 'refused', command: `bin/promote ${b.url} --force --accept-loss unknown` });
+    expect(await promote(cluster, b, { force: true, acceptLoss: 0 })).to.include({
+      type: 'refused',
+      command: `bin/promote ${b.url} --force --accept-loss unknown`,
+    });
+    expect(await promote(cluster, b, { ...wish, expectKind: 'failover' })).to.include({
+      type: 'refused',
+      command: `bin/promote ${b.url} --force --accept-loss unknown`,
+    });
+    cluster.network.faultOf = ({ to, target }) =>
+      to === c.url && target === '/peer/promise' ? { refuse: true } : undefined;
+    expect(await promote(cluster, b, { ...wish, expectKind: 'failover' })).to.include({
+      type: 'refused',
+      command: `bin/promote ${b.url} --force --accept-loss unknown`,
+    });
     expect(b.node.status().promise).to.equal(null);
-    expect(await promote(cluster, b, { ...wish, expectKind: 'forced' })).to.include({ type: 'promoted', kind: 'forced' });
+    expect(await promote(cluster, b, { ...wish, expectKind: 'forced' })).to.include({
+      type: 'promoted',
+      kind: 'forced',
+    });
     await cluster.stopAll();
   });
 
@@ -416,14 +528,24 @@ describe('a promotion', () => {
     await a.fill(10);
     await untilEqual(cluster, a, b, c);
     c.crash();
-    await cluster.clock.until(a.node.write({ kind: 'put', key: 'confirmed', value: 'by b' }, {}, { ack: 1, timeoutMs: 5_000 }));
+    await cluster.clock.until(
+      a.node.write({ kind: 'put', key: 'confirmed', value: 'by b' }, {}, { ack: 1, timeoutMs: 5_000 }),
+    );
     a.crash();
     b.crash();
     await c.start();
     const refused = await promote(cluster, c);
-    expect(refused).to.include({ type: 'refused', command: `bin/promote ${c.url} --force --accept-loss unknown` });
-    expect(refused).to.have.property('message').that.contains('b (http://b) can\'t be asked').and.contains('bring it back and run this again, which loses nothing');
-    for (const acceptLoss of [0, 1_000]) expect(await promote(cluster, c, { force: true, acceptLoss })).to.include({ type: 'refused' });
+    expect(refused).to.include({
+      type: 'refused',
+      command: `bin/promote ${c.url} --force --accept-loss unknown`,
+    });
+    expect(refused)
+      .to.have.property('message')
+      .that.contains("b (http://b) can't be asked")
+      .and.contains('bring it back and run this again, which loses nothing');
+    for (const acceptLoss of [0, 1_000]) {
+      expect(await promote(cluster, c, { force: true, acceptLoss })).to.include({ type: 'refused' });
+    }
     await b.start();
     expect(await promote(cluster, c)).to.include({ type: 'refused', betterUrl: b.url });
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
@@ -442,12 +564,21 @@ describe('a promotion', () => {
     await cluster.clock.untilTrue(() => end(b) === end(a) && end(d) === end(a));
     for (const each of [a, d]) each.crash();
     await c.start();
-    expect(await promote(cluster, c, { force: true, acceptLoss: 2 })).to.include({ type: 'refused', betterUrl: b.url, command: `bin/promote ${c.url} --force --accept-loss unknown` });
+    expect(await promote(cluster, c, { force: true, acceptLoss: 2 })).to.include({
+      type: 'refused',
+      betterUrl: b.url,
+      command: `bin/promote ${c.url} --force --accept-loss unknown`,
+    });
     // Nor is anything called safe: b and d may have confirmed it.
-    const [{ plan }] = (await cluster.clock.until(promotionEvents(c, { force: true, acceptLoss: 'unknown', isDryRun: true }))) as [Extract<PromoteEvent, { type: 'plan' }>];
+    const [{ plan }] = (await cluster.clock.until(
+      promotionEvents(c, { force: true, acceptLoss: 'unknown', isDryRun: true }),
+    )) as [Extract<PromoteEvent, { type: 'plan' }>];
     expect(plan.warnings.join()).to.contain('2 of 3 replicas answered;').and.not.contain('safe');
     await d.start();
-    expect(await promote(cluster, c, { force: true, acceptLoss: 2 })).to.include({ type: 'promoted', kind: 'forced' });
+    expect(await promote(cluster, c, { force: true, acceptLoss: 2 })).to.include({
+      type: 'promoted',
+      kind: 'forced',
+    });
     await cluster.stopAll();
   });
 
@@ -457,11 +588,16 @@ describe('a promotion', () => {
     await untilEqual(cluster, a, b, c);
     cluster.network.partition(a.url, b.url);
     await cluster.clock.advance(12_000);
-    expect(await promote(cluster, b)).to.include({ type: 'refused', command: `bin/promote ${b.url} --force --accept-loss 0` });
+    expect(await promote(cluster, b)).to.include({
+      type: 'refused',
+      command: `bin/promote ${b.url} --force --accept-loss 0`,
+    });
     cluster.network.faultOf = ({ target }) => (target === '/peer/promise' ? { delayMs: 1_000 } : undefined);
     const promoting = promotionEvents(b, { force: true, acceptLoss: 0 });
     await cluster.clock.untilTrue(() => b.node.status().promise !== null);
-    await cluster.clock.until(a.node.write({ kind: 'put', key: 'confirmed', value: 'by c' }, {}, { ack: 1, timeoutMs: 5_000 }));
+    await cluster.clock.until(
+      a.node.write({ kind: 'put', key: 'confirmed', value: 'by c' }, {}, { ack: 1, timeoutMs: 5_000 }),
+    );
     expect((await cluster.clock.until(promoting)).at(-1)).to.include({ type: 'refused', betterUrl: c.url });
     await cluster.stopAll();
   });
@@ -474,13 +610,20 @@ describe('a promotion', () => {
       await untilEqual(cluster, a, b, c);
       await cluster.clock.advance(3_000);
       // It has opened its epoch, and nobody has heard of that.
-      cluster.network.faultOf = ({ from }) => (from === b.url && stateOf(b) === 'primary' ? { refuse: true } : undefined);
+      cluster.network.faultOf = ({ from }) =>
+        from === b.url && stateOf(b) === 'primary' ? { refuse: true } : undefined;
       expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'switchover' });
       b.crash();
       await cluster.clock.advance(15_000);
       const target = nodes[who];
-      expect(await promote(cluster, target)).to.include({ type: 'refused', command: `bin/promote ${target.url} --force --accept-loss unknown` });
-      expect(await promote(cluster, target, { force: true, acceptLoss: 'unknown' })).to.include({ type: 'promoted', kind: 'forced' });
+      expect(await promote(cluster, target)).to.include({
+        type: 'refused',
+        command: `bin/promote ${target.url} --force --accept-loss unknown`,
+      });
+      expect(await promote(cluster, target, { force: true, acceptLoss: 'unknown' })).to.include({
+        type: 'promoted',
+        kind: 'forced',
+      });
       await b.start();
       await cluster.clock.advance(30_000);
       await target.fill(10, 'later');
@@ -496,13 +639,18 @@ describe('a promotion', () => {
     await untilEqual(cluster, a, b, c);
     await cluster.clock.advance(3_000);
     await c.stop();
-    cluster.network.faultOf = ({ from }) => (from === b.url && stateOf(b) === 'primary' ? { refuse: true } : undefined);
+    cluster.network.faultOf = ({ from }) =>
+      from === b.url && stateOf(b) === 'primary' ? { refuse: true } : undefined;
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'switchover' });
     b.crash();
-    cluster.network.faultOf = ({ from, target }) => (from === c.url && target.startsWith('/wal') ? { refuse: true } : undefined);
+    cluster.network.faultOf = ({ from, target }) =>
+      from === c.url && target.startsWith('/wal') ? { refuse: true } : undefined;
     await c.start();
     await cluster.clock.advance(15_000);
-    expect(await promote(cluster, c, { force: true, acceptLoss: 'unknown' })).to.include({ type: 'promoted', kind: 'forced' });
+    expect(await promote(cluster, c, { force: true, acceptLoss: 'unknown' })).to.include({
+      type: 'promoted',
+      kind: 'forced',
+    });
     await b.start();
     await cluster.clock.advance(30_000);
     await c.fill(10, 'later');
@@ -519,7 +667,11 @@ describe('a promotion', () => {
     const first = promote(cluster, b);
     await cluster.clock.untilTrue(() => b.node.status().promise !== null);
     const second = await promote(cluster, b);
-    expect(second).to.include({ type: 'refused', code: 'promotion-under-way', command: `bin/promote ${b.url}` });
+    expect(second).to.include({
+      type: 'refused',
+      code: 'promotion-under-way',
+      command: `bin/promote ${b.url}`,
+    });
     expect(second).to.have.property('message').that.contains('busy promoting itself');
     expect(await first).to.include({ type: 'promoted', kind: 'switchover' });
     await cluster.stopAll();
@@ -528,7 +680,13 @@ describe('a promotion', () => {
   it('that is run again in its middle says that it is under way, not what it looks like from there', async () => {
     for (const step of ['stopping-writes', 'catching-up', 'opening']) {
       let syncMs = 0;
-      const { cluster, a, b, c } = await threeNodes({}, { delay: async ({ name }) => (name === 'sync' && syncMs > 0 ? sleep(cluster.clock, syncMs) : undefined) });
+      const { cluster, a, b, c } = await threeNodes(
+        {},
+        {
+          delay: async ({ name }) =>
+            name === 'sync' && syncMs > 0 ? sleep(cluster.clock, syncMs) : undefined,
+        },
+      );
       await a.fill(10);
       await untilEqual(cluster, a, b, c);
       syncMs = 1;
@@ -543,8 +701,16 @@ describe('a promotion', () => {
       })();
       expect(await cluster.clock.until(first), step).to.include({ type: 'promoted', kind: 'switchover' });
       const last = (await cluster.clock.until(second!)).at(-1)!;
-      if (last.type === 'promoted') expect(last.kind, step).to.equal('none');
-      else expect(last, step).to.include({ type: 'refused', code: 'promotion-under-way', betterUrl: null, command: `bin/promote ${b.url}` });
+      if (last.type === 'promoted') {
+        expect(last.kind, step).to.equal('none');
+      } else {
+        expect(last, step).to.include({
+          type: 'refused',
+          code: 'promotion-under-way',
+          betterUrl: null,
+          command: `bin/promote ${b.url}`,
+        });
+      }
       await untilEqual(cluster, a, b, c);
       await cluster.stopAll();
     }
@@ -558,9 +724,19 @@ describe('a promotion', () => {
     await cluster.clock.advance(5_000);
     cluster.network.faultOf = ({ target }) => (target === '/peer/promise' ? { delayMs: 100 } : undefined);
     const ends = await cluster.clock.until(Promise.all([promotionEvents(b), promotionEvents(c)]));
-    expect(ends[0].at(-1)).to.include({ type: 'refused', code: 'promotion-under-way', message: 'c (http://c) is busy promoting itself; try again in a moment', command: 'bin/promote http://b' });
+    expect(ends[0].at(-1)).to.include({
+      type: 'refused',
+      code: 'promotion-under-way',
+      message: 'c (http://c) is busy promoting itself; try again in a moment',
+      command: 'bin/promote http://b',
+    });
     // By then the other one has given its promise up, but not the number.
-    expect(ends[1].at(-1)).to.include({ type: 'refused', code: 'promotion-under-way', message: 'b (http://b) has promised itself to epoch 2 already, asked for 2: try again', command: 'bin/promote http://c' });
+    expect(ends[1].at(-1)).to.include({
+      type: 'refused',
+      code: 'promotion-under-way',
+      message: 'b (http://b) has promised itself to epoch 2 already, asked for 2: try again',
+      command: 'bin/promote http://c',
+    });
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
     await cluster.stopAll();
   });
@@ -572,17 +748,21 @@ describe('a promotion', () => {
     for (const replica of [b, c]) cluster.network.partition(a.url, replica.url);
     await cluster.clock.advance(15_000);
     // b's promise is on its way to c for a while.
-    cluster.network.latencyMs = (from, to) => (from === b.url && to === c.url && stateOf(b) === 'promised' ? 2_000 : 0);
+    cluster.network.latencyMs = (from, to) =>
+      from === b.url && to === c.url && stateOf(b) === 'promised' ? 2_000 : 0;
     const promoting = promotionEvents(c);
     await cluster.clock.untilTrue(() => stateOf(b) === 'promised' && stateOf(c) === 'promised');
-    cluster.network.faultOf = ({ from, to }) => (from === b.url && to === a.url ? { refuse: true } : undefined);
+    cluster.network.faultOf = ({ from, to }) =>
+      from === b.url && to === a.url ? { refuse: true } : undefined;
     expect(await promote(cluster, b)).to.include({ type: 'refused' });
     expect(b.node.status().promise).to.include({ targetNodeId: c.node.nodeId });
     expect(stateOf(b), 'confirms nothing to a').to.equal('promised');
     cluster.network.faultOf = () => undefined;
     cluster.network.latencyMs = () => 0;
     cluster.network.join(a.url, b.url);
-    const alone = cluster.clock.until(a.node.write({ kind: 'put', key: 'alone', value: 'x' }, {}, { ack: 1, timeoutMs: 60_000 })).catch((error: unknown) => error);
+    const alone = cluster.clock
+      .until(a.node.write({ kind: 'put', key: 'alone', value: 'x' }, {}, { ack: 1, timeoutMs: 60_000 }))
+      .catch((error: unknown) => error);
     expect((await cluster.clock.until(promoting)).at(-1)).to.include({ type: 'promoted', url: c.url });
     cluster.network.heal();
     expect(await alone).to.include({ code: 'outcome-unknown' });
@@ -598,7 +778,8 @@ describe('a promotion', () => {
     for (const each of [b, c]) cluster.network.partition(a.url, each.url);
     await cluster.clock.advance(15_000);
     // b opens its epoch with c's promise, and is cut off before anybody hears of it.
-    cluster.network.faultOf = ({ from }) => (from === b.url && stateOf(b) === 'primary' ? { refuse: true } : undefined);
+    cluster.network.faultOf = ({ from }) =>
+      from === b.url && stateOf(b) === 'primary' ? { refuse: true } : undefined;
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
     for (const each of [a, c]) cluster.network.partition(b.url, each.url);
     cluster.network.join(a.url, c.url);
@@ -608,17 +789,24 @@ describe('a promotion', () => {
       if (from === a.url && target === '/peer/promise') file.failing = '/wal/';
       return undefined;
     };
-    expect(await promote(cluster, a, { force: true, acceptLoss: 'unknown' })).to.include({ type: 'refused', code: 'disk-full' });
+    expect(await promote(cluster, a, { force: true, acceptLoss: 'unknown' })).to.include({
+      type: 'refused',
+      code: 'disk-full',
+    });
     expect(c.node.status().promise).to.include({ targetNodeId: a.node.nodeId });
     file.failing = undefined;
     await cluster.clock.advance(10_000);
-    expect(c.node.status().promise, 'c confirms nothing to the old primary').to.include({ targetNodeId: b.node.nodeId });
+    expect(c.node.status().promise, 'c confirms nothing to the old primary').to.include({
+      targetNodeId: b.node.nodeId,
+    });
     await c.stop();
     await c.start();
     await cluster.clock.advance(10_000);
     expect(stateOf(c)).to.equal('promised');
     cluster.network.heal();
-    await cluster.clock.untilTrue(() => c.node.status().upstream?.url === b.url && c.node.status().promise === null);
+    await cluster.clock.untilTrue(
+      () => c.node.status().upstream?.url === b.url && c.node.status().promise === null,
+    );
     await cluster.clock.until(b.put('after', 'y'));
     await untilEqual(cluster, a, b, c);
     await cluster.stopAll();

@@ -36,7 +36,11 @@ class Turmoil {
       await machine.start();
       this.machines.push(machine);
     }
-    await cluster.clock.untilTrue(() => this.machines.every((machine) => machine.node.health().ok && machine.node.status().members.length === 3));
+    await cluster.clock.untilTrue(() =>
+      this.machines.every(
+        (machine) => machine.node.health().ok && machine.node.status().members.length === 3,
+      ),
+    );
   }
 
   async step(): Promise<void> {
@@ -67,7 +71,9 @@ class Turmoil {
         return;
       case 5:
       case 6:
-        if (machine.isRunning) this.#promote(machine, { force: random.chance(0.3), acceptLoss: 'unknown', isDryRun: false });
+        if (machine.isRunning) {
+          this.#promote(machine, { force: random.chance(0.3), acceptLoss: 'unknown', isDryRun: false });
+        }
         break;
       default:
         for (const each of this.machines) if (each.isRunning) this.#write(each);
@@ -93,7 +99,9 @@ class Turmoil {
       try {
         for await (const event of machine.node.promote(options)) {
           if (event.type === 'plan' || event.type === 'step') continue;
-          this.#tell(`${machine.name}: ${event.type} ${event.type === 'promoted' ? event.kind : event.message}`);
+          this.#tell(
+            `${machine.name}: ${event.type} ${event.type === 'promoted' ? event.kind : event.message}`,
+          );
           if (event.type === 'promoted' && event.kind !== 'none') this.promotions += 1;
         }
       } catch (error) {
@@ -117,11 +125,33 @@ class Turmoil {
     await this.#startAll();
     for (let attempt = 0; attempt < 30; attempt += 1) {
       await clock.advance(15_000);
-      if (this.machines.every((machine) => machine.node.health().ok) && this.machines.filter((machine) => machine.node.status().state === 'primary').length === 1 && this.#areEqual()) return;
-      for (const machine of this.machines) if (machine.node.status().state === 'diverged') await machine.node.rejoin().catch(() => {});
-      if (!this.machines.some((machine) => machine.node.status().state === 'primary')) this.#promote(this.machines[attempt % 3]!, { force: attempt >= 3, acceptLoss: 'unknown', isDryRun: false });
+      if (
+        this.machines.every((machine) => machine.node.health().ok) &&
+        this.machines.filter((machine) => machine.node.status().state === 'primary').length === 1 &&
+        this.#areEqual()
+      ) {
+        return;
+      }
+      for (const machine of this.machines) {
+        if (machine.node.status().state === 'diverged') await machine.node.rejoin().catch(() => {});
+      }
+      if (!this.machines.some((machine) => machine.node.status().state === 'primary')) {
+        this.#promote(this.machines[attempt % 3]!, {
+          force: attempt >= 3,
+          acceptLoss: 'unknown',
+          isDryRun: false,
+        });
+      }
     }
-    throw new Error(`does not come to rest: ${this.machines.map((machine) => `${machine.name} ${machine.node.status().state} ${machine.node.status().positions.durable} ${machine.node.status().fence?.reason ?? ''} promise ${machine.node.status().promise?.epoch.number ?? '-'} lastError ${machine.node.status().upstream?.lastError ?? ''}`).join('; ')}`);
+    throw new Error(
+      'does not come to rest: ' +
+        this.machines
+          .map(
+            (machine) =>
+              `${machine.name} ${machine.node.status().state} ${machine.node.status().positions.durable} ${machine.node.status().fence?.reason ?? ''} promise ${machine.node.status().promise?.epoch.number ?? '-'} lastError ${machine.node.status().upstream?.lastError ?? ''}`,
+          )
+          .join('; '),
+    );
   }
 
   #areEqual(): boolean {
@@ -130,8 +160,18 @@ class Turmoil {
 
   /** Acknowledged writes that are neither in the table nor set aside. */
   lost(): string[] {
-    const salvaged = this.machines.flatMap((machine) => [...machine.disk.contents('/data/node/salvage').values()].map((content) => content.toString('utf8'))).join('');
-    return [...this.acknowledged].filter(([key, value]) => this.machines[0]!.get(key) !== value && !salvaged.includes(`"key":${JSON.stringify(key)},"value":${JSON.stringify(value)}`)).map(([key]) => key);
+    const salvaged = this.machines
+      .flatMap((machine) =>
+        [...machine.disk.contents('/data/node/salvage').values()].map((content) => content.toString('utf8')),
+      )
+      .join('');
+    return [...this.acknowledged]
+      .filter(
+        ([key, value]) =>
+          this.machines[0]!.get(key) !== value &&
+          !salvaged.includes(`"key":${JSON.stringify(key)},"value":${JSON.stringify(value)}`),
+      )
+      .map(([key]) => key);
   }
 
   #tell(what: string): void {
@@ -152,7 +192,9 @@ describe('random failovers', () => {
         await turmoil.settle();
         expect(turmoil.lost()).to.deep.equal([]);
         const [first, ...others] = turmoil.machines;
-        for (const key of turmoil.acknowledged.keys()) for (const other of others) expect(other.get(key), key).to.equal(first!.get(key));
+        for (const key of turmoil.acknowledged.keys()) {
+          for (const other of others) expect(other.get(key), key).to.equal(first!.get(key));
+        }
       } catch (error) {
         throw new Error(`${(error as Error).message}\n${turmoil.story.join('\n')}`, { cause: error });
       }

@@ -40,7 +40,10 @@ describe('a node that rejoins', () => {
     });
   }
 
-  for (const [what, isHandover] of [['takes a handover back', true], ['settles a promise', false]] as const) {
+  for (const [what, isHandover] of [
+    ['takes a handover back', true],
+    ['settles a promise', false],
+  ] as const) {
     it(`sets aside by itself what only it had written, also where it had opened another epoch since, which ${what}`, async () => {
       const { cluster, a, b, c } = await threeNodes();
       const { network } = cluster;
@@ -51,7 +54,8 @@ describe('a node that rejoins', () => {
         network.partition(a.url, b.url);
         network.partition(a.url, c.url);
         await cluster.clock.advance(15_000);
-        network.faultOf = ({ to, target }) => (to === c.url && target === '/peer/promise' ? { loseAnswer: true } : undefined);
+        network.faultOf = ({ to, target }) =>
+          to === c.url && target === '/peer/promise' ? { loseAnswer: true } : undefined;
         promote(cluster, b).catch(() => {});
         await cluster.clock.untilTrue(() => stateOf(c) === 'promised');
         b.crash();
@@ -142,13 +146,17 @@ describe('a node that rejoins', () => {
   }
 
   it('sets all aside that only it had written, however long it was away, and did not find the new primary then', async () => {
-    const { cluster, a, b, c } = await threeNodes({ retention: { bytesMin: 10_000, msMin: 0, bytesMax: 1 << 30, msMax: 60_000 } });
+    const { cluster, a, b, c } = await threeNodes({
+      retention: { bytesMin: 10_000, msMin: 0, bytesMax: 1 << 30, msMax: 60_000 },
+    });
     await a.fill(10);
     await untilEqual(cluster, a, b, c);
     cluster.network.partition(a.url, b.url);
     cluster.network.partition(a.url, c.url);
     await a.fill(500, 'alone', 100);
-    expect(await cluster.clock.until(a.node.write({ kind: 'delete', key: 'key0' }, {}))).to.include({ outcome: 'written' });
+    expect(await cluster.clock.until(a.node.write({ kind: 'delete', key: 'key0' }, {}))).to.include({
+      outcome: 'written',
+    });
     await a.fill(500, 'more', 100);
     a.crash();
     cluster.network.heal();
@@ -218,7 +226,9 @@ describe('a node that rejoins', () => {
     await overtake({ cluster, a, b, c });
     cluster.network.unlisten(b.url);
     cluster.network.listen(b.url, async (request) => {
-      if (request.target.startsWith('/snapshot')) throw new ShiplogError('disk-full', 'no room for a snapshot');
+      if (request.target.startsWith('/snapshot')) {
+        throw new ShiplogError('disk-full', 'no room for a snapshot');
+      }
       return await handlerOf(b.node)(request);
     });
     await a.start();
@@ -239,16 +249,28 @@ describe('a node that rejoins', () => {
     await a.fill(5, 'without-c');
     await untilEqual(cluster, a, b);
     // a ends its epoch for b, and gets nothing of the new one.
-    cluster.network.faultOf = ({ from, target }) => (from === a.url && target.startsWith('/wal') ? { loseAnswer: true } : undefined);
+    cluster.network.faultOf = ({ from, target }) =>
+      from === a.url && target.startsWith('/wal') ? { loseAnswer: true } : undefined;
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'switchover' });
     await cluster.clock.untilTrue(() => stateOf(a) === 'following');
     expect(a.node.status().upstream).to.include({ url: b.url, connected: false });
-    expect(await promote(cluster, c, { force: true, acceptLoss: 'unknown' })).to.include({ type: 'promoted', kind: 'forced' });
+    expect(await promote(cluster, c, { force: true, acceptLoss: 'unknown' })).to.include({
+      type: 'promoted',
+      kind: 'forced',
+    });
     b.crash();
     cluster.network.heal();
     let asked = 0;
     cluster.network.faultOf = ({ from, to, target }) => {
-      if (from === a.url && to === b.url && target.startsWith('/wal') && stateOf(a) === 'following' && a.node.status().upstream?.url === c.url) asked += 1;
+      if (
+        from === a.url &&
+        to === b.url &&
+        target.startsWith('/wal') &&
+        stateOf(a) === 'following' &&
+        a.node.status().upstream?.url === c.url
+      ) {
+        asked += 1;
+      }
       return undefined;
     };
     await untilEqual(cluster, a, c);
@@ -274,7 +296,10 @@ describe('a node that rejoins', () => {
       return handlerOf(a.node)(request);
     });
     // Slow enough for the stream to be refused before the file is whole.
-    cluster.network.faultOf = ({ from, target }) => (from === fresh.url && target === '/snapshot' && refusals === 0 ? { responseBody: { stallAfterBytes: 10 } } : undefined);
+    cluster.network.faultOf = ({ from, target }) =>
+      from === fresh.url && target === '/snapshot' && refusals === 0
+        ? { responseBody: { stallAfterBytes: 10 } }
+        : undefined;
     await fresh.start();
     await cluster.clock.untilTrue(() => stateOf(fresh) !== 'bootstrapping');
     expect(refusals).to.equal(1);
@@ -324,7 +349,12 @@ describe('a node that rejoins', () => {
   it('because an operator allowed it was allowed it once', async () => {
     const { cluster, a, b, c } = await threeNodes();
     /** Promotes `target` by force, while `replica` alone holds what the primary wrote last. */
-    const leaveBehind = async (primary: Machine, target: Machine, replica: Machine, key: string): Promise<void> => {
+    const leaveBehind = async (
+      primary: Machine,
+      target: Machine,
+      replica: Machine,
+      key: string,
+    ): Promise<void> => {
       await untilEqual(cluster, primary, target, replica);
       cluster.network.partition(primary.url, target.url);
       cluster.network.partition(target.url, replica.url);
@@ -332,11 +362,16 @@ describe('a node that rejoins', () => {
       await cluster.clock.untilTrue(() => replica.get(key) !== undefined);
       await cluster.clock.advance(15_000);
       primary.crash();
-      expect(await promote(cluster, target, { force: true, acceptLoss: 'unknown' })).to.include({ type: 'promoted', kind: 'forced' });
+      expect(await promote(cluster, target, { force: true, acceptLoss: 'unknown' })).to.include({
+        type: 'promoted',
+        kind: 'forced',
+      });
       cluster.network.heal();
       await primary.start();
       await cluster.clock.untilTrue(() => stateOf(primary) === 'following');
-      await cluster.clock.untilTrue(() => replica.node.status().fence !== null || replica.get(key) === undefined);
+      await cluster.clock.untilTrue(
+        () => replica.node.status().fence !== null || replica.get(key) === undefined,
+      );
     };
     await a.fill(5);
     await leaveBehind(a, b, c, 'first');

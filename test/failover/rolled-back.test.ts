@@ -2,7 +2,10 @@ import { expect } from 'chai';
 import type { Machine, MemoryCluster } from '../support/memory-cluster.ts';
 import { promote, stateOf, threeNodes, untilEqual } from './three-nodes.ts';
 
-/** A disk that is put back as it was, like the image of a virtual machine, has forgotten an epoch and every promise for it. */
+/**
+ * A disk that is put back as it was, like the image of a virtual machine, has forgotten an epoch and every
+ * promise for it.
+ */
 describe('a new primary that starts on an older copy of its disk', () => {
   it('does not make a replica that has seen nothing of its epoch do without who confirmed it', async () => {
     const { cluster, a, b, c, old } = await equalNodes();
@@ -16,8 +19,14 @@ describe('a new primary that starts on an older copy of its disk', () => {
     await a.stop();
     await putBack(cluster, b, old);
 
-    expect(await promote(cluster, c)).to.include({ type: 'refused', command: `bin/promote ${c.url} --force --accept-loss unknown` });
-    expect(await promote(cluster, b)).to.include({ type: 'refused', command: `bin/promote ${b.url} --force --accept-loss unknown` });
+    expect(await promote(cluster, c)).to.include({
+      type: 'refused',
+      command: `bin/promote ${c.url} --force --accept-loss unknown`,
+    });
+    expect(await promote(cluster, b)).to.include({
+      type: 'refused',
+      command: `bin/promote ${b.url} --force --accept-loss unknown`,
+    });
     await a.start();
     await untilEqual(cluster, a, b, c);
     expect(await promote(cluster, c)).to.include({ type: 'promoted', kind: 'failover' });
@@ -27,7 +36,8 @@ describe('a new primary that starts on an older copy of its disk', () => {
   it('is no reason for the old one to take the switchover back', async () => {
     const { cluster, a, b, c, old } = await equalNodes();
     // a has ended its epoch, and hears nothing of the next one.
-    cluster.network.faultOf = ({ from, to }) => ([from, to].includes(a.url) && stateOf(b) === 'primary' ? { refuse: true } : undefined);
+    cluster.network.faultOf = ({ from, to }) =>
+      [from, to].includes(a.url) && stateOf(b) === 'primary' ? { refuse: true } : undefined;
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'switchover' });
     await untilEqual(cluster, b, c);
     await pay(cluster, b);
@@ -38,7 +48,10 @@ describe('a new primary that starts on an older copy of its disk', () => {
     await c.start();
     await cluster.clock.advance(5_000);
     // b follows a again, and may confirm what that one wrote.
-    expect(await promote(cluster, c)).to.include({ type: 'refused', command: `bin/promote ${c.url} --force --accept-loss 0` });
+    expect(await promote(cluster, c)).to.include({
+      type: 'refused',
+      command: `bin/promote ${c.url} --force --accept-loss 0`,
+    });
     expect(await promote(cluster, c, { force: true, acceptLoss: 0 })).to.include({ type: 'promoted' });
     await checkPaid({ cluster, a, b, c });
   });
@@ -81,10 +94,17 @@ async function equalNodes(): Promise<Nodes & { readonly old: ReturnType<Machine[
 /** Nothing of the log comes from `to`, for as long as that one runs. */
 function holdBack(cluster: MemoryCluster, from: Machine, to: Machine): void {
   const { faultOf } = cluster.network;
-  cluster.network.faultOf = (exchange) => (exchange.from === from.url && exchange.to === to.url && exchange.target.startsWith('/wal') ? { delayMs: 600_000 } : faultOf(exchange));
+  cluster.network.faultOf = (exchange) =>
+    exchange.from === from.url && exchange.to === to.url && exchange.target.startsWith('/wal')
+      ? { delayMs: 600_000 }
+      : faultOf(exchange);
 }
 
-async function putBack(cluster: MemoryCluster, machine: Machine, image: ReturnType<Machine['image']>): Promise<void> {
+async function putBack(
+  cluster: MemoryCluster,
+  machine: Machine,
+  image: ReturnType<Machine['image']>,
+): Promise<void> {
   machine.crash();
   machine.mount(image);
   cluster.network.faultOf = () => undefined;

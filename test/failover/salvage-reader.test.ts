@@ -16,7 +16,9 @@ const PATH = `${DIRECTORY}/${NAME}`;
 
 async function read(disk: Disk): Promise<readonly SalvagedOperation[]> {
   const operations: SalvagedOperation[] = [];
-  for await (const { operation } of (await SalvageReader.open(disk, PATH)).operations()) operations.push(operation);
+  for await (const { operation } of (await SalvageReader.open(disk, PATH)).operations()) {
+    operations.push(operation);
+  }
   return operations;
 }
 
@@ -38,7 +40,11 @@ describe('a salvage file', () => {
 
   beforeEach(async () => {
     disk = new MemoryDisk({ seed: 1 });
-    const test = await SalvageUnderTest.begin(disk, [put('shared', 'yes')], [put('a', 'x'.repeat(300_000)), put('b\u2028', '\0"\\😀\r\n')]);
+    const test = await SalvageUnderTest.begin(
+      disk,
+      [put('shared', 'yes')],
+      [put('a', 'x'.repeat(300_000)), put('b\u2028', '\0"\\😀\r\n')],
+    );
     expect(await writeSalvage(test.input(2))).to.equal(NAME);
   });
 
@@ -51,18 +57,42 @@ describe('a salvage file', () => {
   });
 
   it('is refused where it was cut, at any byte', async () => {
-    await replace(disk, sealed((await readWhole(disk, PATH)).toString('utf8').replaceAll('x'.repeat(300_000), 'x').trimEnd().split('\n').slice(0, -1)));
+    await replace(
+      disk,
+      sealed(
+        (await readWhole(disk, PATH))
+          .toString('utf8')
+          .replaceAll('x'.repeat(300_000), 'x')
+          .trimEnd()
+          .split('\n')
+          .slice(0, -1),
+      ),
+    );
     expect(await read(disk)).to.have.lengthOf(2);
     const whole = await readWhole(disk, PATH);
     for (let size = 0; size < whole.length; size += 1) {
       await replace(disk, whole.subarray(0, size));
-      expect(await rejection(SalvageReader.open(disk, PATH)), `cut after ${size} bytes`).to.match(/^\/node\/salvage\/1\.1e1e-4\.ndjson is damaged: /);
-      expect(await listSalvage(disk, DATA_DIRECTORY)).to.have.lengthOf(1).and.have.nested.property('[0].state', 'damaged');
+      expect(await rejection(SalvageReader.open(disk, PATH)), `cut after ${size} bytes`).to.match(
+        /^\/node\/salvage\/1\.1e1e-4\.ndjson is damaged: /,
+      );
+      expect(await listSalvage(disk, DATA_DIRECTORY))
+        .to.have.lengthOf(1)
+        .and.have.nested.property('[0].state', 'damaged');
     }
   });
 
   it('is refused where any byte is another one', async () => {
-    await replace(disk, sealed((await readWhole(disk, PATH)).toString('utf8').replaceAll('x'.repeat(300_000), 'x').trimEnd().split('\n').slice(0, -1)));
+    await replace(
+      disk,
+      sealed(
+        (await readWhole(disk, PATH))
+          .toString('utf8')
+          .replaceAll('x'.repeat(300_000), 'x')
+          .trimEnd()
+          .split('\n')
+          .slice(0, -1),
+      ),
+    );
     const whole = await readWhole(disk, PATH);
     for (let offset = 0; offset < whole.length; offset += 1) {
       const changed = Buffer.from(whole);
@@ -78,37 +108,69 @@ describe('a salvage file', () => {
     expect(await rejection(SalvageReader.open(disk, PATH))).to.include('something behind its footer');
     const lines = whole.trimEnd().split('\n');
     await replace(disk, `${[lines[0], lines[2], lines[3]].join('\n')}\n`);
-    expect(await rejection(SalvageReader.open(disk, PATH))).to.include('it holds 1 operations, its footer says 2');
+    expect(await rejection(SalvageReader.open(disk, PATH))).to.include(
+      'it holds 1 operations, its footer says 2',
+    );
   });
 
   it('is refused where a line is no operation, by its number', async () => {
-    const [header, ...lines] = (await readWhole(disk, PATH)).toString('utf8').trimEnd().split('\n').slice(0, -1);
-    for (const wrong of ['[]', '{"kind":"put","position":"1.1e1e-3","key":"a"}', '{"kind":"put","position":"1.1e1e-3","key":"a","value":"","expires":"soon"}', '{"kind":"expire","position":"1.1e1e-3"}', '{"kind":"delete","position":"3","key":"a"}', 'null']) {
+    const [header, ...lines] = (await readWhole(disk, PATH))
+      .toString('utf8')
+      .trimEnd()
+      .split('\n')
+      .slice(0, -1);
+    for (const wrong of [
+      '[]',
+      '{"kind":"put","position":"1.1e1e-3","key":"a"}',
+      '{"kind":"put","position":"1.1e1e-3","key":"a","value":"","expires":"soon"}',
+      '{"kind":"expire","position":"1.1e1e-3"}',
+      '{"kind":"delete","position":"3","key":"a"}',
+      'null',
+    ]) {
       await replace(disk, sealed([header!, lines[0]!, wrong]));
       expect(await rejection(SalvageReader.open(disk, PATH)), wrong).to.include('line 3');
     }
   });
 
   it('of a newer format is not guessed at', () => {
-    expect(() => parseSalvageHeader('f.ndjson', '{"format":2}')).to.throw('f.ndjson has format 2, this version of Shiplog reads 1');
+    expect(() => parseSalvageHeader('f.ndjson', '{"format":2}')).to.throw(
+      'f.ndjson has format 2, this version of Shiplog reads 1',
+    );
   });
 
   it('whose epochs are no history is refused', async () => {
-    const [first, ...lines] = (await readWhole(disk, PATH)).toString('utf8').trimEnd().split('\n').slice(0, -1);
+    const [first, ...lines] = (await readWhole(disk, PATH))
+      .toString('utf8')
+      .trimEnd()
+      .split('\n')
+      .slice(0, -1);
     const header = JSON.parse(first!) as { epochs: object[] };
-    await replace(disk, sealed([JSON.stringify({ ...header, epochs: [...header.epochs, ...header.epochs] }), ...lines]));
-    expect(await rejection(SalvageReader.open(disk, PATH))).to.include('the epochs in its header are no history');
+    await replace(
+      disk,
+      sealed([JSON.stringify({ ...header, epochs: [...header.epochs, ...header.epochs] }), ...lines]),
+    );
+    expect(await rejection(SalvageReader.open(disk, PATH))).to.include(
+      'the epochs in its header are no history',
+    );
   });
 
   it('is listed with what its header and footer say', async () => {
     const [listed, ...others] = await listSalvage(disk, DATA_DIRECTORY);
     expect(others).to.deep.equal([]);
-    expect(listed).to.include({ state: 'whole', name: NAME, path: PATH, operationCount: 2, sizeBytes: (await readWhole(disk, PATH)).length });
+    expect(listed).to.include({
+      state: 'whole',
+      name: NAME,
+      path: PATH,
+      operationCount: 2,
+      sizeBytes: (await readWhole(disk, PATH)).length,
+    });
     expect(await listSalvage(disk, '/elsewhere')).to.deep.equal([]);
   });
 
   it('is not what is half written, or bears another name', async () => {
-    for (const name of [`${NAME}.tmp`, 'notes.ndjson', 'README']) await (await disk.open(`${DIRECTORY}/${name}`, { mode: 'create' })).close();
+    for (const name of [`${NAME}.tmp`, 'notes.ndjson', 'README']) {
+      await (await disk.open(`${DIRECTORY}/${name}`, { mode: 'create' })).close();
+    }
     expect(await salvageNames(disk, DATA_DIRECTORY)).to.deep.equal([NAME]);
   });
 
@@ -121,17 +183,26 @@ describe('a salvage file', () => {
 
     for (let step = 0; step < calls.count; step += 1) {
       let count = 0;
-      const cut = disk.kill({ intercept: () => (count++ === step ? { kind: 'halt', effect: true } : undefined) });
+      const cut = disk.kill({
+        intercept: () => (count++ === step ? { kind: 'halt', effect: true } : undefined),
+      });
       await Promise.race([markSalvageDone(cut, DATA_DIRECTORY, NAME), cut.halted]);
       // A rename between two directories happens or doesn't: no file system with a journal keeps half of it.
       for (const survives of ['nothing', 'everything'] as const) {
         const found = cut.crash({ survives });
-        expect((await found.exists(PATH)) || (await found.exists(`${DIRECTORY}/done/${NAME}`)), `step ${step}, ${survives}`).to.equal(true);
+        expect(
+          (await found.exists(PATH)) || (await found.exists(`${DIRECTORY}/done/${NAME}`)),
+          `step ${step}, ${survives}`,
+        ).to.equal(true);
       }
     }
   });
 
   it('that is not there can not be put away', async () => {
-    for (const name of ['1.1e1e-9.ndjson', '../CURRENT', 'done']) expect(await rejection(markSalvageDone(disk, DATA_DIRECTORY, name))).to.include('there is no salvage file');
+    for (const name of ['1.1e1e-9.ndjson', '../CURRENT', 'done']) {
+      expect(await rejection(markSalvageDone(disk, DATA_DIRECTORY, name))).to.include(
+        'there is no salvage file',
+      );
+    }
   });
 });

@@ -5,7 +5,16 @@ import { readWhole } from '../../lib/env/disk.ts';
 import type { SalvageInput } from '../../lib/failover/salvage-writer.ts';
 import type { Wal } from '../../lib/wal/wal.ts';
 import { MemoryStore } from '../support/memory-store.ts';
-import { CLUSTER_ID, EPOCH, FIRST_EPOCH, StandingClock, frame, makeWalDirectory, openWal, put } from '../wal/wal-under-test.ts';
+import {
+  CLUSTER_ID,
+  EPOCH,
+  FIRST_EPOCH,
+  StandingClock,
+  frame,
+  makeWalDirectory,
+  openWal,
+  put,
+} from '../wal/wal-under-test.ts';
 
 export const NODE_ID = 'ab'.repeat(16);
 export const DATA_DIRECTORY = '/node';
@@ -23,7 +32,10 @@ export class SalvageUnderTest {
   }
 
   /** LSN 1 opens the epoch, so the first operation has LSN 2. */
-  static async begin(disk: Disk, ...groups: readonly (readonly DataOperation[])[]): Promise<SalvageUnderTest> {
+  static async begin(
+    disk: Disk,
+    ...groups: readonly (readonly DataOperation[])[]
+  ): Promise<SalvageUnderTest> {
     await makeWalDirectory(disk);
     const wal = await openWal(disk, { segmentBytes: 512 });
     const store = MemoryStore.create({ disk, clock: new StandingClock(), clusterId: CLUSTER_ID });
@@ -39,21 +51,42 @@ export class SalvageUnderTest {
 
   /** One put in each group. */
   async fill(count: number, valueLength = 100): Promise<void> {
-    for (let index = 0; index < count; index += 1) await this.write(put(`key${index}`, `${index}`.padEnd(valueLength, '.')));
+    for (let index = 0; index < count; index += 1) {
+      await this.write(put(`key${index}`, `${index}`.padEnd(valueLength, '.')));
+    }
   }
 
-  /** Removes the oldest segments, as retention does. @returns the LSN after which the log begins now. */
+  /**
+   * Removes the oldest segments, as retention does.
+   * @returns the LSN after which the log begins now.
+   */
   async forgetSegments(count: number): Promise<number> {
     this.wal.setCheckpointed(this.wal.end);
     const startLsn = this.wal.segments[count]!.header.before.lsn;
-    await this.wal.removeOldSegments({ bytesMin: 0, msMin: 0, bytesMax: 1 << 30, msMax: 1 << 30 }, { neededAfterLsn: startLsn, readAfterLsn: null });
-    if (this.wal.start.lsn !== startLsn) throw new Error(`the log begins after LSN ${this.wal.start.lsn}, expected ${startLsn}`);
+    await this.wal.removeOldSegments(
+      { bytesMin: 0, msMin: 0, bytesMax: 1 << 30, msMax: 1 << 30 },
+      { neededAfterLsn: startLsn, readAfterLsn: null },
+    );
+    if (this.wal.start.lsn !== startLsn) {
+      throw new Error(`the log begins after LSN ${this.wal.start.lsn}, expected ${startLsn}`);
+    }
     return startLsn;
   }
 
   input(forkLsn: number, more: Partial<SalvageInput> = {}): SalvageInput {
     const { disk, wal, store } = this;
-    return { disk, wal, store, dataDirectory: DATA_DIRECTORY, clusterId: CLUSTER_ID, nodeId: NODE_ID, forkLsn, generation: 'gen-000001', writtenAtMs: 1_700_000_000_000, ...more };
+    return {
+      disk,
+      wal,
+      store,
+      dataDirectory: DATA_DIRECTORY,
+      clusterId: CLUSTER_ID,
+      nodeId: NODE_ID,
+      forkLsn,
+      generation: 'gen-000001',
+      writtenAtMs: 1_700_000_000_000,
+      ...more,
+    };
   }
 }
 
@@ -69,5 +102,10 @@ export async function takeApart(disk: Disk, name: string): Promise<TakenApart> {
   const text = (await readWhole(disk, `${DATA_DIRECTORY}/salvage/${name}`)).toString('utf8');
   const lines = text.trimEnd().split('\n');
   const [header, ...rest] = lines.map((line) => JSON.parse(line) as Record<string, unknown>);
-  return { header: header!, lines: rest.slice(0, -1), footer: rest.at(-1)!, summedUp: `${lines.slice(0, -1).join('\n')}\n` };
+  return {
+    header: header!,
+    lines: rest.slice(0, -1),
+    footer: rest.at(-1)!,
+    summedUp: `${lines.slice(0, -1).join('\n')}\n`,
+  };
 }

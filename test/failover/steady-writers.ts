@@ -52,8 +52,14 @@ export class SteadyWriters {
     for (let count = 1; !this.#isOver; count += 1) {
       const key = `${entrance.name}${count}`;
       const { node } = entrance;
-      const isTaken = node !== undefined && (await Promise.race([this.#write(node, key), entrance.gone.then(() => false)]));
-      await sleep(this.#clock, isTaken ? this.pauseMs : Math.max(this.pauseMs, node === undefined ? GONE_PAUSE_MS : REFUSED_PAUSE_MS));
+      const isTaken =
+        node !== undefined && (await Promise.race([this.#write(node, key), entrance.gone.then(() => false)]));
+      await sleep(
+        this.#clock,
+        isTaken
+          ? this.pauseMs
+          : Math.max(this.pauseMs, node === undefined ? GONE_PAUSE_MS : REFUSED_PAUSE_MS),
+      );
     }
   }
 
@@ -61,7 +67,11 @@ export class SteadyWriters {
     const epochNumberBefore = this.#epochNumberMax;
     const value = `value of ${key}`;
     try {
-      const { position, replicas } = await write(node, { kind: 'put', key, value }, { ack: 1, timeoutMs: ACK_TIMEOUT_MS });
+      const { position, replicas } = await write(
+        node,
+        { kind: 'put', key, value },
+        { ack: 1, timeoutMs: ACK_TIMEOUT_MS },
+      );
       this.acknowledged.push({ key, value, position, replicas });
       this.#judge(key, position!, epochNumberBefore);
       return true;
@@ -73,7 +83,12 @@ export class SteadyWriters {
 
   /** Once a primary has acknowledged something, no earlier one takes and acknowledges anything any more. */
   #judge(key: string, { epochNumber }: Position, epochNumberBefore: number): void {
-    if (epochNumber < epochNumberBefore) this.violations.push(`${key} was taken and acknowledged in epoch ${epochNumber}, after one of epoch ${epochNumberBefore} had been`);
+    if (epochNumber < epochNumberBefore) {
+      this.violations.push(
+        `${key} was taken and acknowledged in epoch ${epochNumber}, ` +
+          `after one of epoch ${epochNumberBefore} had been`,
+      );
+    }
     this.#epochNumberMax = Math.max(this.#epochNumberMax, epochNumber);
   }
 }

@@ -7,18 +7,28 @@ import type { DiskCall, DiskFault, MemoryDiskOptions } from '../support/memory-d
 const PLAIN: PromoteOptions = { force: false, acceptLoss: null, isDryRun: false };
 
 /** @returns the last event: `promoted` or `refused`. */
-export async function promote(cluster: MemoryCluster, machine: Machine, options: Partial<PromoteOptions> = {}): Promise<PromoteEvent> {
+export async function promote(
+  cluster: MemoryCluster,
+  machine: Machine,
+  options: Partial<PromoteOptions> = {},
+): Promise<PromoteEvent> {
   return (await cluster.clock.until(promotionEvents(machine, options))).at(-1)!;
 }
 
 /** Everything that a promotion says, without letting time pass. */
-export async function promotionEvents(machine: Machine, options: Partial<PromoteOptions> = {}): Promise<PromoteEvent[]> {
+export async function promotionEvents(
+  machine: Machine,
+  options: Partial<PromoteOptions> = {},
+): Promise<PromoteEvent[]> {
   const events: PromoteEvent[] = [];
   for await (const event of machine.node.promote({ ...PLAIN, ...options })) events.push(event);
   return events;
 }
 
-export async function threeNodes(options: Partial<NodeOptions> = {}, disk: Partial<MemoryDiskOptions> = {}): Promise<{ cluster: MemoryCluster; a: Machine; b: Machine; c: Machine }> {
+export async function threeNodes(
+  options: Partial<NodeOptions> = {},
+  disk: Partial<MemoryDiskOptions> = {},
+): Promise<{ cluster: MemoryCluster; a: Machine; b: Machine; c: Machine }> {
   const cluster = new MemoryCluster();
   const a = cluster.machine('a', options, disk);
   await a.start();
@@ -31,7 +41,12 @@ export async function threeNodes(options: Partial<NodeOptions> = {}, disk: Parti
 }
 
 /** `b` joined while `c` was away, which takes `a` for the last primary. */
-export async function withNewcomer(): Promise<{ cluster: MemoryCluster; a: Machine; b: Machine; c: Machine }> {
+export async function withNewcomer(): Promise<{
+  cluster: MemoryCluster;
+  a: Machine;
+  b: Machine;
+  c: Machine;
+}> {
   const cluster = new MemoryCluster();
   const a = cluster.machine('a');
   await a.start();
@@ -50,8 +65,14 @@ export async function withNewcomer(): Promise<{ cluster: MemoryCluster; a: Machi
 }
 
 /** Until all are healthy and know of `count` members. */
-export async function untilMembers(cluster: MemoryCluster, count: number, ...machines: Machine[]): Promise<void> {
-  await cluster.clock.untilTrue(() => machines.every((machine) => machine.node.health().ok && machine.node.status().members.length === count));
+export async function untilMembers(
+  cluster: MemoryCluster,
+  count: number,
+  ...machines: Machine[]
+): Promise<void> {
+  await cluster.clock.untilTrue(() =>
+    machines.every((machine) => machine.node.health().ok && machine.node.status().members.length === count),
+  );
 }
 
 export const end = (machine: Machine): string => machine.node.status().positions.durable;
@@ -59,7 +80,11 @@ export const end = (machine: Machine): string => machine.node.status().positions
 export const stateOf = (machine: Machine): string => machine.node.status().state;
 
 export async function untilEqual(cluster: MemoryCluster, ...machines: Machine[]): Promise<void> {
-  await cluster.clock.untilTrue(() => machines.every((machine) => machine.isRunning && machine.node.health().ok && end(machine) === end(machines[0]!)));
+  await cluster.clock.untilTrue(() =>
+    machines.every(
+      (machine) => machine.isRunning && machine.node.health().ok && end(machine) === end(machines[0]!),
+    ),
+  );
 }
 
 /** Disks on which writes to files of one name fail while somebody wants it. */

@@ -1,9 +1,20 @@
 import { expect } from 'chai';
 import type { WriteResult } from '../../lib/node/node-api.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
-import { FaultyFile, promote, promotionEvents, stateOf, threeNodes, untilEqual, untilMembers } from './three-nodes.ts';
+import {
+  FaultyFile,
+  promote,
+  promotionEvents,
+  stateOf,
+  threeNodes,
+  untilEqual,
+  untilMembers,
+} from './three-nodes.ts';
 
-/** A write that two nodes have is safe as long as whoever is promoted has to ask one of them. Here both are gone. */
+/**
+ * A write that two nodes have is safe as long as whoever is promoted has to ask one of them. Here both are
+ * gone.
+ */
 describe('a promotion that would lose a confirmed write is refused', () => {
   it('where the node that has it became a member while the others were being asked', async () => {
     const { cluster, primary: a, replica: b } = await MemoryCluster.pair();
@@ -53,7 +64,8 @@ describe('a promotion that would lose a confirmed write is refused', () => {
     await paid(cluster, a);
     await c.stop();
     await a.node.forget('c');
-    cluster.network.faultOf = ({ from, target }) => (from === b.url && target.startsWith('/wal') ? { responseBody: { stallAfterBytes: 400 } } : undefined);
+    cluster.network.faultOf = ({ from, target }) =>
+      from === b.url && target.startsWith('/wal') ? { responseBody: { stallAfterBytes: 400 } } : undefined;
     cluster.network.cut();
     cluster.network.heal();
     await cluster.clock.advance(5_000);
@@ -66,7 +78,9 @@ describe('a promotion that would lose a confirmed write is refused', () => {
   it('where a replica that was followed for a moment did not know that node, which counts since that moment', async () => {
     const { cluster, a, b, c, reader } = await withOldReader();
     // b has stored that c is a member, and does not hear what follows from that.
-    await cluster.clock.untilTrue(() => a.node.status().members.length === 3 && b.node.status().members.length === 3);
+    await cluster.clock.untilTrue(
+      () => a.node.status().members.length === 3 && b.node.status().members.length === 3,
+    );
     cluster.network.partitionOneWay(a.url, b.url);
     await cluster.clock.untilTrue(() => c.node.health().ok);
     await paid(cluster, a);
@@ -159,7 +173,10 @@ describe('a promotion that would lose a confirmed write is refused', () => {
     await c.start();
     await cluster.clock.advance(15_000);
     // Neither b nor d hears of it.
-    network.faultOf = ({ from, to, target }) => (from === c.url && to === b.url && target === '/peer/state' && b.node.status().state === 'promised' ? { refuse: true } : undefined);
+    network.faultOf = ({ from, to, target }) =>
+      from === c.url && to === b.url && target === '/peer/state' && b.node.status().state === 'promised'
+        ? { refuse: true }
+        : undefined;
     expect(await promote(cluster, c)).to.include({ type: 'promoted', kind: 'failover' });
     network.faultOf = () => undefined;
     const d = cluster.machine('d', { follow: a.url });
@@ -218,7 +235,13 @@ describe('a promotion that would lose a confirmed write is refused', () => {
 });
 
 /** `c` has just joined; `reader` followed `b` before that, and is away. */
-async function withOldReader(): Promise<{ cluster: MemoryCluster; a: Machine; b: Machine; c: Machine; reader: Machine }> {
+async function withOldReader(): Promise<{
+  cluster: MemoryCluster;
+  a: Machine;
+  b: Machine;
+  c: Machine;
+  reader: Machine;
+}> {
   const { cluster, primary: a, replica: b } = await MemoryCluster.pair();
   await a.fill(10);
   await untilMembers(cluster, 2, a, b);
@@ -238,7 +261,10 @@ async function paid(cluster: MemoryCluster, machine: Machine): Promise<WriteResu
 
 async function expectRefused(cluster: MemoryCluster, target: Machine, missing: Machine): Promise<void> {
   const outcome = await promote(cluster, target);
-  expect(outcome, JSON.stringify(outcome)).to.include({ type: 'refused' }).and.to.have.property('message').that.includes(`${missing.name} (${missing.url}) can't be asked`);
+  expect(outcome, JSON.stringify(outcome))
+    .to.include({ type: 'refused' })
+    .and.to.have.property('message')
+    .that.includes(`${missing.name} (${missing.url}) can't be asked`);
   expect(stateOf(target)).to.not.equal('primary');
   await cluster.stopAll();
 }

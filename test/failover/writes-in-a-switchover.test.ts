@@ -12,16 +12,27 @@ describe('a planned switchover', () => {
     // Time passes between the steps.
     cluster.network.latencyMs = () => 1;
     const disk = { delay: () => sleep(cluster.clock, 1) };
-    const [a, b, c] = [cluster.machine('a', {}, disk), cluster.machine('b', { follow: 'http://a' }, disk), cluster.machine('c', { follow: 'http://a' }, disk)];
+    const [a, b, c] = [
+      cluster.machine('a', {}, disk),
+      cluster.machine('b', { follow: 'http://a' }, disk),
+      cluster.machine('c', { follow: 'http://a' }, disk),
+    ];
     for (const machine of [a, b, c]) await machine.start();
-    await cluster.clock.untilTrue(() => [a, b, c].every(({ node }) => node.health().ok && node.status().members.length === 3));
+    await cluster.clock.untilTrue(() =>
+      [a, b, c].every(({ node }) => node.health().ok && node.status().members.length === 3),
+    );
 
     let isOver = false;
     const answers: Promise<string>[] = [];
     const clients = [a, b, c].map(async ({ node, name }) => {
       for (let count = 0; !isOver; count += 1) {
         const key = `${name}-${count}`;
-        answers.push(write(node, { kind: 'put', key, value: 'v' }, {}).then(() => 'written', (error: unknown) => `${key}: ${messageOf(error)}`));
+        answers.push(
+          write(node, { kind: 'put', key, value: 'v' }, {}).then(
+            () => 'written',
+            (error: unknown) => `${key}: ${messageOf(error)}`,
+          ),
+        );
         await sleep(cluster.clock, 3);
       }
     });
@@ -40,5 +51,7 @@ describe('a planned switchover', () => {
 });
 
 async function promote({ node }: Machine): Promise<void> {
-  for await (const event of node.promote({ force: false, acceptLoss: null, isDryRun: false })) if (event.type === 'refused') throw new Error(event.message);
+  for await (const event of node.promote({ force: false, acceptLoss: null, isDryRun: false })) {
+    if (event.type === 'refused') throw new Error(event.message);
+  }
 }

@@ -29,20 +29,32 @@ const text = fc.oneof(
   spoiledJson([GOOD]).map((document) => JSON.stringify(document)),
   spoiledBytes([Buffer.from(JSON.stringify(GOOD, null, 2))]).map((bytes) => bytes.toString('utf8')),
 );
-const option = fc.tuple(fc.constantFrom(...OPTION_NAMES), fc.oneof(fc.constantFrom('', '0', '-1', '1e9', '1GiB', '5s', 'http://a:1', '[::]', 'all', ','), fc.string({ maxLength: 10 })));
+const option = fc.tuple(
+  fc.constantFrom(...OPTION_NAMES),
+  fc.oneof(
+    fc.constantFrom('', '0', '-1', '1e9', '1GiB', '5s', 'http://a:1', '[::]', 'all', ','),
+    fc.string({ maxLength: 10 }),
+  ),
+);
 
 export const configuration: FuzzTarget = {
   name: 'configuration',
   cases: 2_500,
   open: async () => ({
-    property: always(fc.tuple(text, fc.array(option, { maxLength: 2 }), fc.array(option, { maxLength: 2 })), ([file, variables, flags]) => {
-      const environment = Object.fromEntries(variables.map(([name, value]) => [variableOf(name), value]));
-      try {
-        composeConfig({ file: 'node.json', environment, flags: Object.fromEntries(flags) }, file);
-      } catch (error) {
-        expect(isShiplogError(error, 'bad-config') || isShiplogError(error, 'bad-flag'), String(error)).to.equal(true);
-        expect((error as Error).message).not.to.equal('');
-      }
-    }),
+    property: always(
+      fc.tuple(text, fc.array(option, { maxLength: 2 }), fc.array(option, { maxLength: 2 })),
+      ([file, variables, flags]) => {
+        const environment = Object.fromEntries(variables.map(([name, value]) => [variableOf(name), value]));
+        try {
+          composeConfig({ file: 'node.json', environment, flags: Object.fromEntries(flags) }, file);
+        } catch (error) {
+          expect(
+            isShiplogError(error, 'bad-config') || isShiplogError(error, 'bad-flag'),
+            String(error),
+          ).to.equal(true);
+          expect((error as Error).message).not.to.equal('');
+        }
+      },
+    ),
   }),
 };

@@ -11,7 +11,11 @@ const LIMIT = 50;
 /** Each does well below the limit, and something else from there on. */
 const BAD: readonly (readonly [title: string, property: OpenTarget['property'], complaint: string])[] = [
   ['throws', always(fc.nat(), (input) => expect(input).to.be.below(LIMIT)), 'to be below 50'],
-  ['believes a length', always(fc.nat(), (input) => void (input >= LIMIT && Buffer.allocUnsafeSlow(40 * MIB))), 'bytes of memory at once'],
+  [
+    'believes a length',
+    always(fc.nat(), (input) => void (input >= LIMIT && Buffer.allocUnsafeSlow(40 * MIB))),
+    'bytes of memory at once',
+  ],
   [
     'leaves a rejection to nobody',
     alwaysInTheEnd(fc.nat(), async (input) => {
@@ -24,10 +28,17 @@ const BAD: readonly (readonly [title: string, property: OpenTarget['property'], 
 describe('a fuzz target', () => {
   for (const [title, property, complaint] of BAD) {
     it(`that ${title} is found out, with the smallest input and how to try it again`, async () => {
-      const { message } = await rejectionOf(runTarget({ name: 'bad', cases: 1, open: async () => ({ property }) }, { seed: 1, cases: 200 }));
+      const { message } = await rejectionOf(
+        runTarget({ name: 'bad', cases: 1, open: async () => ({ property }) }, { seed: 1, cases: 200 }),
+      );
       expect(message).to.contain(complaint).and.to.contain(`Counterexample: [${LIMIT}]`);
       const [, path] = /Again: node test\/fuzz\/again\.ts bad 1 ([\d:]+)/.exec(message)!;
-      const again = await rejectionOf(runTarget({ name: 'bad', cases: 1, open: async () => ({ property }) }, { seed: 1, cases: 1, path: path! }));
+      const again = await rejectionOf(
+        runTarget(
+          { name: 'bad', cases: 1, open: async () => ({ property }) },
+          { seed: 1, cases: 1, path: path! },
+        ),
+      );
       expect(again.message).to.contain(`Counterexample: [${LIMIT}]`);
     });
   }

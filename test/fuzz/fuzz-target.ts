@@ -1,5 +1,6 @@
 /**
- * Something that takes what others send, and a property of it: whatever comes, there is an answer or a clear refusal.
+ * Something that takes what others send, and a property of it: whatever comes, there is an answer or a clear
+ * refusal.
  *
  * Beside what a property itself expects, every case watches for what a node must never do: leave a rejection
  * unhandled (which ends the process), stand still, or take as much memory as somebody else's length asks for.
@@ -37,14 +38,27 @@ export interface FuzzRun {
 /** @throws Error that tells the smallest input which fails, and how to run it again. */
 export async function runTarget(target: FuzzTarget, { seed, cases, path }: FuzzRun): Promise<void> {
   const { property, close } = await target.open();
-  const details = await fc.check(property, { seed, numRuns: cases, includeErrorInReport: true, interruptAfterTimeLimit: TARGET_MS_MAX, markInterruptAsFailure: true, ...(path !== undefined && { path, endOnFailure: true }) });
+  const details = await fc.check(property, {
+    seed,
+    numRuns: cases,
+    includeErrorInReport: true,
+    interruptAfterTimeLimit: TARGET_MS_MAX,
+    markInterruptAsFailure: true,
+    ...(path !== undefined && { path, endOnFailure: true }),
+  });
   // What has failed may not come to an end any more.
   if (!details.failed) return close?.();
-  throw new Error(`${target.name}: ${fc.defaultReportMessage(details)}\n\nAgain: node test/fuzz/again.ts ${target.name} ${details.seed} ${details.counterexamplePath ?? ''}`);
+  throw new Error(
+    `${target.name}: ${fc.defaultReportMessage(details)}\n\nAgain: ` +
+      `node test/fuzz/again.ts ${target.name} ${details.seed} ${details.counterexamplePath ?? ''}`,
+  );
 }
 
 /** For what answers at once. */
-export function always<Input>(inputs: fc.Arbitrary<Input>, hold: (input: Input) => void): fc.IRawProperty<unknown> {
+export function always<Input>(
+  inputs: fc.Arbitrary<Input>,
+  hold: (input: Input) => void,
+): fc.IRawProperty<unknown> {
   return fc.property(inputs, (input) => {
     const startMs = performance.now();
     const allocations = watchAllocations();
@@ -57,7 +71,10 @@ export function always<Input>(inputs: fc.Arbitrary<Input>, hold: (input: Input) 
   });
 }
 
-export function alwaysInTheEnd<Input>(inputs: fc.Arbitrary<Input>, hold: (input: Input) => Promise<void>): fc.IRawProperty<unknown> {
+export function alwaysInTheEnd<Input>(
+  inputs: fc.Arbitrary<Input>,
+  hold: (input: Input) => Promise<void>,
+): fc.IRawProperty<unknown> {
   return fc.asyncProperty(inputs, async (input) => {
     const startMs = performance.now();
     const allocations = watchAllocations();
@@ -71,14 +88,22 @@ export function alwaysInTheEnd<Input>(inputs: fc.Arbitrary<Input>, hold: (input:
       allocations.end();
     }
     const [reason] = rejections.reasons;
-    if (reason !== undefined) throw new Error(`nobody handles a rejection, which ends a node: ${messageOf(reason)}`, { cause: reason });
+    if (reason !== undefined) {
+      throw new Error(`nobody handles a rejection, which ends a node: ${messageOf(reason)}`, {
+        cause: reason,
+      });
+    }
     judge(startMs, allocations.largestBytes);
   });
 }
 
 function judge(startMs: number, largestBytes: number): void {
   if (performance.now() - startMs > CASE_MS_MAX) throw new Error(`it took more than ${CASE_MS_MAX} ms`);
-  if (largestBytes > ALLOCATION_BYTES_MAX) throw new Error(`it took ${largestBytes} bytes of memory at once, expected at most ${ALLOCATION_BYTES_MAX}`);
+  if (largestBytes > ALLOCATION_BYTES_MAX) {
+    throw new Error(
+      `it took ${largestBytes} bytes of memory at once, expected at most ${ALLOCATION_BYTES_MAX}`,
+    );
+  }
 }
 
 async function withinTime(answer: Promise<void>): Promise<void> {
@@ -97,7 +122,9 @@ async function withinTime(answer: Promise<void>): Promise<void> {
 function watchRejections(): { readonly reasons: readonly unknown[]; readonly end: () => void } {
   const reasons: unknown[] = [];
   const others = process.listeners('unhandledRejection');
-  process.removeAllListeners('unhandledRejection').on('unhandledRejection', (reason) => void reasons.push(reason));
+  process
+    .removeAllListeners('unhandledRejection')
+    .on('unhandledRejection', (reason) => void reasons.push(reason));
   return {
     reasons,
     end: () => {
@@ -112,7 +139,10 @@ const ALLOCATORS = ['alloc', 'allocUnsafe', 'allocUnsafeSlow'] as const;
 /** Notes the largest buffer that is asked for: a length was believed before it was checked. */
 function watchAllocations(): { readonly largestBytes: number; readonly end: () => void } {
   const own = ALLOCATORS.map((name) => [name, Buffer[name]] as const);
-  const watch = { largestBytes: 0, end: () => own.forEach(([name, allocate]) => Object.assign(Buffer, { [name]: allocate })) };
+  const watch = {
+    largestBytes: 0,
+    end: () => own.forEach(([name, allocate]) => Object.assign(Buffer, { [name]: allocate })),
+  };
   for (const [name, allocate] of own) {
     const noting = (size: number, ...rest: []): Buffer => {
       watch.largestBytes = Math.max(watch.largestBytes, size);

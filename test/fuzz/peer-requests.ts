@@ -1,4 +1,7 @@
-/** What nodes ask of each other, from the handshake of a stream to a promise, sent by somebody who knows the checksums. */
+/**
+ * What nodes ask of each other, from the handshake of a stream to a promise, sent by somebody who knows the
+ * checksums.
+ */
 import { expect } from 'chai';
 import * as fc from 'fast-check';
 import { crc32 } from 'node:zlib';
@@ -26,16 +29,19 @@ export const peers: FuzzTarget = {
     const { clusterId, epoch } = pair.machines[0].node.status();
     let count = 0;
     return {
-      property: alwaysInTheEnd(fc.tuple(fc.nat(1), requestsTo(documentsOf(pair), { clusterId: clusterId!, epochId: epoch!.id })), async ([index, request]) => {
-        count += 1;
-        if (count % CASES_PER_CLUSTER === 0) {
-          await pair.cluster.stopAll();
-          pair = await startPair();
-        }
-        const { cluster, machines } = pair;
-        await cluster.clock.until(expectAnswer(machines[index]!, request));
-        expect(machines[index]!.node.status().state, 'it goes on').not.to.equal('failed');
-      }),
+      property: alwaysInTheEnd(
+        fc.tuple(fc.nat(1), requestsTo(documentsOf(pair), { clusterId: clusterId!, epochId: epoch!.id })),
+        async ([index, request]) => {
+          count += 1;
+          if (count % CASES_PER_CLUSTER === 0) {
+            await pair.cluster.stopAll();
+            pair = await startPair();
+          }
+          const { cluster, machines } = pair;
+          await cluster.clock.until(expectAnswer(machines[index]!, request));
+          expect(machines[index]!.node.status().state, 'it goes on').not.to.equal('failed');
+        },
+      ),
       close: () => pair.cluster.stopAll(),
     };
   },
@@ -65,7 +71,21 @@ type Documents = Readonly<Record<'state' | 'promise' | 'withdraw' | 'handover' |
 
 function documentsOf({ machines: [primary, replica] }: Pair): Documents {
   const { nodeId, name, url, history, clusterId, epoch, members } = replica.node.status();
-  const state = { nodeId, name, url, state: 'following', clusterId, history, end: { lsn: 21, chain: 0 }, isEnded: false, isReady: true, isFollowing: true, promises: [], heard: null, members };
+  const state = {
+    nodeId,
+    name,
+    url,
+    state: 'following',
+    clusterId,
+    history,
+    end: { lsn: 21, chain: 0 },
+    isEnded: false,
+    isReady: true,
+    isFollowing: true,
+    promises: [],
+    heard: null,
+    members,
+  };
   const next = { number: epoch!.number + 1, id: 'cd'.repeat(16) };
   const promise = { kind: 'failover', epoch: next, targetNodeId: OTHER_ID, targetUrl: 'http://other' };
   const documents = {
@@ -78,19 +98,51 @@ function documentsOf({ machines: [primary, replica] }: Pair): Documents {
   return JSON.parse(JSON.stringify(documents)) as Documents;
 }
 
-function requestsTo(documents: Documents, ids: { readonly clusterId: string; readonly epochId: string }): fc.Arbitrary<TransportRequest> {
+function requestsTo(
+  documents: Documents,
+  ids: { readonly clusterId: string; readonly epochId: string },
+): fc.Arbitrary<TransportRequest> {
   const document = (name: keyof Documents, path: string): fc.Arbitrary<TransportRequest> =>
     fc.tuple(spoiledJson([documents[name]]), fc.nat(20)).map(([content, luck]) => {
       const body = Buffer.from(JSON.stringify(content));
-      return { method: 'POST', target: path, headers: { 'shiplog-crc32': (crc32(body) + (luck === 0 ? 1 : 0)).toString(16).padStart(8, '0') }, body };
+      return {
+        method: 'POST',
+        target: path,
+        headers: { 'shiplog-crc32': (crc32(body) + (luck === 0 ? 1 : 0)).toString(16).padStart(8, '0') },
+        body,
+      };
     });
-  const value = (...good: readonly string[]): fc.Arbitrary<string> => fc.oneof(fc.constantFrom(...good), fc.constantFrom('', '0', '-1', '999999999999999', 'x', '%00', '%', '&'), fc.string({ maxLength: 8 }));
+  const value = (...good: readonly string[]): fc.Arbitrary<string> =>
+    fc.oneof(
+      fc.constantFrom(...good),
+      fc.constantFrom('', '0', '-1', '999999999999999', 'x', '%00', '%', '&'),
+      fc.string({ maxLength: 8 }),
+    );
   const query = fc.record(
-    { after: value('0', '5', '21'), epoch: value(ids.epochId), cluster: value(ids.clusterId), chain: value('00000000'), node: value(OTHER_ID), name: value('other'), advertise: value('http://other'), x: value('1') },
+    {
+      after: value('0', '5', '21'),
+      epoch: value(ids.epochId),
+      cluster: value(ids.clusterId),
+      chain: value('00000000'),
+      node: value(OTHER_ID),
+      name: value('other'),
+      advertise: value('http://other'),
+      x: value('1'),
+    },
     { requiredKeys: ['after'] },
   );
-  const stream = query.map((parameters) => ({ method: 'GET', target: `/wal?${Object.entries(parameters).map(([name, each]) => `${name}=${each}`).join('&')}`, headers: {} }));
-  const digest = value('5', '21').map((at) => ({ method: 'GET', target: `/peer/digest?at=${at}`, headers: {} }));
+  const stream = query.map((parameters) => ({
+    method: 'GET',
+    target: `/wal?${Object.entries(parameters)
+      .map(([name, each]) => `${name}=${each}`)
+      .join('&')}`,
+    headers: {},
+  }));
+  const digest = value('5', '21').map((at) => ({
+    method: 'GET',
+    target: `/peer/digest?at=${at}`,
+    headers: {},
+  }));
   return fc.oneof(
     stream,
     stream,

@@ -4,13 +4,45 @@ import * as fc from 'fast-check';
 export type Json = null | boolean | number | string | readonly Json[] | { readonly [name: string]: Json };
 
 /** What a careless or hostile sender puts where something else belongs. */
-const ODD: readonly Json[] = [null, true, false, 0, -1, 1, 0.5, 2 ** 31, 2 ** 32, 2 ** 53, 1e300, '', '0', 'x', '\0', '\ud800', '__proto__', 'f'.repeat(32), 'x'.repeat(5_000), [], [[]], [null], {}, { length: 1e9 }, { toString: 1 }];
+const ODD: readonly Json[] = [
+  null,
+  true,
+  false,
+  0,
+  -1,
+  1,
+  0.5,
+  2 ** 31,
+  2 ** 32,
+  2 ** 53,
+  1e300,
+  '',
+  '0',
+  'x',
+  '\0',
+  '\ud800',
+  '__proto__',
+  'f'.repeat(32),
+  'x'.repeat(5_000),
+  [],
+  [[]],
+  [null],
+  {},
+  { length: 1e9 },
+  { toString: 1 },
+];
 
-const oddValue: fc.Arbitrary<Json> = fc.oneof({ arbitrary: fc.constantFrom(...ODD), weight: 4 }, { arbitrary: fc.jsonValue({ maxDepth: 2 }) as fc.Arbitrary<Json>, weight: 1 });
+const oddValue: fc.Arbitrary<Json> = fc.oneof(
+  { arbitrary: fc.constantFrom(...ODD), weight: 4 },
+  { arbitrary: fc.jsonValue({ maxDepth: 2 }) as fc.Arbitrary<Json>, weight: 1 },
+);
 
 /** One to three places of a document replaced, taken away or doubled. */
 export function spoiledJson(documents: readonly Json[]): fc.Arbitrary<Json> {
-  const changes = fc.array(fc.tuple(fc.nat(1_000), fc.constantFrom('replace', 'replace', 'remove', 'double'), oddValue), { minLength: 1, maxLength: 3 });
+  const changes = fc.array(
+    fc.tuple(fc.nat(1_000), fc.constantFrom('replace', 'replace', 'remove', 'double'), oddValue),
+    { minLength: 1, maxLength: 3 },
+  );
   return fc.tuple(fc.constantFrom(...documents), changes).map(([document, wanted]) =>
     wanted.reduce<Json>((changed, [place, what, value]) => {
       if (what === 'replace') return changedAt(changed, place % countOf(changed), () => value);
@@ -22,8 +54,15 @@ export function spoiledJson(documents: readonly Json[]): fc.Arbitrary<Json> {
 
 /** One to four flips, cuts, insertions or doublings. */
 export function spoiledBytes(samples: readonly Buffer[]): fc.Arbitrary<Buffer> {
-  const edits = fc.array(fc.tuple(fc.nat(5), fc.nat(2 ** 30), fc.nat(2 ** 30)), { minLength: 1, maxLength: 4 });
-  return fc.tuple(fc.constantFrom(...samples), edits).map(([sample, wanted]) => wanted.reduce((bytes, [kind, place, value]) => edited(bytes, kind, place, value), sample));
+  const edits = fc.array(fc.tuple(fc.nat(5), fc.nat(2 ** 30), fc.nat(2 ** 30)), {
+    minLength: 1,
+    maxLength: 4,
+  });
+  return fc
+    .tuple(fc.constantFrom(...samples), edits)
+    .map(([sample, wanted]) =>
+      wanted.reduce((bytes, [kind, place, value]) => edited(bytes, kind, place, value), sample),
+    );
 }
 
 function edited(bytes: Buffer, kind: number, place: number, value: number): Buffer {
@@ -38,7 +77,9 @@ function edited(bytes: Buffer, kind: number, place: number, value: number): Buff
   const changed = Buffer.from(bytes);
   if (kind === 4) changed[at]! ^= 1 << (value % 8);
   // Lengths and counts are numbers of 32 bits: the largest, and small ones.
-  else if (at + 4 <= changed.length) changed.writeUInt32LE([0xffff_ffff, 0x7fff_ffff, 17 * 2 ** 20, some][value % 4]!, at);
+  else if (at + 4 <= changed.length) {
+    changed.writeUInt32LE([0xffff_ffff, 0x7fff_ffff, 17 * 2 ** 20, some][value % 4]!, at);
+  }
   return changed;
 }
 

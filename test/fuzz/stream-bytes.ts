@@ -12,8 +12,21 @@ const [CLUSTER, NODE] = ['c1'.repeat(16), 'a1'.repeat(16)];
 const MEMBERS = [{ nodeId: NODE, name: 'primary', url: 'http://primary:4455', isSettled: true }];
 const CONTROLS: readonly ControlFrame[] = [
   { kind: 'salt', salt: '0123456789abcdef' },
-  { kind: 'hello', streamId: 'ee'.repeat(16), clusterId: CLUSTER, nodeId: NODE, nodeName: 'primary', members: MEMBERS },
-  { kind: 'heartbeat', lsn: 42, epoch: { number: 1, id: '1e'.repeat(16) }, wallMs: 1_700_000_000_000, path: [NODE] },
+  {
+    kind: 'hello',
+    streamId: 'ee'.repeat(16),
+    clusterId: CLUSTER,
+    nodeId: NODE,
+    nodeName: 'primary',
+    members: MEMBERS,
+  },
+  {
+    kind: 'heartbeat',
+    lsn: 42,
+    epoch: { number: 1, id: '1e'.repeat(16) },
+    wallMs: 1_700_000_000_000,
+    path: [NODE],
+  },
   { kind: 'members', members: MEMBERS },
   { kind: 'end', reason: 'the node is stopping' },
 ];
@@ -29,20 +42,37 @@ function withPayload(control: ControlFrame, content: Json): Buffer {
 }
 
 /** Records whose checksums are right, and whose content is not. */
-export const spoiledControl: fc.Arbitrary<Buffer> = fc.nat(CONTROLS.length - 1).chain((index) => spoiledJson([JSON.parse(JSON.stringify(CONTROLS[index])) as Json]).map((content) => withPayload(CONTROLS[index]!, content)));
+export const spoiledControl: fc.Arbitrary<Buffer> = fc
+  .nat(CONTROLS.length - 1)
+  .chain((index) =>
+    spoiledJson([JSON.parse(JSON.stringify(CONTROLS[index])) as Json]).map((content) =>
+      withPayload(CONTROLS[index]!, content),
+    ),
+  );
 
 export const stream: FuzzTarget = {
   name: 'stream',
   cases: 5_000,
   open: async () => ({
-    property: always(fc.tuple(fc.array(fc.oneof(spoiledControl, spoiledBytes(CONTROLS.map(encodeControl))), { minLength: 1, maxLength: 3 }), fc.integer({ min: 1, max: 200 })), ([records, chunkBytes]) => {
-      const bytes = Buffer.concat(records);
-      const decoder = new StreamDecoder();
-      try {
-        for (let at = 0; at < bytes.length; at += chunkBytes) [...decoder.push(bytes.subarray(at, at + chunkBytes))];
-      } catch (error) {
-        expect(isShiplogError(error, 'peer-protocol'), String(error)).to.equal(true);
-      }
-    }),
+    property: always(
+      fc.tuple(
+        fc.array(fc.oneof(spoiledControl, spoiledBytes(CONTROLS.map(encodeControl))), {
+          minLength: 1,
+          maxLength: 3,
+        }),
+        fc.integer({ min: 1, max: 200 }),
+      ),
+      ([records, chunkBytes]) => {
+        const bytes = Buffer.concat(records);
+        const decoder = new StreamDecoder();
+        try {
+          for (let at = 0; at < bytes.length; at += chunkBytes) {
+            [...decoder.push(bytes.subarray(at, at + chunkBytes))];
+          }
+        } catch (error) {
+          expect(isShiplogError(error, 'peer-protocol'), String(error)).to.equal(true);
+        }
+      },
+    ),
   }),
 };

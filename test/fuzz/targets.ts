@@ -8,4 +8,13 @@ import { stream } from './stream-bytes.ts';
 import { upstream } from './upstream.ts';
 
 /** Whatever reads what others wrote. Together 25,000 cases. */
-export const FUZZ_TARGETS: readonly FuzzTarget[] = [operations, log, stream, upstream, peers, http, configuration, commandLine];
+export const FUZZ_TARGETS: readonly FuzzTarget[] = [
+  operations,
+  log,
+  stream,
+  upstream,
+  peers,
+  http,
+  configuration,
+  commandLine,
+];

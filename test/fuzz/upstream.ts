@@ -1,4 +1,7 @@
-/** An upstream that is a good one but for one record: whoever follows it goes on, or stops for a reason that it can tell. */
+/**
+ * An upstream that is a good one but for one record: whoever follows it goes on, or stops for a reason that
+ * it can tell.
+ */
 import { expect } from 'chai';
 
 import type { TransportHandler, TransportResponse } from '../../lib/env/transport.ts';
@@ -65,7 +68,9 @@ async function begin(): Promise<Followed> {
 function withInsertion(handler: TransportHandler, insertion: Insertion): TransportHandler {
   return async (request): Promise<TransportResponse> => {
     const response = await handler(request);
-    return request.target.startsWith('/wal') ? { ...response, body: inserted(response.body, insertion) } : response;
+    return request.target.startsWith('/wal')
+      ? { ...response, body: inserted(response.body, insertion) }
+      : response;
   };
 }
 

@@ -43,7 +43,9 @@ export class HaproxyProcess {
     this.url = url;
     this.#child = child;
     this.#socketPath = socketPath;
-    for (const stream of [child.stdout!, child.stderr!]) stream.on('data', (data: Buffer) => (this.#output += data.toString()));
+    for (const stream of [child.stdout!, child.stderr!]) {
+      stream.on('data', (data: Buffer) => (this.#output += data.toString()));
+    }
   }
 
   /** Resolves when its checks have found the one primary and the one replica. */
@@ -55,14 +57,24 @@ export class HaproxyProcess {
     writeFileSync(configPath, tls === undefined ? config : withCertificates(config, tls));
     // Beside the shipped file, so that this is all that differs: a way to ask what it did.
     writeFileSync(watchPath, `global\n    stats socket ${socketPath} level user\n`);
-    const child = spawn('haproxy', ['-db', '-f', configPath, '-f', watchPath], { stdio: ['ignore', 'pipe', 'pipe'], env: HAPROXY_ENVIRONMENT });
+    const child = spawn('haproxy', ['-db', '-f', configPath, '-f', watchPath], {
+      stdio: ['ignore', 'pipe', 'pipe'],
+      env: HAPROXY_ENVIRONMENT,
+    });
     const haproxy = new HaproxyProcess(`http://127.0.0.1:${port}`, child, socketPath);
     try {
       await eventually(async () => {
-        if (child.exitCode !== null) throw new Error(`haproxy ended with ${child.exitCode}: ${haproxy.output}`);
+        if (child.exitCode !== null) {
+          throw new Error(`haproxy ended with ${child.exitCode}: ${haproxy.output}`);
+        }
         // Until its first check a server counts as up.
-        const counts = await Promise.all(['primary', 'replicas'].map((backend) => haproxy.countsOf(backend))).catch(() => []);
-        return counts.length === 2 && counts.every((servers) => Object.values(servers).filter(({ isUp }) => isUp).length === 1);
+        const counts = await Promise.all(
+          ['primary', 'replicas'].map((backend) => haproxy.countsOf(backend)),
+        ).catch(() => []);
+        return (
+          counts.length === 2 &&
+          counts.every((servers) => Object.values(servers).filter(({ isUp }) => isUp).length === 1)
+        );
       });
     } catch (error) {
       await haproxy.stop();
@@ -85,9 +97,24 @@ export class HaproxyProcess {
     socket.end('show stat\n');
     const [head, ...lines] = (await text(socket)).trim().split('\n');
     const names = head!.replace(/^# /, '').split(',');
-    const rows = lines.map((line) => Object.fromEntries(line.split(',').map((value, index) => [names[index], value])) as Record<string, string>);
+    const rows = lines.map(
+      (line) =>
+        Object.fromEntries(line.split(',').map((value, index) => [names[index], value])) as Record<
+          string,
+          string
+        >,
+    );
     const servers = rows.filter((row) => row['pxname'] === backend && row['svname'] !== 'BACKEND');
-    return Object.fromEntries(servers.map((row) => [row['svname']!, { isUp: row['status']!.startsWith('UP'), succeeded: Number(row['hrsp_2xx']), underWay: Number(row['scur']) }]));
+    return Object.fromEntries(
+      servers.map((row) => [
+        row['svname']!,
+        {
+          isUp: row['status']!.startsWith('UP'),
+          succeeded: Number(row['hrsp_2xx']),
+          underWay: Number(row['scur']),
+        },
+      ]),
+    );
   }
 
   async stop(): Promise<void> {
@@ -100,7 +127,11 @@ export class HaproxyProcess {
 
 /** @throws Error where the shipped file no longer names the addresses that are to be replaced. */
 function withAddresses(config: string, port: number, nodePorts: readonly [number, number]): string {
-  const replacements = [[FRONT, port], [NODES[0], nodePorts[0]], [NODES[1], nodePorts[1]]] as const;
+  const replacements = [
+    [FRONT, port],
+    [NODES[0], nodePorts[0]],
+    [NODES[1], nodePorts[1]],
+  ] as const;
   return replacements.reduce((changed, [address, to]) => {
     if (!changed.includes(address)) throw new Error(`${CONFIG} does not name ${address}`);
     return changed.replaceAll(address, `127.0.0.1:${to}`);
@@ -109,6 +140,9 @@ function withAddresses(config: string, port: number, nodePorts: readonly [number
 
 /** As the shipped file says how. */
 function withCertificates(config: string, { name, caFile }: NonNullable<HaproxyOptions['tls']>): string {
-  const ending = /^# +(ssl verify required .*)$/m.exec(config)![1]!.replaceAll('NAME', name).replace('/etc/shiplog/ca.pem', caFile);
+  const ending = /^# +(ssl verify required .*)$/m
+    .exec(config)![1]!
+    .replaceAll('NAME', name)
+    .replace('/etc/shiplog/ca.pem', caFile);
   return config.replaceAll(/^ +server .*$/gm, (line) => `${line} ${ending}`);
 }

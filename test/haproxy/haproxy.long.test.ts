@@ -44,7 +44,11 @@ describe('HAProxy with config/haproxy.cfg', function () {
     one = await cluster.start('one', IN_STEP);
     two = await cluster.start('two', { ...IN_STEP, follow: one.url });
     await eventually(async () => (await two.status()).inStep);
-    haproxy = await HaproxyProcess.start({ directory: cluster.directory, port: await freePort(), nodePorts: [one.port, two.port] });
+    haproxy = await HaproxyProcess.start({
+      directory: cluster.directory,
+      port: await freePort(),
+      nodePorts: [one.port, two.port],
+    });
   });
 
   afterEach(async () => {
@@ -53,13 +57,22 @@ describe('HAProxy with config/haproxy.cfg', function () {
   });
 
   it('finds nothing wrong with the file as it is shipped', () => {
-    const output = execFileSync('haproxy', ['-c', '-f', CONFIG], { encoding: 'utf8', env: HAPROXY_ENVIRONMENT, stdio: ['ignore', 'pipe', 'pipe'] });
+    const output = execFileSync('haproxy', ['-c', '-f', CONFIG], {
+      encoding: 'utf8',
+      env: HAPROXY_ENVIRONMENT,
+      stdio: ['ignore', 'pipe', 'pipe'],
+    });
     expect(output.trim()).to.equal('Configuration file is valid');
   });
 
   it('loses no acknowledged write and carries none out twice across a switchover and a failover, and finds each new primary', async () => {
     const history = new History(() => performance.now());
-    const workload = new RovingWorkload({ urls: [haproxy.url], ack: '1', history, random: new SeededRandom(1) });
+    const workload = new RovingWorkload({
+      urls: [haproxy.url],
+      ack: '1',
+      history,
+      random: new SeededRandom(1),
+    });
     const load = workload.start(ROUND);
     try {
       await moreWrites(load);
@@ -87,9 +100,16 @@ describe('HAProxy with config/haproxy.cfg', function () {
       surviving: readLog(one.dataDirectory, {
         afterLsn: 0,
         throughLsn: Number(positions.visible.split('-')[1]),
-        epochTags: new Map((epochs as unknown as { number: number; id: string }[]).map(({ number, id }) => [number, `${number}.${id.slice(0, 4)}`])),
+        epochTags: new Map(
+          (epochs as unknown as { number: number; id: string }[]).map(({ number, id }) => [
+            number,
+            `${number}.${id.slice(0, 4)}`,
+          ]),
+        ),
       }),
-      setAside: [one, two].flatMap(({ dataDirectory }) => (existsSync(join(dataDirectory, 'salvage')) ? readSalvage(dataDirectory) : [])),
+      setAside: [one, two].flatMap(({ dataDirectory }) =>
+        existsSync(join(dataDirectory, 'salvage')) ? readSalvage(dataDirectory) : [],
+      ),
       mayBeSetAside: false,
     });
     expect(findings).to.deep.equal([]);
@@ -99,7 +119,11 @@ describe('HAProxy with config/haproxy.cfg', function () {
 
   it('lets the old primary finish the writes that are under way when it hands over', async () => {
     const body = new PassThrough();
-    const answer = fetch(`${haproxy.url}/set/key`, { method: 'POST', body: Readable.toWeb(body) as ReadableStream, duplex: 'half' }).then(({ status }) => status, String);
+    const answer = fetch(`${haproxy.url}/set/key`, {
+      method: 'POST',
+      body: Readable.toWeb(body) as ReadableStream,
+      duplex: 'half',
+    }).then(({ status }) => status, String);
     body.write('long ');
     await runPromote(two.url, process.env);
     await eventually(async () => {
@@ -115,7 +139,9 @@ describe('HAProxy with config/haproxy.cfg', function () {
   it('lets replicas answer reads, and the primary where no replica can', async () => {
     await one.set('key', 'value');
     await two.caughtUpWith(one);
-    for (let reads = 0; reads < 10; reads += 1) expect(await (await fetch(`${haproxy.url}/get/key`)).text()).to.equal('value');
+    for (let reads = 0; reads < 10; reads += 1) {
+      expect(await (await fetch(`${haproxy.url}/get/key`)).text()).to.equal('value');
+    }
     const counts = await haproxy.countsOf('replicas');
     expect(counts['node2']).to.include({ isUp: true, succeeded: 10 });
     expect(counts['node1']).to.include({ isUp: false, succeeded: 0 });
@@ -131,14 +157,21 @@ describe('HAProxy with config/haproxy.cfg', function () {
     await one.kill();
     // Without a primary the replica does not know any more that it has everything.
     await eventually(async () => !(await haproxy.countsOf('replicas'))['node2']!.isUp);
-    const answers = await Promise.all([fetch(`${haproxy.url}/get/key`), fetch(`${haproxy.url}/mget`, { method: 'POST', body: '{"keys":["key"]}' }), fetch(`${haproxy.url}/import?id=x`)]);
+    const answers = await Promise.all([
+      fetch(`${haproxy.url}/get/key`),
+      fetch(`${haproxy.url}/mget`, { method: 'POST', body: '{"keys":["key"]}' }),
+      fetch(`${haproxy.url}/import?id=x`),
+    ]);
     expect(answers.map(({ status }) => status)).to.deep.equal([200, 200, 503]);
     expect(await answers[0].text()).to.equal('value');
   });
 
   it('sends batches and imports to the primary, and reads of many keys to replicas', async () => {
-    const ask = async (path: string, body?: string): Promise<string> => (await fetch(`${haproxy.url}${path}`, body === undefined ? {} : { method: 'POST', body })).text();
-    expect(await ask('/batch', '{"operations":[{"set":"a","value":"1"},{"set":"b","value":"2"}]}')).to.match(/"outcome":"written"/);
+    const ask = async (path: string, body?: string): Promise<string> =>
+      (await fetch(`${haproxy.url}${path}`, body === undefined ? {} : { method: 'POST', body })).text();
+    expect(await ask('/batch', '{"operations":[{"set":"a","value":"1"},{"set":"b","value":"2"}]}')).to.match(
+      /"outcome":"written"/,
+    );
     expect(await ask('/import?id=x', '{"key":"c","value":"3"}\n')).to.match(/"type":"done","lines":1/);
     await two.caughtUpWith(one);
     const before = (await haproxy.countsOf('replicas'))['node2']!.succeeded;
@@ -158,7 +191,15 @@ describe('HAProxy with config/haproxy.cfg', function () {
   });
 
   it('lets nobody promote, forget, fetch logs or ask peers through it', async () => {
-    for (const [method, path] of [['POST', '/promote'], ['POST', '/forget?node=two'], ['POST', '/rejoin'], ['POST', '/peer/state'], ['GET', '/wal'], ['GET', '/snapshot'], ['GET', '/status']] as const) {
+    for (const [method, path] of [
+      ['POST', '/promote'],
+      ['POST', '/forget?node=two'],
+      ['POST', '/rejoin'],
+      ['POST', '/peer/state'],
+      ['GET', '/wal'],
+      ['GET', '/snapshot'],
+      ['GET', '/status'],
+    ] as const) {
       const answer = await fetch(`${haproxy.url}${path}`, { method });
       await answer.text();
       expect(answer.status, path).to.equal(404);
@@ -211,7 +252,15 @@ describe('HAProxy with config/haproxy.cfg', function () {
 
   it('does not ask the kernel to hold back the changes of a watch', async function () {
     requires(this, 'strace', 'root');
-    const strace = spawn('strace', ['-f', '-s', '4096', '-e', 'trace=sendto,sendmsg', '-p', String(haproxy.pid)]);
+    const strace = spawn('strace', [
+      '-f',
+      '-s',
+      '4096',
+      '-e',
+      'trace=sendto,sendmsg',
+      '-p',
+      String(haproxy.pid),
+    ]);
     const ended = once(strace, 'exit');
     let trace = '';
     strace.stderr.on('data', (data: Buffer) => (trace += data.toString()));
@@ -222,7 +271,9 @@ describe('HAProxy with config/haproxy.cfg', function () {
       await one.set('key', 'at-once');
       await eventually(async () => /at-once.*\n/.test(trace));
       // Linux holds what is sent with MSG_MORE for 200 ms.
-      expect(/at-once.*/.exec(trace)![0]).to.include('MSG_NOSIGNAL').and.not.include('MSG_MORE');
+      expect(/at-once.*/.exec(trace)![0])
+        .to.include('MSG_NOSIGNAL')
+        .and.not.include('MSG_MORE');
     } finally {
       abort.abort();
       strace.kill();
@@ -232,7 +283,9 @@ describe('HAProxy with config/haproxy.cfg', function () {
 
   async function allSeenDown(): Promise<void> {
     await eventually(async () => {
-      const backends = await Promise.all(['primary', 'replicas', 'stale'].map((name) => haproxy.countsOf(name)));
+      const backends = await Promise.all(
+        ['primary', 'replicas', 'stale'].map((name) => haproxy.countsOf(name)),
+      );
       return backends.flatMap((servers) => Object.values(servers)).every(({ isUp }) => !isUp);
     });
   }
@@ -241,11 +294,16 @@ describe('HAProxy with config/haproxy.cfg', function () {
     return load.acknowledged(load.counts.acknowledged + WRITES_BETWEEN, LOAD_TIMEOUT_MS);
   }
 
-  /** Resolves when it is the one server that is up in the backend for writes, and the others have finished what they had. */
+  /**
+   * Resolves when it is the one server that is up in the backend for writes, and the others have finished
+   * what they had.
+   */
   async function seenAsPrimary(name: string): Promise<void> {
     await eventually(async () => {
       const counts = Object.entries(await haproxy.countsOf('primary'));
-      return counts.every(([server, { isUp, underWay }]) => (server === name ? isUp : !isUp && underWay === 0));
+      return counts.every(([server, { isUp, underWay }]) =>
+        server === name ? isUp : !isUp && underWay === 0,
+      );
     });
   }
 
@@ -291,8 +349,15 @@ describe('HAProxy in front of nodes with certificates', () => {
       const one = await cluster.start('one', flags);
       const two = await cluster.start('two', { ...flags, follow: one.url });
       await eventually(async () => (await two.status()).inStep);
-      haproxy = await HaproxyProcess.start({ directory: cluster.directory, port: await freePort(), nodePorts: [one.port, two.port], tls: { name: 'nodes.example', caFile: ca.certFile } });
-      expect((await fetch(`${haproxy.url}/set/key?ack=1`, { method: 'POST', body: 'through it' })).status).to.equal(200);
+      haproxy = await HaproxyProcess.start({
+        directory: cluster.directory,
+        port: await freePort(),
+        nodePorts: [one.port, two.port],
+        tls: { name: 'nodes.example', caFile: ca.certFile },
+      });
+      expect(
+        (await fetch(`${haproxy.url}/set/key?ack=1`, { method: 'POST', body: 'through it' })).status,
+      ).to.equal(200);
       expect(await (await fetch(`${haproxy.url}/get/key`)).text()).to.equal('through it');
     } finally {
       await haproxy?.stop();

@@ -15,7 +15,9 @@ describe('a hostile follower', () => {
 
   beforeEach(async () => {
     ({ cluster, primary, replica } = await MemoryCluster.pair());
-    await cluster.clock.untilTrue(() => primary.node.status().members.every(({ isSettled }) => isSettled === true));
+    await cluster.clock.untilTrue(() =>
+      primary.node.status().members.every(({ isSettled }) => isSettled === true),
+    );
   });
 
   afterEach(() => cluster.stopAll());
@@ -42,17 +44,34 @@ describe('a hostile follower', () => {
     async function* confirmations(): AsyncGenerator<Uint8Array> {
       await isSent.promise;
       const { epoch } = primary.node.status();
-      for (const lsn of [1e15, Number.MAX_SAFE_INTEGER]) yield encodeConfirmation({ epochId: epoch!.id, durableLsn: lsn, appliedLsn: lsn, isReady: true, membersDigest: '' });
+      for (const lsn of [1e15, Number.MAX_SAFE_INTEGER]) {
+        yield encodeConfirmation({
+          epochId: epoch!.id,
+          durableLsn: lsn,
+          appliedLsn: lsn,
+          isReady: true,
+          membersDigest: '',
+        });
+      }
       isConfirmed.resolve();
       await new Promise(() => {});
     }
-    void primary.node.servePeer({ method: 'POST', target: `/peer/confirm?stream=${response.headers['shiplog-stream']}`, headers: {}, body: confirmations() });
+    void primary.node.servePeer({
+      method: 'POST',
+      target: `/peer/confirm?stream=${response.headers['shiplog-stream']}`,
+      headers: {},
+      body: confirmations(),
+    });
     await cluster.clock.untilTrue(() => replica.node.status().members.length === 3);
     await chunks.next();
     isSent.resolve();
     await isConfirmed.promise;
     cluster.network.partition(primary.url, replica.url);
-    const refused = await cluster.clock.until(rejectionOf(primary.node.write({ kind: 'put', key: 'k', value: 'v' }, {}, { ack: 1, timeoutMs: 2_000 })));
+    const refused = await cluster.clock.until(
+      rejectionOf(
+        primary.node.write({ kind: 'put', key: 'k', value: 'v' }, {}, { ack: 1, timeoutMs: 2_000 }),
+      ),
+    );
     expect(refused).to.include({ code: 'ack-timeout' });
     expect(primary.node.status().followers.find(({ nodeId }) => nodeId === EVIL_ID)!.durable).to.match(/-0$/);
   });
@@ -61,15 +80,33 @@ describe('a hostile follower', () => {
     await primary.fill(10);
     const { epoch } = primary.node.status();
     expect(await rejectionOf(follow({ node: EVIL_ID, after: '11' }))).to.include({ code: 'bad-request' });
-    expect(await rejectionOf(follow({ node: EVIL_ID, after: '11', epoch: epoch!.id }))).to.include({ code: 'bad-request' });
-    expect(await rejectionOf(follow({ node: EVIL_ID, after: '11', epoch: epoch!.id, chain: '00000000' }))).to.include({ code: 'chain-mismatch' });
+    expect(await rejectionOf(follow({ node: EVIL_ID, after: '11', epoch: epoch!.id }))).to.include({
+      code: 'bad-request',
+    });
+    expect(
+      await rejectionOf(follow({ node: EVIL_ID, after: '11', epoch: epoch!.id, chain: '00000000' })),
+    ).to.include({ code: 'chain-mismatch' });
   });
 
   it('can not make the list of members too long for the others to read', async () => {
     // Each of these characters takes six when it is written as JSON.
-    expect(await rejectionOf(follow({ node: EVIL_ID, advertise: `http://${'\u0001'.repeat(256)}` }))).to.include({ code: 'bad-request' });
-    const members = Array.from({ length: LIMITS.membersMax }, (_, index) => ({ nodeId: String(index).padStart(32, '0'), name: 'n'.repeat(128), url: `https://${'u'.repeat(256)}`, isSettled: true }));
-    const hello = encodeControl({ kind: 'hello', streamId: EVIL_ID, clusterId: EVIL_ID, nodeId: EVIL_ID, nodeName: 'n'.repeat(128), members });
+    expect(
+      await rejectionOf(follow({ node: EVIL_ID, advertise: `http://${'\u0001'.repeat(256)}` })),
+    ).to.include({ code: 'bad-request' });
+    const members = Array.from({ length: LIMITS.membersMax }, (_, index) => ({
+      nodeId: String(index).padStart(32, '0'),
+      name: 'n'.repeat(128),
+      url: `https://${'u'.repeat(256)}`,
+      isSettled: true,
+    }));
+    const hello = encodeControl({
+      kind: 'hello',
+      streamId: EVIL_ID,
+      clusterId: EVIL_ID,
+      nodeId: EVIL_ID,
+      nodeName: 'n'.repeat(128),
+      members,
+    });
     // A node's state has more beside them.
     expect(hello.length).to.be.below(0.75 * LIMITS.controlPayloadBytesMax);
   });

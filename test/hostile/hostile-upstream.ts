@@ -1,4 +1,7 @@
-/** A node that a replica follows by mistake: it knows the cluster and its log, and says what a test makes it say. */
+/**
+ * A node that a replica follows by mistake: it knows the cluster and its log, and says what a test makes it
+ * say.
+ */
 import type { LogPoint } from '../../lib/base/epoch-history.ts';
 import type { TransportRequest, TransportResponse } from '../../lib/env/transport.ts';
 import { type ControlFrame, encodeControl } from '../../lib/replication/stream-protocol.ts';
@@ -20,7 +23,8 @@ export class HostileUpstream {
   /** What it was asked, `GET /wal` and so on. */
   readonly asked: string[] = [];
   /** What it answers instead of what the primary would; undefined: what the primary says. */
-  answer: (request: TransportRequest, path: string) => Promise<TransportResponse | undefined> | undefined = () => undefined;
+  answer: (request: TransportRequest, path: string) => Promise<TransportResponse | undefined> | undefined =
+    () => undefined;
 
   /** With a replica that has all the primary's data by way of it. */
   static async start(): Promise<HostileUpstream> {
@@ -36,7 +40,11 @@ export class HostileUpstream {
 
   private constructor() {
     this.primary = this.cluster.machine('primary');
-    this.replica = this.cluster.machine('replica', { follow: EVIL_URL }, { intercept: (call) => this.#noteWrite(call) });
+    this.replica = this.cluster.machine(
+      'replica',
+      { follow: EVIL_URL },
+      { intercept: (call) => this.#noteWrite(call) },
+    );
   }
 
   #noteWrite(call: DiskCall): DiskFault | undefined {
@@ -49,11 +57,16 @@ export class HostileUpstream {
     const path = request.target.split('?')[0]!;
     this.asked.push(`${request.method} ${path}`);
     const query = new URLSearchParams(request.target.split('?')[1]);
-    if (path === '/wal') this.end = { lsn: Number(query.get('after')), chain: Number.parseInt(query.get('chain')!, 16) };
+    if (path === '/wal') {
+      this.end = { lsn: Number(query.get('after')), chain: Number.parseInt(query.get('chain')!, 16) };
+    }
     return (await this.answer(request, path)) ?? (await handlerOf(this.primary.node)(request));
   }
 
-  /** The replica connects anew, hears this, and then nothing for a while. Confirmations are taken without a word. */
+  /**
+   * The replica connects anew, hears this, and then nothing for a while. Confirmations are taken without a
+   * word.
+   */
   async speak(chunks: () => Iterable<Buffer> | AsyncIterable<Buffer>): Promise<void> {
     const { cluster, replica } = this;
     let isHeard = false;
@@ -71,7 +84,15 @@ export class HostileUpstream {
 
   hello(more: Partial<Extract<ControlFrame, { kind: 'hello' }>> = {}): Buffer {
     const clusterId = this.primary.node.status().clusterId!;
-    return encodeControl({ kind: 'hello', streamId: '5'.repeat(32), clusterId, nodeId: EVIL_ID, nodeName: 'evil', members: this.primary.node.status().members, ...more });
+    return encodeControl({
+      kind: 'hello',
+      streamId: '5'.repeat(32),
+      clusterId,
+      nodeId: EVIL_ID,
+      nodeName: 'evil',
+      members: this.primary.node.status().members,
+      ...more,
+    });
   }
 
   heartbeat(more: Partial<Extract<ControlFrame, { kind: 'heartbeat' }>> = {}): Buffer {

@@ -32,26 +32,56 @@ describe('a hostile peer', () => {
   /** What a node of this cluster could say. */
   function state(more: Readonly<Record<string, unknown>> = {}): Record<string, unknown> {
     const { clusterId, history, members } = b.node.status();
-    return { nodeId: EVIL_ID, name: 'evil', url: EVIL_URL, state: 'following', clusterId, history, end: { lsn: 1, chain: 1 }, isEnded: false, isReady: true, isFollowing: false, promises: [], heard: null, members, ...more };
+    return {
+      nodeId: EVIL_ID,
+      name: 'evil',
+      url: EVIL_URL,
+      state: 'following',
+      clusterId,
+      history,
+      end: { lsn: 1, chain: 1 },
+      isEnded: false,
+      isReady: true,
+      isFollowing: false,
+      promises: [],
+      heard: null,
+      members,
+      ...more,
+    };
   }
 
   function promise(number: number, id = EVIL_ID): Record<string, unknown> {
-    return { clusterId: b.node.status().clusterId, promise: { kind: 'failover', epoch: { number, id }, targetNodeId: EVIL_ID, targetUrl: EVIL_URL }, isForced: true };
+    return {
+      clusterId: b.node.status().clusterId,
+      promise: { kind: 'failover', epoch: { number, id }, targetNodeId: EVIL_ID, targetUrl: EVIL_URL },
+      isForced: true,
+    };
   }
 
   it('is forgotten when it speaks for very many nodes', async () => {
-    const members = Array.from({ length: LIMITS.membersMax }, (_, index) => ({ nodeId: String(index).padStart(32, '0'), name: `${index}`.padEnd(100, 'n'), url: `http://${index}/`.padEnd(250, 'u') }));
+    const members = Array.from({ length: LIMITS.membersMax }, (_, index) => ({
+      nodeId: String(index).padStart(32, '0'),
+      name: `${index}`.padEnd(100, 'n'),
+      url: `http://${index}/`.padEnd(250, 'u'),
+    }));
     const before = heapBytes();
     for (let index = 0; index < 150; index += 1) {
       // Without letting time pass: nobody looks at what was told meanwhile.
-      await b.node.servePeer(callOf('/peer/state', state({ nodeId: String(index).padStart(32, 'e'), members })));
+      await b.node.servePeer(
+        callOf('/peer/state', state({ nodeId: String(index).padStart(32, 'e'), members })),
+      );
     }
     expect((heapBytes() - before) / MIB).to.be.below(40);
   });
 
   it('can not lead a promotion on from member to member for ever', async () => {
     let asked = 0;
-    const others = (from: number): unknown[] => Array.from({ length: 50 }, (_, index) => ({ nodeId: String(from + index).padStart(32, '0'), name: 'evil', url: `${EVIL_URL}/${from + index}` }));
+    const others = (from: number): unknown[] =>
+      Array.from({ length: 50 }, (_, index) => ({
+        nodeId: String(from + index).padStart(32, '0'),
+        name: 'evil',
+        url: `${EVIL_URL}/${from + index}`,
+      }));
     // It joins, so that it is asked; and each of its names knows of others.
     const answer = (nodeId: string) => async () => {
       asked += 1;
@@ -60,8 +90,17 @@ describe('a hostile peer', () => {
       return peerAnswer(state({ nodeId, members: more }));
     };
     cluster.network.listen(EVIL_URL, answer(EVIL_ID));
-    const stream = await a.node.serveLog({ method: 'GET', target: `/wal?node=${EVIL_ID}&name=evil&advertise=${EVIL_URL}`, headers: {} });
-    await a.node.servePeer({ method: 'POST', target: `/peer/confirm?stream=${stream.headers['shiplog-stream']}`, headers: {}, body: (async function* () {})() });
+    const stream = await a.node.serveLog({
+      method: 'GET',
+      target: `/wal?node=${EVIL_ID}&name=evil&advertise=${EVIL_URL}`,
+      headers: {},
+    });
+    await a.node.servePeer({
+      method: 'POST',
+      target: `/peer/confirm?stream=${stream.headers['shiplog-stream']}`,
+      headers: {},
+      body: (async function* () {})(),
+    });
     await cluster.clock.untilTrue(() => b.node.status().members.length === 4);
     await stream.body[Symbol.asyncIterator]().return?.();
     expect(await promote(cluster, b, { isDryRun: true })).to.include({ type: 'plan' });
@@ -70,12 +109,27 @@ describe('a hostile peer', () => {
 
   it('can not make the numbers of epochs run out', async () => {
     for (const number of [Number.MAX_SAFE_INTEGER, 1e12]) {
-      expect(await rejectionOf(ask(b, '/peer/promise', promise(number)))).to.include({ code: 'promotion-refused' });
-      const handover = { clusterId: b.node.status().clusterId, epoch: { number, id: EVIL_ID }, target: state({ nodeId: b.node.nodeId, end: { lsn: 11, chain: 1 } }) };
+      expect(await rejectionOf(ask(b, '/peer/promise', promise(number)))).to.include({
+        code: 'promotion-refused',
+      });
+      const handover = {
+        clusterId: b.node.status().clusterId,
+        epoch: { number, id: EVIL_ID },
+        target: state({ nodeId: b.node.nodeId, end: { lsn: 11, chain: 1 } }),
+      };
       expect(await rejectionOf(ask(a, '/peer/handover', handover))).to.include({ code: 'promotion-refused' });
-      await ask(b, '/peer/state', state({ promises: [promise(number)['promise']], heard: { epoch: { number, id: EVIL_ID }, lsn: 1, primaryNodeId: EVIL_ID } }));
+      await ask(
+        b,
+        '/peer/state',
+        state({
+          promises: [promise(number)['promise']],
+          heard: { epoch: { number, id: EVIL_ID }, lsn: 1, primaryNodeId: EVIL_ID },
+        }),
+      );
     }
-    expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'switchover' }).and.to.have.nested.property('epoch.number', 2);
+    expect(await promote(cluster, b))
+      .to.include({ type: 'promoted', kind: 'switchover' })
+      .and.to.have.nested.property('epoch.number', 2);
   });
 
   it('can not have promises piled up without end', async () => {
@@ -88,9 +142,16 @@ describe('a hostile peer', () => {
       if (refusal !== undefined) refusals.push(refusal);
     }
     expect(refusals.length).to.be.above(30);
-    expect(refusals[0]).to.include({ code: 'promotion-refused' }).and.to.have.property('message').that.contains('came to no end');
-    // The primary goes beyond them all, by the command that its refusal names, and the replica follows it again.
-    expect(await promote(cluster, a)).to.include({ type: 'refused', command: 'bin/promote http://a --force --accept-loss 0' });
+    expect(refusals[0])
+      .to.include({ code: 'promotion-refused' })
+      .and.to.have.property('message')
+      .that.contains('came to no end');
+    // The primary goes beyond them all, by the command that its refusal names, and the replica follows it
+    // again.
+    expect(await promote(cluster, a)).to.include({
+      type: 'refused',
+      command: 'bin/promote http://a --force --accept-loss 0',
+    });
     expect(await promote(cluster, a, { force: true, acceptLoss: 0 })).to.include({ type: 'promoted' });
     await cluster.clock.untilTrue(() => stateOf(b) === 'following');
     await untilEqual(cluster, a, b, c);

@@ -1,4 +1,7 @@
-/** What answers at a node's address speaks no proper HTTP: the one who asked hears an error, or what was announced, and lives. */
+/**
+ * What answers at a node's address speaks no proper HTTP: the one who asked hears an error, or what was
+ * announced, and lives.
+ */
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect } from 'chai';
@@ -17,8 +20,14 @@ const ANSWERS: Readonly<Record<string, readonly [sent: string, takenBytes: numbe
   'a length and chunks': [`${OK}Content-Length: 10\r\nTransfer-Encoding: chunked\r\n\r\n${BODY}`, undefined],
   'a length below zero': [`${OK}Content-Length: -5\r\n\r\n${BODY}`, undefined],
   'a head without end': [OK + 'X-A: b\r\n'.repeat(100_000), undefined],
-  'very many heads before the one that counts': [`${'HTTP/1.1 100 Continue\r\n\r\n'.repeat(20_000)}${OK}Content-Length: ${BYTES}\r\n\r\n${BODY}`, BYTES],
-  'another protocol': [`HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: evil\r\n\r\n${BODY}`, undefined],
+  'very many heads before the one that counts': [
+    `${'HTTP/1.1 100 Continue\r\n\r\n'.repeat(20_000)}${OK}Content-Length: ${BYTES}\r\n\r\n${BODY}`,
+    BYTES,
+  ],
+  'another protocol': [
+    `HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: evil\r\n\r\n${BODY}`,
+    undefined,
+  ],
   'no HTTP at all': [BODY, undefined],
 };
 
@@ -36,7 +45,12 @@ describe('a hostile server', () => {
         await once(server, 'listening');
         const { port } = server.address() as AddressInfo;
         const read = async (): Promise<number> => {
-          const { body } = await transport.request(`http://127.0.0.1:${port}`, { method: 'GET', target: '/snapshot', headers: {}, ...(borrowsBody && { borrowsBody }) });
+          const { body } = await transport.request(`http://127.0.0.1:${port}`, {
+            method: 'GET',
+            target: '/snapshot',
+            headers: {},
+            ...(borrowsBody && { borrowsBody }),
+          });
           let bytes = 0;
           for await (const chunk of body) bytes += chunk.length;
           return bytes;

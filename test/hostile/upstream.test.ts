@@ -30,18 +30,25 @@ describe('a hostile upstream', () => {
   }
 
   it('that says hello again and again gets one request with confirmations, not one for each', async () => {
-    const confirming = (): number => upstream.asked.filter((request) => request === 'POST /peer/confirm').length;
+    const confirming = (): number =>
+      upstream.asked.filter((request) => request === 'POST /peer/confirm').length;
     upstream.asked.length = 0;
     await upstream.speak(() => Array.from({ length: 500 }, () => upstream.hello()));
     expect(confirming()).to.equal(1);
-    await upstream.speak(() => Array.from({ length: 500 }, (_, index) => upstream.hello({ streamId: String(index).padStart(32, '0') })));
+    await upstream.speak(() =>
+      Array.from({ length: 500 }, (_, index) =>
+        upstream.hello({ streamId: String(index).padStart(32, '0') }),
+      ),
+    );
     expect(confirming()).to.be.at.most(2);
     await expectUnharmed();
   });
 
   it('that announces a position with every word has it written down now and then, not each time', async () => {
     upstream.writes.length = 0;
-    const heartbeats = Array.from({ length: 5_000 }, (_, index) => upstream.heartbeat({ lsn: 1_000 + index }));
+    const heartbeats = Array.from({ length: 5_000 }, (_, index) =>
+      upstream.heartbeat({ lsn: 1_000 + index }),
+    );
     await upstream.speak(() => [Buffer.concat([upstream.hello(), ...heartbeats])]);
     expect(upstream.writes.filter(({ path }) => path.includes('promises.json')).length).to.be.within(1, 100);
     await expectUnharmed();
@@ -51,7 +58,12 @@ describe('a hostile upstream', () => {
     const { replica } = upstream;
     const known = replica.node.status().members;
     const member = { nodeId: 'a'.repeat(32), name: 'a', url: 'http://a' };
-    for (const wrong of [{ name: 'n'.repeat(500_000) }, { url: `http://${'u'.repeat(500_000)}` }, { url: 'http://a/"\u0001' }, { nodeId: known[0]!.nodeId }]) {
+    for (const wrong of [
+      { name: 'n'.repeat(500_000) },
+      { url: `http://${'u'.repeat(500_000)}` },
+      { url: 'http://a/"\u0001' },
+      { nodeId: known[0]!.nodeId },
+    ]) {
       await upstream.speak(() => [upstream.hello({ members: [...known, { ...member, ...wrong }] })]);
       expect(replica.node.status().members).to.deep.equal(known);
     }
@@ -63,7 +75,10 @@ describe('a hostile upstream', () => {
 
   it('can not make the epochs run out', async () => {
     const { replica } = upstream;
-    await upstream.speak(() => [upstream.hello(), upstream.heartbeat({ epoch: { number: Number.MAX_SAFE_INTEGER, id: 'f'.repeat(32) } })]);
+    await upstream.speak(() => [
+      upstream.hello(),
+      upstream.heartbeat({ epoch: { number: Number.MAX_SAFE_INTEGER, id: 'f'.repeat(32) } }),
+    ]);
     expect(replica.node.status().upstream!.lastError).to.contain('speaks of epoch');
     await expectUnharmed();
   });
@@ -71,7 +86,11 @@ describe('a hostile upstream', () => {
   it('of another cluster is not listened to, whether it says so or not', async () => {
     const { replica } = upstream;
     const end = replica.node.status().positions.durable;
-    await upstream.speak(() => [salt(), frame({ kind: 'put', key: 'evil', value: 'x' }, 1, upstream.end).bytes, upstream.hello()]);
+    await upstream.speak(() => [
+      salt(),
+      frame({ kind: 'put', key: 'evil', value: 'x' }, 1, upstream.end).bytes,
+      upstream.hello(),
+    ]);
     expect(replica.node.status().upstream!.lastError).to.contain('did not say hello first');
     expect(replica.node.status().positions.durable).to.equal(end);
     await expectUnharmed();
@@ -79,17 +98,32 @@ describe('a hostile upstream', () => {
 
   const begin = { kind: 'epoch-begin', begin: 'failover', acceptedLoss: 0 } as const;
   const other = { number: 2, id: 'f'.repeat(32) };
-  const records: Readonly<Record<string, (end: LogPoint, epoch: EpochRef) => readonly [Operation, epochNumber: number]>> = {
+  const records: Readonly<
+    Record<string, (end: LogPoint, epoch: EpochRef) => readonly [Operation, epochNumber: number]>
+  > = {
     'into an epoch that has not begun': () => [{ kind: 'put', key: 'key9', value: 'evil' }, 2],
-    'back, by a second epoch of the same number': (parentEnd, parent) => [{ ...begin, epoch: { ...other, number: 1 }, parent, parentEnd }, 1],
+    'back, by a second epoch of the same number': (parentEnd, parent) => [
+      { ...begin, epoch: { ...other, number: 1 }, parent, parentEnd },
+      1,
+    ],
     'into an epoch of no parent': (parentEnd) => [{ ...begin, epoch: other, parent: null, parentEnd }, 2],
-    'back, by an epoch that began before': (_end, parent) => [{ ...begin, epoch: other, parent, parentEnd: { lsn: 1, chain: 0 } }, 2],
-    'into the last epoch there can be': (parentEnd, parent) => [{ ...begin, epoch: { ...other, number: Number.MAX_SAFE_INTEGER }, parent, parentEnd }, Number.MAX_SAFE_INTEGER],
+    'back, by an epoch that began before': (_end, parent) => [
+      { ...begin, epoch: other, parent, parentEnd: { lsn: 1, chain: 0 } },
+      2,
+    ],
+    'into the last epoch there can be': (parentEnd, parent) => [
+      { ...begin, epoch: { ...other, number: Number.MAX_SAFE_INTEGER }, parent, parentEnd },
+      Number.MAX_SAFE_INTEGER,
+    ],
   };
   for (const [where, record] of Object.entries(records)) {
     it(`can not take the log ${where}`, async () => {
       const { epoch, positions } = upstream.replica.node.status();
-      await upstream.speak(() => [upstream.hello(), salt(), frame(...record(upstream.end, epoch!), upstream.end).bytes]);
+      await upstream.speak(() => [
+        upstream.hello(),
+        salt(),
+        frame(...record(upstream.end, epoch!), upstream.end).bytes,
+      ]);
       const after = upstream.replica.node.status();
       expect([after.epoch, after.positions.durable]).to.deep.equal([epoch, positions.durable]);
       await expectUnharmed();
@@ -137,7 +171,10 @@ describe('a hostile upstream', () => {
   });
 });
 
-async function* counted(body: AsyncIterable<Uint8Array>, onBytes: (bytes: number) => void): AsyncGenerator<Uint8Array> {
+async function* counted(
+  body: AsyncIterable<Uint8Array>,
+  onBytes: (bytes: number) => void,
+): AsyncGenerator<Uint8Array> {
   for await (const chunk of body) {
     onBytes(chunk.length);
     yield chunk;
@@ -149,10 +186,19 @@ function salt(): Buffer {
 }
 
 /** One that follows `after` in all its checksums. */
-function frame(operation: Operation, epochNumber: number, after: LogPoint): { readonly bytes: Buffer; readonly end: LogPoint } {
+function frame(
+  operation: Operation,
+  epochNumber: number,
+  after: LogPoint,
+): { readonly bytes: Buffer; readonly end: LogPoint } {
   const content = encoded([operation]);
   const lsn = after.lsn + 1;
-  const bytes = Buffer.alloc(FRAME_HEADER_BYTES + content.payloads.reduce((sum, payload) => sum + payload.length, 0));
-  const { chain } = encodeFrame({ firstLsn: lsn, epochNumber, wallMs: 1, ...content }, bytes, 0, { chain: after.chain, seed: saltSeed(Buffer.from(SALT, 'hex')) });
+  const bytes = Buffer.alloc(
+    FRAME_HEADER_BYTES + content.payloads.reduce((sum, payload) => sum + payload.length, 0),
+  );
+  const { chain } = encodeFrame({ firstLsn: lsn, epochNumber, wallMs: 1, ...content }, bytes, 0, {
+    chain: after.chain,
+    seed: saltSeed(Buffer.from(SALT, 'hex')),
+  });
   return { bytes, end: { lsn, chain } };
 }

@@ -2,7 +2,11 @@ import { expect } from 'chai';
 import type { AccessToken } from '../../lib/base/access-token.ts';
 import { AccessGuard } from '../../lib/http/access/access-guard.ts';
 
-const tokens = (count: number): readonly AccessToken[] => Array.from({ length: count }, (_, index) => ({ scope: 'client-read', secret: `${index}`.padStart(40, 's') }));
+const tokens = (count: number): readonly AccessToken[] =>
+  Array.from({ length: count }, (_, index) => ({
+    scope: 'client-read',
+    secret: `${index}`.padStart(40, 's'),
+  }));
 
 describe('AccessGuard', () => {
   it('takes as long for one of many tokens as for the only one', () => {
@@ -19,7 +23,10 @@ describe('AccessGuard', () => {
 
   it('grants all scopes of a token that stands there more than once', () => {
     const secret = 's'.repeat(40);
-    const guard = new AccessGuard([{ scope: 'monitor', secret }, { scope: 'client-write', secret }]);
+    const guard = new AccessGuard([
+      { scope: 'monitor', secret },
+      { scope: 'client-write', secret },
+    ]);
     expect(() => guard.check(`Bearer ${secret}`, 'client-write')).not.to.throw();
     expect(() => guard.check(`Bearer ${secret}`, 'admin')).to.throw('expected one for admin');
   });

@@ -7,16 +7,19 @@ import type { HttpState } from '../../lib/http/http-context.ts';
 import { ROUTE_SCOPES, assertScopes } from '../../lib/http/access/route-scopes.ts';
 import { TestServer, problemOf, rawProblemOf } from './test-server.ts';
 
-const TOKENS: readonly AccessToken[] = SCOPES.map((scope) => ({ scope, secret: `${scope}-`.padEnd(43, 'x') }));
+const TOKENS: readonly AccessToken[] = SCOPES.map((scope) => ({
+  scope,
+  secret: `${scope}-`.padEnd(43, 'x'),
+}));
 const HOST = 'Host: localhost\r\n';
 
 /** What each scope may do beside what its name says. */
 const INCLUDED: Readonly<Record<Scope, readonly Scope[]>> = {
-  'monitor': [],
+  monitor: [],
   'client-read': ['monitor'],
   'client-write': ['client-read', 'monitor'],
-  'replication': ['client-read', 'monitor'],
-  'admin': ['client-read', 'client-write', 'replication', 'monitor'],
+  replication: ['client-read', 'monitor'],
+  admin: ['client-read', 'client-write', 'replication', 'monitor'],
 };
 
 for (const isFast of [false, true]) {
@@ -32,7 +35,10 @@ for (const isFast of [false, true]) {
       const [method, path] = route.split(' ') as [string, string];
       const authorization = secret === undefined ? '' : `Authorization: Bearer ${secret}\r\n`;
       const body = method === 'GET' ? '' : `Content-Length: 1\r\n`;
-      const answer = await server.raw(`${method} ${path}${path.endsWith('/') && path !== '/' ? 'key' : ''} HTTP/1.1\r\n${HOST}${authorization}${body}\r\n${body === '' ? '' : 'x'}`);
+      const answer = await server.raw(
+        `${method} ${path}${path.endsWith('/') && path !== '/' ? 'key' : ''} ` +
+          `HTTP/1.1\r\n${HOST}${authorization}${body}\r\n${body === '' ? '' : 'x'}`,
+      );
       return answer!.status;
     }
 
@@ -52,7 +58,9 @@ for (const isFast of [false, true]) {
 
     it('refuses before the body is there, and does not ask for it', async () => {
       const client = await server.open();
-      await client.send(`POST /set/k HTTP/1.1\r\n${HOST}Expect: 100-continue\r\nContent-Length: 1000000\r\n\r\n`);
+      await client.send(
+        `POST /set/k HTTP/1.1\r\n${HOST}Expect: 100-continue\r\nContent-Length: 1000000\r\n\r\n`,
+      );
       const answer = await client.answer();
       rawProblemOf(answer, 401, 'token-required');
       expect(answer!.headers['www-authenticate']).to.equal('Bearer realm="shiplog"');
@@ -66,7 +74,9 @@ for (const isFast of [false, true]) {
 
     it('judges each request of a connection by what it shows itself', async () => {
       const client = await server.open();
-      const get = (secret: string): string => `GET /healthz HTTP/1.1\r\n${HOST}\r\nGET /get/key HTTP/1.1\r\n${HOST}Authorization: Bearer ${secret}\r\n\r\n`;
+      const get = (secret: string): string =>
+        `GET /healthz HTTP/1.1\r\n${HOST}\r\nGET /get/key HTTP/1.1\r\n${HOST}Authorization: ` +
+        `Bearer ${secret}\r\n\r\n`;
       await client.send(get(TOKENS[3]!.secret) + get('no') + get(TOKENS[3]!.secret));
       const statuses = [];
       for (let count = 0; count < 6; count += 1) statuses.push((await client.answer())!.status);
@@ -76,11 +86,21 @@ for (const isFast of [false, true]) {
 
     it('says what is missing, and repeats no token', async () => {
       const authorization = `Bearer ${TOKENS[3]!.secret}`;
-      const weak = await problemOf(await server.fetch('/promote', { method: 'POST', headers: { authorization } }), 403, 'scope-required');
+      const weak = await problemOf(
+        await server.fetch('/promote', { method: 'POST', headers: { authorization } }),
+        403,
+        'scope-required',
+      );
       expect(weak['detail']).to.equal('the access token is for client-read, expected one for admin');
-      const unknown = await (await server.fetch('/get/k', { headers: { authorization: 'Bearer abcdef' } })).text();
+      const unknown = await (
+        await server.fetch('/get/k', { headers: { authorization: 'Bearer abcdef' } })
+      ).text();
       expect(unknown).to.include('does not know the access token').and.not.include('abcdef');
-      await problemOf(await server.fetch('/get/k', { headers: { authorization: `Basic ${TOKENS[0]!.secret}` } }), 401, 'token-required');
+      await problemOf(
+        await server.fetch('/get/k', { headers: { authorization: `Basic ${TOKENS[0]!.secret}` } }),
+        401,
+        'token-required',
+      );
     });
 
     it('goes by other tokens as soon as they change, on open connections, too', async () => {
@@ -107,7 +127,11 @@ for (const isFast of [false, true]) {
         asked.resolve();
         return shown.promise;
       };
-      const answer = changing.fetch('/set/key?min=1.0001-99999&wait=5s', { method: 'POST', body: 'value', headers: { authorization: `Bearer ${writer!.secret}` } });
+      const answer = changing.fetch('/set/key?min=1.0001-99999&wait=5s', {
+        method: 'POST',
+        body: 'value',
+        headers: { authorization: `Bearer ${writer!.secret}` },
+      });
       await asked.promise;
       changing.useTokens([admin!]);
       shown.resolve();
@@ -127,7 +151,8 @@ for (const isFast of [false, true]) {
         })(),
       });
       const [admin, replication] = TOKENS;
-      const open = async ({ secret }: AccessToken): Promise<Response> => changing.fetch('/wal?after=0', { headers: { authorization: `Bearer ${secret}` } });
+      const open = async ({ secret }: AccessToken): Promise<Response> =>
+        changing.fetch('/wal?after=0', { headers: { authorization: `Bearer ${secret}` } });
       const [kept, cut] = [await open(admin!), await open(replication!)];
       changing.useTokens([admin!]);
       expect(await cut.text().catch(() => 'cut')).to.equal('cut');
@@ -148,6 +173,12 @@ describe('the table of scopes', () => {
   });
 
   it('says of each scope what else it may do', () => {
-    for (const held of SCOPES) for (const needed of SCOPES) expect(covers(held, needed), `${held} for ${needed}`).to.equal(held === needed || INCLUDED[held].includes(needed));
+    for (const held of SCOPES) {
+      for (const needed of SCOPES) {
+        expect(covers(held, needed), `${held} for ${needed}`).to.equal(
+          held === needed || INCLUDED[held].includes(needed),
+        );
+      }
+    }
   });
 });

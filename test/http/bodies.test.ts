@@ -24,7 +24,9 @@ describe('request bodies', () => {
   it('are refused by their announced length before a byte is read', async () => {
     await start();
     const answer = await server.raw(`POST /set/k HTTP/1.1\r\n${HOST}Content-Length: ${16 * MIB + 1}\r\n\r\n`);
-    expect(rawProblemOf(answer, 413, 'value-too-large')['detail']).to.match(/16777217 bytes, expected at most 16777216/);
+    expect(rawProblemOf(answer, 413, 'value-too-large')['detail']).to.match(
+      /16777217 bytes, expected at most 16777216/,
+    );
     expect(answer!.headers['connection']).to.equal('close');
   });
 
@@ -33,14 +35,24 @@ describe('request bodies', () => {
     const json = `"${'\\u043f'.repeat(3_000_000)}"`;
     expect((await server.post('/set/k', json, { 'content-type': 'application/json' })).status).to.equal(200);
     expect(server.node.rows.get('k')!.value === 'п'.repeat(3_000_000)).to.equal(true);
-    const answer = await server.raw(`POST /set/k HTTP/1.1\r\n${HOST}Content-Type: application/json\r\nContent-Length: ${97 * MIB}\r\n\r\n`);
-    expect(rawProblemOf(answer, 413, 'value-too-large')['detail']).to.equal('the body has 101711872 bytes, more than any value of at most 16777216 bytes takes');
+    const answer = await server.raw(
+      `POST /set/k HTTP/1.1\r\n${HOST}Content-Type: application/json\r\nContent-Length: ${97 * MIB}\r\n\r\n`,
+    );
+    expect(rawProblemOf(answer, 413, 'value-too-large')['detail']).to.equal(
+      'the body has 101711872 bytes, more than any value of at most 16777216 bytes takes',
+    );
   });
 
   it('are taken at exactly the limit', async () => {
     await start();
     expect((await server.post('/set/k', 'x'.repeat(16 * MIB))).status).to.equal(200);
-    expect((await server.post('/set/k', JSON.stringify('x'.repeat(16 * MIB)), { 'content-type': 'application/json' })).status).to.equal(200);
+    expect(
+      (
+        await server.post('/set/k', JSON.stringify('x'.repeat(16 * MIB)), {
+          'content-type': 'application/json',
+        })
+      ).status,
+    ).to.equal(200);
   });
 
   it('of 400 MiB in chunks get their 413, even where the client reads it only at the end, and memory stays flat', async () => {
@@ -48,7 +60,11 @@ describe('request bodies', () => {
     const client = await server.open();
     const answer = client.answer();
     await client.send(`POST /set/k HTTP/1.1\r\n${HOST}Transfer-Encoding: chunked\r\n\r\n`);
-    const chunk = Buffer.concat([Buffer.from(`${MIB.toString(16)}\r\n`), Buffer.alloc(MIB, 'x'), Buffer.from('\r\n')]);
+    const chunk = Buffer.concat([
+      Buffer.from(`${MIB.toString(16)}\r\n`),
+      Buffer.alloc(MIB, 'x'),
+      Buffer.from('\r\n'),
+    ]);
     const before = process.memoryUsage().arrayBuffers;
     let peakBytes = 0;
     for (let sent = 0; sent < 400; sent += 1) {
@@ -76,7 +92,10 @@ describe('request bodies', () => {
   it('are counted against one budget: of a thousand large ones at once, those beyond it get 503 and memory stays bounded', async () => {
     const requestBodies = new BodyBudget(8 * MIB);
     // A thousand clients live in this process too: on a busy machine they are slow to speak and to read.
-    await start({ app: { requestBodies, lingerMs: 60_000, bodyIdleMs: 60_000 }, limits: { headersTimeoutMs: 60_000 } });
+    await start({
+      app: { requestBodies, lingerMs: 60_000, bodyIdleMs: 60_000 },
+      limits: { headersTimeoutMs: 60_000 },
+    });
     const body = Buffer.alloc(2 * MIB, 'x');
     const before = process.memoryUsage().arrayBuffers;
     let peakMemoryBytes = 0;
@@ -116,7 +135,9 @@ describe('request bodies', () => {
     await start({ app: { requestBodies } });
     const before = process.memoryUsage().arrayBuffers;
     const clients = await Promise.all(Array.from({ length: 20 }, () => server.open()));
-    for (const client of clients) await client.send(`POST /set/k HTTP/1.1\r\n${HOST}Content-Length: ${announcedBytes}\r\n\r\nabc`);
+    for (const client of clients) {
+      await client.send(`POST /set/k HTTP/1.1\r\n${HOST}Content-Length: ${announcedBytes}\r\n\r\nabc`);
+    }
     await until(() => requestBodies.usedBytes === 20 * announcedBytes);
     expect(process.memoryUsage().arrayBuffers - before).to.be.below(2 * announcedBytes);
     for (const client of clients) client.close();
@@ -160,7 +181,9 @@ describe('request bodies', () => {
       await client.send('x'.repeat(200 * KIB));
       await settled();
       clock.advance(10_000);
-      expect(rawProblemOf(await client.answer(), 408, 'body-timeout')['detail']).to.include('expected at least 279621');
+      expect(rawProblemOf(await client.answer(), 408, 'body-timeout')['detail']).to.include(
+        'expected at least 279621',
+      );
       client.close();
     });
 

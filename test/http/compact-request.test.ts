@@ -1,4 +1,7 @@
-/** A body that nobody reads yet: whoever sends one may have no token, and wait behind an answer that he does not take. */
+/**
+ * A body that nobody reads yet: whoever sends one may have no token, and wait behind an answer that he does
+ * not take.
+ */
 import { expect } from 'chai';
 
 import { settled } from '../support/until.ts';
@@ -21,7 +24,10 @@ describe('a body in chunks of one byte', () => {
 
   for (const [where, head] of [
     ['of a request that waits', `${waiting}Transfer-Encoding: chunked\r\n\r\n`],
-    ['of one behind it', `${waiting}\r\nPOST /set/k HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n`],
+    [
+      'of one behind it',
+      `${waiting}\r\nPOST /set/k HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n`,
+    ],
   ] as const) {
     it(`takes no more memory than it has bytes, mostly: ${where}`, async () => {
       collectGarbage();
@@ -38,7 +44,10 @@ describe('a body in chunks of one byte', () => {
 
   it('arrives as it was sent, however it waited (slow)', async () => {
     const client = await server.open();
-    client.socket.write(`${waiting}\r\nPOST /set/late HTTP/1.1\r\nHost: localhost\r\nContent-Type: text/plain\r\nTransfer-Encoding: chunked\r\n\r\n${chunks}`);
+    client.socket.write(
+      `${waiting}\r\nPOST /set/late HTTP/1.1\r\nHost: localhost\r\nContent-Type: ` +
+        `text/plain\r\nTransfer-Encoding: chunked\r\n\r\n${chunks}`,
+    );
     for (let count = 0; count < 20; count += 1) await settled();
     shown.resolve();
     expect((await client.answer())?.status).to.equal(404);
@@ -46,7 +55,10 @@ describe('a body in chunks of one byte', () => {
     expect(await (await server.fetch('/get/late')).text()).to.equal(letters);
 
     const line = JSON.stringify({ key: 'line', value: letters });
-    client.socket.write(`POST /import HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n${Array.from(line, (letter) => `1\r\n${letter}\r\n`).join('')}0\r\n\r\n`);
+    client.socket.write(
+      `POST /import HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: ` +
+        `chunked\r\n\r\n${Array.from(line, (letter) => `1\r\n${letter}\r\n`).join('')}0\r\n\r\n`,
+    );
     expect((await client.answer())?.status).to.equal(200);
     expect(await (await server.fetch('/get/line')).text()).to.equal(letters);
     client.close();

@@ -20,7 +20,10 @@ describe('conditions of writes', () => {
   });
 
   it('take the star', () => {
-    expect(writeConditionOf({ 'if-match': '*', 'if-none-match': ' * ' })).to.deep.equal({ ifMatch: '*', ifNoneMatch: '*' });
+    expect(writeConditionOf({ 'if-match': '*', 'if-none-match': ' * ' })).to.deep.equal({
+      ifMatch: '*',
+      ifNoneMatch: '*',
+    });
   });
 
   it('take our ETags as a proxy that compresses hands them on', () => {
@@ -31,13 +34,17 @@ describe('conditions of writes', () => {
   });
 
   it('never match by an ETag that is not ours', () => {
-    expect(writeConditionOf({ 'if-match': '"abc", "", "01.c04d-42", "1.c04d-42,"' })).to.deep.equal({ ifMatch: [] });
+    expect(writeConditionOf({ 'if-match': '"abc", "", "01.c04d-42", "1.c04d-42,"' })).to.deep.equal({
+      ifMatch: [],
+    });
   });
 
   it('refuse what is no list of ETags, for a condition that was not understood must not pass', () => {
     for (const header of ['1.c04d-42', '"open', '"a" "b"', '*, "a"', 'w/"a"', "'a'"]) {
       for (const name of ['if-match', 'if-none-match'] as const) {
-        expect(() => writeConditionOf({ [name]: header }), header).to.throw(/expected \* or ETags in double quotes/).that.satisfies(isShiplogError);
+        expect(() => writeConditionOf({ [name]: header }), header)
+          .to.throw(/expected \* or ETags in double quotes/)
+          .that.satisfies(isShiplogError);
       }
     }
   });
@@ -46,7 +53,9 @@ describe('conditions of writes', () => {
 describe('conditions of reads', () => {
   it('find a copy in the same form still good', () => {
     expect(judgeRead({ 'if-none-match': '"1.c04d-42"' }, POSITION, 'text')).to.equal('not-modified');
-    expect(judgeRead({ 'if-none-match': '"x", W/"1.c04d-42+json"' }, POSITION, 'json')).to.equal('not-modified');
+    expect(judgeRead({ 'if-none-match': '"x", W/"1.c04d-42+json"' }, POSITION, 'json')).to.equal(
+      'not-modified',
+    );
     expect(judgeRead({ 'if-none-match': '"1.c04d-42-gzip"' }, POSITION, 'text')).to.equal('not-modified');
     expect(judgeRead({ 'if-none-match': '*' }, POSITION, 'text')).to.equal('not-modified');
   });
@@ -61,7 +70,9 @@ describe('conditions of reads', () => {
     expect(judgeRead({ 'if-match': '"1.c04d-42+json"' }, POSITION, 'text')).to.equal('send');
     expect(judgeRead({ 'if-match': 'W/"1.c04d-42"' }, POSITION, 'text')).to.equal('send');
     expect(judgeRead({ 'if-match': '*' }, POSITION, 'text')).to.equal('send');
-    expect(judgeRead({ 'if-match': '"1.c04d-41"', 'if-none-match': '*' }, POSITION, 'text')).to.equal('precondition-failed');
+    expect(judgeRead({ 'if-match': '"1.c04d-41"', 'if-none-match': '*' }, POSITION, 'text')).to.equal(
+      'precondition-failed',
+    );
   });
 
   it('write the ETag of each form', () => {

@@ -3,7 +3,11 @@ import { execFileSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { readDescriptorLimit } from '../../lib/env/descriptor-limit.ts';
-import { ConnectionCaps, isWithinDescriptorCap, originOf } from '../../lib/http/connection/connection-caps.ts';
+import {
+  ConnectionCaps,
+  isWithinDescriptorCap,
+  originOf,
+} from '../../lib/http/connection/connection-caps.ts';
 import { type LogFields, SILENT_LOGGER } from '../../lib/observe/logger.ts';
 import { FakeClock } from '../support/fake-clock.ts';
 import { requires } from '../support/requires.ts';
@@ -14,7 +18,13 @@ describe('refused connections', () => {
   it('are all counted, and logged now and then, each reason for itself', async () => {
     const clock = new FakeClock();
     const lines: { readonly message: string; readonly fields: LogFields | undefined }[] = [];
-    const refused = new ConnectionCaps({ clock, logger: { ...SILENT_LOGGER, warn: (message, fields) => void lines.push({ message, fields }) } }, 1);
+    const refused = new ConnectionCaps(
+      {
+        clock,
+        logger: { ...SILENT_LOGGER, warn: (message, fields) => void lines.push({ message, fields }) },
+      },
+      1,
+    );
     for (let second = 0; second < 70; second += 1) {
       refused.refuse('descriptors', { descriptorLimit: 128 });
       await clock.advance(1_000);
@@ -32,7 +42,8 @@ describe('refused connections', () => {
   it('are those for which the process has no file descriptors, too', async function () {
     requires(this, 'prlimit');
     const usual = readDescriptorLimit()!;
-    const limitTo = (count: number): unknown => execFileSync('prlimit', ['--pid', String(process.pid), `--nofile=${count}:`]);
+    const limitTo = (count: number): unknown =>
+      execFileSync('prlimit', ['--pid', String(process.pid), `--nofile=${count}:`]);
     const clients: RawClient[] = [];
     let server: TestServer | undefined;
     limitTo(readdirSync('/proc/self/fd').length + 100);
@@ -61,7 +72,11 @@ describe('isWithinDescriptorCap', () => {
   const numbered = (fd: number): Socket => ({ _handle: { fd } }) as unknown as Socket;
 
   it('keeps 64 descriptors from connections, or an eighth of a low limit', () => {
-    for (const [limit, admitted] of [[1_024, 960], [128, 112], [60, 52]] as const) {
+    for (const [limit, admitted] of [
+      [1_024, 960],
+      [128, 112],
+      [60, 52],
+    ] as const) {
       expect(isWithinDescriptorCap(numbered(admitted - 1), limit), `${limit}`).to.equal(true);
       expect(isWithinDescriptorCap(numbered(admitted), limit), `${limit}`).to.equal(false);
     }

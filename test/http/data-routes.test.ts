@@ -40,7 +40,9 @@ describe('the data routes', () => {
     });
 
     it("store curl's form and answer the plain value", async () => {
-      const set = await server.post('/set/key1', 'value=val1', { 'content-type': 'application/x-www-form-urlencoded' });
+      const set = await server.post('/set/key1', 'value=val1', {
+        'content-type': 'application/x-www-form-urlencoded',
+      });
       expect(await set.text()).to.equal('OK');
 
       const get = await server.fetch('/get/key1');
@@ -49,9 +51,9 @@ describe('the data routes', () => {
       expect(Object.fromEntries(get.headers)).to.include({
         'content-type': 'text/plain; charset=utf-8',
         'content-length': '4',
-        'etag': '"1.c04d-42"',
+        etag: '"1.c04d-42"',
         'shiplog-position': '1.c04d-42',
-        'vary': 'Accept',
+        vary: 'Accept',
         'cache-control': 'no-cache, no-transform',
         'x-content-type-options': 'nosniff',
       });
@@ -60,13 +62,18 @@ describe('the data routes', () => {
     it('work byte for byte over the wire as curl writes them', async () => {
       const client = await server.open();
       await client.send(
-        'POST /set/key HTTP/1.1\r\nHost: localhost:4455\r\nUser-Agent: curl/7.88.1\r\nAccept: */*\r\nContent-type: application/json\r\nContent-Length: 7\r\n\r\n"value"',
+        'POST /set/key HTTP/1.1\r\nHost: localhost:4455\r\nUser-Agent: curl/7.88.1\r\nAccept: ' +
+          '*/*\r\nContent-type: application/json\r\nContent-Length: 7\r\n\r\n"value"',
       );
       expect((await client.answer())!.body).to.equal('OK');
-      await client.send('GET /get/key HTTP/1.1\r\nHost: localhost:4466\r\nUser-Agent: curl/7.88.1\r\nAccept: application/json\r\n\r\n');
+      await client.send(
+        'GET /get/key HTTP/1.1\r\nHost: localhost:4466\r\nUser-Agent: curl/7.88.1\r\nAccept: ' +
+          'application/json\r\n\r\n',
+      );
       expect((await client.answer())!.body).to.equal('"value"');
       await client.send(
-        'POST /set/key1 HTTP/1.1\r\nHost: localhost:4466\r\nAccept: */*\r\nContent-Length: 10\r\nContent-Type: application/x-www-form-urlencoded\r\n\r\nvalue=val1',
+        'POST /set/key1 HTTP/1.1\r\nHost: localhost:4466\r\nAccept: */*\r\nContent-Length: ' +
+          '10\r\nContent-Type: application/x-www-form-urlencoded\r\n\r\nvalue=val1',
       );
       expect((await client.answer())!.body).to.equal('OK');
       await client.send('GET /get/key1 HTTP/1.1\r\nHost: localhost:4455\r\nAccept: */*\r\n\r\n');
@@ -86,11 +93,16 @@ describe('the data routes', () => {
     const response = await server.fetch('/get/k');
     expect(response.status).to.equal(200);
     expect(await response.text()).to.equal('');
-    expect((await server.fetch('/get/k', { headers: { accept: 'application/json' } }).then((r) => r.text()))).to.equal('""');
+    expect(
+      await server.fetch('/get/k', { headers: { accept: 'application/json' } }).then((r) => r.text()),
+    ).to.equal('""');
   });
 
   it('take chunked bodies', async () => {
-    const answer = await server.raw('POST /set/k HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nab\r\n3;x=y\r\ncde\r\n0\r\n\r\n');
+    const answer = await server.raw(
+      'POST /set/k HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: ' +
+        'chunked\r\n\r\n2\r\nab\r\n3;x=y\r\ncde\r\n0\r\n\r\n',
+    );
     expect(answer!.status).to.equal(200);
     expect(server.node.rows.get('k')!.value).to.equal('abcde');
   });
@@ -125,9 +137,15 @@ describe('the data routes', () => {
       return result;
     };
     expect((await server.post('/set/k', 'v')).headers.get('shiplog-position')).to.equal('1.c04d-42');
-    const conditional = await server.fetch('/set/k', { method: 'POST', body: 'w', headers: { 'if-match': '*' } });
+    const conditional = await server.fetch('/set/k', {
+      method: 'POST',
+      body: 'w',
+      headers: { 'if-match': '*' },
+    });
     expect(conditional.headers.get('shiplog-position')).to.equal('1.c04d-45');
-    expect((await server.fetch('/del/k', { method: 'DELETE' })).headers.get('shiplog-position')).to.equal('1.c04d-48');
+    expect((await server.fetch('/del/k', { method: 'DELETE' })).headers.get('shiplog-position')).to.equal(
+      '1.c04d-48',
+    );
   });
 
   it('carry the position on errors too, written fresh', async () => {
@@ -162,7 +180,9 @@ describe('the data routes', () => {
     await problemOf(await server.post('/set/k?foo', 'v'), 400, 'unknown-parameter');
     for (const name of ['ack', 'timeout']) {
       const problem = await problemOf(await server.fetch(`/get/k?${name}=1`), 400, 'unknown-parameter');
-      expect(problem['detail']).to.equal(`the parameter ${name} is for writes; reads take min, wait and read=step`);
+      expect(problem['detail']).to.equal(
+        `the parameter ${name} is for writes; reads take min, wait and read=step`,
+      );
     }
     expect(server.node.rows.size).to.equal(0);
   });
@@ -205,7 +225,18 @@ describe('the data routes', () => {
     });
 
     it('and what is no level or no time is refused before anything is stored', async () => {
-      for (const query of ['ack=', 'ack=0', 'ack=-1', 'ack=1.5', 'ack=ALL', 'ack=99999', 'timeout=5', 'timeout=61s', 'timeout=2m', 'ack=1&ack=2']) {
+      for (const query of [
+        'ack=',
+        'ack=0',
+        'ack=-1',
+        'ack=1.5',
+        'ack=ALL',
+        'ack=99999',
+        'timeout=5',
+        'timeout=61s',
+        'timeout=2m',
+        'ack=1&ack=2',
+      ]) {
         await problemOf(await server.post(`/set/k?${query}`, 'v'), 400, 'bad-request');
       }
       expect(server.node.rows.size).to.equal(0);
@@ -216,16 +247,24 @@ describe('the data routes', () => {
     it('that comes as parameter or as header', async () => {
       await server.post('/set/k', 'v');
       const asked: [string, number][] = [];
-      server.node.whenMissing = async (position, waitMs) => void asked.push([formatPosition(position), waitMs]);
+      server.node.whenMissing = async (position, waitMs) =>
+        void asked.push([formatPosition(position), waitMs]);
       for (const init of [{}, { headers: { 'shiplog-min-position': '2.ab12-99' } }]) {
-        const response = await server.fetch(`/get/k${init.headers === undefined ? '?min=2.ab12-99&wait=250ms' : ''}`, init);
+        const response = await server.fetch(
+          `/get/k${init.headers === undefined ? '?min=2.ab12-99&wait=250ms' : ''}`,
+          init,
+        );
         expect(await response.text()).to.equal('v');
       }
-      expect(asked).to.deep.equal([['2.ab12-99', 250], ['2.ab12-99', 5_000]]);
+      expect(asked).to.deep.equal([
+        ['2.ab12-99', 250],
+        ['2.ab12-99', 5_000],
+      ]);
     });
 
     it('that a snapshot has to contain', async () => {
-      server.node.serve = () => Promise.resolve({ status: 204, headers: {}, body: (async function* () {})() });
+      server.node.serve = () =>
+        Promise.resolve({ status: 204, headers: {}, body: (async function* () {})() });
       expect((await server.fetch('/snapshot?min=1.c04d-41')).status).to.equal(204);
       expect(formatPosition(server.node.askedMin!)).to.equal('1.c04d-41');
       await problemOf(await server.fetch('/snapshot?min=1.c04d-999&wait=10ms'), 503, 'position-not-reached');
@@ -234,7 +273,11 @@ describe('the data routes', () => {
     it('before they write, too', async () => {
       server.node.whenMissing = () => Promise.reject(new ShiplogError('position-lost', 'gone'));
       await problemOf(await server.post('/set/k?min=1.c04d-999', 'v'), 410, 'position-lost');
-      await problemOf(await server.fetch('/del/k?min=1.c04d-999', { method: 'DELETE' }), 410, 'position-lost');
+      await problemOf(
+        await server.fetch('/del/k?min=1.c04d-999', { method: 'DELETE' }),
+        410,
+        'position-lost',
+      );
       expect(server.node.rows.size).to.equal(0);
       expect(await (await server.post('/set/k?min=1.c04d-41', 'v')).text()).to.equal('OK');
     });
@@ -246,10 +289,21 @@ describe('the data routes', () => {
     });
 
     it('and refuse what is none', async () => {
-      for (const query of ['min=', 'min=42', 'min=1.c04d', 'min=1.C04D-1', 'min=1.c04d-1&wait=1h', 'wait=now']) {
+      for (const query of [
+        'min=',
+        'min=42',
+        'min=1.c04d',
+        'min=1.C04D-1',
+        'min=1.c04d-1&wait=1h',
+        'wait=now',
+      ]) {
         await problemOf(await server.fetch(`/get/k?${query}`), 400, 'bad-request');
       }
-      await problemOf(await server.fetch('/get/k?min=1.c04d-1', { headers: { 'shiplog-min-position': '1.c04d-1' } }), 400, 'bad-request');
+      await problemOf(
+        await server.fetch('/get/k?min=1.c04d-1', { headers: { 'shiplog-min-position': '1.c04d-1' } }),
+        400,
+        'bad-request',
+      );
     });
   });
 
@@ -257,7 +311,9 @@ describe('the data routes', () => {
     for (const method of ['POST', 'PUT']) {
       const answer = await server.raw(`${method} /set/k HTTP/1.1\r\nHost: localhost\r\n\r\n`);
       expect(answer!.status).to.equal(411);
-      expect(answer!.body).to.match(/"code":"length-required"/).and.match(/-d value/);
+      expect(answer!.body)
+        .to.match(/"code":"length-required"/)
+        .and.match(/-d value/);
     }
   });
 
@@ -285,13 +341,23 @@ describe('the data routes', () => {
     });
 
     it('hold for deletes', async () => {
-      await problemOf(await server.fetch('/del/k', { method: 'DELETE', headers: { 'if-match': '"1.c04d-7"' } }), 412, 'precondition-failed');
-      expect((await server.fetch('/del/k', { method: 'DELETE', headers: { 'if-match': '"1.c04d-42"' } })).status).to.equal(200);
+      await problemOf(
+        await server.fetch('/del/k', { method: 'DELETE', headers: { 'if-match': '"1.c04d-7"' } }),
+        412,
+        'precondition-failed',
+      );
+      expect(
+        (await server.fetch('/del/k', { method: 'DELETE', headers: { 'if-match': '"1.c04d-42"' } })).status,
+      ).to.equal(200);
     });
 
     it('do not hide that there is nothing to delete', async () => {
       for (const condition of ['"1.c04d-42"', '*']) {
-        await problemOf(await server.fetch('/del/none', { method: 'DELETE', headers: { 'if-match': condition } }), 404, 'not-found');
+        await problemOf(
+          await server.fetch('/del/none', { method: 'DELETE', headers: { 'if-match': condition } }),
+          404,
+          'not-found',
+        );
       }
     });
 
@@ -300,16 +366,22 @@ describe('the data routes', () => {
       expect(response.status).to.equal(304);
       expect(await response.text()).to.equal('');
       expect(Object.fromEntries(response.headers)).to.include({
-        'etag': '"1.c04d-42"',
-        'vary': 'Accept',
+        etag: '"1.c04d-42"',
+        vary: 'Accept',
         'cache-control': 'no-cache, no-transform',
         'shiplog-position': '1.c04d-42',
       });
-      expect((await server.fetch('/get/k', { headers: { 'if-none-match': '"1.c04d-41"' } })).status).to.equal(200);
+      expect((await server.fetch('/get/k', { headers: { 'if-none-match': '"1.c04d-41"' } })).status).to.equal(
+        200,
+      );
     });
 
     it('hold for reads', async () => {
-      await problemOf(await server.fetch('/get/k', { headers: { 'if-match': '"1.c04d-41"' } }), 412, 'precondition-failed');
+      await problemOf(
+        await server.fetch('/get/k', { headers: { 'if-match': '"1.c04d-41"' } }),
+        412,
+        'precondition-failed',
+      );
       expect((await server.fetch('/get/k', { headers: { 'if-match': '"1.c04d-42"' } })).status).to.equal(200);
     });
   });
@@ -331,9 +403,16 @@ describe('the data routes', () => {
 
   it('name the position of a write that is stored, though the answer is an error', async () => {
     const extra = { position: '1.c04d-99' };
-    for (const [code, expected] of [['ack-timeout', '1.c04d-99'], ['not-shown-yet', '1.c04d-99'], ['outcome-unknown', '1.c04d-41']] as const) {
+    for (const [code, expected] of [
+      ['ack-timeout', '1.c04d-99'],
+      ['not-shown-yet', '1.c04d-99'],
+      ['outcome-unknown', '1.c04d-41'],
+    ] as const) {
       server.node.beforeWrite = () => Promise.reject(new ShiplogError(code, 'late', { extra }));
-      for (const response of [await server.post('/set/k', 'v'), await server.fetch('/del/k', { method: 'DELETE' })]) {
+      for (const response of [
+        await server.post('/set/k', 'v'),
+        await server.fetch('/del/k', { method: 'DELETE' }),
+      ]) {
         expect(response.headers.get('shiplog-position'), code).to.equal(expected);
         expect(await problemOf(response, 504, code)).to.include(extra);
       }
@@ -365,7 +444,10 @@ describe('the data routes', () => {
   it('keep large answers that nobody reads within a budget, and drop who does not read', async () => {
     await server.stop();
     const largeAnswers = new BodyBudget(40 * MIB);
-    server = await TestServer.start({ app: { largeAnswers, answerIdleMs: 300 }, limits: { answerIdleMs: 300 } });
+    server = await TestServer.start({
+      app: { largeAnswers, answerIdleMs: 300 },
+      limits: { answerIdleMs: 300 },
+    });
     await server.post('/set/k', 'v'.repeat(16 * MIB));
 
     const frozen = await Promise.all(Array.from({ length: 2 }, () => server.open()));
@@ -384,20 +466,32 @@ describe('the data routes', () => {
   it('bring back any value under any key, in every form', async () => {
     const texts = fc.string({ unit: 'binary', maxLength: 100 });
     await fc.assert(
-      fc.asyncProperty(texts.filter((key) => key !== ''), texts, fc.constantFrom('text', 'json', 'form'), async (key, value, form) => {
-        const path = encodeURIComponent(key);
-        const response =
-          form === 'text'
-            ? await server.post(`/set/${path}`, value)
-            : form === 'json'
-              ? await server.post(`/set/${path}`, JSON.stringify(value), { 'content-type': 'application/json' })
-              : await server.fetch(`/set/${path}`, { method: 'POST', body: new URLSearchParams({ value }) });
-        expect(await response.text()).to.equal('OK');
-        const text = Buffer.from(await (await server.fetch(`/get/${path}`)).arrayBuffer()).toString();
-        expect(text).to.equal(value);
-        const json = await (await server.fetch(`/get/${path}`, { headers: { accept: 'application/json' } })).json();
-        expect(json).to.equal(value);
-      }),
+      fc.asyncProperty(
+        texts.filter((key) => key !== ''),
+        texts,
+        fc.constantFrom('text', 'json', 'form'),
+        async (key, value, form) => {
+          const path = encodeURIComponent(key);
+          const response =
+            form === 'text'
+              ? await server.post(`/set/${path}`, value)
+              : form === 'json'
+                ? await server.post(`/set/${path}`, JSON.stringify(value), {
+                    'content-type': 'application/json',
+                  })
+                : await server.fetch(`/set/${path}`, {
+                    method: 'POST',
+                    body: new URLSearchParams({ value }),
+                  });
+          expect(await response.text()).to.equal('OK');
+          const text = Buffer.from(await (await server.fetch(`/get/${path}`)).arrayBuffer()).toString();
+          expect(text).to.equal(value);
+          const json = await (
+            await server.fetch(`/get/${path}`, { headers: { accept: 'application/json' } })
+          ).json();
+          expect(json).to.equal(value);
+        },
+      ),
       { numRuns: 100 },
     );
   });

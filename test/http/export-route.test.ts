@@ -21,12 +21,20 @@ describe('the export route', () => {
   });
 
   function fill(count: number, value = 'v'): void {
-    for (let index = 0; index < count; index += 1) server.node.rows.set(`k${index}`, { value: `${value}${index}`, position: server.node.visiblePosition() });
+    for (let index = 0; index < count; index += 1) {
+      server.node.rows.set(`k${index}`, {
+        value: `${value}${index}`,
+        position: server.node.visiblePosition(),
+      });
+    }
   }
 
   const linesOf = (text: string): unknown[] => {
     expect(text.endsWith('\n')).to.equal(true);
-    return text.trimEnd().split('\n').map((line) => JSON.parse(line) as unknown);
+    return text
+      .trimEnd()
+      .split('\n')
+      .map((line) => JSON.parse(line) as unknown);
   };
 
   it('answers a header, a line for each key, and a footer with their count', async () => {
@@ -34,7 +42,11 @@ describe('the export route', () => {
     server.node.rows.set('a\0"\n', { value: '\u2028é\uFEFF', position: server.node.visiblePosition() });
     fill(2);
     const response = await server.fetch('/export');
-    expect(Object.fromEntries(response.headers)).to.include({ 'content-type': 'application/x-ndjson', 'shiplog-position': '1.c04d-41', 'cache-control': 'no-cache, no-transform' });
+    expect(Object.fromEntries(response.headers)).to.include({
+      'content-type': 'application/x-ndjson',
+      'shiplog-position': '1.c04d-41',
+      'cache-control': 'no-cache, no-transform',
+    });
     expect(linesOf(await response.text())).to.deep.equal([
       { type: 'header', format: 1, clusterId: 'c'.repeat(32), position: '1.c04d-41', keys: 3 },
       { key: 'a\0"\n', value: '\u2028é\uFEFF' },
@@ -73,7 +85,10 @@ describe('the export route', () => {
   it('ends with a line that says so where the node fails in the middle, and with no footer', async () => {
     await start();
     fill(5);
-    for (const [error, code] of [[new ShiplogError('store-failed', 'secret path'), 'internal'], [new ShiplogError('overloaded', 'too much'), 'overloaded']] as const) {
+    for (const [error, code] of [
+      [new ShiplogError('store-failed', 'secret path'), 'internal'],
+      [new ShiplogError('overloaded', 'too much'), 'overloaded'],
+    ] as const) {
       let rows = 0;
       server.node.beforeRow = () => ((rows += 1) === 4 ? Promise.reject(error) : Promise.resolve());
       const lines = linesOf(await (await server.fetch('/export')).text());

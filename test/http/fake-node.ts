@@ -49,10 +49,20 @@ export class FakeNode implements NodeApi {
   readonly nodeName = 'fake';
   readonly rows = new Map<string, ReadResult>();
   readonly imports = new Imports(this, new RunningClock());
-  readonly forwarded: { readonly primaryUrl: string; readonly write: PassedWrite; readonly durability: WriteDurability }[] = [];
+  readonly forwarded: {
+    readonly primaryUrl: string;
+    readonly write: PassedWrite;
+    readonly durability: WriteDurability;
+  }[] = [];
 
   /** In step with all the others, unless a test says otherwise. */
-  step: StepReadsApi = { doubt: undefined, isSure: true, untilSure: () => Promise.resolve(), notSure: () => new ShiplogError('not-in-step', 'behind'), untilEverywhere: () => undefined };
+  step: StepReadsApi = {
+    doubt: undefined,
+    isSure: true,
+    untilSure: () => Promise.resolve(),
+    notSure: () => new ShiplogError('not-in-step', 'behind'),
+    untilEverywhere: () => undefined,
+  };
   role: NodeRole = 'primary';
   ready = true;
   route: WriteRoute = { kind: 'local' };
@@ -81,7 +91,10 @@ export class FakeNode implements NodeApi {
     return this.rows.get(key);
   }
 
-  readAll(keys: readonly string[], onValue: (value: string, index: number) => void = () => {}): readonly (ReadResult | undefined)[] {
+  readAll(
+    keys: readonly string[],
+    onValue: (value: string, index: number) => void = () => {},
+  ): readonly (ReadResult | undefined)[] {
     return keys.map((key, index) => {
       const found = this.read(key);
       if (found !== undefined) onValue(found.value, index);
@@ -115,31 +128,62 @@ export class FakeNode implements NodeApi {
   /** By which deadlines are worked out. */
   nowMs = 1_700_000_000_000;
 
-  put(key: ByteRange, value: ByteRange, listener: WriteListener, durability?: WriteDurability, ttlMs?: number): void {
+  put(
+    key: ByteRange,
+    value: ByteRange,
+    listener: WriteListener,
+    durability?: WriteDurability,
+    ttlMs?: number,
+  ): void {
     const content = { key: textOf(key), value: textOf(value) };
-    this.write(ttlMs === undefined ? { kind: 'put', ...content } : { kind: 'timed-put', ...content, expiry: { ttlMs } }, {}, durability).then(
+    this.write(
+      ttlMs === undefined
+        ? { kind: 'put', ...content }
+        : { kind: 'timed-put', ...content, expiry: { ttlMs } },
+      {},
+      durability,
+    ).then(
       (result) => listener.onOther(result),
       (error: unknown) => listener.onFailed(error),
     );
   }
 
   /** What requests with idempotency keys were answered, by their ids. */
-  readonly #answers = new Map<string, { readonly fingerprint: string; readonly result: WriteResult | BatchResult }>();
+  readonly #answers = new Map<
+    string,
+    { readonly fingerprint: string; readonly result: WriteResult | BatchResult }
+  >();
 
-  async #once<Result extends WriteResult | BatchResult>(request: RepeatableRequest | undefined, carryOut: () => Promise<Result>): Promise<Result> {
+  async #once<Result extends WriteResult | BatchResult>(
+    request: RepeatableRequest | undefined,
+    carryOut: () => Promise<Result>,
+  ): Promise<Result> {
     const first = request && this.#answers.get(request.requestId);
-    if (first !== undefined && first.fingerprint !== request!.fingerprint) throw new ShiplogError('idempotency-key-reused', 'another request');
+    if (first !== undefined && first.fingerprint !== request!.fingerprint) {
+      throw new ShiplogError('idempotency-key-reused', 'another request');
+    }
     if (first !== undefined) return { ...first.result, isReplayed: true } as Result;
     const result = await carryOut();
-    if (request !== undefined) this.#answers.set(request.requestId, { fingerprint: request.fingerprint, result });
+    if (request !== undefined) {
+      this.#answers.set(request.requestId, { fingerprint: request.fingerprint, result });
+    }
     return result;
   }
 
-  write(wanted: WantedOperation, condition: WriteCondition, durability: WriteDurability = {}, request?: RepeatableRequest): Promise<WriteResult> {
+  write(
+    wanted: WantedOperation,
+    condition: WriteCondition,
+    durability: WriteDurability = {},
+    request?: RepeatableRequest,
+  ): Promise<WriteResult> {
     return this.#once(request, () => this.#write(wanted, condition, durability));
   }
 
-  async #write(wanted: WantedOperation, condition: WriteCondition, durability: WriteDurability): Promise<WriteResult> {
+  async #write(
+    wanted: WantedOperation,
+    condition: WriteCondition,
+    durability: WriteDurability,
+  ): Promise<WriteResult> {
     this.askedDurability = durability;
     await this.beforeWrite();
     const current = this.rows.get(wanted.key)?.position ?? null;
@@ -151,7 +195,11 @@ export class FakeNode implements NodeApi {
       return this.#written(durability);
     }
     this.lsn += 1;
-    this.rows.set(operation.key, { value: operation.value, position: this.visiblePosition(), expiresAtMs: operation.expiresAtMs ?? null });
+    this.rows.set(operation.key, {
+      value: operation.value,
+      position: this.visiblePosition(),
+      expiresAtMs: operation.expiresAtMs ?? null,
+    });
     return { ...this.#written(durability), ...(wanted.kind === 'increment' && { count: operation.value }) };
   }
 
@@ -159,7 +207,11 @@ export class FakeNode implements NodeApi {
     if (!isDerived(wanted)) return wanted;
     const row = this.rows.get(wanted.key);
     const derived = derive(wanted, () => row && { key: wanted.key, ...row }, this.nowMs);
-    if (derived !== undefined && 'code' in derived) throw new ShiplogError(derived.code, derived.message, { ...(derived.retryAfterS !== undefined && { retryAfterS: derived.retryAfterS }) });
+    if (derived !== undefined && 'code' in derived) {
+      throw new ShiplogError(derived.code, derived.message, {
+        ...(derived.retryAfterS !== undefined && { retryAfterS: derived.retryAfterS }),
+      });
+    }
     return derived ?? { kind: 'delete', key: wanted.key };
   }
 
@@ -170,11 +222,21 @@ export class FakeNode implements NodeApi {
   askedSync = false;
 
   writeBatch(...[writes, durability, options]: Parameters<NodeApi['writeBatch']>): Promise<BatchResult> {
-    const all = 'payload' in writes ? decodeOperations(writes.payload, writes.operationCount).map((operation) => ({ operation: operation as DataOperation, condition: {} })) : writes;
+    const all =
+      'payload' in writes
+        ? decodeOperations(writes.payload, writes.operationCount).map((operation) => ({
+            operation: operation as DataOperation,
+            condition: {},
+          }))
+        : writes;
     return this.#once(options?.request, () => this.#writeBatch(all, durability, options));
   }
 
-  async #writeBatch(writes: readonly BatchWrite[], durability: WriteDurability = {}, { awaitsSync = false }: { readonly awaitsSync?: boolean } = {}): Promise<BatchResult> {
+  async #writeBatch(
+    writes: readonly BatchWrite[],
+    durability: WriteDurability = {},
+    { awaitsSync = false }: { readonly awaitsSync?: boolean } = {},
+  ): Promise<BatchResult> {
     this.askedDurability = durability;
     this.askedSync = awaitsSync;
     this.batches.push(writes);
@@ -188,17 +250,47 @@ export class FakeNode implements NodeApi {
       const operation = this.#decided(wanted);
       if (operation.kind === 'delete' && !this.rows.delete(operation.key)) return { outcome: 'absent' };
       this.lsn += 1;
-      if (operation.kind === 'put') this.rows.set(operation.key, { value: operation.value, position: this.visiblePosition(), expiresAtMs: operation.expiresAtMs ?? null });
-      return { outcome: 'written', position: ack === 'memory' ? null : this.visiblePosition(), ...(wanted.kind === 'increment' && operation.kind === 'put' && { count: operation.value }) };
+      if (operation.kind === 'put') {
+        this.rows.set(operation.key, {
+          value: operation.value,
+          position: this.visiblePosition(),
+          expiresAtMs: operation.expiresAtMs ?? null,
+        });
+      }
+      return {
+        outcome: 'written',
+        position: ack === 'memory' ? null : this.visiblePosition(),
+        ...(wanted.kind === 'increment' && operation.kind === 'put' && { count: operation.value }),
+      };
     });
-    return { outcome: 'written', position: ack === 'memory' ? null : this.visiblePosition(), ack: ack === 'all' || ack === 'step' ? 2 : ack, results };
+    return {
+      outcome: 'written',
+      position: ack === 'memory' ? null : this.visiblePosition(),
+      ack: ack === 'all' || ack === 'step' ? 2 : ack,
+      results,
+    };
   }
 
   async listKeys(request: KeyListRequest): Promise<KeyList> {
     if (!this.ready) throw new ShiplogError('not-ready', 'still loading the first snapshot');
     const { limit, detail, isReverse = false, prefix = '', delimiter } = request;
-    const { entries, isLast } = keyPageOf(this.#stored(), { bounds: boundsOf(request), nowMs: undefined, limit, detail, isReverse, prefix, delimiter, bytesMax: LIMITS.readBytesMax });
-    return { position: this.visiblePosition(), isLast, entries: entries.map(({ lsn, ...entry }) => (lsn === undefined ? entry : { ...entry, position: this.rows.get(entry.key)!.position })) };
+    const { entries, isLast } = keyPageOf(this.#stored(), {
+      bounds: boundsOf(request),
+      nowMs: undefined,
+      limit,
+      detail,
+      isReverse,
+      prefix,
+      delimiter,
+      bytesMax: LIMITS.readBytesMax,
+    });
+    return {
+      position: this.visiblePosition(),
+      isLast,
+      entries: entries.map(({ lsn, ...entry }) =>
+        lsn === undefined ? entry : { ...entry, position: this.rows.get(entry.key)!.position },
+      ),
+    };
   }
 
   #stored(): ReadonlyMap<string, Listable> {
@@ -252,12 +344,24 @@ export class FakeNode implements NodeApi {
   }
 
   #written({ ack = 'local' }: WriteDurability): Extract<WriteResult, { outcome: 'written' }> {
-    return { outcome: 'written', position: ack === 'memory' ? null : this.visiblePosition(), ack: ack === 'all' || ack === 'step' ? 2 : ack };
+    return {
+      outcome: 'written',
+      position: ack === 'memory' ? null : this.visiblePosition(),
+      ack: ack === 'all' || ack === 'step' ? 2 : ack,
+    };
   }
 
-  forward(primaryUrl: string, write: PassedWrite, listener: ForwardListener, durability: WriteDurability = {}): void {
+  forward(
+    primaryUrl: string,
+    write: PassedWrite,
+    listener: ForwardListener,
+    durability: WriteDurability = {},
+  ): void {
     this.forwarded.push({ primaryUrl, write, durability });
-    this.forwardAnswer(write).then((answer) => listener.onAnswer(answer), (error: unknown) => listener.onFailed(error));
+    this.forwardAnswer(write).then(
+      (answer) => listener.onAnswer(answer),
+      (error: unknown) => listener.onFailed(error),
+    );
   }
 
   serveWrites(request: TransportRequest, carryOut: CarryOutWrite): TransportResponse {
@@ -284,7 +388,13 @@ export class FakeNode implements NodeApi {
 
   async *promote(options: PromoteOptions): AsyncGenerator<PromoteEvent> {
     this.promotions.push(options);
-    yield { type: 'refused', code: 'promotion-refused', message: 'this fake stays what it is', betterUrl: null, command: null };
+    yield {
+      type: 'refused',
+      code: 'promotion-refused',
+      message: 'this fake stays what it is',
+      betterUrl: null,
+      command: null,
+    };
   }
 
   forget(nodeIdOrName: string): Promise<void> {
@@ -312,7 +422,13 @@ export class FakeNode implements NodeApi {
       clusterId: 'c'.repeat(32),
       epoch: { number: 1, id: 'c04d'.repeat(8) },
       history: EpochHistory.EMPTY,
-      positions: { appended: position, durable: position, visible: position, applied: position, checkpointed: position },
+      positions: {
+        appended: position,
+        durable: position,
+        visible: position,
+        applied: position,
+        checkpointed: position,
+      },
       inStep: true,
       doubt: null,
       uptimeMs: 1,
@@ -340,12 +456,18 @@ export class FakeNode implements NodeApi {
   }
 
   metricsText(): Promise<{ readonly contentType: string; readonly text: string }> {
-    return Promise.resolve({ contentType: 'text/plain; version=0.0.4; charset=utf-8', text: '# HELP shiplog_fake A fake.\n' });
+    return Promise.resolve({
+      contentType: 'text/plain; version=0.0.4; charset=utf-8',
+      text: '# HELP shiplog_fake A fake.\n',
+    });
   }
 }
 
 function holds({ ifMatch, ifNoneMatch }: WriteCondition, current: Position | null): boolean {
-  return (ifMatch === undefined || names(ifMatch, current)) && (ifNoneMatch === undefined || !names(ifNoneMatch, current));
+  return (
+    (ifMatch === undefined || names(ifMatch, current)) &&
+    (ifNoneMatch === undefined || !names(ifNoneMatch, current))
+  );
 }
 
 function names(wanted: '*' | readonly Position[], current: Position | null): boolean {

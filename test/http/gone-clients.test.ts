@@ -74,7 +74,10 @@ describe('a client that leaves while it waits', () => {
   for (const line of [`GET /export?${MIN}`, `POST /import?${MIN}`]) {
     it(`leaves no stream behind: ${line.slice(0, 12)}`, async () => {
       await leaveDuring(requestOf(line, line.startsWith('POST') ? '{"key":"a","value":"1"}\n' : ''));
-      expect({ streams: server.streams.responses().length, errors: server.errors }).to.deep.equal({ streams: 0, errors: [] });
+      expect({ streams: server.streams.responses().length, errors: server.errors }).to.deep.equal({
+        streams: 0,
+        errors: [],
+      });
     });
   }
 

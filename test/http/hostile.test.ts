@@ -72,7 +72,9 @@ describe('hostile requests', () => {
     ] as const) {
       it(`refuses a chunk whose size is ${title}`, async () => {
         const client = await server.open();
-        await client.send(`POST /set/framing HTTP/1.1\r\n${HOST}Transfer-Encoding: chunked\r\n\r\n${chunks}${SMUGGLED}`);
+        await client.send(
+          `POST /set/framing HTTP/1.1\r\n${HOST}Transfer-Encoding: chunked\r\n\r\n${chunks}${SMUGGLED}`,
+        );
         rawProblemOf(await client.answer(), 400, 'bad-request');
         expect(await client.ended()).to.equal('');
         expect(server.node.rows.has('framing')).to.equal(false);
@@ -99,7 +101,10 @@ describe('hostile requests', () => {
 
   it('forgets what was asked before a tunnel: else such requests would fill it up, and it would refuse all others', async () => {
     const client = await server.open();
-    await client.send(`GET /status HTTP/1.1\r\n${HOST}\r\nGET /status HTTP/1.1\r\n${HOST}\r\nCONNECT /get/a HTTP/1.1\r\n${HOST}\r\n`);
+    await client.send(
+      `GET /status HTTP/1.1\r\n${HOST}\r\nGET /status HTTP/1.1\r\n${HOST}\r\nCONNECT /get/a ` +
+        `HTTP/1.1\r\n${HOST}\r\n`,
+    );
     await client.ended();
     while (server.listener.inFlightCount > 0) await new Promise((resolve) => setTimeout(resolve, 5));
     client.close();
@@ -120,7 +125,11 @@ describe('hostile requests', () => {
 
   describe('about hosts', () => {
     it('refuses two Host headers, equal or not', async () => {
-      rawProblemOf(await server.raw('GET /get/k HTTP/1.1\r\nHost: localhost\r\nHost: localhost\r\n\r\n'), 400, 'bad-request');
+      rawProblemOf(
+        await server.raw('GET /get/k HTTP/1.1\r\nHost: localhost\r\nHost: localhost\r\n\r\n'),
+        400,
+        'bad-request',
+      );
       rawProblemOf(await server.raw('GET /get/k HTTP/1.1\r\nHost: a\r\nHOST: b\r\n\r\n'), 400, 'bad-request');
     });
 
@@ -130,16 +139,26 @@ describe('hostile requests', () => {
 
     it('takes the host of an absolute URL instead of the header', async () => {
       await server.post('/set/a/b', 'v');
-      expect((await server.raw('GET http://localhost:4455/get/a%2Fb HTTP/1.1\r\nHost: other\r\n\r\n'))!.body).to.equal('v');
-      expect((await server.raw('GET HTTPS://LOCALHOST/healthz HTTP/1.1\r\nHost: other\r\n\r\n'))!.status).to.equal(200);
-      const write = (url: string, host: string): string => `POST ${url} HTTP/1.1\r\nHost: ${host}\r\nContent-Length: 1\r\n\r\nx`;
+      expect(
+        (await server.raw('GET http://localhost:4455/get/a%2Fb HTTP/1.1\r\nHost: other\r\n\r\n'))!.body,
+      ).to.equal('v');
+      expect(
+        (await server.raw('GET HTTPS://LOCALHOST/healthz HTTP/1.1\r\nHost: other\r\n\r\n'))!.status,
+      ).to.equal(200);
+      const write = (url: string, host: string): string =>
+        `POST ${url} HTTP/1.1\r\nHost: ${host}\r\nContent-Length: 1\r\n\r\nx`;
       rawProblemOf(await server.raw(write('http://evil.example/set/k', 'localhost')), 403, 'foreign-host');
       rawProblemOf(await server.raw(write('http://localhost/set/k', 'evil.example')), 403, 'foreign-host');
       expect((await server.raw(write('http://localhost/set/k', 'localhost')))!.status).to.equal(200);
     });
 
     it('refuses URLs that are none', async () => {
-      for (const target of ['ftp://localhost/get/k', 'http:///get/k', 'http://u:p@localhost/get/k', '/get/k#x']) {
+      for (const target of [
+        'ftp://localhost/get/k',
+        'http:///get/k',
+        'http://u:p@localhost/get/k',
+        '/get/k#x',
+      ]) {
         rawProblemOf(await server.raw(`GET ${target} HTTP/1.1\r\n${HOST}\r\n`), 400, 'bad-request');
       }
       expect((await server.raw(`OPTIONS * HTTP/1.1\r\n${HOST}\r\n`))!.status).to.equal(400);
@@ -150,9 +169,21 @@ describe('hostile requests', () => {
 
   describe('in the head', () => {
     it('answers 431 where it is too large', async () => {
-      rawProblemOf(await server.raw(`GET /get/k HTTP/1.1\r\n${HOST}X-A: ${'a'.repeat(17 * 1024)}\r\n\r\n`), 431, 'head-too-large');
-      rawProblemOf(await server.raw(`GET /get/${'k'.repeat(17 * 1024)} HTTP/1.1\r\n${HOST}\r\n`), 431, 'head-too-large');
-      rawProblemOf(await server.raw(`GET /get/${'k'.repeat(8 * 1024)} HTTP/1.1\r\n${HOST}\r\n`), 400, 'bad-key');
+      rawProblemOf(
+        await server.raw(`GET /get/k HTTP/1.1\r\n${HOST}X-A: ${'a'.repeat(17 * 1024)}\r\n\r\n`),
+        431,
+        'head-too-large',
+      );
+      rawProblemOf(
+        await server.raw(`GET /get/${'k'.repeat(17 * 1024)} HTTP/1.1\r\n${HOST}\r\n`),
+        431,
+        'head-too-large',
+      );
+      rawProblemOf(
+        await server.raw(`GET /get/${'k'.repeat(8 * 1024)} HTTP/1.1\r\n${HOST}\r\n`),
+        400,
+        'bad-key',
+      );
     });
 
     it('refuses methods, versions and protocols that it does not know', async () => {
@@ -163,7 +194,10 @@ describe('hostile requests', () => {
     });
 
     it('answers an offer to upgrade as if it were none', async () => {
-      const answer = await server.raw(`GET /healthz HTTP/1.1\r\n${HOST}Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMA\r\n\r\n`);
+      const answer = await server.raw(
+        `GET /healthz HTTP/1.1\r\n${HOST}Connection: Upgrade, HTTP2-Settings\r\nUpgrade: ` +
+          `h2c\r\nHTTP2-Settings: AAMA\r\n\r\n`,
+      );
       expect(answer!.status).to.equal(200);
     });
 
@@ -197,15 +231,35 @@ describe('hostile requests', () => {
     });
 
     it('understands only one expectation', async () => {
-      rawProblemOf(await server.raw(`POST /set/k HTTP/1.1\r\n${HOST}Expect: 200-ok\r\nContent-Length: 1\r\n\r\nx`), 417, 'expectation-failed');
+      rawProblemOf(
+        await server.raw(`POST /set/k HTTP/1.1\r\n${HOST}Expect: 200-ok\r\nContent-Length: 1\r\n\r\nx`),
+        417,
+        'expectation-failed',
+      );
     });
   });
 
   describe('keys', () => {
-    for (const key of ['__proto__', 'constructor', 'hasOwnProperty', '..', '../..', '.', '%2F', '//', '%00', '%F0%9F%9A%A2', '%2e%2e%2fetc', 'a%3Fb', '%25']) {
+    for (const key of [
+      '__proto__',
+      'constructor',
+      'hasOwnProperty',
+      '..',
+      '../..',
+      '.',
+      '%2F',
+      '//',
+      '%00',
+      '%F0%9F%9A%A2',
+      '%2e%2e%2fetc',
+      'a%3Fb',
+      '%25',
+    ]) {
       it(`takes ${key} as a key like any other`, async () => {
         expect((await server.raw(`GET /get/${key} HTTP/1.1\r\n${HOST}\r\n`))!.status).to.equal(404);
-        expect((await server.raw(`POST /set/${key} HTTP/1.1\r\n${HOST}Content-Length: 3\r\n\r\nval`))!.body).to.equal('OK');
+        expect(
+          (await server.raw(`POST /set/${key} HTTP/1.1\r\n${HOST}Content-Length: 3\r\n\r\nval`))!.body,
+        ).to.equal('OK');
         expect([...server.node.rows.keys()]).to.deep.equal([decodeURIComponent(key)]);
         expect((await server.raw(`GET /get/${key} HTTP/1.1\r\n${HOST}\r\n`))!.body).to.equal('val');
         expect((await server.raw(`DELETE /del/${key} HTTP/1.1\r\n${HOST}\r\n`))!.body).to.equal('OK');
@@ -215,37 +269,95 @@ describe('hostile requests', () => {
     it('are refused where they are empty, too long or badly escaped', async () => {
       for (const key of ['', '%', '%4', '%zz', '%ff', '%c0%80', '%ed%a0%80', 'k'.repeat(1025)]) {
         rawProblemOf(await server.raw(`GET /get/${key} HTTP/1.1\r\n${HOST}\r\n`), 400, 'bad-key');
-        rawProblemOf(await server.raw(`POST /set/${key} HTTP/1.1\r\n${HOST}Content-Length: 1\r\n\r\nx`), 400, 'bad-key');
+        rawProblemOf(
+          await server.raw(`POST /set/${key} HTTP/1.1\r\n${HOST}Content-Length: 1\r\n\r\nx`),
+          400,
+          'bad-key',
+        );
         rawProblemOf(await server.raw(`DELETE /del/${key} HTTP/1.1\r\n${HOST}\r\n`), 400, 'bad-key');
       }
     });
   });
 
   it('never answers 500 to a request made of plausible parts', async () => {
-    const part = (...parts: readonly string[]): fc.Arbitrary<string> => fc.oneof(fc.constantFrom(...parts), fc.string({ maxLength: 12 }));
+    const part = (...parts: readonly string[]): fc.Arbitrary<string> =>
+      fc.oneof(fc.constantFrom(...parts), fc.string({ maxLength: 12 }));
     const request = fc
       .record({
         method: part('GET', 'POST', 'PUT', 'DELETE', 'HEAD', 'OPTIONS', 'PATCH', 'get'),
         target: fc
-          .tuple(part('/get/', '/set/', '/del/', '/', '/status', '/readyz', '/wal', '/peer/x', '/snapshot', 'http://localhost/get/', '*', '//'), part('k', '%', '%41', '%ff', '..'), part('', '?', '?ack=1', '?max_lag=5s', '?&&=', '?a=%'))
+          .tuple(
+            part(
+              '/get/',
+              '/set/',
+              '/del/',
+              '/',
+              '/status',
+              '/readyz',
+              '/wal',
+              '/peer/x',
+              '/snapshot',
+              'http://localhost/get/',
+              '*',
+              '//',
+            ),
+            part('k', '%', '%41', '%ff', '..'),
+            part('', '?', '?ack=1', '?max_lag=5s', '?&&=', '?a=%'),
+          )
           .map((parts) => parts.join('')),
         headers: fc.array(
           fc
             .tuple(
-              part('Host', 'Content-Length', 'Transfer-Encoding', 'Expect', 'Content-Type', 'Content-Encoding', 'Accept', 'If-Match', 'If-None-Match', 'Origin', 'Connection', 'Shiplog-Forwarded', 'Upgrade'),
-              part('localhost', '0', '1', '5', 'chunked', '100-continue', 'application/json', 'application/x-www-form-urlencoded; charset=x', '*', '"1.c04d-42"', ',;q=2', 'null', 'close', 'keep-alive', 'h2c'),
+              part(
+                'Host',
+                'Content-Length',
+                'Transfer-Encoding',
+                'Expect',
+                'Content-Type',
+                'Content-Encoding',
+                'Accept',
+                'If-Match',
+                'If-None-Match',
+                'Origin',
+                'Connection',
+                'Shiplog-Forwarded',
+                'Upgrade',
+              ),
+              part(
+                'localhost',
+                '0',
+                '1',
+                '5',
+                'chunked',
+                '100-continue',
+                'application/json',
+                'application/x-www-form-urlencoded; charset=x',
+                '*',
+                '"1.c04d-42"',
+                ',;q=2',
+                'null',
+                'close',
+                'keep-alive',
+                'h2c',
+              ),
             )
             .map(([name, value]) => `${name}: ${value}\r\n`),
           { maxLength: 6 },
         ),
         body: part('', 'x', '"v"', 'value=1', 'value=%', '0\r\n\r\n', '1\r\nx\r\n0\r\n\r\n'),
       })
-      .map(({ method, target, headers, body }) => `${method} ${target} HTTP/1.1\r\n${HOST}${headers.join('')}\r\n${body}`);
+      .map(
+        ({ method, target, headers, body }) =>
+          `${method} ${target} HTTP/1.1\r\n${HOST}${headers.join('')}\r\n${body}`,
+      );
     await expectNo500(request, 400);
   });
 
   it('never answers 500 to bytes', async () => {
-    await expectNo500(fc.uint8Array({ minLength: 1, maxLength: 300 }).map((bytes) => Buffer.from(bytes)), 150);
+    await expectNo500(
+      fc.uint8Array({ minLength: 1, maxLength: 300 }).map((bytes) => Buffer.from(bytes)),
+      150,
+    );
   });
 
   async function expectNo500(requests: fc.Arbitrary<string | Buffer>, numRuns: number): Promise<void> {

@@ -15,7 +15,11 @@ type Document = Record<string, unknown>;
 
 /** Lines of which each is to be seen in the table: no two of the same effect. */
 function sampleLines(count: number): string[] {
-  return Array.from({ length: count }, (_, index) => (index % 10 === 9 ? JSON.stringify({ del: `k${index - 5}` }) : JSON.stringify({ key: `k${index}`, value: `v${index} é😀 ${'x'.repeat(index % 50)}` })));
+  return Array.from({ length: count }, (_, index) =>
+    index % 10 === 9
+      ? JSON.stringify({ del: `k${index - 5}` })
+      : JSON.stringify({ key: `k${index}`, value: `v${index} é😀 ${'x'.repeat(index % 50)}` }),
+  );
 }
 
 /** What the first lines make of an empty table. */
@@ -40,12 +44,23 @@ describe('the import route', () => {
     await server.stop();
   });
 
-  const table = (): Map<string, string> => new Map([...server.node.rows].map(([key, { value }]) => [key, value]));
-  const post = (body: string | Uint8Array<ArrayBuffer>, query = ''): Promise<Response> => server.post(`/import${query}`, body, { 'content-type': 'application/x-ndjson' });
-  const documents = async (response: Response): Promise<Document[]> => (await response.text()).trimEnd().split('\n').map((line) => JSON.parse(line) as Document);
+  const table = (): Map<string, string> =>
+    new Map([...server.node.rows].map(([key, { value }]) => [key, value]));
+  const post = (body: string | Uint8Array<ArrayBuffer>, query = ''): Promise<Response> =>
+    server.post(`/import${query}`, body, { 'content-type': 'application/x-ndjson' });
+  const documents = async (response: Response): Promise<Document[]> =>
+    (await response.text())
+      .trimEnd()
+      .split('\n')
+      .map((line) => JSON.parse(line) as Document);
 
   /** A body that is sent piece by piece, and an answer that is read as it comes. */
-  async function upload(query = ''): Promise<{ sent: ClientRequest; answered: Promise<IncomingMessage>; said: Document[]; ended: Promise<void> }> {
+  async function upload(query = ''): Promise<{
+    sent: ClientRequest;
+    answered: Promise<IncomingMessage>;
+    said: Document[];
+    ended: Promise<void>;
+  }> {
     const sent = request(`${server.url}/import${query}`, { method: 'POST' });
     sent.on('error', () => {});
     sent.flushHeaders();
@@ -73,9 +88,14 @@ describe('the import route', () => {
     await start();
     const lines = sampleLines(3_456);
     const response = await post(lines.join('\n'));
-    expect(Object.fromEntries(response.headers)).to.include({ 'content-type': 'application/x-ndjson', 'cache-control': 'no-cache, no-transform' });
+    expect(Object.fromEntries(response.headers)).to.include({
+      'content-type': 'application/x-ndjson',
+      'cache-control': 'no-cache, no-transform',
+    });
     expect(response.status).to.equal(200);
-    expect(await documents(response)).to.deep.equal([{ type: 'done', lines: 3_456, position: formatPosition(server.node.visiblePosition()) }]);
+    expect(await documents(response)).to.deep.equal([
+      { type: 'done', lines: 3_456, position: formatPosition(server.node.visiblePosition()) },
+    ]);
     expect(table()).to.deep.equal(tableOf(lines));
     const sizes = server.node.batches.map((batch) => batch.length);
     expect(Math.max(...sizes)).to.be.at.most(LIMITS.importBatchOperations);
@@ -92,16 +112,34 @@ describe('the import route', () => {
 
   it('takes lines that end in CR and LF, a last line without an end, any text, and nothing at all', async () => {
     await start();
-    expect(await documents(await post('{"key":"a","value":"\\u0000\\ud83d\\ude00\\n"}\r\n{"key":"__proto__","value":""}'))).to.deep.include({ type: 'done', lines: 2, position: '1.c04d-43' });
-    expect(table()).to.deep.equal(new Map([['a', '\0😀\n'], ['__proto__', '']]));
-    expect(await documents(await post(''))).to.deep.equal([{ type: 'done', lines: 0, position: '1.c04d-43' }]);
+    expect(
+      await documents(
+        await post('{"key":"a","value":"\\u0000\\ud83d\\ude00\\n"}\r\n{"key":"__proto__","value":""}'),
+      ),
+    ).to.deep.include({ type: 'done', lines: 2, position: '1.c04d-43' });
+    expect(table()).to.deep.equal(
+      new Map([
+        ['a', '\0😀\n'],
+        ['__proto__', ''],
+      ]),
+    );
+    expect(await documents(await post(''))).to.deep.equal([
+      { type: 'done', lines: 0, position: '1.c04d-43' },
+    ]);
   });
 
   it('counts empty lines and skips them, and a byte order mark at the beginning of a line', async () => {
     await start();
     const body = '\ufeff{"key":"a","value":"1"}\n\n \t\r\n\ufeff{"key":"b","value":"2"}\r\n\n';
-    expect(await documents(await post(body))).to.deep.equal([{ type: 'done', lines: 5, position: '1.c04d-43' }]);
-    expect(table()).to.deep.equal(new Map([['a', '1'], ['b', '2']]));
+    expect(await documents(await post(body))).to.deep.equal([
+      { type: 'done', lines: 5, position: '1.c04d-43' },
+    ]);
+    expect(table()).to.deep.equal(
+      new Map([
+        ['a', '1'],
+        ['b', '2'],
+      ]),
+    );
     expect(await problemOf(await post(`${body}oops`), 400, 'bad-json')).to.include({ line: 6, lines: 5 });
     server.node.rows.clear();
     expect((await documents(await post(body, '?skip=3')))[0]).to.include({ type: 'done', lines: 5 });
@@ -110,17 +148,32 @@ describe('the import route', () => {
 
   it('commits by bytes, too, and a large value alone', async () => {
     await start();
-    const lines = [...Array.from({ length: 40 }, (_, index) => JSON.stringify({ key: `k${index}`, value: 'x'.repeat(100 * KIB) })), JSON.stringify({ key: 'large', value: 'ü'.repeat(8 * MIB) }), JSON.stringify({ key: 'last', value: 'v' })];
+    const lines = [
+      ...Array.from({ length: 40 }, (_, index) =>
+        JSON.stringify({ key: `k${index}`, value: 'x'.repeat(100 * KIB) }),
+      ),
+      JSON.stringify({ key: 'large', value: 'ü'.repeat(8 * MIB) }),
+      JSON.stringify({ key: 'last', value: 'v' }),
+    ];
     expect((await documents(await post(lines.join('\n')))).at(-1)).to.include({ type: 'done', lines: 42 });
     expect(table()).to.deep.equal(tableOf(lines));
-    const bytes = server.node.batches.map((batch) => batch.reduce((sum, { operation }) => sum + (operation.kind === 'put' ? Buffer.byteLength(operation.value) : 0), 0));
+    const bytes = server.node.batches.map((batch) =>
+      batch.reduce(
+        (sum, { operation }) => sum + (operation.kind === 'put' ? Buffer.byteLength(operation.value) : 0),
+        0,
+      ),
+    );
     expect(bytes.filter((each) => each > LIMITS.importBatchBytes)).to.deep.equal([16 * MIB]);
     expect(bytes.length).to.be.greaterThan(4);
   });
 
   it('takes the largest value with every byte escaped', async () => {
     await start();
-    expect(await documents(await post(`{"key":"${'\\u0001'.repeat(1024)}","value":"${'\\u0000'.repeat(16 * MIB)}"}`)).then((said) => said.at(-1))).to.include({ type: 'done', lines: 1 });
+    expect(
+      await documents(
+        await post(`{"key":"${'\\u0001'.repeat(1024)}","value":"${'\\u0000'.repeat(16 * MIB)}"}`),
+      ).then((said) => said.at(-1)),
+    ).to.include({ type: 'done', lines: 1 });
     expect(server.node.rows.get('\u0001'.repeat(1024))!.value).to.have.length(16 * MIB);
   });
 
@@ -130,11 +183,23 @@ describe('the import route', () => {
     expect(server.node.askedDurability).to.deep.equal({ ack: 2, timeoutMs: 1_000 });
     expect(server.node.askedSync).to.equal(true);
     await problemOf(await post('{"key":"a","value":"1"}', '?ack=memory'), 400, 'bad-request');
-    await problemOf(await post('{"key":"a","value":"1"}', '?min=1.c04d-999&wait=1ms'), 503, 'position-not-reached');
+    await problemOf(
+      await post('{"key":"a","value":"1"}', '?min=1.c04d-999&wait=1ms'),
+      503,
+      'position-not-reached',
+    );
     await problemOf(await post('', '?skip=-1'), 400, 'bad-request');
     await problemOf(await post('', '?id=a b'), 400, 'bad-request');
     await problemOf(await post('', '?foo=1'), 400, 'unknown-parameter');
-    expect((await server.fetch('/import', { method: 'POST', headers: { origin: 'http://evil.example' }, body: '' })).status).to.equal(403);
+    expect(
+      (
+        await server.fetch('/import', {
+          method: 'POST',
+          headers: { origin: 'http://evil.example' },
+          body: '',
+        })
+      ).status,
+    ).to.equal(403);
   });
 
   it('is sent to the primary by a replica', async () => {
@@ -142,7 +207,10 @@ describe('the import route', () => {
     for (const kind of ['forward', 'redirect'] as const) {
       server.node.route = { kind, primaryUrl: 'http://primary:1' };
       const response = await post('{"key":"a","value":"1"}', '?skip=0');
-      expect([response.status, response.headers.get('location')]).to.deep.equal([307, 'http://primary:1/import?skip=0']);
+      expect([response.status, response.headers.get('location')]).to.deep.equal([
+        307,
+        'http://primary:1/import?skip=0',
+      ]);
     }
     expect(server.node.forwarded).to.have.length(0);
   });
@@ -156,10 +224,24 @@ describe('the import route', () => {
       ['{"key":"a"}', 'bad-request', /value is missing/],
       ['{"key":"","value":"1"}', 'bad-key', /empty/],
       ['{"key":"a","value":null}', 'bad-request', /value is null/],
-      [JSON.stringify({ key: 'a', value: { text: 'x'.repeat(8 * KIB), list: Array.from({ length: 1_000 }, (_, index) => ({ index })) } }), 'bad-request', /value is an object, expected a string/],
+      [
+        JSON.stringify({
+          key: 'a',
+          value: {
+            text: 'x'.repeat(8 * KIB),
+            list: Array.from({ length: 1_000 }, (_, index) => ({ index })),
+          },
+        }),
+        'bad-request',
+        /value is an object, expected a string/,
+      ],
       ['{"key":"a","value":"\\ud800"}', 'bad-utf8', /lone surrogate/],
       ['{"key":"a","value":"1","ttl":1}', 'bad-request', /ttl is 1, expected a text with a unit, like "1s"/],
-      ['{"key":"a","value":"1","expires":"tomorrow"}', 'bad-request', /expires is "tomorrow", expected a time with its zone/],
+      [
+        '{"key":"a","value":"1","expires":"tomorrow"}',
+        'bad-request',
+        /expires is "tomorrow", expected a time with its zone/,
+      ],
       ['{"key":"a","del":"a"}', 'bad-request', /both/],
       ['{"set":"a","value":"1"}', 'bad-request', /neither key nor del/],
       ['{"type":"other"}', 'bad-request', /type is "other"/],
@@ -172,10 +254,22 @@ describe('the import route', () => {
     ];
     for (const [line, code, detail] of wrong) {
       server.node.rows.clear();
-      const response = await post(Buffer.concat([Buffer.from(`${good.join('\n')}\n`), Buffer.from(line), Buffer.from('\n{"key":"after","value":"1"}\n')]));
+      const response = await post(
+        Buffer.concat([
+          Buffer.from(`${good.join('\n')}\n`),
+          Buffer.from(line),
+          Buffer.from('\n{"key":"after","value":"1"}\n'),
+        ]),
+      );
       const problem = await problemOf(response, code === 'value-too-large' ? 413 : 400, code);
-      expect(problem, String(line).slice(0, 80)).to.include({ line: 1_501, lines: 1_500, position: formatPosition(server.node.visiblePosition()) });
-      expect(problem['detail']).to.match(/^line 1501: /).and.to.match(detail);
+      expect(problem, String(line).slice(0, 80)).to.include({
+        line: 1_501,
+        lines: 1_500,
+        position: formatPosition(server.node.visiblePosition()),
+      });
+      expect(problem['detail'])
+        .to.match(/^line 1501: /)
+        .and.to.match(detail);
       expect(table()).to.deep.equal(tableOf(good));
     }
     await server.expectAlive();
@@ -202,8 +296,12 @@ describe('the import route', () => {
 
     it('counts its header and its footer as lines', async () => {
       await start();
-      expect(await documents(await post([header, ...rows, footer].join('\n')))).to.deep.equal([{ type: 'done', lines: 4, position: '1.c04d-43' }]);
-      expect(await documents(await post([header, footer.replace('2', '0')].join('\n')))).to.deep.equal([{ type: 'done', lines: 2, position: '1.c04d-43' }]);
+      expect(await documents(await post([header, ...rows, footer].join('\n')))).to.deep.equal([
+        { type: 'done', lines: 4, position: '1.c04d-43' },
+      ]);
+      expect(await documents(await post([header, footer.replace('2', '0')].join('\n')))).to.deep.equal([
+        { type: 'done', lines: 2, position: '1.c04d-43' },
+      ]);
       expect(server.node.batches.flat()).to.have.length(2);
     });
 
@@ -211,18 +309,43 @@ describe('the import route', () => {
       await start();
       for (const skip of [0, 1, 2, 3, 4]) {
         server.node.rows.clear();
-        expect(await documents(await post([header, ...rows, footer].join('\n'), `?skip=${skip}`))).to.deep.include({ type: 'done', lines: 4, position: formatPosition(server.node.visiblePosition()) });
+        expect(
+          await documents(await post([header, ...rows, footer].join('\n'), `?skip=${skip}`)),
+        ).to.deep.include({
+          type: 'done',
+          lines: 4,
+          position: formatPosition(server.node.visiblePosition()),
+        });
         expect(table()).to.deep.equal(tableOf(rows.slice(Math.max(0, skip - 1))));
       }
-      expect((await problemOf(await post([header, ...rows, footer].join('\n'), '?skip=5'), 400, 'bad-request'))['detail']).to.match(/has 4 lines, 5 were to be skipped/);
-      for (const skip of [2, 3]) expect(await problemOf(await post([header, ...rows].join('\n'), `?skip=${skip}`), 400, 'export-incomplete')).to.include({ lines: 3 });
+      expect(
+        (await problemOf(await post([header, ...rows, footer].join('\n'), '?skip=5'), 400, 'bad-request'))[
+          'detail'
+        ],
+      ).to.match(/has 4 lines, 5 were to be skipped/);
+      for (const skip of [2, 3]) {
+        expect(
+          await problemOf(
+            await post([header, ...rows].join('\n'), `?skip=${skip}`),
+            400,
+            'export-incomplete',
+          ),
+        ).to.include({ lines: 3 });
+      }
     });
 
     it('takes it with empty lines anywhere, whatever is skipped', async () => {
       await start();
       const lines = ['', header, '', ...rows, '', footer, '', ''];
       for (let skip = 0; skip <= lines.length; skip += 1) {
-        expect(await documents(await post(`${lines.join('\n')}\n`, `?skip=${skip}`)), `skip ${skip}`).to.deep.include({ type: 'done', lines: lines.length, position: formatPosition(server.node.visiblePosition()) });
+        expect(
+          await documents(await post(`${lines.join('\n')}\n`, `?skip=${skip}`)),
+          `skip ${skip}`,
+        ).to.deep.include({
+          type: 'done',
+          lines: lines.length,
+          position: formatPosition(server.node.visiblePosition()),
+        });
       }
     });
 
@@ -232,7 +355,11 @@ describe('the import route', () => {
         [[header, ...rows], 3, /no footer/],
         [[header, rows[0]!, footer], 2, /counts 2 keys, here are 1/],
         [[header, ...rows, rows[0]!, footer], 4, /counts 2 keys, here are 3/],
-        [[header, ...rows, '{"type":"failed","code":"stopping","message":"the node stops"}'], 3, /broke off .*the node stops/],
+        [
+          [header, ...rows, '{"type":"failed","code":"stopping","message":"the node stops"}'],
+          3,
+          /broke off .*the node stops/,
+        ],
       ] as const) {
         const problem = await problemOf(await post(lines.join('\n')), 400, 'export-incomplete');
         expect(problem).to.include({ lines: count });
@@ -255,7 +382,10 @@ describe('the import route', () => {
         const isComplete = bytes[cut] === 0x0a || bytes[cut - 1] === 0x0a;
         const response = await post(Buffer.from(bytes.subarray(0, cut)));
         if (isComplete) {
-          expect((await documents(response)).at(-1)).to.include({ type: 'done', lines: bytes[cut] === 0x0a ? whole + 1 : whole });
+          expect((await documents(response)).at(-1)).to.include({
+            type: 'done',
+            lines: bytes[cut] === 0x0a ? whole + 1 : whole,
+          });
           continue;
         }
         const problem = (await response.json()) as Document;
@@ -273,7 +403,9 @@ describe('the import route', () => {
         // What was begun shall be in every state when the connection breaks.
         server.node.beforeWrite = () => new Promise((resolve) => setTimeout(resolve, cut % 3));
         const { sent } = await upload(`?id=cut-${cut}`);
-        while ((await server.fetch(`/import?id=cut-${cut}`)).status === 404) await new Promise((resolve) => setTimeout(resolve, 2));
+        while ((await server.fetch(`/import?id=cut-${cut}`)).status === 404) {
+          await new Promise((resolve) => setTimeout(resolve, 2));
+        }
         const middle = Math.floor(cut / 2);
         sent.write(bytes.subarray(0, middle));
         if (cut % 2 === 0) await new Promise((resolve) => setTimeout(resolve, cut % 5));
@@ -291,7 +423,10 @@ describe('the import route', () => {
         const rest = await post(bytes, `?skip=${String(account['lines'])}&id=cut-${cut}`);
         expect((await documents(rest)).at(-1)).to.include({ type: 'done', lines: 60 });
         expect(table()).to.deep.equal(tableOf(lines));
-        expect(await (await server.fetch(`/import?id=cut-${cut}`)).json()).to.include({ state: 'done', lines: 60 });
+        expect(await (await server.fetch(`/import?id=cut-${cut}`)).json()).to.include({
+          state: 'done',
+          lines: 60,
+        });
       }
       expect(counts.size, 'different counts').to.be.greaterThan(5);
       await problemOf(await server.fetch('/import?id=other'), 404, 'not-found');
@@ -313,7 +448,10 @@ describe('the import route', () => {
       gate.resolve();
       expect((await documents(await second)).at(-1)).to.include({ type: 'done', lines: 60 });
       expect((await first.answered).statusCode).to.equal(503);
-      expect(server.node.batches.flat().slice(server.node.batches[0]!.length).length, 'of the first only what was on its way').to.equal(60);
+      expect(
+        server.node.batches.flat().slice(server.node.batches[0]!.length).length,
+        'of the first only what was on its way',
+      ).to.equal(60);
     });
 
     it('and begun again twice meanwhile goes on with the last', async () => {
@@ -344,14 +482,26 @@ describe('the import route', () => {
     const { sent, said, ended } = await upload('?id=p');
     for (let count = 1, lines = 0; count <= 10; count += 1) {
       sent.write(`{"key":"k${count}","value":"v"}\n`);
-      while (lines !== count) ({ lines = 0 } = (await (await server.fetch('/import?id=p')).json()) as { lines?: number });
+      while (lines !== count) {
+        ({ lines = 0 } = (await (await server.fetch('/import?id=p')).json()) as { lines?: number });
+      }
       clock.advance(400);
     }
     await until(() => said.length === 3);
-    expect(said.map(({ type, lines }) => [type, lines])).to.deep.equal([['progress', 4], ['progress', 7], ['progress', 10]]);
+    expect(said.map(({ type, lines }) => [type, lines])).to.deep.equal([
+      ['progress', 4],
+      ['progress', 7],
+      ['progress', 10],
+    ]);
     sent.end('oops\n');
     await ended;
-    expect(said.at(-1)).to.deep.include({ type: 'failed', code: 'bad-json', lines: 10, line: 11, position: '1.c04d-51' });
+    expect(said.at(-1)).to.deep.include({
+      type: 'failed',
+      code: 'bad-json',
+      lines: 10,
+      line: 11,
+      position: '1.c04d-51',
+    });
     expect(said).to.have.length(4);
   });
 
@@ -379,7 +529,10 @@ describe('the import route', () => {
     server.node.beforeWrite = () => gate.promise;
     const client = await server.open();
     await client.send('POST /import HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n');
-    const lines = Array.from({ length: 1_000 }, (_, index) => `{"key":"k${index}","value":"${'x'.repeat(1_000)}"}\n`).join('');
+    const lines = Array.from(
+      { length: 1_000 },
+      (_, index) => `{"key":"k${index}","value":"${'x'.repeat(1_000)}"}\n`,
+    ).join('');
     const piece = `${lines.length.toString(16)}\r\n${lines}\r\n`;
     let taken = 0;
     const sending = (async () => {
@@ -426,11 +579,15 @@ describe('the import route', () => {
     const before = heldBuffersBytes(0);
     for (let round = 0; round < 8; round += 1) {
       const { sent } = await upload(`?id=half-${round}`);
-      await new Promise<void>((resolve) => sent.write(`{"key":"a","value":"${'x'.repeat(8 * MIB)}`, () => resolve()));
+      await new Promise<void>((resolve) =>
+        sent.write(`{"key":"a","value":"${'x'.repeat(8 * MIB)}`, () => resolve()),
+      );
       await settled();
       sent.destroy();
       let account: Document = {};
-      while (account['state'] !== 'failed') account = (await (await server.fetch(`/import?id=half-${round}`)).json()) as Document;
+      while (account['state'] !== 'failed') {
+        account = (await (await server.fetch(`/import?id=half-${round}`)).json()) as Document;
+      }
     }
     await settled();
     expect(heldBuffersBytes(0) - before).to.be.below(8 * MIB);
@@ -443,10 +600,14 @@ describe('the import route', () => {
     const bring = async (text: string, lines: number): Promise<void> => {
       sent.write(text);
       let account: { lines?: number } = {};
-      while (account.lines !== lines) account = (await (await server.fetch('/import?id=dribble')).json()) as { lines?: number };
+      while (account.lines !== lines) {
+        account = (await (await server.fetch('/import?id=dribble')).json()) as { lines?: number };
+      }
       clock.advance(2_000);
     };
-    for (let lines = 1; lines <= 5; lines += 1) await bring(`{"key":"k","value":"${'x'.repeat(KIB)}"}\n`, lines);
+    for (let lines = 1; lines <= 5; lines += 1) {
+      await bring(`{"key":"k","value":"${'x'.repeat(KIB)}"}\n`, lines);
+    }
     for (let lines = 6; lines <= 7; lines += 1) await bring('{"del":"k"}\n', lines);
     await ended;
     expect(said.at(-1)).to.include({ type: 'failed', code: 'body-timeout', lines: 7 });
@@ -456,8 +617,11 @@ describe('the import route', () => {
   it('waits where the node has too much to do, and says what it can not wait for', async () => {
     await start();
     let refusals = 3;
-    server.node.beforeWrite = () => ((refusals -= 1) >= 0 ? Promise.reject(new ShiplogError('overloaded', 'full')) : Promise.resolve());
-    expect(await documents(await post('{"key":"a","value":"1"}'))).to.deep.equal([{ type: 'done', lines: 1, position: '1.c04d-42' }]);
+    server.node.beforeWrite = () =>
+      (refusals -= 1) >= 0 ? Promise.reject(new ShiplogError('overloaded', 'full')) : Promise.resolve();
+    expect(await documents(await post('{"key":"a","value":"1"}'))).to.deep.equal([
+      { type: 'done', lines: 1, position: '1.c04d-42' },
+    ]);
     for (const [error, uncertain] of [
       [new ShiplogError('disk-full', 'no space'), false],
       [new ShiplogError('not-primary', 'not any more'), false],
@@ -471,13 +635,20 @@ describe('the import route', () => {
       const response = await post(lines.join('\n'), `?id=${error.code}`);
       const problem = await problemOf(response, error.status, error.code);
       if (error.code === 'ack-timeout') {
-        expect([problem['position'], response.headers.get('shiplog-position')], 'a replica that has this has the lines').to.deep.equal(['1.c04d-9000', '1.c04d-9000']);
+        expect(
+          [problem['position'], response.headers.get('shiplog-position')],
+          'a replica that has this has the lines',
+        ).to.deep.equal(['1.c04d-9000', '1.c04d-9000']);
       }
       const [first, second] = server.node.batches.slice(before);
       expect(problem['lines']).to.equal(first!.length);
-      expect(problem['uncertainThroughLine']).to.equal(uncertain ? first!.length + second!.length : undefined);
+      expect(problem['uncertainThroughLine']).to.equal(
+        uncertain ? first!.length + second!.length : undefined,
+      );
       const later = (await (await server.fetch(`/import?id=${error.code}`)).json()) as Document;
-      expect([later['uncertainThroughLine'], later['position']], 'for who has lost the answer').to.deep.equal([problem['uncertainThroughLine'], problem['position']]);
+      expect([later['uncertainThroughLine'], later['position']], 'for who has lost the answer').to.deep.equal(
+        [problem['uncertainThroughLine'], problem['position']],
+      );
       expect(server.node.batches.length - before, 'nothing behind what failed').to.equal(2);
     }
   });

@@ -8,7 +8,9 @@ describe('requests in flight', () => {
   it('are found by their connection, in their order, until they are answered', () => {
     const requests = new InFlightRequests();
     const [socket, other] = [new Socket(), new Socket()];
-    const [first, second, third] = [socket, other, socket].map((each) => new ServerResponse(new IncomingMessage(each))) as [ServerResponse, ServerResponse, ServerResponse];
+    const [first, second, third] = [socket, other, socket].map(
+      (each) => new ServerResponse(new IncomingMessage(each)),
+    ) as [ServerResponse, ServerResponse, ServerResponse];
     for (const res of [first, second, third]) requests.add(res);
     expect(requests.over(socket)).to.deep.equal([first, third]);
     expect(requests.queues).to.deep.equal([[first, third], [second]]);

@@ -16,11 +16,21 @@ describe('the increment route', () => {
   it('adds, and answers the number with the headers of a write', async () => {
     const response = await server.post('/incr/hits%2Ftoday', '');
     expect(response.status).to.equal(200);
-    expect(Object.fromEntries(response.headers)).to.include({ 'content-type': 'text/plain; charset=utf-8', 'shiplog-position': '1.c04d-42', 'etag': '"1.c04d-42"', 'shiplog-ack': 'local' });
+    expect(Object.fromEntries(response.headers)).to.include({
+      'content-type': 'text/plain; charset=utf-8',
+      'shiplog-position': '1.c04d-42',
+      etag: '"1.c04d-42"',
+      'shiplog-ack': 'local',
+    });
     expect(await response.text()).to.equal('1');
-    expect(await (await server.post('/incr/hits/today?by=-9223372036854775807&ack=1', '')).text()).to.equal('-9223372036854775806');
+    expect(await (await server.post('/incr/hits/today?by=-9223372036854775807&ack=1', '')).text()).to.equal(
+      '-9223372036854775806',
+    );
     const json = await server.post('/incr/hits/today', '', { accept: 'application/json' });
-    expect([json.headers.get('content-type'), await json.json()]).to.deep.equal(['application/json', '-9223372036854775805']);
+    expect([json.headers.get('content-type'), await json.json()]).to.deep.equal([
+      'application/json',
+      '-9223372036854775805',
+    ]);
     expect(server.node.rows.get('hits/today')?.value).to.equal('-9223372036854775805');
   });
 
@@ -42,7 +52,9 @@ describe('the increment route', () => {
       expect(response.headers.get('retry-after'), path).to.equal(null);
       expect((await problemOf(response, status, code))['detail']).to.match(detail);
     }
-    expect((await problemOf(await server.post('/incr/new', '5'), 400, 'bad-request'))['detail']).to.match(/has a body, expected none/);
+    expect((await problemOf(await server.post('/incr/new', '5'), 400, 'bad-request'))['detail']).to.match(
+      /has a body, expected none/,
+    );
     expect(server.node.rows.has('new')).to.equal(false);
   });
 
@@ -54,9 +66,17 @@ describe('the increment route', () => {
     const third = await attempt();
     expect(third.headers.get('retry-after')).to.equal('38');
     expect((await problemOf(third, 429, 'limit-reached'))['detail']).to.match(/above 2/);
-    for (const ttl of ['keep', '60', '0s']) await problemOf(await server.post(`/incr/k?ttl=${ttl}`, ''), 400, 'bad-request');
-    expect(await (await server.post('/batch', '{"operations":[{"incr":"k","ttl":"1m"}]}')).text()).to.include('"value":"1"');
-    await problemOf(await server.post('/batch', '{"operations":[{"incr":"k","ttl":60}]}'), 400, 'bad-request');
+    for (const ttl of ['keep', '60', '0s']) {
+      await problemOf(await server.post(`/incr/k?ttl=${ttl}`, ''), 400, 'bad-request');
+    }
+    expect(await (await server.post('/batch', '{"operations":[{"incr":"k","ttl":"1m"}]}')).text()).to.include(
+      '"value":"1"',
+    );
+    await problemOf(
+      await server.post('/batch', '{"operations":[{"incr":"k","ttl":60}]}'),
+      400,
+      'bad-request',
+    );
   });
 
   for (const [how, path, body] of [
@@ -88,7 +108,11 @@ describe('the increment route', () => {
       const problem = await problemOf(await server.post(`/incr/k?${query}`, ''), 400, 'bad-request');
       expect(problem['detail']).to.include('window');
     }
-    await problemOf(await server.post('/batch', '{"operations":[{"incr":"k","window":60}]}'), 400, 'bad-request');
+    await problemOf(
+      await server.post('/batch', '{"operations":[{"incr":"k","window":60}]}'),
+      400,
+      'bad-request',
+    );
     await server.post('/set/word', 'one');
     await problemOf(await server.post('/incr/word?window=1m', ''), 409, 'not-a-number');
   });
@@ -96,7 +120,9 @@ describe('the increment route', () => {
   it('takes a chunked body without content for no body', async () => {
     const client = await server.open();
     const statusOf = async (line: string, chunks = ''): Promise<number | undefined> => {
-      await client.send(`${line} HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n${chunks}0\r\n\r\n`);
+      await client.send(
+        `${line} HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n${chunks}0\r\n\r\n`,
+      );
       return (await client.answer())?.status;
     };
     expect(await statusOf('POST /incr/n')).to.equal(200);
@@ -106,7 +132,10 @@ describe('the increment route', () => {
   });
 
   it('counts in batches', async () => {
-    const response = await server.post('/batch', '{"operations":[{"incr":"a"},{"incr":"a","by":-3},{"incr":"a","by":"9007199254740993","max":"9007199254740993"}]}');
+    const response = await server.post(
+      '/batch',
+      '{"operations":[{"incr":"a"},{"incr":"a","by":-3},{"incr":"a","by":"9007199254740993","max":"9007199254740993"}]}',
+    );
     expect(await response.json()).to.deep.include({
       results: [
         { outcome: 'written', position: '1.c04d-42', value: '1' },
@@ -114,6 +143,17 @@ describe('the increment route', () => {
         { outcome: 'written', position: '1.c04d-44', value: '9007199254740991' },
       ],
     });
-    for (const by of ['1.5', '9007199254740993', 'null', '"1 "', 'true']) expect((await problemOf(await server.post('/batch', `{"operations":[{"incr":"a","by":${by}}]}`), 400, 'bad-request'))['detail'], by).to.match(/operations\[0\]\.by is/);
+    for (const by of ['1.5', '9007199254740993', 'null', '"1 "', 'true']) {
+      expect(
+        (
+          await problemOf(
+            await server.post('/batch', `{"operations":[{"incr":"a","by":${by}}]}`),
+            400,
+            'bad-request',
+          )
+        )['detail'],
+        by,
+      ).to.match(/operations\[0\]\.by is/);
+    }
   });
 });

@@ -32,10 +32,15 @@ describe('large values as JSON', () => {
         bytesBefore = largeAnswers.usedBytes;
         return health.call(server.node);
       };
-      for (const [index, client] of clients.entries()) client.socket.write(index < 3 ? request : `GET /healthz ${ASK}`);
+      for (const [index, client] of clients.entries()) {
+        client.socket.write(index < 3 ? request : `GET /healthz ${ASK}`);
+      }
       const statuses = await Promise.all(clients.map(async (client) => (await client.answer())?.status));
       expect(bytesBefore).to.equal(0);
-      expect(statuses.filter((status) => status === 503), statuses.join(' ')).to.have.length(2);
+      expect(
+        statuses.filter((status) => status === 503),
+        statuses.join(' '),
+      ).to.have.length(2);
       for (const client of clients) client.close();
     });
   }
@@ -56,6 +61,10 @@ describe('large values as JSON', () => {
 
   it('are not made to tell their length', async () => {
     const answer = await server.fetch('/get/k', { method: 'HEAD', headers: { accept: 'application/json' } });
-    expect([answer.status, answer.headers.get('content-length'), answer.headers.get('content-type')]).to.deep.equal([200, null, 'application/json']);
+    expect([
+      answer.status,
+      answer.headers.get('content-length'),
+      answer.headers.get('content-type'),
+    ]).to.deep.equal([200, null, 'application/json']);
   });
 });

@@ -13,7 +13,10 @@ describe('the memory for request bodies', () => {
   beforeEach(async () => {
     server = await TestServer.start({
       app: { requestBodies: new BodyBudget(1_000_000) },
-      tokens: [{ scope: 'client-read', secret: READER }, { scope: 'client-write', secret: WRITER }],
+      tokens: [
+        { scope: 'client-read', secret: READER },
+        { scope: 'client-write', secret: WRITER },
+      ],
     });
   });
   afterEach(() => server.stop());
@@ -31,7 +34,10 @@ describe('the memory for request bodies', () => {
     server.node.whenMissing = () => shown.promise;
     const client = await server.open();
     // Any answer that is not out yet does; one that nobody reads, too, and that takes no token.
-    await client.send(`GET /get/k?min=9.abcd-999&wait=60s HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer ${READER}\r\n\r\n`);
+    await client.send(
+      `GET /get/k?min=9.abcd-999&wait=60s HTTP/1.1\r\nHost: localhost\r\nAuthorization: ` +
+        `Bearer ${READER}\r\n\r\n`,
+    );
     const post = `POST /set/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 50000\r\n\r\n${'x'.repeat(50_000)}`;
     client.socket.write(post.repeat(40));
     for (let count = 0; count < 20; count += 1) await settled();
@@ -42,7 +48,10 @@ describe('the memory for request bodies', () => {
 
   it('is not taken by who only reads', async () => {
     const client = await server.open();
-    await client.send(`POST /mget HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer ${READER}\r\nContent-Length: 999999\r\n\r\n`);
+    await client.send(
+      `POST /mget HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer ${READER}\r\nContent-Length: ` +
+        `999999\r\n\r\n`,
+    );
     await settled();
     await expectWritable();
     client.close();
@@ -58,7 +67,10 @@ describe('the memory for request bodies', () => {
     };
     const before = heap();
     for (const [index, client] of clients.entries()) {
-      await client.send(`GET /get/k?min=9.abcd-999&wait=60s HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer ${READER}\r\n\r\n`);
+      await client.send(
+        `GET /get/k?min=9.abcd-999&wait=60s HTTP/1.1\r\nHost: localhost\r\nAuthorization: ` +
+          `Bearer ${READER}\r\n\r\n`,
+      );
       for (let count = 0; count < 250; count += 1) {
         // No token, and 15 KiB each.
         const headers = Array.from({ length: 980 }, (_, at) => `X${index}-${count}-${at}: v\r\n`).join('');

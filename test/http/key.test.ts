@@ -27,7 +27,18 @@ describe('decodeKey', () => {
   });
 
   it('takes names that mean something elsewhere as ordinary keys', () => {
-    for (const key of ['__proto__', 'constructor', 'toString', '.', '..', '../..', '/', '//', 'a/../b', '*']) {
+    for (const key of [
+      '__proto__',
+      'constructor',
+      'toString',
+      '.',
+      '..',
+      '../..',
+      '/',
+      '//',
+      'a/../b',
+      '*',
+    ]) {
       expect(decodeKey(key)).to.equal(key);
     }
   });
@@ -65,13 +76,25 @@ describe('decodeKey', () => {
 
   it('says which byte is no UTF-8, and where', () => {
     expect(messageOf('ab%FF')).to.match(/0xff at position 2/);
-    for (const invalid of ['%C0%80', '%C3', '%E2%82', '%ED%A0%80', '%F4%90%80%80', '%80', '%E0%80%80', '%F0%8F%BF%BF', '%F5%80%80%80']) {
+    for (const invalid of [
+      '%C0%80',
+      '%C3',
+      '%E2%82',
+      '%ED%A0%80',
+      '%F4%90%80%80',
+      '%80',
+      '%E0%80%80',
+      '%F0%8F%BF%BF',
+      '%F5%80%80%80',
+    ]) {
       expect(messageOf(`ok${invalid}`), invalid).to.match(/at position 2/);
     }
   });
 
   it('gives back every key that was encoded the usual way', () => {
-    const keys = fc.string({ unit: 'binary', minLength: 1, maxLength: 200 }).filter((key) => key.isWellFormed());
+    const keys = fc
+      .string({ unit: 'binary', minLength: 1, maxLength: 200 })
+      .filter((key) => key.isWellFormed());
     fc.assert(fc.property(keys, (key) => decodeKey(encodeURIComponent(key)) === key));
   });
 

@@ -16,7 +16,9 @@ const GET = 'GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n';
 const SET = 'POST /set/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nx';
 
 /** In chunks, so it goes to node:http, and with it what comes behind it. */
-const WAITING_REQUEST = 'GET /get/k?min=1.0001-99999&wait=5s HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n';
+const WAITING_REQUEST =
+  'GET /get/k?min=1.0001-99999&wait=5s HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: ' +
+  'chunked\r\n\r\n0\r\n\r\n';
 
 describe('HttpListener', () => {
   it('names a port that is taken', async () => {
@@ -52,7 +54,9 @@ describe('HttpListener', () => {
       (error: unknown) => error,
     );
     expect(isShiplogError(failure, 'no-such-address')).to.equal(true);
-    expect((failure as Error).message).to.include('192.0.2.1').and.to.include('expected an address of this machine');
+    expect((failure as Error).message)
+      .to.include('192.0.2.1')
+      .and.to.include('expected an address of this machine');
   });
 
   it('keeps connections open, and says so', async () => {
@@ -81,11 +85,17 @@ describe('HttpListener', () => {
 
   it('reads no more of what is pipelined behind a request than there is memory for its bodies', async () => {
     const requestBodies = new BodyBudget(1_000_000);
-    const server = await TestServer.start({ app: { requestBodies }, limits: { readAheadBytesMax: 1_000_000 } });
+    const server = await TestServer.start({
+      app: { requestBodies },
+      limits: { readAheadBytesMax: 1_000_000 },
+    });
     const shown = Promise.withResolvers<void>();
     server.node.whenMissing = () => shown.promise;
     const client = await server.open();
-    const puts = `POST /set/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 60000\r\n\r\n${'x'.repeat(60_000)}`.repeat(300);
+    const puts =
+      `POST /set/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 60000\r\n\r\n${'x'.repeat(60_000)}`.repeat(
+        300,
+      );
     const sent = client.send(`${WAITING_REQUEST}${puts}`);
     await until(() => server.listener.inFlightCount >= 15);
     await settled();
@@ -93,7 +103,9 @@ describe('HttpListener', () => {
     shown.resolve();
     await sent;
     expect((await client.answer())!.status).to.equal(404);
-    for (let answered = 0; answered < 300; answered += 1) expect((await client.answer())!.status).to.equal(200);
+    for (let answered = 0; answered < 300; answered += 1) {
+      expect((await client.answer())!.status).to.equal(200);
+    }
     await until(() => requestBodies.usedBytes === 0);
     client.close();
     await server.stop();
@@ -105,14 +117,17 @@ describe('HttpListener', () => {
     server.node.whenMissing = () => shown.promise;
     const client = await server.open();
     // Each counts for some 12 KB.
-    const gets = `GET /healthz HTTP/1.1\r\nHost: localhost\r\n${`a: ${'b'.repeat(100)}\r\n`.repeat(95)}\r\n`.repeat(200);
+    const gets =
+      `GET /healthz HTTP/1.1\r\nHost: localhost\r\n${`a: ${'b'.repeat(100)}\r\n`.repeat(95)}\r\n`.repeat(200);
     const sent = client.send(`${WAITING_REQUEST}${gets}`);
     await until(() => server.listener.inFlightCount >= 8);
     await settled();
     expect(server.listener.inFlightCount).to.be.lessThan(30);
     shown.resolve();
     await sent;
-    for (let answered = 0; answered < 201; answered += 1) expect((await client.answer())!.status).to.equal(answered === 0 ? 404 : 200);
+    for (let answered = 0; answered < 201; answered += 1) {
+      expect((await client.answer())!.status).to.equal(answered === 0 ? 404 : 200);
+    }
     client.close();
     await server.stop();
   });
@@ -154,7 +169,9 @@ describe('HttpListener', () => {
   it('overlooks no header among very many, and refuses a head with more of them', async () => {
     const server = await TestServer.start();
     await server.post('/set/k', 'old');
-    const put = (count: number): string => `PUT /set/k HTTP/1.1\r\nHost: localhost\r\n${'a:\r\n'.repeat(count)}If-None-Match: *\r\nContent-Length: 3\r\n\r\nnew`;
+    const put = (count: number): string =>
+      `PUT /set/k HTTP/1.1\r\nHost: localhost\r\n${'a:\r\n'.repeat(count)}If-None-Match: ` +
+      `*\r\nContent-Length: 3\r\n\r\nnew`;
     for (const count of [10, 98]) rawProblemOf(await server.raw(put(count)), 412, 'precondition-failed');
     for (const count of [99, 3_000]) rawProblemOf(await server.raw(put(count)), 431, 'head-too-large');
     await server.stop();
@@ -167,7 +184,9 @@ describe('HttpListener', () => {
     for (const client of waiting) await client.send(SET);
     await until(() => server.listener.inFlightCount === 2);
     rawProblemOf(await server.raw(GET), 503, 'overloaded');
-    const events = await server.raw('GET /watch HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\n\r\n');
+    const events = await server.raw(
+      'GET /watch HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\n\r\n',
+    );
     expect(events!.status, 'an EventSource would give up at 503').to.equal(200);
     expect(events!.body).to.contain('event: problem').and.contain('overloaded');
     release();
@@ -204,7 +223,10 @@ describe('HttpListener', () => {
     const server = await TestServer.start({ isFast: false });
     server.node.beforeWrite = () => new Promise(() => {});
     const client = await server.open();
-    await client.send(`${SET + SET}GET /export HTTP/1.1\r\nHost: localhost\r\n\r\nCONNECT example.org:443 HTTP/1.1\r\nHost: example.org\r\n\r\n`);
+    await client.send(
+      `${SET + SET}GET /export HTTP/1.1\r\nHost: ` +
+        `localhost\r\n\r\nCONNECT example.org:443 HTTP/1.1\r\nHost: example.org\r\n\r\n`,
+    );
     expect(await client.ended()).to.equal('');
     await until(() => server.listener.inFlightCount === 0);
     await server.listener.close({ graceMs: 60_000 });
@@ -213,8 +235,18 @@ describe('HttpListener', () => {
 
   it('ends the connection after a request that would change the protocol: what follows it in the same bytes is lost', async () => {
     const server = await TestServer.start();
-    const upgrading = SET.replace('Content-Length', 'Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABkAARAAAAAAAIAAAAA\r\nContent-Length');
-    for (const [request, body] of [[upgrading, 'OK'], [upgrading.replace('POST /set/k', 'GET /healthz').replace('Content-Length: 1\r\n\r\nx', '\r\n'), 'all is well\n']] as const) {
+    const upgrading = SET.replace(
+      'Content-Length',
+      'Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: ' +
+        'AAMAAABkAARAAAAAAAIAAAAA\r\nContent-Length',
+    );
+    for (const [request, body] of [
+      [upgrading, 'OK'],
+      [
+        upgrading.replace('POST /set/k', 'GET /healthz').replace('Content-Length: 1\r\n\r\nx', '\r\n'),
+        'all is well\n',
+      ],
+    ] as const) {
       const client = await server.open();
       await client.send(request + SET.replace('/k', '/late'));
       const answer = await client.answer();
@@ -264,7 +296,11 @@ describe('HttpListener', () => {
         release();
         const answers = [await client.answer(), await client.answer(), await client.answer()];
         expect(answers.map((answer) => answer?.body)).to.deep.equal(['OK', 'OK', 'OK']);
-        expect(answers.map((answer) => answer?.headers['connection'])).to.deep.equal(['keep-alive', 'keep-alive', 'close']);
+        expect(answers.map((answer) => answer?.headers['connection'])).to.deep.equal([
+          'keep-alive',
+          'keep-alive',
+          'close',
+        ]);
         await closed;
         client.close();
       });
@@ -392,7 +428,9 @@ describe('HttpListener', () => {
       await client.answer({ bodiless: true });
       await settled();
       const cut = new Promise((resolve) => setTimeout(resolve, 5_000, 'cut'));
-      expect(await Promise.race([server.listener.close({ graceMs: 5_000, endStreams: ending.resolve }), cut])).to.equal(undefined);
+      expect(
+        await Promise.race([server.listener.close({ graceMs: 5_000, endStreams: ending.resolve }), cut]),
+      ).to.equal(undefined);
       client.close();
     });
 

@@ -12,19 +12,31 @@ describe('POST /promote', () => {
   });
 
   function promote(body: string): ReturnType<TestServer['raw']> {
-    return server.raw(`POST /promote HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`);
+    return server.raw(
+      `POST /promote HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: ` +
+        `${body.length}\r\n\r\n${body}`,
+    );
   }
 
   it('hands on what is wanted, and up to which kind', async () => {
     expect((await promote(''))!.status).to.equal(200);
-    expect((await promote('{"force":true,"acceptLoss":12,"dryRun":true,"expectKind":"forced"}'))!.status).to.equal(200);
+    expect(
+      (await promote('{"force":true,"acceptLoss":12,"dryRun":true,"expectKind":"forced"}'))!.status,
+    ).to.equal(200);
     expect(server.node.promotions).to.deep.equal([
       { force: false, isDryRun: false, acceptLoss: null, expectKind: undefined },
       { force: true, isDryRun: true, acceptLoss: 12, expectKind: 'forced' },
     ]);
   });
 
-  for (const body of ['{"expectKind":"gently"}', '{"expectKind":null}', '{"expectKind":1}', '{"force":"yes"}', '{"acceptLoss":-1}', '{"haste":true}']) {
+  for (const body of [
+    '{"expectKind":"gently"}',
+    '{"expectKind":null}',
+    '{"expectKind":1}',
+    '{"force":"yes"}',
+    '{"acceptLoss":-1}',
+    '{"haste":true}',
+  ]) {
     it(`refuses ${body}`, async () => {
       rawProblemOf(await promote(body), 400, 'bad-request');
       expect(server.node.promotions).to.deep.equal([]);
@@ -36,14 +48,18 @@ describe('POST /forget', () => {
   it('says that the disk is full where the node is, and names no file', async () => {
     const server = await TestServer.start();
     server.node.forget = () => Promise.reject(new DiskFullError('can not write to /data/members.json'));
-    const answer = await server.raw('POST /forget?node=b HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n');
+    const answer = await server.raw(
+      'POST /forget?node=b HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n',
+    );
     expect(rawProblemOf(answer, 507, 'disk-full')['detail']).not.to.contain('/data');
     await server.stop();
   });
 
   it('calls an unknown node no key', async () => {
     const server = await TestServer.start();
-    const answer = await server.raw('POST /forget?node=b HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n');
+    const answer = await server.raw(
+      'POST /forget?node=b HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n',
+    );
     expect(rawProblemOf(answer, 404, 'not-found')['title']).not.to.contain('key');
     await server.stop();
   });

@@ -1,4 +1,7 @@
-/** Writes that a replica passes on over its lasting connection are answered as those that come in requests of their own. */
+/**
+ * Writes that a replica passes on over its lasting connection are answered as those that come in requests of
+ * their own.
+ */
 import { expect } from 'chai';
 
 import type { AccessToken } from '../../lib/base/access-token.ts';
@@ -14,11 +17,18 @@ import { WriteChannel } from '../../lib/node/write-channel.ts';
 import { settled, until } from '../support/until.ts';
 import { TestServer } from './test-server.ts';
 
-const TOKENS: readonly AccessToken[] = (['client-read', 'client-write', 'replication'] as const).map((scope) => ({ scope, secret: `${scope}-`.padEnd(43, 'x') }));
+const TOKENS: readonly AccessToken[] = (['client-read', 'client-write', 'replication'] as const).map(
+  (scope) => ({ scope, secret: `${scope}-`.padEnd(43, 'x') }),
+);
 const [READER, WRITER, NODE] = TOKENS.map(({ secret }) => secret) as [string, string, string];
 const MAY_WRITE = { authorization: `Bearer ${WRITER}`, 'content-type': 'text/plain' };
 
-function set(target: string, body: string | Buffer = 'value', headers: Record<string, string> = {}, method = 'POST'): PassedWrite {
+function set(
+  target: string,
+  body: string | Buffer = 'value',
+  headers: Record<string, string> = {},
+  method = 'POST',
+): PassedWrite {
   return { method, target: `/set/${target}`, headers: { ...MAY_WRITE, ...headers }, body: Buffer.from(body) };
 }
 
@@ -27,7 +37,12 @@ function del(target: string, headers: Record<string, string> = {}): PassedWrite 
 }
 
 function batch(body: object, query = ''): PassedWrite {
-  return { method: 'POST', target: `/batch${query}`, headers: { ...MAY_WRITE, 'content-type': 'application/json' }, body: Buffer.from(JSON.stringify(body)) };
+  return {
+    method: 'POST',
+    target: `/batch${query}`,
+    headers: { ...MAY_WRITE, 'content-type': 'application/json' },
+    body: Buffer.from(JSON.stringify(body)),
+  };
 }
 
 /** One after another, each on what those before it have left. */
@@ -70,14 +85,20 @@ const WRITES: readonly PassedWrite[] = [
 /** What a client gets where the primary has only said where its put stands. */
 function answerToPut(position: Position): ForwardedResponse {
   const { status, headers, body } = writtenAnswer({ position, ack: 'local' }, true, position);
-  return { status, headers: Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value])), body: body.bytes.subarray(body.start, body.end) };
+  return {
+    status,
+    headers: Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value])),
+    body: body.bytes.subarray(body.start, body.end),
+  };
 }
 
 /** What a replica makes of an answer. */
 function shown({ status, headers, body }: ForwardedResponse): object {
   const { connection, date, 'keep-alive': keepAlive, 'content-length': length, ...rest } = headers;
   void [connection, date, keepAlive, length];
-  const own = Object.fromEntries(Object.entries(DATA_HEADERS).map(([name, value]) => [name.toLowerCase(), value]));
+  const own = Object.fromEntries(
+    Object.entries(DATA_HEADERS).map(([name, value]) => [name.toLowerCase(), value]),
+  );
   return { status, headers: { ...own, ...rest }, body: Buffer.from(body).toString() };
 }
 
@@ -91,7 +112,13 @@ describe('a write that comes over the lasting connection of a replica', () => {
     server = await TestServer.start({ tokens: TOKENS });
     server.node.serve = () => Promise.resolve({ status: 200, headers: {}, body: bodyOf() });
     transport = new RealTransport({ clock });
-    channel = new WriteChannel({ transport: new BearerTransport(transport, () => [NODE]), clock, primaryUrl: server.url, nodeId: 'f'.repeat(32), clusterId: server.node.clusterId });
+    channel = new WriteChannel({
+      transport: new BearerTransport(transport, () => [NODE]),
+      clock,
+      primaryUrl: server.url,
+      nodeId: 'f'.repeat(32),
+      clusterId: server.node.clusterId,
+    });
     await until(() => channel.isOpen);
   });
   afterEach(async () => {
@@ -101,15 +128,31 @@ describe('a write that comes over the lasting connection of a replica', () => {
   });
 
   function pass(write: PassedWrite): Promise<ForwardedResponse> {
-    return new Promise((resolve, reject) => void channel.send(write, 5_000, { onPut: (position) => resolve(answerToPut(position)), onAnswer: resolve, onLost: reject }));
+    return new Promise(
+      (resolve, reject) =>
+        void channel.send(write, 5_000, {
+          onPut: (position) => resolve(answerToPut(position)),
+          onAnswer: resolve,
+          onLost: reject,
+        }),
+    );
   }
 
   it('is answered as in a request of its own', async () => {
     const other = await TestServer.start({ tokens: TOKENS });
     for (const write of WRITES) {
       const { method, target, headers, body } = write;
-      const response = await transport.request(other.url, { method, target, headers: { ...headers, 'shiplog-forwarded': 'f'.repeat(32) }, ...(body !== undefined && { body }) });
-      const alone = { status: response.status, headers: response.headers, body: await readBody(response.body, 64 * KIB) };
+      const response = await transport.request(other.url, {
+        method,
+        target,
+        headers: { ...headers, 'shiplog-forwarded': 'f'.repeat(32) },
+        ...(body !== undefined && { body }),
+      });
+      const alone = {
+        status: response.status,
+        headers: response.headers,
+        body: await readBody(response.body, 64 * KIB),
+      };
       expect(shown(await pass(write)), `${method} ${target}`).to.deep.equal(shown(alone));
     }
     expect(server.node.rows).to.deep.equal(other.node.rows);
@@ -121,14 +164,31 @@ describe('a write that comes over the lasting connection of a replica', () => {
     expect(await pass(set('a'))).to.have.property('status', 503);
     server.node.route = { kind: 'local' };
     for (const target of ['/promote', '/forget', '/import', '/peer/state', '/get/a', 'no path']) {
-      expect((await pass({ method: 'POST', target, headers: { authorization: `Bearer ${WRITER}` }, body: Buffer.from('x') })).status, target).to.be.oneOf([400, 403, 404]);
+      expect(
+        (
+          await pass({
+            method: 'POST',
+            target,
+            headers: { authorization: `Bearer ${WRITER}` },
+            body: Buffer.from('x'),
+          })
+        ).status,
+        target,
+      ).to.be.oneOf([400, 403, 404]);
     }
     expect(server.node.rows.size).to.equal(0);
   });
 
   it('is not carried out where the replica has given it up while it waited for a position', async () => {
     server.node.whenMissing = () => new Promise((resolve) => setTimeout(resolve, 50));
-    const answer = await new Promise<ForwardedResponse>((resolve, reject) => void channel.send(set('a?min=1.c04d-9999'), 1, { onPut: (position) => resolve(answerToPut(position)), onAnswer: resolve, onLost: reject }));
+    const answer = await new Promise<ForwardedResponse>(
+      (resolve, reject) =>
+        void channel.send(set('a?min=1.c04d-9999'), 1, {
+          onPut: (position) => resolve(answerToPut(position)),
+          onAnswer: resolve,
+          onLost: reject,
+        }),
+    );
     expect([answer.status, server.node.rows.size]).to.deep.equal([504, 0]);
   });
 
@@ -145,7 +205,10 @@ describe('a write that comes over the lasting connection of a replica', () => {
     await until(() => finish !== undefined);
     const stopping = server.stop();
     await settled();
-    const late = pass(set('b')).then(() => undefined, (error: unknown) => error);
+    const late = pass(set('b')).then(
+      () => undefined,
+      (error: unknown) => error,
+    );
     finish!();
     expect((await underWay).status).to.equal(200);
     expect(await late).to.have.property('mayHaveArrived', false);

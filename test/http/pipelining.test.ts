@@ -5,7 +5,8 @@ import { settled, until } from '../support/until.ts';
 import type { RawClient } from './raw-client.ts';
 import { TestServer } from './test-server.ts';
 
-const set = (value: string, query = ''): string => `POST /set/k${query} HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${value.length}\r\n\r\n${value}`;
+const set = (value: string, query = ''): string =>
+  `POST /set/k${query} HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${value.length}\r\n\r\n${value}`;
 const GET = 'GET /get/k HTTP/1.1\r\nHost: localhost\r\n\r\n';
 
 /** Without a byte taken. */
@@ -16,7 +17,10 @@ describe('requests that a connection sends without waiting for answers', () => {
 
   afterEach(() => server.stop());
 
-  for (const [path, query] of [['the fast path', ''], ['Koa', '?ack=local']] as const) {
+  for (const [path, query] of [
+    ['the fast path', ''],
+    ['Koa', '?ack=local'],
+  ] as const) {
     it(`see the writes before them, on ${path}`, async () => {
       server = await TestServer.start();
       await server.post('/set/k', 'old');
@@ -39,7 +43,11 @@ describe('requests that a connection sends without waiting for answers', () => {
       arrived.push(value);
       if (value === '1') await first.promise;
       done.push(value);
-      return { status: 200, headers: { 'content-type': 'text/plain', 'shiplog-position': '1.c04d-1' }, body: Buffer.from('OK') };
+      return {
+        status: 200,
+        headers: { 'content-type': 'text/plain', 'shiplog-position': '1.c04d-1' },
+        body: Buffer.from('OK'),
+      };
     };
     const client = await server.open();
     await client.send(set('1') + set('2'));
@@ -82,7 +90,9 @@ describe('requests that a connection sends without waiting for answers', () => {
     const shown = Promise.withResolvers<void>();
     server.node.whenMissing = () => shown.promise;
     const others = await Promise.all(Array.from({ length: 5 }, () => server.open()));
-    for (const other of others) await other.send(GET.replace('/k', '/k?min=9.abcd-999&wait=60s') + GET.repeat(1_000));
+    for (const other of others) {
+      await other.send(GET.replace('/k', '/k?min=9.abcd-999&wait=60s') + GET.repeat(1_000));
+    }
     await settled();
     const client = await server.open();
     await client.send(set('v', '?ack=local').repeat(30));
@@ -116,11 +126,17 @@ describe('requests that a connection sends without waiting for answers', () => {
       return socket;
     }
 
-    /** Resolves when the connection takes nothing more, or is gone. @throws where it takes all. */
+    /**
+     * Resolves when the connection takes nothing more, or is gone.
+     * @throws where it takes all.
+     */
     async function flood(socket: Socket): Promise<void> {
       for (let count = 0; count < PIECES_MAX; count += 1) {
         const written = new Promise((resolve) => socket.write(PIECE, () => resolve(true)));
-        const isTaken = await Promise.race([written, new Promise((resolve) => setTimeout(resolve, STUCK_MS, false))]);
+        const isTaken = await Promise.race([
+          written,
+          new Promise((resolve) => setTimeout(resolve, STUCK_MS, false)),
+        ]);
         if (isTaken !== true || socket.destroyed) return;
       }
       throw new Error('everything was read');
@@ -139,18 +155,25 @@ describe('requests that a connection sends without waiting for answers', () => {
     });
   });
 
-  for (const [count, where] of [[20_000, 'in the middle of a head'], [300, 'in that of the last one']] as const) {
+  for (const [count, where] of [
+    [20_000, 'in the middle of a head'],
+    [300, 'in that of the last one'],
+  ] as const) {
     it(`are not late where the node itself stops reading ${where} (slow)`, async () => {
       server = await TestServer.start({ limits: { headersTimeoutMs: 300 } });
       await server.post('/set/k', 'v');
       const shown = Promise.withResolvers<void>();
       server.node.whenMissing = () => shown.promise;
       const client = await server.open();
-      client.socket.write(`${GET.replace('/k', '/x?min=9.abcd-999&wait=60s')}${GET.repeat(count)}GET /get/k HT`);
+      client.socket.write(
+        `${GET.replace('/k', '/x?min=9.abcd-999&wait=60s')}${GET.repeat(count)}GET /get/k HT`,
+      );
       await new Promise((resolve) => setTimeout(resolve, 1_500));
       shown.resolve();
       await client.answer();
-      for (let index = 0; index < count; index += 1) expect((await client.answer())?.status, `answer ${index}`).to.equal(200);
+      for (let index = 0; index < count; index += 1) {
+        expect((await client.answer())?.status, `answer ${index}`).to.equal(200);
+      }
       expect((await client.answer())?.status, 'the one that never came as a whole').to.equal(408);
       client.close();
     });

@@ -32,7 +32,9 @@ export class RawClient {
   static async open(port: number, tls?: ConnectionOptions): Promise<RawClient> {
     const address = { port, host: '127.0.0.1', allowHalfOpen: true };
     const socket = tls === undefined ? connect(address) : connectSecurely({ ...address, ...tls });
-    await new Promise<void>((resolve, reject) => socket.once(tls === undefined ? 'connect' : 'secureConnect', resolve).once('error', reject));
+    await new Promise<void>((resolve, reject) =>
+      socket.once(tls === undefined ? 'connect' : 'secureConnect', resolve).once('error', reject),
+    );
     return new RawClient(socket);
   }
 
@@ -59,7 +61,9 @@ export class RawClient {
     }
   }
 
-  /** Resolves once the server has ended its side; with what came before that and was not read as an answer. */
+  /**
+   * Resolves once the server has ended its side; with what came before that and was not read as an answer.
+   */
   async ended(): Promise<string> {
     while (!this.#ended) await this.#more();
     return this.#received.toString('latin1');

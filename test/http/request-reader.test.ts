@@ -3,7 +3,12 @@ import { expect } from 'chai';
 import { type ByteRange, textOf } from '../../lib/base/operation-codec.ts';
 import { AccessGuard } from '../../lib/http/access/access-guard.ts';
 import { WriteGuard } from '../../lib/http/access/write-guard.ts';
-import { BODY_BYTES_MAX, HEAD_BYTES_MAX, type KnownHeads, RequestReader } from '../../lib/http/request/request-reader.ts';
+import {
+  BODY_BYTES_MAX,
+  HEAD_BYTES_MAX,
+  type KnownHeads,
+  RequestReader,
+} from '../../lib/http/request/request-reader.ts';
 import type { DataRequest, Requester } from '../../lib/http/data/data-request.ts';
 import { VALUE_BOUNDS } from '../../lib/http/request/value.ts';
 import { CLIENT_HEADS } from './fast/client-heads.ts';
@@ -23,18 +28,32 @@ describe('RequestReader', () => {
     expect(request).to.include({ end: text.length, bodyBytes: 0, target: '/get/a%20b?min=1.c04d-3' });
     expect([request.head.method, textOf(request.key)]).to.deep.equal(['GET', 'a b']);
     expect(request.head.search).to.equal('?min=1.c04d-3');
-    expect(request.head.headers).to.include({ 'host': 'localhost', 'accept': 'application/json', 'x-any': '\xe9' });
+    expect(request.head.headers).to.include({
+      host: 'localhost',
+      accept: 'application/json',
+      'x-any': '\xe9',
+    });
     expect(framed(`HEAD /get/a/b!"$ HTTP/1.1\r\nhOsT:x\r\n\r\nrest`).head.method).to.equal('HEAD');
   });
 
   it('frames writes, and says where their bodies are', () => {
     const text = `${SET}${HOST}${LENGTH}Content-Type: application/json\r\n\r\n`;
     const request = framed(`${text}"abc"rest`);
-    expect(request).to.nested.include({ 'head.method': 'POST', 'bodyBytes': 5, 'end': text.length + 5 });
+    expect(request).to.nested.include({ 'head.method': 'POST', bodyBytes: 5, end: text.length + 5 });
     expect(textOf(request.body(VALUE_BOUNDS.text) as ByteRange)).to.equal('"abc"');
-    expect(framed(`PUT /set/k HTTP/1.1\r\n${HOST}Content-Length: 0\r\n\r\n`)).to.nested.include({ 'head.method': 'PUT', 'bodyBytes': 0 });
-    expect(framed(`DELETE /del/k HTTP/1.1\r\n${HOST}Content-Length: 0\r\n\r\n`)).to.nested.include({ 'head.method': 'DELETE', 'bodyBytes': 0 });
-    for (const route of ['/mget', '/batch']) expect(framed(`POST ${route}?min=1.c04d-3 HTTP/1.1\r\n${HOST}${LENGTH}\r\nhello`).call.route).to.equal(route);
+    expect(framed(`PUT /set/k HTTP/1.1\r\n${HOST}Content-Length: 0\r\n\r\n`)).to.nested.include({
+      'head.method': 'PUT',
+      bodyBytes: 0,
+    });
+    expect(framed(`DELETE /del/k HTTP/1.1\r\n${HOST}Content-Length: 0\r\n\r\n`)).to.nested.include({
+      'head.method': 'DELETE',
+      bodyBytes: 0,
+    });
+    for (const route of ['/mget', '/batch']) {
+      expect(framed(`POST ${route}?min=1.c04d-3 HTTP/1.1\r\n${HOST}${LENGTH}\r\nhello`).call.route).to.equal(
+        route,
+      );
+    }
   });
 
   it('begins where it is told to, and keeps what it framed when its bytes change', () => {
@@ -45,7 +64,11 @@ describe('RequestReader', () => {
     request.keep();
     request.keep();
     bytes.fill('x');
-    expect([textOf(request.key), textOf(request.body(VALUE_BOUNDS.text) as ByteRange), request.target]).to.deep.equal(['key', 'hello', '/set/key']);
+    expect([
+      textOf(request.key),
+      textOf(request.body(VALUE_BOUNDS.text) as ByteRange),
+      request.target,
+    ]).to.deep.equal(['key', 'hello', '/set/key']);
   });
 
   for (const { client, get, set } of CLIENT_HEADS) {
@@ -53,17 +76,23 @@ describe('RequestReader', () => {
       expect(framed(get).head.method).to.equal('GET');
       expect(framed(`${set}hello`).bodyBytes).to.equal(5);
       for (const text of [get, set]) {
-        for (let length = 0; length < text.length; length += 1) expect(read(text.slice(0, length)), text.slice(0, length)).to.equal('partial');
+        for (let length = 0; length < text.length; length += 1) {
+          expect(read(text.slice(0, length)), text.slice(0, length)).to.equal('partial');
+        }
       }
     });
   }
 
   it('remembers the last head, and no more of it than is the same', () => {
     const remembering = reader();
-    const next = (text: string): DataRequest => remembering.next(Buffer.from(text, 'latin1'), 0) as DataRequest;
+    const next = (text: string): DataRequest =>
+      remembering.next(Buffer.from(text, 'latin1'), 0) as DataRequest;
     const { head } = next(`${GET}${HOST}\r\n`);
     expect(next(`GET /get/other HTTP/1.1\r\n${HOST}\r\n`).head).to.equal(head);
-    expect(next(`GET /get/other?min=1.c04d-3 HTTP/1.1\r\n${HOST}\r\n`).head).to.include({ search: '?min=1.c04d-3', headers: head.headers });
+    expect(next(`GET /get/other?min=1.c04d-3 HTTP/1.1\r\n${HOST}\r\n`).head).to.include({
+      search: '?min=1.c04d-3',
+      headers: head.headers,
+    });
     expect(next(`${GET}${HOST}If-Match: *\r\n\r\n`).head.headers['if-match']).to.equal('*');
     expect(next(`${GET}${HOST}\r\n`).head.headers['if-match']).to.equal(undefined);
     expect(next(`${SET}${HOST}\r\n`)).to.equal('length');
@@ -76,17 +105,28 @@ describe('RequestReader', () => {
     const known: KnownHeads = new Map();
     const guard = new AccessGuard([{ scope: 'client-write', secret: 'good' }]);
     const next = (name: string, token: string): ReturnType<RequestReader['next']> =>
-      new RequestReader(HEAD_BYTES_MAX, { ...SOURCE, access: () => guard }, () => GUARD, known).next(Buffer.from(`${SET}${HOST}Idempotency-Key: ${name}\r\nAuthorization: Bearer ${token}\r\n${LENGTH}\r\nhello`), 0);
+      new RequestReader(HEAD_BYTES_MAX, { ...SOURCE, access: () => guard }, () => GUARD, known).next(
+        Buffer.from(
+          `${SET}${HOST}Idempotency-Key: ${name}\r\nAuthorization: Bearer ${token}\r\n${LENGTH}\r\nhello`,
+        ),
+        0,
+      );
     const [first, second] = [next('one', 'good'), next('other', 'good')] as [DataRequest, DataRequest];
     expect(second.head).to.equal(first.head);
-    expect([first.idempotencyKey, second.idempotencyKey, textOf(second.body(VALUE_BOUNDS.text) as ByteRange)]).to.deep.equal(['one', 'other', 'hello']);
+    expect([
+      first.idempotencyKey,
+      second.idempotencyKey,
+      textOf(second.body(VALUE_BOUNDS.text) as ByteRange),
+    ]).to.deep.equal(['one', 'other', 'hello']);
     expect(next('one', 'evil')).to.equal('token');
   });
 
   it('keeps a bounded number of heads', () => {
     const known: KnownHeads = new Map();
     const shared = new RequestReader(HEAD_BYTES_MAX, SOURCE, () => GUARD, known);
-    for (let lsn = 0; lsn < 3_000; lsn += 1) shared.next(Buffer.from(`GET /get/k?min=1.c04d-${lsn} HTTP/1.1\r\n${HOST}\r\n`), 0);
+    for (let lsn = 0; lsn < 3_000; lsn += 1) {
+      shared.next(Buffer.from(`GET /get/k?min=1.c04d-${lsn} HTTP/1.1\r\n${HOST}\r\n`), 0);
+    }
     expect(known.size).to.be.within(1, 512);
   });
 
@@ -119,7 +159,10 @@ describe('RequestReader', () => {
     ['field', `${SET}${HOST}${LENGTH}${LENGTH}\r\nhello`],
     ['field', `${GET}${HOST}Proxy-Connection: close\r\n\r\n`],
     ['field', `${GET}${HOST}Connection: keep-alive\r\nUpgrade: websocket\r\n\r\n`],
-    ['field', `${SET}${HOST}${LENGTH}Content-Type: text/plain\r\ncontent-type: application/json\r\n\r\nhello`],
+    [
+      'field',
+      `${SET}${HOST}${LENGTH}Content-Type: text/plain\r\ncontent-type: application/json\r\n\r\nhello`,
+    ],
     ['host', `${GET}\r\n`],
     ['host', `${SET}Host: elsewhere.example\r\n${LENGTH}\r\nhello`],
     ['host', `${GET}Host:\r\n\r\n`],

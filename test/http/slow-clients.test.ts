@@ -1,6 +1,6 @@
 /**
- * Clients that are slow on purpose: each kind holds a connection open for as long as it is let. The others must not
- * notice, and all that were opened have to be gone when their time is over.
+ * Clients that are slow on purpose: each kind holds a connection open for as long as it is let. The others
+ * must not notice, and all that were opened have to be gone when their time is over.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { type Socket, connect } from 'node:net';
@@ -33,10 +33,25 @@ const KINDS: Readonly<Record<string, SlowKind>> = {
   'say nothing': { first: '', count: 200 },
   'never end the head of a plain read': { first: `GET /get/k HTTP/1.1\r\n${HOST}`, count: 200 },
   'send a header now and then': { first: `GET /get/k HTTP/1.1\r\n${HOST}`, more: 'X-A: b\r\n', count: 200 },
-  'never end a small body': { first: `POST /set/k HTTP/1.1\r\n${HOST}Content-Length: 9\r\n\r\nx`, count: 200 },
-  'send a body byte by byte': { first: `POST /set/k HTTP/1.1\r\n${HOST}Content-Length: 100000\r\n\r\nx`, more: 'x', count: 195 },
-  'read none of their answers': { first: `GET /get/large HTTP/1.1\r\n${HOST}\r\n`.repeat(250), isDeaf: true, count: 3 },
-  'read none of their answers behind Koa': { first: `GET /get/large HTTP/1.1\r\n${HOST}X-A: b\r\n\r\n`.repeat(250), isDeaf: true, count: 2 },
+  'never end a small body': {
+    first: `POST /set/k HTTP/1.1\r\n${HOST}Content-Length: 9\r\n\r\nx`,
+    count: 200,
+  },
+  'send a body byte by byte': {
+    first: `POST /set/k HTTP/1.1\r\n${HOST}Content-Length: 100000\r\n\r\nx`,
+    more: 'x',
+    count: 195,
+  },
+  'read none of their answers': {
+    first: `GET /get/large HTTP/1.1\r\n${HOST}\r\n`.repeat(250),
+    isDeaf: true,
+    count: 3,
+  },
+  'read none of their answers behind Koa': {
+    first: `GET /get/large HTTP/1.1\r\n${HOST}X-A: b\r\n\r\n`.repeat(250),
+    isDeaf: true,
+    count: 2,
+  },
 };
 
 describe('slow clients', () => {
@@ -55,18 +70,29 @@ describe('slow clients', () => {
   for (const isSecure of [false, true]) {
     it(`are all cut in the end, and keep nobody from being answered${isSecure ? ', over TLS' : ''} (slow)`, async () => {
       const tls: TlsCredentials = isSecure ? { ...NO_TLS, identity: identityIn(ca.issue('server')) } : NO_TLS;
-      server = await TestServer.start({ tls, limits: LIMITS, app: { bodyIdleMs: BODY_IDLE_MS, lingerMs: 100 } });
+      server = await TestServer.start({
+        tls,
+        limits: LIMITS,
+        app: { bodyIdleMs: BODY_IDLE_MS, lingerMs: 100 },
+      });
       const shown = isSecure ? { ca: ca.certificate } : undefined;
       const healthy = await RawClient.open(server.port, shown);
-      await ask(healthy, `POST /set/large HTTP/1.1\r\n${HOST}Content-Length: ${60 * KIB}\r\n\r\n${'v'.repeat(60 * KIB)}`);
+      await ask(
+        healthy,
+        `POST /set/large HTTP/1.1\r\n${HOST}Content-Length: ${60 * KIB}\r\n\r\n${'v'.repeat(60 * KIB)}`,
+      );
 
       const open: { readonly title: string; readonly client: RawClient; readonly kind: SlowKind }[] = [];
       for (const [title, kind] of Object.entries(KINDS)) {
         // A handshake takes a millisecond of this very process.
         const count = isSecure ? Math.ceil(kind.count / 10) : kind.count;
-        for (let index = 0; index < count; index += 1) open.push({ title, kind, client: await RawClient.open(server.port, shown) });
+        for (let index = 0; index < count; index += 1) {
+          open.push({ title, kind, client: await RawClient.open(server.port, shown) });
+        }
       }
-      const handshakes = isSecure ? await Promise.all(Array.from({ length: 100 }, () => halfAHandshake(server.port))) : [];
+      const handshakes = isSecure
+        ? await Promise.all(Array.from({ length: 100 }, () => halfAHandshake(server.port)))
+        : [];
       for (const { client, kind } of open) {
         if (kind.isDeaf === true) client.socket.pause();
         if (kind.first !== '') void client.send(kind.first);
@@ -76,11 +102,17 @@ describe('slow clients', () => {
       }, 100);
 
       for (const { client } of open) void client.ended().then(() => client.close());
-      const left = (): readonly string[] => [...new Set(open.filter(({ client }) => !client.socket.destroyed).map(({ title }) => title))];
+      const left = (): readonly string[] => [
+        ...new Set(open.filter(({ client }) => !client.socket.destroyed).map(({ title }) => title)),
+      ];
       let answered = 0;
       const startMs = Date.now();
       let areHeard = false;
-      for (let elapsedMs = 0; elapsedMs < 40_000 && (left().length > 0 || !areHeard); elapsedMs = Date.now() - startMs) {
+      for (
+        let elapsedMs = 0;
+        elapsedMs < 40_000 && (left().length > 0 || !areHeard);
+        elapsedMs = Date.now() - startMs
+      ) {
         await ask(healthy, `GET /get/k${answered} HTTP/1.1\r\n${HOST}\r\n`, 404);
         await ask(healthy, `POST /set/new HTTP/1.1\r\n${HOST}Content-Length: 1\r\n\r\nx`);
         answered += 2;

@@ -65,7 +65,11 @@ describe('the routes for people, monitors and load balancers', () => {
     await server.fetch('/readyz?max_lag=5s');
     expect(server.node.askedLagMs).to.equal(5_000);
     for (const bad of ['5', '5  s', '', '-1s', '1 hour', '1e3ms', '5S']) {
-      const problem = await problemOf(await server.fetch(`/readyz?max_lag=${encodeURIComponent(bad)}`), 400, 'bad-request');
+      const problem = await problemOf(
+        await server.fetch(`/readyz?max_lag=${encodeURIComponent(bad)}`),
+        400,
+        'bad-request',
+      );
       expect(problem['detail']).to.match(/expected a duration like 500ms, 5s or 2m/);
     }
     await problemOf(await server.fetch('/readyz?maxlag=5s'), 400, 'unknown-parameter');
@@ -74,7 +78,17 @@ describe('the routes for people, monitors and load balancers', () => {
   });
 
   it('answer 404 where there is nothing', async () => {
-    for (const path of ['/nothing', '/get', '/set', '/GET/k', '//get/k', '/status/', '/__proto__', '/peer', '/%41']) {
+    for (const path of [
+      '/nothing',
+      '/get',
+      '/set',
+      '/GET/k',
+      '//get/k',
+      '/status/',
+      '/__proto__',
+      '/peer',
+      '/%41',
+    ]) {
       await problemOf(await server.fetch(path), 404, 'no-such-route');
     }
   });

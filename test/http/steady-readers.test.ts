@@ -6,11 +6,16 @@ const BYTES_PER_SECOND = 2_400_000;
 
 describe('clients that read slowly, but steadily', () => {
   it('get all of a large answer, in front of Koa and behind it (slow)', async () => {
-    // The system tells late of what was taken: in steps that are larger than what is read within `bodyIdleMs`.
+    // The system tells late of what was taken: in steps that are larger than what is read within
+    // `bodyIdleMs`.
     const server = await TestServer.start({ app: { bodyIdleMs: 250 } });
     const value = 'v'.repeat(12_000_000);
     await server.post('/set/large', value);
-    for (const bytes of await Promise.all(['/get/large', '/get/large?wait=1s'].map((path) => readSlowly(server, path)))) expect(bytes).to.be.above(value.length);
+    for (const bytes of await Promise.all(
+      ['/get/large', '/get/large?wait=1s'].map((path) => readSlowly(server, path)),
+    )) {
+      expect(bytes).to.be.above(value.length);
+    }
     await server.stop();
   });
 });

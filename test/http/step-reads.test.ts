@@ -21,18 +21,36 @@ describe('data calls on a node', () => {
         expect([read.status, await read.text(), stepOf(read)]).to.deep.equal([200, 'value', null]);
       });
 
-      it('that may be behind say so with each read, and with no write, which is the primary\'s', async () => {
+      it("that may be behind say so with each read, and with no write, which is the primary's", async () => {
         server.node.step = { ...server.node.step, doubt: 'behind', isSure: false };
-        const reads = [await server.fetch('/get/key'), await server.fetch('/get/none'), await server.fetch('/keys'), await server.post('/mget', '{"keys":["key"]}', { 'content-type': 'application/json' })];
-        expect(reads.map((read) => [read.status, stepOf(read)])).to.deep.equal([[200, 'behind'], [404, 'behind'], [200, 'behind'], [200, 'behind']]);
+        const reads = [
+          await server.fetch('/get/key'),
+          await server.fetch('/get/none'),
+          await server.fetch('/keys'),
+          await server.post('/mget', '{"keys":["key"]}', { 'content-type': 'application/json' }),
+        ];
+        expect(reads.map((read) => [read.status, stepOf(read)])).to.deep.equal([
+          [200, 'behind'],
+          [404, 'behind'],
+          [200, 'behind'],
+          [200, 'behind'],
+        ]);
         expect(await reads[0]!.text()).to.equal('value');
         expect(stepOf(await server.post('/set/key', 'other'))).to.equal(null);
       });
 
       it('that is a primary without replicas say so with writes, too: nobody else has them', async () => {
         server.node.step = { ...server.node.step, doubt: 'alone', isSure: false };
-        const answers = [await server.fetch('/get/key'), await server.post('/set/key', 'other'), await server.fetch('/del/key', { method: 'DELETE' })];
-        expect(answers.map((answer) => [answer.status, stepOf(answer)])).to.deep.equal([[200, 'alone'], [200, 'alone'], [200, 'alone']]);
+        const answers = [
+          await server.fetch('/get/key'),
+          await server.post('/set/key', 'other'),
+          await server.fetch('/del/key', { method: 'DELETE' }),
+        ];
+        expect(answers.map((answer) => [answer.status, stepOf(answer)])).to.deep.equal([
+          [200, 'alone'],
+          [200, 'alone'],
+          [200, 'alone'],
+        ]);
       });
 
       it('wait until it is in step where a read asks for that, or answer 503', async () => {
@@ -55,7 +73,10 @@ describe('data calls on a node', () => {
 
       it('do not show what others may lack before they show it', async () => {
         const { promise, resolve } = Promise.withResolvers<void>();
-        server.node.step = { ...server.node.step, untilEverywhere: (lsn) => (lsn === 42 ? promise : undefined) };
+        server.node.step = {
+          ...server.node.step,
+          untilEverywhere: (lsn) => (lsn === 42 ? promise : undefined),
+        };
         let isAnswered = false;
         const reading = server.fetch('/get/key').then((answer) => {
           isAnswered = true;

@@ -41,7 +41,10 @@ export class TestServer {
 
   readonly #access: { guard: AccessGuard };
 
-  private constructor(parts: Pick<TestServer, 'node' | 'listener' | 'streams' | 'port' | 'url' | 'errors'>, access: { guard: AccessGuard }) {
+  private constructor(
+    parts: Pick<TestServer, 'node' | 'listener' | 'streams' | 'port' | 'url' | 'errors'>,
+    access: { guard: AccessGuard },
+  ) {
     this.#access = access;
     this.node = parts.node;
     this.listener = parts.listener;
@@ -51,7 +54,15 @@ export class TestServer {
     this.errors = parts.errors;
   }
 
-  static async start({ clock = new RunningClock(), app = {}, limits = {}, isFast = true, node = new FakeNode(), tokens, tls = NO_TLS }: TestServerOptions = {}): Promise<TestServer> {
+  static async start({
+    clock = new RunningClock(),
+    app = {},
+    limits = {},
+    isFast = true,
+    node = new FakeNode(),
+    tokens,
+    tls = NO_TLS,
+  }: TestServerOptions = {}): Promise<TestServer> {
     const streams = new OpenStreams();
     const errors: { message: string; fields: LogFields | undefined }[] = [];
     const logger: Logger = {
@@ -63,11 +74,38 @@ export class TestServer {
     const requestBodies = app.requestBodies ?? new BodyBudget(LIMITS.requestBodiesBytesMax);
     const access = { guard: new AccessGuard(tokens) };
     const certificates = tls.clientCas === undefined ? undefined : new CertificateGuard(clock);
-    const calls = new DataCalls({ node, clock, logger, requestBodies, ...(app.largeAnswers !== undefined && { largeAnswers: app.largeAnswers }) });
-    const handler = createApp({ node, clock, logger, streams, certificates, access: () => access.guard, calls, ...app, requestBodies }).callback();
+    const calls = new DataCalls({
+      node,
+      clock,
+      logger,
+      requestBodies,
+      ...(app.largeAnswers !== undefined && { largeAnswers: app.largeAnswers }),
+    });
+    const handler = createApp({
+      node,
+      clock,
+      logger,
+      streams,
+      certificates,
+      access: () => access.guard,
+      calls,
+      ...app,
+      requestBodies,
+    }).callback();
     const guard = new WriteGuard(app.allowedHosts ?? []);
     const fast = isFast ? { fast: { calls, guard: () => guard, access: () => access.guard } } : {};
-    const listener = new HttpListener({ host: '127.0.0.1', port: 0, handler, streams, clock, logger, limits, tls, certificates, ...fast });
+    const listener = new HttpListener({
+      host: '127.0.0.1',
+      port: 0,
+      handler,
+      streams,
+      clock,
+      logger,
+      limits,
+      tls,
+      certificates,
+      ...fast,
+    });
     const { port } = await listener.listen();
     const url = `${tls.identity === undefined ? 'http' : 'https'}://127.0.0.1:${port}`;
     return new TestServer({ node, listener, streams, port, url, errors }, access);
@@ -83,7 +121,11 @@ export class TestServer {
     return fetch(`${this.url}${path}`, { redirect: 'manual', ...init });
   }
 
-  post(path: string, body: string | Uint8Array<ArrayBuffer>, headers: Record<string, string> = {}): Promise<Response> {
+  post(
+    path: string,
+    body: string | Uint8Array<ArrayBuffer>,
+    headers: Record<string, string> = {},
+  ): Promise<Response> {
     return this.fetch(path, { method: 'POST', body, headers: { 'content-type': 'text/plain', ...headers } });
   }
 
@@ -115,16 +157,36 @@ export class TestServer {
 }
 
 /** Asserts a proper problem document and returns it. */
-export async function problemOf(response: Response, status: number, code: string): Promise<Record<string, unknown>> {
-  return checkProblem(response.status, response.headers.get('content-type'), await response.text(), status, code);
+export async function problemOf(
+  response: Response,
+  status: number,
+  code: string,
+): Promise<Record<string, unknown>> {
+  return checkProblem(
+    response.status,
+    response.headers.get('content-type'),
+    await response.text(),
+    status,
+    code,
+  );
 }
 
-export function rawProblemOf(answer: RawAnswer | undefined, status: number, code: string): Record<string, unknown> {
+export function rawProblemOf(
+  answer: RawAnswer | undefined,
+  status: number,
+  code: string,
+): Record<string, unknown> {
   expect(answer, 'an answer').not.to.equal(undefined);
   return checkProblem(answer!.status, answer!.headers['content-type'], answer!.body, status, code);
 }
 
-function checkProblem(gotStatus: number, type: string | null | undefined, body: string, status: number, code: string): Record<string, unknown> {
+function checkProblem(
+  gotStatus: number,
+  type: string | null | undefined,
+  body: string,
+  status: number,
+  code: string,
+): Record<string, unknown> {
   expect(gotStatus, body).to.equal(status);
   expect(type).to.equal('application/problem+json');
   expect(body).to.match(/^[^\n]+\n$/);

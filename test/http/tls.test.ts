@@ -78,7 +78,10 @@ describe('a node that speaks HTTPS', () => {
     await client.ended();
     // An answer before the end of the body arrives whole, and then the connection ends.
     const early = await open();
-    await early.send(`POST /set/${'k'.repeat(2_000)} HTTP/1.1\r\n${HOST}Content-Length: 1000000\r\n\r\n${'x'.repeat(100_000)}`);
+    await early.send(
+      `POST /set/${'k'.repeat(2_000)} HTTP/1.1\r\n${HOST}Content-Length: ` +
+        `1000000\r\n\r\n${'x'.repeat(100_000)}`,
+    );
     rawProblemOf(await early.answer(), 400, 'bad-key');
     await early.ended();
     // Who has said all it has to say is still answered.
@@ -99,7 +102,9 @@ describe('a node that speaks HTTPS', () => {
 
   it('stops without waiting for a handshake that does not come', async () => {
     server = await TestServer.start({ tls });
-    const silent = connect(server.port, '127.0.0.1').on('error', () => {}).resume();
+    const silent = connect(server.port, '127.0.0.1')
+      .on('error', () => {})
+      .resume();
     await new Promise((resolve) => silent.once('connect', resolve));
     // Accepted after the first one.
     expect((await ask(GET))!.status).to.equal(404);
@@ -123,7 +128,10 @@ describe('a node that speaks HTTPS', () => {
           // One that is let in may answer for ever.
           if (!isRefused && needed !== 'open' && needed !== held) continue;
           const each = isRefused ? client : await open(shown);
-          await each.send(`${method} ${path}${path.endsWith('/') && path !== '/' ? 'key' : ''} HTTP/1.1\r\n${HOST}${method === 'GET' ? '' : 'Content-Length: 0\r\n'}\r\n`);
+          await each.send(
+            `${method} ${path}${path.endsWith('/') && path !== '/' ? 'key' : ''} ` +
+              `HTTP/1.1\r\n${HOST}${method === 'GET' ? '' : 'Content-Length: 0\r\n'}\r\n`,
+          );
           const answer = await each.answer();
           if (isRefused) rawProblemOf(answer, 403, 'certificate-required');
           else expect(answer!.body, `${held} ${route}`).to.not.include('certificate-required');
@@ -144,14 +152,19 @@ describe('a node that speaks HTTPS', () => {
       };
       for (const [name, shown] of Object.entries(cases)) {
         const answer = await ask(GET, shown);
-        expect(rawProblemOf(answer, 403, 'certificate-required')['detail'], name).to.include('no valid certificate that names a scope');
+        expect(rawProblemOf(answer, 403, 'certificate-required')['detail'], name).to.include(
+          'no valid certificate that names a scope',
+        );
         expect((await ask(`GET /healthz HTTP/1.1\r\n${HOST}\r\n`, shown))!.status).to.equal(200);
       }
       expect((await ask(GET, shownBy('reader', { altNames: reader })))!.status).to.equal(404);
     });
 
     it('takes a resumed session for what it was', async () => {
-      for (const [shown, status] of [[{}, 403], [shownBy('reader', { altNames: 'URI:urn:shiplog:scope:client-read' }), 404]] as const) {
+      for (const [shown, status] of [
+        [{}, 403],
+        [shownBy('reader', { altNames: 'URI:urn:shiplog:scope:client-read' }), 404],
+      ] as const) {
         const first = await open(shown);
         const session = new Promise<Buffer>((resolve) => first.socket.once('session', resolve));
         await first.send(GET);

@@ -26,14 +26,18 @@ describe('requests between nodes', () => {
     let seen: TransportRequest | undefined;
     server.node.serve = (request) => {
       seen = request;
-      return Promise.resolve({ status: 206, headers: { 'etag': '"d"', 'content-length': '4' }, body: chunks('ab', '', 'cd') });
+      return Promise.resolve({
+        status: 206,
+        headers: { etag: '"d"', 'content-length': '4' },
+        body: chunks('ab', '', 'cd'),
+      });
     };
-    const response = await server.fetch('/wal?x=%2F', { headers: { 'Range': 'bytes=0-3', 'X-One': 'a' } });
+    const response = await server.fetch('/wal?x=%2F', { headers: { Range: 'bytes=0-3', 'X-One': 'a' } });
     expect(response.status).to.equal(206);
     expect(await response.text()).to.equal('abcd');
     expect(response.headers.get('etag')).to.equal('"d"');
     expect(seen).to.include({ method: 'GET', target: '/wal?x=%2F' });
-    expect(seen!.headers).to.include({ 'range': 'bytes=0-3', 'x-one': 'a' });
+    expect(seen!.headers).to.include({ range: 'bytes=0-3', 'x-one': 'a' });
     expect(seen!.body).to.equal(undefined);
   });
 
@@ -74,14 +78,26 @@ describe('requests between nodes', () => {
   it('answer HEAD without a body, and let the body go', async () => {
     let released = false;
     server.node.serve = () =>
-      Promise.resolve({ status: 200, headers: { 'content-length': '7' }, body: { [Symbol.asyncIterator]: () => ({ next: () => Promise.reject(new Error('read')), return: () => ((released = true), Promise.resolve({ done: true, value: undefined })) }) } });
+      Promise.resolve({
+        status: 200,
+        headers: { 'content-length': '7' },
+        body: {
+          [Symbol.asyncIterator]: () => ({
+            next: () => Promise.reject(new Error('read')),
+            return: () => ((released = true), Promise.resolve({ done: true, value: undefined })),
+          }),
+        },
+      });
     const response = await server.fetch('/snapshot', { method: 'HEAD' });
     expect(response.headers.get('content-length')).to.equal('7');
     expect(released).to.equal(true);
   });
 
   it('fail as problem documents with what the node adds', async () => {
-    server.node.serve = () => Promise.reject(new ShiplogError('history-diverged', 'your history left mine', { extra: { history: [1] } }));
+    server.node.serve = () =>
+      Promise.reject(
+        new ShiplogError('history-diverged', 'your history left mine', { extra: { history: [1] } }),
+      );
     const problem = await problemOf(await server.fetch('/wal?after=3'), 409, 'history-diverged');
     expect(problem['history']).to.deep.equal([1]);
   });
@@ -184,9 +200,17 @@ describe('requests between nodes', () => {
       heard += 1;
       return Promise.resolve({ status: 200, headers: {}, body: chunks(String((body as Uint8Array).length)) });
     };
-    const post = (length: number): string => `POST /peer/state HTTP/1.1\r\n${HOST}Content-Length: ${length}\r\n\r\n`;
+    const post = (length: number): string =>
+      `POST /peer/state HTTP/1.1\r\n${HOST}Content-Length: ${length}\r\n\r\n`;
     rawProblemOf(await server.raw(post(MIB + 1)), 400, 'bad-request');
-    rawProblemOf(await server.raw(`POST /peer/state HTTP/1.1\r\n${HOST}Transfer-Encoding: chunked\r\n\r\n110000\r\n${'x'.repeat(0x110000)}`), 400, 'bad-request');
+    rawProblemOf(
+      await server.raw(
+        `POST /peer/state HTTP/1.1\r\n${HOST}Transfer-Encoding: ` +
+          `chunked\r\n\r\n110000\r\n${'x'.repeat(0x110000)}`,
+      ),
+      400,
+      'bad-request',
+    );
     // Two fit into the memory for bodies, and say nothing more.
     const slow = await Promise.all([server.open(), server.open()]);
     for (const client of slow) await client.send(`${post(MIB)}{`);
@@ -208,7 +232,9 @@ describe('requests between nodes', () => {
         status: 200,
         headers: {},
         body: (async function* () {
-          for await (const chunk of body as AsyncIterable<Uint8Array>) yield Buffer.from(`<${Buffer.from(chunk).toString()}>`);
+          for await (const chunk of body as AsyncIterable<Uint8Array>) {
+            yield Buffer.from(`<${Buffer.from(chunk).toString()}>`);
+          }
         })(),
       });
     const client = await server.open();

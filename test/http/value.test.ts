@@ -31,7 +31,10 @@ describe('the value in a body', () => {
       for (const headers of refused) {
         failure('unsupported-media-type', () => bodyKindOf(headers));
       }
-      expect(failure('unsupported-media-type', () => bodyKindOf(refused[0]!)), 'curl -F value=@FILE').to.match(/-T FILE or --data-binary @FILE/);
+      expect(
+        failure('unsupported-media-type', () => bodyKindOf(refused[0]!)),
+        'curl -F value=@FILE',
+      ).to.match(/-T FILE or --data-binary @FILE/);
       expect(bodyKindOf({ 'content-encoding': 'identity' })).to.equal('text');
     });
   });
@@ -81,18 +84,30 @@ describe('the value in a body', () => {
     });
 
     it('gives back every string that was written as JSON', () => {
-      fc.assert(fc.property(fc.string({ unit: 'binary' }), (value) => decode('json', JSON.stringify(value)) === value));
+      fc.assert(
+        fc.property(
+          fc.string({ unit: 'binary' }),
+          (value) => decode('json', JSON.stringify(value)) === value,
+        ),
+      );
     });
 
     it('says something about every text that is no JSON string', () => {
       fc.assert(
-        fc.property(fc.oneof(fc.string(), fc.string().map((text) => `"${text}"`), fc.json()), (body) => {
-          try {
-            return decode('json', body) === JSON.parse(body);
-          } catch (error) {
-            return isShiplogError(error, 'bad-json') && error.message.length > 20;
-          }
-        }),
+        fc.property(
+          fc.oneof(
+            fc.string(),
+            fc.string().map((text) => `"${text}"`),
+            fc.json(),
+          ),
+          (body) => {
+            try {
+              return decode('json', body) === JSON.parse(body);
+            } catch (error) {
+              return isShiplogError(error, 'bad-json') && error.message.length > 20;
+            }
+          },
+        ),
       );
     });
   });
@@ -106,13 +121,34 @@ describe('the value in a body', () => {
     });
 
     it('is kept as it was typed where it has characters that no encoder leaves', () => {
-      for (const typed of ['2024-03-05T10:00:00+01:00', '+49 30 1234', 'c++ and c%', 'aGk+aGk=', 'a/b+c', 'https://x.example/caf%C3%A9', 'a+b\nc+d', 'ž+1', '100% 🚢']) {
+      for (const typed of [
+        '2024-03-05T10:00:00+01:00',
+        '+49 30 1234',
+        'c++ and c%',
+        'aGk+aGk=',
+        'a/b+c',
+        'https://x.example/caf%C3%A9',
+        'a+b\nc+d',
+        'ž+1',
+        '100% 🚢',
+      ]) {
         expect(decode('form', `value=${typed}`)).to.equal(typed);
       }
     });
 
     it('is the body itself where that does not begin with value=', () => {
-      for (const body of ['hello', 'a=b&c=d', '100%+x', '', 'one\ntwo\n', 'c++', 'https://x.example/caf%C3%A9', 'name=a%20b\n']) expect(decode('form', body)).to.equal(body);
+      for (const body of [
+        'hello',
+        'a=b&c=d',
+        '100%+x',
+        '',
+        'one\ntwo\n',
+        'c++',
+        'https://x.example/caf%C3%A9',
+        'name=a%20b\n',
+      ]) {
+        expect(decode('form', body)).to.equal(body);
+      }
     });
 
     it('is the body itself also where that looks encoded', () => {
@@ -122,13 +158,19 @@ describe('the value in a body', () => {
 
     it('is refused where it may be a file that begins with value=', () => {
       for (const body of ['value=10\nname=a+b\n', 'value=10\r\n', 'value=\n']) {
-        expect(failure('bad-form', () => decode('form', body))).to.match(/ends with a line end as a file does \(curl -T FILE.*Content-Type: text\/plain/);
+        expect(failure('bad-form', () => decode('form', body))).to.match(
+          /ends with a line end as a file does \(curl -T FILE.*Content-Type: text\/plain/,
+        );
       }
     });
 
     it('points to --data-urlencode where there is a second field or a bad escape', () => {
-      expect(failure('bad-form', () => decode('form', 'value=a&b'))).to.match(/& at position 7.*--data-urlencode/);
-      expect(failure('bad-form', () => decode('form', 'value=100%'))).to.match(/"%" at position 9.*--data-urlencode/);
+      expect(failure('bad-form', () => decode('form', 'value=a&b'))).to.match(
+        /& at position 7.*--data-urlencode/,
+      );
+      expect(failure('bad-form', () => decode('form', 'value=100%'))).to.match(
+        /"%" at position 9.*--data-urlencode/,
+      );
     });
 
     it('is UTF-8 after decoding', () => {
@@ -138,7 +180,9 @@ describe('the value in a body', () => {
 
     it('gives back every value that was encoded as a form', () => {
       const values = fc.string({ unit: 'binary' });
-      fc.assert(fc.property(values, (value) => decode('form', String(new URLSearchParams({ value }))) === value));
+      fc.assert(
+        fc.property(values, (value) => decode('form', String(new URLSearchParams({ value }))) === value),
+      );
     });
   });
 
@@ -148,7 +192,9 @@ describe('the value in a body', () => {
     });
 
     it('says where it stops being UTF-8', () => {
-      expect(failure('bad-utf8', () => decodeValue('text', Buffer.from([0x61, 0xc3, 0x28])))).to.match(/0xc3 at position 1/);
+      expect(failure('bad-utf8', () => decodeValue('text', Buffer.from([0x61, 0xc3, 0x28])))).to.match(
+        /0xc3 at position 1/,
+      );
     });
 
     it('agrees with Node about what UTF-8 is, for any bytes', () => {

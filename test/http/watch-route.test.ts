@@ -15,7 +15,9 @@ describe('GET /watch', () => {
     const answer = await server.fetch('/watch', EVENT_STREAM);
     expect(answer.status).to.equal(200);
     expect(answer.headers.get('content-type')).to.equal('text/event-stream');
-    expect(await answer.text()).to.match(/^retry: 1000\nevent: problem\ndata: \{.*"code":"not-ready".*\}\n\n$/);
+    expect(await answer.text()).to.match(
+      /^retry: 1000\nevent: problem\ndata: \{.*"code":"not-ready".*\}\n\n$/,
+    );
   });
 
   it('keeps the 503 for lines of JSON, and every 4xx for an event stream', async () => {

@@ -23,7 +23,10 @@ describe('a cluster with access tokens', () => {
   afterEach(async () => {
     const logs = cluster.nodes.map((node) => node.stderr).join('');
     await cluster.dispose();
-    expect(everySecret.filter((secret) => logs.includes(secret)), 'tokens in logs').to.deep.equal([]);
+    expect(
+      everySecret.filter((secret) => logs.includes(secret)),
+      'tokens in logs',
+    ).to.deep.equal([]);
   });
 
   function freshToken(scope: Scope): AccessToken {
@@ -66,7 +69,9 @@ describe('a cluster with access tokens', () => {
     expect(confirmed.headers['shiplog-ack']).to.equal('1');
 
     await succeed(['promote', b.url, '--yes']);
-    await eventually(async () => (await a.status()).role === 'replica' && (await a.status()).upstream?.connected === true);
+    await eventually(
+      async () => (await a.status()).role === 'replica' && (await a.status()).upstream?.connected === true,
+    );
     await a.set('after', 'the switchover');
     expect(await b.get('after')).to.equal('the switchover');
 
@@ -80,8 +85,18 @@ describe('a cluster with access tokens', () => {
     const a = await start('a');
     await a.set('k', 'v');
     for (const authorization of ['', 'Bearer nobody']) {
-      for (const [method, path] of [['GET', '/get/k'], ['POST', '/set/k'], ['GET', '/snapshot'], ['GET', '/wal?after=0'], ['POST', '/peer/state'], ['POST', '/promote']] as const) {
-        expect((await a.request(method, path, { headers: { authorization } })).status, `${method} ${path}`).to.equal(401);
+      for (const [method, path] of [
+        ['GET', '/get/k'],
+        ['POST', '/set/k'],
+        ['GET', '/snapshot'],
+        ['GET', '/wal?after=0'],
+        ['POST', '/peer/state'],
+        ['POST', '/promote'],
+      ] as const) {
+        expect(
+          (await a.request(method, path, { headers: { authorization } })).status,
+          `${method} ${path}`,
+        ).to.equal(401);
       }
     }
     expect((await a.request('GET', '/wal?after=0')).status).to.equal(403);
@@ -94,10 +109,16 @@ describe('a cluster with access tokens', () => {
     const a = await start('a');
     // It knows a writer that the primary does not know.
     const known = freshToken('client-write');
-    const b = await start('b', { 'follow': a.url, 'token-file': await fileOf('others', [...Object.values(tokens), known]) });
+    const b = await start('b', {
+      follow: a.url,
+      'token-file': await fileOf('others', [...Object.values(tokens), known]),
+    });
     b.accessToken = known.secret;
     const refused = await b.request('POST', '/set/k', { body: 'v' });
-    expect([refused.status, refused.headers['www-authenticate']]).to.deep.equal([401, 'Bearer realm="shiplog"']);
+    expect([refused.status, refused.headers['www-authenticate']]).to.deep.equal([
+      401,
+      'Bearer realm="shiplog"',
+    ]);
     expect(await a.get('k')).to.equal(undefined);
   });
 
@@ -112,7 +133,19 @@ describe('a cluster with access tokens', () => {
     await succeed(['import', place('all.ndjson'), '--url', b.url]);
     await succeed(['verify', a.url, b.url]);
     await succeed(['snapshot', 'save', b.url, place('backup')]);
-    await succeed(['bench', a.url, '--requests', '200', '--connections', '2', '--keys', '50', '--replica', b.url, '--clean']);
+    await succeed([
+      'bench',
+      a.url,
+      '--requests',
+      '200',
+      '--connections',
+      '2',
+      '--keys',
+      '50',
+      '--replica',
+      b.url,
+      '--clean',
+    ]);
     await succeed(['del', 'k', '--url', a.url]);
     await b.stop();
     await succeed(['forget', 'b', '--url', a.url]);
@@ -120,10 +153,16 @@ describe('a cluster with access tokens', () => {
     const reader = await fileOf('reader', [tokens['client-read']]);
     expect((await run(['get', 'nothing', '--url', a.url], reader)).code).to.equal(3);
     const weak = await run(['set', 'k', 'v', '--url', a.url], reader);
-    expect(weak).to.deep.equal({ code: 77, stdout: '', stderr: 'shiplog: the access token is for client-read, expected one for client-write\n' });
+    expect(weak).to.deep.equal({
+      code: 77,
+      stdout: '',
+      stderr: 'shiplog: the access token is for client-read, expected one for client-write\n',
+    });
     const none = await shiplog(['status', '--url', a.url].slice(0, 1), { variables: { SHIPLOG_URL: a.url } });
     expect(none.code).to.equal(77);
-    expect(none.stderr).to.match(/^shiplog: the request bears no access token.*\n--token-file or SHIPLOG_TOKEN_FILE names/);
+    expect(none.stderr).to.match(
+      /^shiplog: the request bears no access token.*\n--token-file or SHIPLOG_TOKEN_FILE names/,
+    );
     expect((await shiplog(['status', a.url])).code).to.equal(77);
     expect((await shiplog(['get', 'nothing', '--url', a.url, '--token-file', reader])).code).to.equal(3);
   });
@@ -134,14 +173,26 @@ describe('a cluster with access tokens', () => {
     await b.set('a-key', 'a-value');
     expect(await b.get('a-key')).to.equal('a-value');
     const monitor = await fileOf('monitor', [tokens['monitor']]);
-    expect(await run(['status', a.url], monitor)).to.include({ code: 0 }).with.property('stdout').that.includes('primary');
+    expect(await run(['status', a.url], monitor))
+      .to.include({ code: 0 })
+      .with.property('stdout')
+      .that.includes('primary');
     for (const node of [a, b]) {
       node.accessToken = tokens['monitor'].secret;
-      for (const [path, content] of [['/status', '"role"'], ['/metrics', 'shiplog_table_sound']] as const) {
+      for (const [path, content] of [
+        ['/status', '"role"'],
+        ['/metrics', 'shiplog_table_sound'],
+      ] as const) {
         const answer = await node.request('GET', path);
-        expect(answer).to.include({ status: 200 }).with.property('body').that.includes(content).and.does.not.match(/a-key|a-value/);
+        expect(answer)
+          .to.include({ status: 200 })
+          .with.property('body')
+          .that.includes(content)
+          .and.does.not.match(/a-key|a-value/);
       }
-      for (const path of ['/get/a-key', '/export', '/snapshot', '/wal?after=0']) expect((await node.request('GET', path)).status, path).to.equal(403);
+      for (const path of ['/get/a-key', '/export', '/snapshot', '/wal?after=0']) {
+        expect((await node.request('GET', path)).status, path).to.equal(403);
+      }
     }
   });
 
@@ -156,30 +207,44 @@ describe('a cluster with access tokens', () => {
     await b.restart();
     await succeed(['promote', b.url, '--yes', '--force', '--accept-loss', 'unknown']);
     await a.restart();
-    await eventually(async () => (await a.status()).salvage.length === 1 && (await a.status()).state === 'following');
+    await eventually(
+      async () => (await a.status()).salvage.length === 1 && (await a.status()).state === 'following',
+    );
     await succeed(['salvage', 'show', '--data-dir', a.dataDirectory, '--url', b.url]);
     await succeed(['salvage', 'apply', '--data-dir', a.dataDirectory, '--url', b.url, '--yes']);
     expect(await b.get('k')).to.equal('only here');
   });
 
   it('replaces its tokens while it runs (slow)', async () => {
-    const files = [await fileOf('a-tokens', Object.values(tokens)), await fileOf('b-tokens', Object.values(tokens))];
+    const files = [
+      await fileOf('a-tokens', Object.values(tokens)),
+      await fileOf('b-tokens', Object.values(tokens)),
+    ];
     const a = await start('a', { 'token-file': files[0]! });
-    const b = await start('b', { 'token-file': files[1]!, 'follow': a.url });
+    const b = await start('b', { 'token-file': files[1]!, follow: a.url });
     const fresh = SCOPES.map(freshToken);
-    const takenUp = async (node: NodeProcess, file: string, content: readonly AccessToken[]): Promise<void> => {
+    const takenUp = async (
+      node: NodeProcess,
+      file: string,
+      content: readonly AccessToken[],
+    ): Promise<void> => {
       const count = (): number => node.stderr.split('the access tokens changed').length;
       const before = count();
       await writeFile(file, content.map((token) => `${formatToken(token)}\n`).join(''));
       await eventually(() => count() > before);
     };
     // First all nodes know the new ones, then one after another forgets the old ones.
-    for (const [index, node] of [a, b].entries()) await takenUp(node, files[index]!, [...Object.values(tokens), ...fresh]);
+    for (const [index, node] of [a, b].entries()) {
+      await takenUp(node, files[index]!, [...Object.values(tokens), ...fresh]);
+    }
     for (const [index, node] of [a, b].entries()) {
       await takenUp(node, files[index]!, fresh);
       expect((await node.request('GET', '/get/k')).status).to.equal(401);
       node.accessToken = fresh.find(({ scope }) => scope === 'client-write')!.secret;
-      const answer = await a.request('POST', `/set/k${index}?ack=1&timeout=20s`, { body: 'v', headers: { authorization: `Bearer ${fresh.find(({ scope }) => scope === 'client-write')!.secret}` } });
+      const answer = await a.request('POST', `/set/k${index}?ack=1&timeout=20s`, {
+        body: 'v',
+        headers: { authorization: `Bearer ${fresh.find(({ scope }) => scope === 'client-write')!.secret}` },
+      });
       expect(answer.status, answer.body).to.equal(200);
     }
     await b.caughtUpWith(a);
@@ -190,7 +255,8 @@ describe('a cluster with access tokens', () => {
     const a = await cluster.start('a');
     const b = await cluster.start('b', { follow: a.url });
     await b.caughtUpWith(a);
-    const isConfirmed = async (): Promise<boolean> => (await a.request('POST', '/set/k?ack=1&timeout=10s', { body: 'v' })).status === 200;
+    const isConfirmed = async (): Promise<boolean> =>
+      (await a.request('POST', '/set/k?ack=1&timeout=10s', { body: 'v' })).status === 200;
     for (const node of [b, a]) {
       await node.stop();
       await node.restart({ 'token-file': tokenFile });

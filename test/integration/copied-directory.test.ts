@@ -37,7 +37,10 @@ describe('a data directory that was copied', () => {
     await fill(node, 1);
     await untilCheckpointed();
     cp(`${original}/gen-000001/store.sqlite`, `${room.path}/older.sqlite`);
-    for (const [first, end] of [[KEYS, 2 * KEYS], [0, KEYS / 2]]) {
+    for (const [first, end] of [
+      [KEYS, 2 * KEYS],
+      [0, KEYS / 2],
+    ]) {
       await fill(node, 2, first, end);
       await untilCheckpointed();
     }
@@ -87,7 +90,10 @@ describe('a data directory that was copied', () => {
     const replica = await start(copy, '--follow', again.url);
     await again.put('more', 'x');
     await eventually(async () => (await replica.get('more')) === 'x');
-    expect(replica.output).to.contain('with an id of its own').and.not.contain(CHECKED).and.not.contain('snapshot');
+    expect(replica.output)
+      .to.contain('with an id of its own')
+      .and.not.contain(CHECKED)
+      .and.not.contain('snapshot');
   });
 });
 
@@ -98,8 +104,14 @@ function cp(from: string, to: string): void {
 
 async function fill(node: ServeProcess, round: number, first = 0, end = KEYS): Promise<void> {
   for (let begin = first; begin < end; begin += 500) {
-    const operations = Array.from({ length: 500 }, (_, index) => ({ set: `key${begin + index}`, value: `${round} `.padEnd(20 + ((begin + index * round) % 300), 'v') }));
-    const response = await fetch(`${node.url}/batch`, { method: 'POST', body: JSON.stringify({ operations }) });
+    const operations = Array.from({ length: 500 }, (_, index) => ({
+      set: `key${begin + index}`,
+      value: `${round} `.padEnd(20 + ((begin + index * round) % 300), 'v'),
+    }));
+    const response = await fetch(`${node.url}/batch`, {
+      method: 'POST',
+      body: JSON.stringify({ operations }),
+    });
     expect(response.status, await response.text()).to.equal(200);
   }
 }

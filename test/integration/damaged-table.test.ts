@@ -24,7 +24,9 @@ describe('a table that somebody has changed behind the back of its node', () => 
     database.close();
     const { status, stderr } = shiplog('verify', primary.url, replica.url);
     expect(status).to.equal(5);
-    expect(stderr).to.include(`${replica.url} has rows that differ from what it has written`).and.include('the nodes differ');
+    expect(stderr)
+      .to.include(`${replica.url} has rows that differ from what it has written`)
+      .and.include('the nodes differ');
     expect(stderr).not.to.include(`${primary.url} has rows`);
 
     expect(await verdictOf(replica)).to.equal('damaged');
@@ -34,7 +36,11 @@ describe('a table that somebody has changed behind the back of its node', () => 
     expect((await replica.request('GET', '/metrics')).body).to.include('\nshiplog_table_sound 0\n');
 
     expect(shiplog('rejoin', replica.url, '--yes')).to.include({ status: 0 });
-    await eventually(async () => (await replica.request('GET', '/readyz')).status === 200 && (await verdictOf(replica)) === 'sound', 20_000);
+    await eventually(
+      async () =>
+        (await replica.request('GET', '/readyz')).status === 200 && (await verdictOf(replica)) === 'sound',
+      20_000,
+    );
     expect(await replica.get('key77')).to.equal('77');
     expect(shiplog('verify', primary.url, replica.url)).to.include({ status: 0 });
   });

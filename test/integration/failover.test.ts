@@ -20,7 +20,11 @@ describe('failover between processes', () => {
     await a.set('first', 'x');
     const b = await cluster.start('b', { follow: a.url });
     const c = await cluster.start('c', { follow: a.url });
-    await eventually(async () => (await Promise.all([a, b, c].map((node) => node.status()))).every((status) => status.members.length === 3));
+    await eventually(async () =>
+      (await Promise.all([a, b, c].map((node) => node.status()))).every(
+        (status) => status.members.length === 3,
+      ),
+    );
     await b.caughtUpWith(a);
     await c.caughtUpWith(a);
     return [a, b, c];
@@ -37,7 +41,10 @@ describe('failover between processes', () => {
     const writer = async (name: number): Promise<void> => {
       for (let count = 0; !isOver; count += 1) {
         const key = `writer-${name}-${count}`;
-        const { status } = await a.request('POST', `/set/${key}`, { headers: { 'content-type': 'text/plain' }, body: `value ${count}` });
+        const { status } = await a.request('POST', `/set/${key}`, {
+          headers: { 'content-type': 'text/plain' },
+          body: `value ${count}`,
+        });
         if (status === 200) acknowledged.set(key, `value ${count}`);
         else expect(status).to.be.oneOf([503, 504]);
       }
@@ -54,7 +61,9 @@ describe('failover between processes', () => {
     await a.caughtUpWith(b);
     await c.caughtUpWith(b);
     expect((await c.status()).upstream!.url).to.equal(b.url);
-    for (const node of [a, b, c]) for (const [key, value] of acknowledged) expect(await node.get(key), key).to.equal(value);
+    for (const node of [a, b, c]) {
+      for (const [key, value] of acknowledged) expect(await node.get(key), key).to.equal(value);
+    }
   });
 
   it('promotes when the primary was killed, and the old one comes back with its old flags and follows', async () => {

@@ -15,7 +15,10 @@ describe('the metrics of a primary', () => {
   }
 
   async function connectedLines(node: NodeProcess): Promise<readonly string[]> {
-    return (await node.request('GET', '/metrics')).body.split('\n').filter((line) => line.startsWith('shiplog_follower_connected{')).toSorted();
+    return (await node.request('GET', '/metrics')).body
+      .split('\n')
+      .filter((line) => line.startsWith('shiplog_follower_connected{'))
+      .toSorted();
   }
 
   it('go on telling of a replica that is gone after the primary was restarted (slow)', async () => {
@@ -23,7 +26,9 @@ describe('the metrics of a primary', () => {
     const replica = await cluster.start('replica', { follow: primary.url });
     await eventually(() => confirms(primary));
     await replica.kill();
-    await eventually(async () => (await connectedLines(primary)).includes('shiplog_follower_connected{follower="replica"} 0'));
+    await eventually(async () =>
+      (await connectedLines(primary)).includes('shiplog_follower_connected{follower="replica"} 0'),
+    );
     await primary.stop();
     await primary.restart();
     expect(await connectedLines(primary)).to.deep.equal(['shiplog_follower_connected{follower="replica"} 0']);
@@ -35,10 +40,19 @@ describe('the metrics of a primary', () => {
     await eventually(() => confirms(primary));
     // The machine was lost, and another one has its configuration: docs/operations.md, "Add a machine".
     await gone.kill();
-    const next = await cluster.start('replica', { 'follow': primary.url, 'data-dir': `${cluster.directory}/next` });
+    const next = await cluster.start('replica', {
+      follow: primary.url,
+      'data-dir': `${cluster.directory}/next`,
+    });
     await eventually(async () => (await next.request('GET', '/readyz')).status === 200);
     const lines = await connectedLines(primary);
-    expect(lines.filter((line) => line.endsWith(' 0')), lines.join('\n')).to.have.length(1);
-    expect(lines.filter((line) => line.endsWith(' 1')), lines.join('\n')).to.have.length(1);
+    expect(
+      lines.filter((line) => line.endsWith(' 0')),
+      lines.join('\n'),
+    ).to.have.length(1);
+    expect(
+      lines.filter((line) => line.endsWith(' 1')),
+      lines.join('\n'),
+    ).to.have.length(1);
   });
 });

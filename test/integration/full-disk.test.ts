@@ -28,7 +28,10 @@ describe('a node process whose disk is full', () => {
   it('goes on reading on btrfs, where a mapped file may not change (slow)', async function () {
     if (!isAtLeast(release(), '6.17')) skipNaming(this, 'needs Linux 6.17');
     const disk = await LoopDisk.make(workbench, 'disk', { fileSystem: 'btrfs', size: '600M' });
-    node = await ServeProcess.start({ dataDirectory: `${disk.mountPoint}/data`, flags: ['--cache-bytes', '0'] });
+    node = await ServeProcess.start({
+      dataDirectory: `${disk.mountPoint}/data`,
+      flags: ['--cache-bytes', '0'],
+    });
     await node.put('color', 'blue');
     for (const headroomBytes of [20_000, 100_000]) {
       // What was changed in memory is on the disk by then, so the next change needs new blocks.
@@ -48,12 +51,25 @@ describe('a node process whose disk is full', () => {
   for (const filledBy of ['itself', 'others'] as const) {
     it(`takes deletes, which make room for other writes, where it was filled by ${filledBy} (slow)`, async () => {
       const disk = await LoopDisk.make(workbench, 'disk', { size: '120M' });
-      node = await ServeProcess.start({ dataDirectory: `${disk.mountPoint}/data`, flags: ['--retention-bytes-min', '1MiB', '--segment-bytes', '4MiB', '--checkpoint-interval-ms', '500'] });
+      node = await ServeProcess.start({
+        dataDirectory: `${disk.mountPoint}/data`,
+        flags: [
+          '--retention-bytes-min',
+          '1MiB',
+          '--segment-bytes',
+          '4MiB',
+          '--checkpoint-interval-ms',
+          '500',
+        ],
+      });
       const { url } = node;
-      const put = (key: string): Promise<number> => fetch(`${url}/set/${key}`, { method: 'POST', body: 'x'.repeat(VALUE_BYTES) }).then(({ status }) => status);
+      const put = (key: string): Promise<number> =>
+        fetch(`${url}/set/${key}`, { method: 'POST', body: 'x'.repeat(VALUE_BYTES) }).then(
+          ({ status }) => status,
+        );
       let count = 0;
       // Now and then it is full only until the log has become shorter.
-      for (let refused = 0; refused < 8; ) {
+      for (let refused = 0; refused < 8;) {
         const status = await put(`key${count}`);
         expect(status).to.be.oneOf([200, 507]);
         if (status === 200) count += 1;
@@ -66,7 +82,10 @@ describe('a node process whose disk is full', () => {
       const answer = await fetch(`${url}/import`, { method: 'POST', body: lines.join('') });
       expect(await answer.text()).to.include(`"done","lines":${count - 5}`);
       // What the disk had no room to give back comes with a later write.
-      await eventually(async () => (await put('again')) === 200 && disk.freeBytes > 0.8 * count * VALUE_BYTES, 30_000);
+      await eventually(
+        async () => (await put('again')) === 200 && disk.freeBytes > 0.8 * count * VALUE_BYTES,
+        30_000,
+      );
       expect(await node.get(`key${count - 1}`)).to.have.length(500_000);
     });
   }

@@ -14,7 +14,10 @@ describe('a node process, while a call of the system hangs in one of its threads
     directory = await mkdtemp(join(tmpdir(), 'shiplog-hang-'));
     const tokenFile = join(directory, 'tokens');
     await writeFile(tokenFile, `admin ${'a'.repeat(40)}\n`);
-    node = await ServeProcess.start({ dataDirectory: join(directory, 'data'), flags: ['--token-file', tokenFile] });
+    node = await ServeProcess.start({
+      dataDirectory: join(directory, 'data'),
+      flags: ['--token-file', tokenFile],
+    });
     // Opening a pipe that nobody writes to never returns, like any file of a network disk that is away.
     execFileSync('mkfifo', [`${tokenFile}.new`]);
     await rename(`${tokenFile}.new`, tokenFile);

@@ -28,7 +28,9 @@ describe('a node process', () => {
     await node.fill(20);
     const streamed = readStream(node);
     await streamed.begun;
-    const outcomes = Promise.allSettled(Array.from({ length: 200 }, (_, index) => node.set(`late${index}`, 'x')));
+    const outcomes = Promise.allSettled(
+      Array.from({ length: 200 }, (_, index) => node.set(`late${index}`, 'x')),
+    );
     await pause(5);
     const startedMs = performance.now();
     expect(await node.stop()).to.equal(0);
@@ -38,7 +40,9 @@ describe('a node process', () => {
     const answers = await outcomes;
     await node.restart();
     for (const [index, answer] of answers.entries()) {
-      if (answer.status === 'fulfilled') expect(await node.get(`late${index}`), `late${index} was acknowledged`).to.equal('x');
+      if (answer.status === 'fulfilled') {
+        expect(await node.get(`late${index}`), `late${index} was acknowledged`).to.equal('x');
+      }
     }
     expect(node.stderr).to.not.contain('torn');
     expect(await node.stop()).to.equal(0);
@@ -66,7 +70,12 @@ describe('a node process', () => {
     request.destroy();
   });
 
-  const refusals: readonly (readonly [string, number, RegExp, (node: NodeProcess) => Promise<() => Promise<void>>])[] = [
+  const refusals: readonly (readonly [
+    string,
+    number,
+    RegExp,
+    (node: NodeProcess) => Promise<() => Promise<void>>,
+  ])[] = [
     [
       'a taken port',
       69,
@@ -151,8 +160,13 @@ describe('bin/shiplog cluster', () => {
     port = await freePort([0, 11]);
     output = '';
     // In a group of its own, as a shell starts it.
-    parent = spawn(LAUNCHER, ['cluster', '--port', String(port), '--data-dir', directory], { detached: true, stdio: ['ignore', 'pipe', 'pipe'] });
-    for (const stream of [parent.stdout!, parent.stderr!]) stream.setEncoding('utf8').on('data', (text: string) => (output += text));
+    parent = spawn(LAUNCHER, ['cluster', '--port', String(port), '--data-dir', directory], {
+      detached: true,
+      stdio: ['ignore', 'pipe', 'pipe'],
+    });
+    for (const stream of [parent.stdout!, parent.stderr!]) {
+      stream.setEncoding('utf8').on('data', (text: string) => (output += text));
+    }
     exited = once(parent, 'close') as Promise<[number | null, NodeJS.Signals | null]>;
     await eventually(() => {
       if (parent.exitCode !== null) throw new Error(output);
@@ -190,7 +204,9 @@ describe('bin/shiplog cluster', () => {
 
   it('brings up two nodes, shows where they are, and all end with one Ctrl-C', async () => {
     expect(await lockHolders()).to.have.length(2);
-    for (const line of [`http://127.0.0.1:${port}`, `http://127.0.0.1:${port + 11}`, 'curl -XPOST']) expect(output).to.contain(line);
+    for (const line of [`http://127.0.0.1:${port}`, `http://127.0.0.1:${port + 11}`, 'curl -XPOST']) {
+      expect(output).to.contain(line);
+    }
     expect((JSON.parse(await get('/status')) as { role: string }).role).to.equal('primary');
     expect((JSON.parse(await get('/status', port + 11)) as { role: string }).role).to.equal('replica');
     process.kill(-parent.pid!, 'SIGINT');
@@ -243,7 +259,9 @@ function readStream(node: NodeProcess): { begun: Promise<void>; kinds: Promise<s
       .get(`${node.url}/wal?after=0`, { agent: false }, (response) => {
         const decoder = new StreamDecoder();
         response.on('data', (chunk: Buffer) => {
-          for (const record of decoder.push(chunk)) seen.push(record.type === 'frame' ? 'frame' : record.control.kind);
+          for (const record of decoder.push(chunk)) {
+            seen.push(record.type === 'frame' ? 'frame' : record.control.kind);
+          }
           begun.resolve();
         });
         response.on('end', () => resolve(seen));

@@ -12,14 +12,21 @@ describe('the main job', () => {
   before(async () => {
     cluster = await TestCluster.create();
     primary = await cluster.start('primary');
-    [replica, replica2] = await Promise.all([cluster.start('replica', { follow: primary.url }), cluster.start('replica-2', { follow: primary.url })]);
+    [replica, replica2] = await Promise.all([
+      cluster.start('replica', { follow: primary.url }),
+      cluster.start('replica-2', { follow: primary.url }),
+    ]);
   });
   after(() => cluster.dispose());
 
-  const jsonGet = (node: NodeProcess): Promise<Answer> => node.request('GET', '/get/key', { headers: { accept: 'application/json' } });
+  const jsonGet = (node: NodeProcess): Promise<Answer> =>
+    node.request('GET', '/get/key', { headers: { accept: 'application/json' } });
 
   it('answers its four calls byte for byte, whichever node they are made on', async () => {
-    const set = await primary.request('POST', '/set/key', { headers: { 'content-type': 'application/json' }, body: '"value"' });
+    const set = await primary.request('POST', '/set/key', {
+      headers: { 'content-type': 'application/json' },
+      body: '"value"',
+    });
     expect([set.status, set.body]).to.deep.equal([200, 'OK']);
     await Promise.all([replica.caughtUpWith(primary), replica2.caughtUpWith(primary)]);
     for (const node of [primary, replica, replica2]) {
@@ -42,7 +49,12 @@ describe('the main job', () => {
   });
 
   it('takes plain reads and writes on the fast path, as its metrics show', async () => {
-    const counted = async (): Promise<number> => Number(/^shiplog_http_requests_total\{path="fast"\} (\d+)$/m.exec(await (await fetch(`${primary.url}/metrics`)).text())?.[1]);
+    const counted = async (): Promise<number> =>
+      Number(
+        /^shiplog_http_requests_total\{path="fast"\} (\d+)$/m.exec(
+          await (await fetch(`${primary.url}/metrics`)).text(),
+        )?.[1],
+      );
     const before = await counted();
     const client = await RawClient.open(Number(new URL(primary.url).port));
     await client.send('POST /set/fast HTTP/1.1\r\nHost: localhost\r\nContent-Length: 3\r\n\r\nyes');
@@ -83,7 +95,10 @@ describe('the main job', () => {
       const get = await jsonGet(node);
       expect([get.status, get.body], node.name).to.deep.equal([200, '"value"']);
       for (const index of [0, 1, 2]) expect(await node.get(`key${index}`)).to.equal('val1');
-      const write = await node.request('POST', '/set/other', { headers: { 'content-type': 'text/plain' }, body: 'x' });
+      const write = await node.request('POST', '/set/other', {
+        headers: { 'content-type': 'text/plain' },
+        body: 'x',
+      });
       expect(write.status, 'a write has nobody to take it').to.equal(503);
       expect(write.headers['retry-after']).to.match(/^\d+$/);
       expect(JSON.parse(write.body)).to.include({ code: 'no-primary' });

@@ -21,7 +21,12 @@ describe('an idempotency key in quotes', () => {
   }
 
   it('is the same key as without them, whichever comes first', async () => {
-    const pairs = [['"a"', 'a'], ['b', '"b"'], ['c"\\', '"c\\"\\\\"'], ['"d e"', '"d e"']] as const;
+    const pairs = [
+      ['"a"', 'a'],
+      ['b', '"b"'],
+      ['c"\\', '"c\\"\\\\"'],
+      ['"d e"', '"d e"'],
+    ] as const;
     for (const [index, [first, repeat]] of pairs.entries()) {
       expect(await increment(primary, `pair${index}`, first), first).to.equal('1');
       expect(await increment(replica, `pair${index}`, repeat), repeat).to.equal('1');

@@ -19,7 +19,9 @@ describe('replication between processes', () => {
     await cluster.dispose();
   });
 
-  /** The node then names the proxy's URL as its own: a replica that looks for it elsewhere finds no way round. */
+  /**
+   * The node then names the proxy's URL as its own: a replica that looks for it elsewhere finds no way round.
+   */
   async function proxyTo(node: NodeProcess): Promise<TcpProxy> {
     const proxy = await TcpProxy.to(node.port);
     proxies.push(proxy);
@@ -33,7 +35,9 @@ describe('replication between processes', () => {
     // Its status may show a snapshot that has just been installed a moment before it serves.
     await other.healthy();
     const lsn = await one.visibleLsn();
-    expect(JSON.parse(await other.digest(lsn))).to.deep.equal(JSON.parse(await one.digest(lsn))).and.include({ lsn });
+    expect(JSON.parse(await other.digest(lsn)))
+      .to.deep.equal(JSON.parse(await one.digest(lsn)))
+      .and.include({ lsn });
   }
 
   it('resumes exactly where it stopped when the connection is cut at random bytes or a bit flips on the way (slow)', async () => {
@@ -43,7 +47,12 @@ describe('replication between processes', () => {
     const proxy = await proxyTo(primary);
     const replica = await cluster.start('replica', { follow: proxy.url, ...SMALL_SEGMENTS });
     const upTo = 20;
-    proxy.faultOf = (index) => (index > upTo ? {} : random.chance(0.5) ? { cutAfterBytes: random.below(60_000) } : { flipByte: random.below(40_000) });
+    proxy.faultOf = (index) =>
+      index > upTo
+        ? {}
+        : random.chance(0.5)
+          ? { cutAfterBytes: random.below(60_000) }
+          : { flipByte: random.below(40_000) };
     proxy.cutAll();
     const writing = primary.fill(2_000, { value: (index) => `${index}`.padEnd(100, 'v') });
     let lsnBefore = 0;
@@ -60,7 +69,10 @@ describe('replication between processes', () => {
     await expectEqual(primary, replica);
     expect((await replica.status()).state).to.equal('following');
     const { body } = await primary.request('GET', '/status');
-    expect((JSON.parse(body) as { followers: unknown[] }).followers, 'one node, however often it came').to.have.length(1);
+    expect(
+      (JSON.parse(body) as { followers: unknown[] }).followers,
+      'one node, however often it came',
+    ).to.have.length(1);
   });
 
   it('catches up after 5,000 writes that it was away for, from files, and both end equal (slow)', async () => {
@@ -110,7 +122,13 @@ describe('replication between processes', () => {
   });
 
   it('reseeds by itself when its position is gone', async () => {
-    const retention = { 'retention-bytes-min': 0, 'retention-bytes-max': '256KiB', 'retention-ms-min': 0, 'retention-ms-max': '1s', 'checkpoint-operations': 200 };
+    const retention = {
+      'retention-bytes-min': 0,
+      'retention-bytes-max': '256KiB',
+      'retention-ms-min': 0,
+      'retention-ms-max': '1s',
+      'checkpoint-operations': 200,
+    };
     const primary = await cluster.start('primary', { ...SMALL_SEGMENTS, ...retention });
     const replica = await cluster.start('replica', { follow: primary.url, ...SMALL_SEGMENTS });
     await primary.fill(200, { prefix: 'early' });
@@ -120,7 +138,10 @@ describe('replication between processes', () => {
     await primary.fill(2_500, { value: (index) => `${index}`.padEnd(200, 'v') });
     await eventually(async () => (await primary.status()).log.firstLsn > lsn + 1);
     const refused = await primary.request('GET', `/wal?after=${lsn}`);
-    expect([refused.status, (JSON.parse(refused.body) as { code: string }).code]).to.deep.equal([410, 'position-gone']);
+    expect([refused.status, (JSON.parse(refused.body) as { code: string }).code]).to.deep.equal([
+      410,
+      'position-gone',
+    ]);
     await replica.restart();
     await expectEqual(primary, replica);
     expect(await generationOf(replica)).to.equal('gen-000002');
@@ -137,7 +158,10 @@ describe('replication between processes', () => {
     await stranger.fill(10);
     const { clusterId, epoch } = await primary.status();
     const other = await stranger.request('GET', `/wal?after=0&cluster=${clusterId}`);
-    expect([other.status, (JSON.parse(other.body) as { code: string }).code]).to.deep.equal([421, 'other-cluster']);
+    expect([other.status, (JSON.parse(other.body) as { code: string }).code]).to.deep.equal([
+      421,
+      'other-cluster',
+    ]);
 
     await primary.stop();
     const twin = await spawnOnCopy(primary, 'twin', {}, false);
@@ -151,13 +175,22 @@ describe('replication between processes', () => {
     await twin.healthy();
     await twin.fill(5, { prefix: 'fake' });
     const { durable } = (await twin.status()).positions;
-    const diverged = await twin.request('GET', `/wal?after=${lsnOf(durable)}&cluster=${clusterId}&epoch=${epoch!.id}&chain=00000000`);
-    expect([diverged.status, (JSON.parse(diverged.body) as { code: string }).code]).to.deep.equal([409, 'chain-mismatch']);
+    const diverged = await twin.request(
+      'GET',
+      `/wal?after=${lsnOf(durable)}&cluster=${clusterId}&epoch=${epoch!.id}&chain=00000000`,
+    );
+    expect([diverged.status, (JSON.parse(diverged.body) as { code: string }).code]).to.deep.equal([
+      409,
+      'chain-mismatch',
+    ]);
 
     replica.launch({ follow: twin.url });
     await eventually(async () => (await replica.status().catch(() => undefined))?.state === 'diverged');
     expect((await replica.request('GET', '/healthz')).status).to.equal(503);
-    expect((await replica.request('GET', '/get/true0')).status, 'no read from a state that is in doubt').to.equal(503);
+    expect(
+      (await replica.request('GET', '/get/true0')).status,
+      'no read from a state that is in doubt',
+    ).to.equal(503);
     await replica.stop();
     await twin.kill();
     await primary.restart();
@@ -177,14 +210,21 @@ describe('replication between processes', () => {
     await eventually(async () => (await replica.status()).upstream?.connected === true);
     clone.launch();
     await clone.healthy();
-    await eventually(async () => ((await clone.status()).upstream?.lastError ?? '').includes('is its data directory a copy?'));
+    await eventually(async () =>
+      ((await clone.status()).upstream?.lastError ?? '').includes('is its data directory a copy?'),
+    );
     await primary.fill(20, { prefix: 'more' });
     await replica.caughtUpWith(primary);
     await eventually(async () => (await clone.get('more19')) === '19', 20_000);
     expect((await primary.status()).followers).to.have.length(2);
   });
 
-  async function spawnOnCopy(node: NodeProcess, name: string, flags: Record<string, string> = {}, isStarted = true): Promise<NodeProcess> {
+  async function spawnOnCopy(
+    node: NodeProcess,
+    name: string,
+    flags: Record<string, string> = {},
+    isStarted = true,
+  ): Promise<NodeProcess> {
     const copy = join(cluster.directory, `${name}-data`);
     await mkdir(copy);
     await cp(node.dataDirectory, copy, { recursive: true });
@@ -208,6 +248,8 @@ async function eventuallyAnswered(node: NodeProcess): Promise<number> {
 async function generationOf(node: NodeProcess): Promise<string> {
   const current = await readFile(join(node.dataDirectory, 'CURRENT'), 'utf8');
   const generation = /"generation": "([^"]+)"/.exec(current)![1]!;
-  expect((await readdir(node.dataDirectory)).filter((name) => name.startsWith('gen-'))).to.deep.equal([generation]);
+  expect((await readdir(node.dataDirectory)).filter((name) => name.startsWith('gen-'))).to.deep.equal([
+    generation,
+  ]);
   return generation;
 }

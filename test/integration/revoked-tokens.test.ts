@@ -31,7 +31,14 @@ describe('an access token that is taken away', () => {
   }
 
   it('opens no import any more that waited for a position', async () => {
-    const request = http.request(`${node.url}/import?min=${next}&wait=20s`, { method: 'POST', headers: { 'authorization': `Bearer ${OLD}`, 'content-type': 'application/x-ndjson', 'transfer-encoding': 'chunked' } });
+    const request = http.request(`${node.url}/import?min=${next}&wait=20s`, {
+      method: 'POST',
+      headers: {
+        authorization: `Bearer ${OLD}`,
+        'content-type': 'application/x-ndjson',
+        'transfer-encoding': 'chunked',
+      },
+    });
     request.on('error', () => {});
     const ended = new Promise((resolve) => request.once('close', resolve));
     request.write('{"key":"first","value":"1"}\n');
@@ -45,10 +52,14 @@ describe('an access token that is taken away', () => {
   });
 
   it('opens no export any more that waited for a position', async () => {
-    const request = http.get(`${node.url}/export?min=${next}&wait=20s`, { headers: { authorization: `Bearer ${OLD}` } });
+    const request = http.get(`${node.url}/export?min=${next}&wait=20s`, {
+      headers: { authorization: `Bearer ${OLD}` },
+    });
     let text = '';
     request.on('error', () => {});
-    request.on('response', (response) => response.on('error', () => {}).on('data', (data: Buffer) => (text += data.toString())));
+    request.on('response', (response) =>
+      response.on('error', () => {}).on('data', (data: Buffer) => (text += data.toString())),
+    );
     const ended = new Promise((resolve) => request.once('close', resolve));
     await takeAway();
     await ended;
@@ -56,7 +67,10 @@ describe('an access token that is taken away', () => {
   });
 
   it('writes nothing any more whose body was still on its way', async () => {
-    const request = http.request(`${node.url}/set/late`, { method: 'POST', headers: { 'authorization': `Bearer ${OLD}`, 'content-type': 'text/plain', 'content-length': 2 } });
+    const request = http.request(`${node.url}/set/late`, {
+      method: 'POST',
+      headers: { authorization: `Bearer ${OLD}`, 'content-type': 'text/plain', 'content-length': 2 },
+    });
     request.on('error', () => {});
     request.on('response', (response) => response.on('error', () => {}).resume());
     const ended = new Promise((resolve) => request.once('close', resolve));

@@ -45,13 +45,16 @@ describe('followers that do not read', () => {
     expect((await primary.status()).followers.length, 'it was known').to.equal(1);
 
     // Against the runs before and after it, since the runtime may still grow.
-    const baseBytes = (index: number): number => (without[index]!.residentBytes + (without[index + 1] ?? without[index]!).residentBytes) / 2;
+    const baseBytes = (index: number): number =>
+      (without[index]!.residentBytes + (without[index + 1] ?? without[index]!).residentBytes) / 2;
     const grownBytes = median(withThem.map((run, index) => run.residentBytes - baseBytes(index)));
     // By then the runtime has its size: what two equal runs still differ by is nobody's doing.
     const noiseBytes = Math.abs(without.at(-1)!.residentBytes - without.at(-2)!.residentBytes);
     const slowdown = median(withThem.map((run, index) => run.ms / without[index]!.ms));
     console.log(
-      `        resident: ${without.map((run) => mib(run.residentBytes)).join(', ')} without, ${withThem.map((run) => mib(run.residentBytes)).join(', ')} with eight, in the median ${mib(grownBytes)} more; ` +
+      `        resident: ${without.map((run) => mib(run.residentBytes)).join(', ')} without, ` +
+        `${withThem.map((run) => mib(run.residentBytes)).join(', ')} with eight, ` +
+        `in the median ${mib(grownBytes)} more; ` +
         `the last two without differ by ${mib(noiseBytes)}; writes took ${slowdown.toFixed(2)} times as long`,
     );
     expect(grownBytes).to.be.lessThan(8 * MIB + noiseBytes);
@@ -71,7 +74,9 @@ describe('followers that do not read', () => {
     expect((await follower())!.lagMs).to.be.greaterThan(5_000);
     replica.signal('SIGCONT');
     await replica.caughtUpWith(primary);
-    await eventually(async () => (await follower())?.connected === true && (await follower())?.lagOperations === 0);
+    await eventually(
+      async () => (await follower())?.connected === true && (await follower())?.lagOperations === 0,
+    );
   });
 });
 
@@ -108,7 +113,10 @@ async function neverRead(node: NodeProcess): Promise<Socket> {
   await once(socket, 'connect');
   socket.pause();
   socket.on('error', () => {});
-  socket.write(`GET /wal?after=${Math.max(0, (await node.visibleLsn()) - 1)} HTTP/1.1\r\nHost: 127.0.0.1:${node.port}\r\n\r\n`);
+  socket.write(
+    `GET /wal?after=${Math.max(0, (await node.visibleLsn()) - 1)} HTTP/1.1\r\nHost: ` +
+      `127.0.0.1:${node.port}\r\n\r\n`,
+  );
   return socket;
 }
 

@@ -13,7 +13,10 @@ describe('a node process, while its table is being copied', () => {
 
   beforeEach(async () => {
     directory = await mkdtemp(join(tmpdir(), 'shiplog-copying-'));
-    node = await ServeProcess.start({ dataDirectory: directory, variables: { NODE_OPTIONS: `--import=${ENDLESS_COPIES}` } });
+    node = await ServeProcess.start({
+      dataDirectory: directory,
+      variables: { NODE_OPTIONS: `--import=${ENDLESS_COPIES}` },
+    });
   });
   afterEach(async () => {
     await node.kill();
@@ -23,7 +26,10 @@ describe('a node process, while its table is being copied', () => {
   for (const path of ['/snapshot', '/export']) {
     it(`stops cleanly, without the copy for ${path}, of which nothing stays (slow)`, async () => {
       await node.put('color', 'blue');
-      const asked = fetch(`${node.url}${path}`).then((response) => response.status, () => undefined);
+      const asked = fetch(`${node.url}${path}`).then(
+        (response) => response.status,
+        () => undefined,
+      );
       const copies = (): Promise<string[]> => readdir(join(directory, 'snapshots'));
       await eventually(async () => (await copies()).length > 0);
       await node.put('color', 'green');

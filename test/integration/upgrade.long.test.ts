@@ -9,63 +9,78 @@ import { skipNaming } from '../support/requires.ts';
 const PROMOTE = join(import.meta.dirname, '../../bin/promote');
 const SMALL = { 'segment-bytes': '64KiB', 'checkpoint-operations': 100 } as const;
 
-/** docs/production.md, "Upgrade", says the same in words. The last two: of a version that is just being released, the last one is itself. */
-for (const release of releases().slice(0, 2)) describe(`a cluster of ${release.version} and this version`, function () {
-  let cluster: TestCluster;
-  let previous: string;
+/**
+ * docs/production.md, "Upgrade", says the same in words. The last two: of a version that is just being
+ * released, the last one is itself.
+ */
+for (const release of releases().slice(0, 2)) {
+  describe(`a cluster of ${release.version} and this version`, function () {
+    let cluster: TestCluster;
+    let previous: string;
 
-  before(async function () {
-    if (!isInHistory(release)) skipNaming(this, `needs commit ${release.commit}, which a shallow clone lacks`);
-    cluster = await TestCluster.create();
-    previous = checkOut(release, join(cluster.directory, 'previous'));
-  });
-  after(() => cluster?.dispose());
+    before(async function () {
+      if (!isInHistory(release)) {
+        skipNaming(this, `needs commit ${release.commit}, which a shallow clone lacks`);
+      }
+      cluster = await TestCluster.create();
+      previous = checkOut(release, join(cluster.directory, 'previous'));
+    });
+    after(() => cluster?.dispose());
 
-  async function promote(node: NodeProcess): Promise<void> {
-    expect((await promisify(execFile)(PROMOTE, [node.url, '--yes', '--json'], { timeout: 30_000 })).stdout).to.contain('"promoted"');
-    await eventually(async () => (await node.status()).role === 'primary');
-  }
-
-  /** What both versions say of it. */
-  async function tableOf(node: NodeProcess, lsn: number): Promise<unknown> {
-    const { position, rowCount, sha256 } = JSON.parse(await node.digest(lsn)) as Record<string, unknown>;
-    return { position, rowCount, sha256 };
-  }
-
-  /** Writes at the primary, through all nodes, and finds everything everywhere. */
-  async function expectTogether(primary: NodeProcess, others: readonly NodeProcess[], prefix: string): Promise<void> {
-    await primary.fill(200, { prefix });
-    for (const [index, node] of others.entries()) await node.set(`${prefix}through${index}`, 'x');
-    const large = 'x'.repeat(100_000);
-    await primary.set(`${prefix}large`, large);
-    expect((await primary.request('POST', `/set/${prefix}acked?ack=all&timeout=20s`, { body: 'by all' })).status).to.equal(200);
-    const lsn = await primary.visibleLsn();
-    const digest = await tableOf(primary, lsn);
-    for (const node of others) {
-      await node.caughtUpWith(primary);
-      expect(await tableOf(node, lsn)).to.deep.equal(digest);
-      expect(await node.get(`${prefix}large`)).to.equal(large);
+    async function promote(node: NodeProcess): Promise<void> {
+      expect(
+        (await promisify(execFile)(PROMOTE, [node.url, '--yes', '--json'], { timeout: 30_000 })).stdout,
+      ).to.contain('"promoted"');
+      await eventually(async () => (await node.status()).role === 'primary');
     }
-  }
 
-  it('is equal with the old one as primary and with the new one, through switchovers in both directions', async () => {
-    const old = await cluster.start('old', SMALL, previous);
-    await old.fill(300, { prefix: 'before' });
-    // Each begins with a snapshot of the other version.
-    const fresh = await cluster.start('new', { follow: old.url, ...SMALL });
-    expect((await old.status()).version).to.equal(release.version);
-    await expectTogether(old, [fresh], 'old-primary');
-    await promote(fresh);
-    const late = await cluster.start('late', { follow: fresh.url, ...SMALL }, previous);
-    await expectTogether(fresh, [old, late], 'new-primary');
-    await promote(old);
-    await expectTogether(old, [fresh, late], 'old-again');
-    // Each in the other's data directory, also where that was not closed: an upgrade, and the way back.
-    await late.stop();
-    await fresh.kill();
-    [late.program, fresh.program] = [fresh.program, previous];
-    await late.restart();
-    await fresh.restart();
-    await expectTogether(old, [fresh, late], 'exchanged');
+    /** What both versions say of it. */
+    async function tableOf(node: NodeProcess, lsn: number): Promise<unknown> {
+      const { position, rowCount, sha256 } = JSON.parse(await node.digest(lsn)) as Record<string, unknown>;
+      return { position, rowCount, sha256 };
+    }
+
+    /** Writes at the primary, through all nodes, and finds everything everywhere. */
+    async function expectTogether(
+      primary: NodeProcess,
+      others: readonly NodeProcess[],
+      prefix: string,
+    ): Promise<void> {
+      await primary.fill(200, { prefix });
+      for (const [index, node] of others.entries()) await node.set(`${prefix}through${index}`, 'x');
+      const large = 'x'.repeat(100_000);
+      await primary.set(`${prefix}large`, large);
+      expect(
+        (await primary.request('POST', `/set/${prefix}acked?ack=all&timeout=20s`, { body: 'by all' })).status,
+      ).to.equal(200);
+      const lsn = await primary.visibleLsn();
+      const digest = await tableOf(primary, lsn);
+      for (const node of others) {
+        await node.caughtUpWith(primary);
+        expect(await tableOf(node, lsn)).to.deep.equal(digest);
+        expect(await node.get(`${prefix}large`)).to.equal(large);
+      }
+    }
+
+    it('is equal with the old one as primary and with the new one, through switchovers in both directions', async () => {
+      const old = await cluster.start('old', SMALL, previous);
+      await old.fill(300, { prefix: 'before' });
+      // Each begins with a snapshot of the other version.
+      const fresh = await cluster.start('new', { follow: old.url, ...SMALL });
+      expect((await old.status()).version).to.equal(release.version);
+      await expectTogether(old, [fresh], 'old-primary');
+      await promote(fresh);
+      const late = await cluster.start('late', { follow: fresh.url, ...SMALL }, previous);
+      await expectTogether(fresh, [old, late], 'new-primary');
+      await promote(old);
+      await expectTogether(old, [fresh, late], 'old-again');
+      // Each in the other's data directory, also where that was not closed: an upgrade, and the way back.
+      await late.stop();
+      await fresh.kill();
+      [late.program, fresh.program] = [fresh.program, previous];
+      await late.restart();
+      await fresh.restart();
+      await expectTogether(old, [fresh, late], 'exchanged');
+    });
   });
-});
+}

@@ -26,13 +26,29 @@ describe('Prometheus, with our configuration and real nodes', () => {
     cluster = await TestCluster.create();
     const { directory } = cluster;
     await mkdir(join(directory, 'replica'));
-    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=4g,mode=700', 'tmpfs', (smallDisk = join(directory, 'replica'))]);
+    execFileSync('mount', [
+      '-t',
+      'tmpfs',
+      '-o',
+      'size=4g,mode=700',
+      'tmpfs',
+      (smallDisk = join(directory, 'replica')),
+    ]);
     ca = new TestCa(directory);
     cluster.tls = { ca: ca.certificate };
     const { certFile, keyFile } = ca.issue('node', { days: 90 });
-    await writeFile(join(directory, 'tokens'), ['admin', 'replication', 'monitor'].map((scope) => `${scope} ${secretOf(scope)}\n`).join(''), { mode: 0o600 });
+    await writeFile(
+      join(directory, 'tokens'),
+      ['admin', 'replication', 'monitor'].map((scope) => `${scope} ${secretOf(scope)}\n`).join(''),
+      { mode: 0o600 },
+    );
     await writeFile(join(directory, 'shiplog.token'), secretOf('monitor'));
-    [a, b] = await cluster.startPair({ 'cert-file': certFile, 'key-file': keyFile, 'ca-file': ca.certFile, 'token-file': join(directory, 'tokens') });
+    [a, b] = await cluster.startPair({
+      'cert-file': certFile,
+      'key-file': keyFile,
+      'ca-file': ca.certFile,
+      'token-file': join(directory, 'tokens'),
+    });
     a.accessToken = b.accessToken = secretOf('admin');
     await a.fill(100);
     prometheus = await Prometheus.start(directory, [a.port, b.port]);
@@ -47,8 +63,16 @@ describe('Prometheus, with our configuration and real nodes', () => {
   });
 
   /** The alerts are silent before `cause`, and fire after it. */
-  async function expectAlerts(names: readonly string[], cause: () => unknown, node?: NodeProcess): Promise<void> {
-    const alerts = names.map((name) => `ALERTS{alertname="Shiplog${name}", alertstate="firing"${node === undefined ? '' : `, instance="127.0.0.1:${node.port}"`}}`);
+  async function expectAlerts(
+    names: readonly string[],
+    cause: () => unknown,
+    node?: NodeProcess,
+  ): Promise<void> {
+    const alerts = names.map(
+      (name) =>
+        `ALERTS{alertname="Shiplog${name}", ` +
+        `alertstate="firing"${node === undefined ? '' : `, instance="127.0.0.1:${node.port}"`}}`,
+    );
     for (const alert of alerts) await prometheus!.until(`absent(${alert})`);
     await cause();
     for (const alert of alerts) await prometheus!.until(alert);
@@ -57,7 +81,9 @@ describe('Prometheus, with our configuration and real nodes', () => {
   it('has data for every panel of the dashboard', async () => {
     const queries = dashboard.panels.flatMap(({ targets }) => targets.map(({ expr }) => expr));
     expect(queries).to.have.length.above(10);
-    for (const query of queries) await prometheus!.until(query.replaceAll('$job', 'shiplog').replaceAll('$__rate_interval', '1m'));
+    for (const query of queries) {
+      await prometheus!.until(query.replaceAll('$job', 'shiplog').replaceAll('$__rate_interval', '1m'));
+    }
   });
 
   it('tells of a disk that fills up', async () => {
@@ -79,10 +105,16 @@ describe('Prometheus, with our configuration and real nodes', () => {
 
   it('tells of two primaries', async () => {
     await expectAlerts(['TwoPrimaries'], async () => {
-      await eventually(async () => (await b.request('POST', '/promote', { body: '{"force":true,"acceptLoss":"unknown"}' })).body.includes('"promoted"'));
+      await eventually(async () =>
+        (
+          await b.request('POST', '/promote', { body: '{"force":true,"acceptLoss":"unknown"}' })
+        ).body.includes('"promoted"'),
+      );
       // With another token for nodes, the two refuse each other.
       const tokenFile = join(cluster.directory, 'other-tokens');
-      await writeFile(tokenFile, `replication ${secretOf('other')}\nmonitor ${secretOf('monitor')}\n`, { mode: 0o600 });
+      await writeFile(tokenFile, `replication ${secretOf('other')}\nmonitor ${secretOf('monitor')}\n`, {
+        mode: 0o600,
+      });
       await a.restart({ 'token-file': tokenFile });
     });
   });
@@ -94,14 +126,18 @@ describe('Prometheus, with our configuration and real nodes', () => {
   });
 
   it('tells of a damaged table', async () => {
-    await expectAlerts(['TableDamaged'], async () => {
-      const lsn = await b.visibleLsn();
-      // The first pass over the rows tells the node what they add up to.
-      await b.digest(lsn);
-      const database = new Sqlite(await b.databasePath());
-      database.exec("UPDATE kv SET value = 'forged' WHERE key = 'key77'").close();
-      await b.digest(lsn);
-    }, b);
+    await expectAlerts(
+      ['TableDamaged'],
+      async () => {
+        const lsn = await b.visibleLsn();
+        // The first pass over the rows tells the node what they add up to.
+        await b.digest(lsn);
+        const database = new Sqlite(await b.databasePath());
+        database.exec("UPDATE kv SET value = 'forged' WHERE key = 'key77'").close();
+        await b.digest(lsn);
+      },
+      b,
+    );
   });
 
   it('tells of a replica that is out of step and behind', async () => {

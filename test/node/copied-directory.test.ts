@@ -14,8 +14,16 @@ async function pair(): Promise<{ cluster: MemoryCluster; primary: Machine; repli
   return nodes;
 }
 
-/** A machine with what lies on the disk of another one, which is started again. A whole machine was copied where the files' marks are the same. */
-async function copyOf(cluster: MemoryCluster, original: Machine, options: Partial<NodeOptions>, disk: { fileMark?: string } = COPY): Promise<Machine> {
+/**
+ * A machine with what lies on the disk of another one, which is started again. A whole machine was copied
+ * where the files' marks are the same.
+ */
+async function copyOf(
+  cluster: MemoryCluster,
+  original: Machine,
+  options: Partial<NodeOptions>,
+  disk: { fileMark?: string } = COPY,
+): Promise<Machine> {
   await original.stop();
   const copy = cluster.machine('copy', options);
   copy.mount(original.image(), disk);
@@ -23,7 +31,12 @@ async function copyOf(cluster: MemoryCluster, original: Machine, options: Partia
   return copy;
 }
 
-async function expectReplica(cluster: MemoryCluster, primary: Machine, replica: Machine, copy: Machine): Promise<void> {
+async function expectReplica(
+  cluster: MemoryCluster,
+  primary: Machine,
+  replica: Machine,
+  copy: Machine,
+): Promise<void> {
   let snapshots = 0;
   cluster.network.faultOf = ({ target }) => {
     if (target.startsWith('/snapshot')) snapshots += 1;
@@ -65,7 +78,12 @@ describe('a copy of a data directory', () => {
 
   it('of a primary, with peers, is a replica with an id of its own', async () => {
     const { cluster, primary, replica } = await pair();
-    await expectReplica(cluster, primary, replica, await copyOf(cluster, primary, { peers: [replica.url, primary.url] }));
+    await expectReplica(
+      cluster,
+      primary,
+      replica,
+      await copyOf(cluster, primary, { peers: [replica.url, primary.url] }),
+    );
   });
 
   it('of a replica gets an id of its own', async () => {
@@ -95,7 +113,11 @@ describe('a copy of a data directory', () => {
     for (const original of [primary, replica]) {
       const copy = await copyOf(cluster, original, {});
       copy.stores.copyDamage = 'rows are missing';
-      if (original === primary) expect((await rejectionOf(copy.start())).message).to.contain('stop that node and copy it again').and.contain('rows are missing');
+      if (original === primary) {
+        expect((await rejectionOf(copy.start())).message)
+          .to.contain('stop that node and copy it again')
+          .and.contain('rows are missing');
+      }
       await copy.start({ follow: primary.url });
       expect(snapshots).to.be.greaterThan(0);
       snapshots = 0;
@@ -140,7 +162,10 @@ describe('a copy of a data directory', () => {
     await cluster.stopAll();
   });
 
-  for (const [what, disk] of [['of its files', COPY], ['of the whole machine', {}]] as const) {
+  for (const [what, disk] of [
+    ['of its files', COPY],
+    ['of the whole machine', {}],
+  ] as const) {
     it(`${what}, which went on beside the original, sets that aside once they meet`, async () => {
       const { cluster, primary, replica } = await pair();
       const copy = await copyOf(cluster, primary, {}, disk);
@@ -169,7 +194,11 @@ describe('a copy of a data directory', () => {
       await cluster.clock.untilTrue(() => copy.get('true6') !== undefined);
       expect(copy.get('fake0')).to.equal(undefined);
       const [file] = copy.disk.contents('/data/node/salvage').values();
-      const lines = file!.toString().split('\n').filter((line) => line.includes('"key"')).map((line) => (JSON.parse(line) as { key: string }).key);
+      const lines = file!
+        .toString()
+        .split('\n')
+        .filter((line) => line.includes('"key"'))
+        .map((line) => (JSON.parse(line) as { key: string }).key);
       expect(lines).to.have.length(95).and.include.members(['fake0', 'fake4', 'false0', 'false89']);
       await cluster.stopAll();
     });

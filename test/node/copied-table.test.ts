@@ -46,7 +46,8 @@ describe('a table that was copied file by file', () => {
   });
 });
 
-const put = (index: number, value: string) => ({ kind: 'put', key: `key${String(index).padStart(3, '0')}`, value: value.padEnd(100, '.') }) as const;
+const put = (index: number, value: string) =>
+  ({ kind: 'put', key: `key${String(index).padStart(3, '0')}`, value: value.padEnd(100, '.') }) as const;
 
 async function findDamage(path: string): Promise<string | undefined> {
   return SQLITE_STORES.findDamage(DISK, (await readCurrent(DISK, path))!);

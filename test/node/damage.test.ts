@@ -9,7 +9,10 @@ const DIRECTORY = '/data/node';
 const LOG = `${DIRECTORY}/gen-000001/wal`;
 const WRITES = 60;
 
-/** What neither the log's own tests see (test/wal/wal-damage.test.ts) nor those of single files: a node that starts has all that was acknowledged. */
+/**
+ * What neither the log's own tests see (test/wal/wal-damage.test.ts) nor those of single files: a node that
+ * starts has all that was acknowledged.
+ */
 describe('a node whose files were damaged while it was down', () => {
   it('misses no write after a clean stop, wherever its log was cut', async () => {
     const machine = new MemoryCluster().machine('primary', { segmentBytes: 2048 });
@@ -23,8 +26,17 @@ describe('a node whose files were damaged while it was down', () => {
     // Cut between two records, a log looks as if it had never been longer.
     const { frames, marks } = decodeFiles(files);
     const ends = [...frames, ...marks].filter(({ file }) => file === name).map(({ offset }) => offset);
-    const lengths = new Set([...ends, ...ends.map((end) => end - 1), ...Array.from({ length: 40 }, (_, index) => index * 31)]);
-    const started = await startedWith(machine, [...lengths], (length) => machine.disk.place(`${LOG}/${name}`, content.subarray(0, length)), `${LOG}/${name}`);
+    const lengths = new Set([
+      ...ends,
+      ...ends.map((end) => end - 1),
+      ...Array.from({ length: 40 }, (_, index) => index * 31),
+    ]);
+    const started = await startedWith(
+      machine,
+      [...lengths],
+      (length) => machine.disk.place(`${LOG}/${name}`, content.subarray(0, length)),
+      `${LOG}/${name}`,
+    );
     // The mark of the clean stop may go, and nothing else.
     expect(started).to.deep.equal([content.length - 40]);
   });
@@ -33,8 +45,17 @@ describe('a node whose files were damaged while it was down', () => {
     const machine = new MemoryCluster().machine('primary');
     await machine.start();
     await machine.stop();
-    const identity = JSON.parse(machine.disk.contents(DIRECTORY).get('node.json')!.toString().replace(/\ncrc32:.*/s, '')) as object;
-    await writeDurableJson(machine.disk, DIRECTORY, 'node.json', { ...identity, reignEpochId: 'ab'.repeat(16) });
+    const identity = JSON.parse(
+      machine.disk
+        .contents(DIRECTORY)
+        .get('node.json')!
+        .toString()
+        .replace(/\ncrc32:.*/s, ''),
+    ) as object;
+    await writeDurableJson(machine.disk, DIRECTORY, 'node.json', {
+      ...identity,
+      reignEpochId: 'ab'.repeat(16),
+    });
     expect(await rejectionOf(machine.start())).to.include({ code: 'log-damaged' });
   });
 
@@ -52,13 +73,23 @@ describe('a node whose files were damaged while it was down', () => {
       };
       expect(await startedWith(replica, offsets, damage, `${DIRECTORY}/${file}`)).to.deep.equal([]);
       await writeDurableJson(replica.disk, DIRECTORY, file, { format: 2, everything: 'different' });
-      expect((await rejectionOf(replica.start())).message).to.equal(`${DIRECTORY}/${file} has format 2, this program reads 1: it needs a newer Shiplog`);
+      expect((await rejectionOf(replica.start())).message).to.equal(
+        `${DIRECTORY}/${file} has format 2, this program reads 1: it needs a newer Shiplog`,
+      );
     });
   }
 });
 
-/** Damages the disk of a machine that is down in each of these places. @returns those with which the node started, after all. */
-async function startedWith(machine: Machine, places: readonly number[], damage: (place: number) => void, path: string): Promise<readonly number[]> {
+/**
+ * Damages the disk of a machine that is down in each of these places.
+ * @returns those with which the node started, after all.
+ */
+async function startedWith(
+  machine: Machine,
+  places: readonly number[],
+  damage: (place: number) => void,
+  path: string,
+): Promise<readonly number[]> {
   const started: number[] = [];
   const image = machine.image();
   for (const place of places) {
@@ -67,11 +98,18 @@ async function startedWith(machine: Machine, places: readonly number[], damage: 
     try {
       await machine.start();
     } catch (error) {
-      expect(isShiplogError(error, 'log-damaged') || isShiplogError(error, 'data-directory-invalid'), `at ${place}: ${String(error)}`).to.equal(true);
-      expect((error as Error).message, `at ${place}`).to.contain(path).and.to.match(/restore|reseed/);
+      expect(
+        isShiplogError(error, 'log-damaged') || isShiplogError(error, 'data-directory-invalid'),
+        `at ${place}: ${String(error)}`,
+      ).to.equal(true);
+      expect((error as Error).message, `at ${place}`)
+        .to.contain(path)
+        .and.to.match(/restore|reseed/);
       continue;
     }
-    for (let index = 0; index < WRITES; index += 1) expect(machine.get(`key${index}`), `key${index}, at ${place}`).to.match(new RegExp(`^${index} `));
+    for (let index = 0; index < WRITES; index += 1) {
+      expect(machine.get(`key${index}`), `key${index}, at ${place}`).to.match(new RegExp(`^${index} `));
+    }
     await machine.stop();
     started.push(place);
   }

@@ -6,8 +6,15 @@ describe('a segment that is written to and can not be read', () => {
     it(`sends a replica that needs it to a snapshot where SQLite has it${isWriting ? ', also under steady writes' : ''}`, async () => {
       const cluster = new MemoryCluster();
       let isBad = false;
-      const intercept = ({ name, path }: { name: string; path: string }) => (isBad && name === 'readAt' && path.endsWith('/00000000000000000001.wal') ? ({ kind: 'error', code: 'EIO' } as const) : undefined);
-      const primary = cluster.machine('primary', { segmentBytes: 1 << 20, scrubIntervalMs: 30_000 }, { intercept });
+      const intercept = ({ name, path }: { name: string; path: string }) =>
+        isBad && name === 'readAt' && path.endsWith('/00000000000000000001.wal')
+          ? ({ kind: 'error', code: 'EIO' } as const)
+          : undefined;
+      const primary = cluster.machine(
+        'primary',
+        { segmentBytes: 1 << 20, scrubIntervalMs: 30_000 },
+        { intercept },
+      );
       await primary.start();
       const replica = cluster.machine('replica', { follow: primary.url });
       await replica.start();

@@ -11,7 +11,12 @@ import { SILENT_LOGGER } from '../../lib/observe/logger.ts';
 describe('a data directory that is not what it should be', () => {
   let path: string;
   const open = async (): Promise<DataDirectory> =>
-    DataDirectory.open({ disk: new RealDisk(), logger: SILENT_LOGGER, path, newNodeId: () => 'ab'.repeat(16) });
+    DataDirectory.open({
+      disk: new RealDisk(),
+      logger: SILENT_LOGGER,
+      path,
+      newNodeId: () => 'ab'.repeat(16),
+    });
   const refusal = async (): Promise<string> => {
     try {
       const directory = await open();
@@ -30,7 +35,9 @@ describe('a data directory that is not what it should be', () => {
 
   it("is refused where it holds somebody else's files, and nothing is written to it", async () => {
     writeFileSync(join(path, 'report.pdf'), 'not ours');
-    expect(await refusal()).to.contain('report.pdf').and.to.contain('name an empty directory');
+    expect(await refusal())
+      .to.contain('report.pdf')
+      .and.to.contain('name an empty directory');
     expect(() => readFileSync(join(path, 'lock'))).to.throw('ENOENT');
   });
 
@@ -49,7 +56,13 @@ describe('a data directory that is not what it should be', () => {
   it('is refused where node.json is missing although there are data', async () => {
     const directory = await open();
     const generation = await directory.newGeneration();
-    await directory.setCurrent({ generation, clusterId: 'cd'.repeat(16), base: { lsn: 0, chain: 0 }, history: EpochHistory.EMPTY, kept: [] });
+    await directory.setCurrent({
+      generation,
+      clusterId: 'cd'.repeat(16),
+      base: { lsn: 0, chain: 0 },
+      history: EpochHistory.EMPTY,
+      kept: [],
+    });
     await directory.close();
     // Without a segment it is a founding or restore that was interrupted at its last step.
     expect(await refusal()).to.equal('not refused');

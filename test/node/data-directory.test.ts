@@ -19,7 +19,13 @@ async function withData(disk = new MemoryDisk({ seed: 1 })): Promise<MemoryDisk>
   await directory.setIdentity({ role: 'replica', upstreamUrl: 'http://primary' });
   const generation = await directory.newGeneration();
   disk.place(generation.databasePath, Buffer.from('a database'));
-  await directory.setCurrent({ generation, clusterId: 'c'.repeat(32), base: { lsn: 5, chain: 9 }, history, kept: [] });
+  await directory.setCurrent({
+    generation,
+    clusterId: 'c'.repeat(32),
+    base: { lsn: 5, chain: 9 },
+    history,
+    kept: [],
+  });
   await directory.close();
   return disk;
 }
@@ -28,9 +34,24 @@ describe('DataDirectory', () => {
   it('remembers who it is, its role and its data, through a power cut', async () => {
     const disk = (await withData()).crash({ survives: 'nothing' });
     const directory = await open(disk);
-    expect(directory.identity).to.deep.include({ nodeId: NODE_ID, role: 'replica', upstreamUrl: 'http://primary', configuredFollow: null, followsPrimary: false, reignEpochId: null, fence: null });
-    expect(directory.current).to.deep.include({ clusterId: 'c'.repeat(32), base: { lsn: 5, chain: 9 }, history, kept: [] });
-    expect((await readCurrent(disk, PATH))?.generation.databasePath).to.equal(`${PATH}/gen-000001/store.sqlite`);
+    expect(directory.identity).to.deep.include({
+      nodeId: NODE_ID,
+      role: 'replica',
+      upstreamUrl: 'http://primary',
+      configuredFollow: null,
+      followsPrimary: false,
+      reignEpochId: null,
+      fence: null,
+    });
+    expect(directory.current).to.deep.include({
+      clusterId: 'c'.repeat(32),
+      base: { lsn: 5, chain: 9 },
+      history,
+      kept: [],
+    });
+    expect((await readCurrent(disk, PATH))?.generation.databasePath).to.equal(
+      `${PATH}/gen-000001/store.sqlite`,
+    );
   });
 
   it('removes the generation of an interrupted attempt, and keeps the one that is current', async () => {
@@ -49,12 +70,20 @@ describe('DataDirectory', () => {
   it('switches by one rename: after a crash at any call there is the old data or the new', async () => {
     let isThrough = false;
     for (let halt = 1; !isThrough; halt += 1) {
-      const disk = (await withData()).kill({ intercept: (call) => (call.index === halt ? { kind: 'halt', effect: halt % 2 === 0 } : undefined) });
+      const disk = (await withData()).kill({
+        intercept: (call) => (call.index === halt ? { kind: 'halt', effect: halt % 2 === 0 } : undefined),
+      });
       const life = (async () => {
         const directory = await open(disk);
         const generation = await directory.newGeneration();
         disk.place(generation.databasePath, Buffer.from('new'));
-        await directory.setCurrent({ generation, clusterId: 'c'.repeat(32), base: { lsn: 50, chain: 90 }, history, kept: [] });
+        await directory.setCurrent({
+          generation,
+          clusterId: 'c'.repeat(32),
+          base: { lsn: 50, chain: 90 },
+          history,
+          kept: [],
+        });
         return true;
       })();
       isThrough = await Promise.race([life, disk.halted.then(() => false)]);
@@ -103,7 +132,10 @@ describe('DataDirectory', () => {
   }
 
   it('names the directory and what the system says where it can not be made', async () => {
-    const disk = new MemoryDisk({ seed: 1, intercept: (call) => (call.name === 'makeDirectory' ? { kind: 'error', code: 'EACCES' } : undefined) });
+    const disk = new MemoryDisk({
+      seed: 1,
+      intercept: (call) => (call.name === 'makeDirectory' ? { kind: 'error', code: 'EACCES' } : undefined),
+    });
     const error = await rejectionOf(open(disk));
     expect(error).to.include({ code: 'data-directory-invalid' });
     expect(error.message).to.contain(PATH).and.to.contain('EACCES');

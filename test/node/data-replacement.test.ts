@@ -8,12 +8,18 @@ describe('a node whose data can not be replaced, since the snapshot is of anothe
     expect(undisturbed.state).to.equal('diverged');
     for (let call = undisturbed.bootstrappingAt + 1; call <= undisturbed.divergedAt; call += 1) {
       const { callsAfterStop, openFiles } = await reopen(call);
-      expect({ callsAfterStop, openFiles }, `stopped at disk call ${call}`).to.deep.equal({ callsAfterStop: 0, openFiles: [] });
+      expect({ callsAfterStop, openFiles }, `stopped at disk call ${call}`).to.deep.equal({
+        callsAfterStop: 0,
+        openFiles: [],
+      });
     }
   });
 });
 
-/** A replica whose position is gone, and at whose upstream another cluster answers. It is stopped at its disk call `stopAt`. */
+/**
+ * A replica whose position is gone, and at whose upstream another cluster answers. It is stopped at its disk
+ * call `stopAt`.
+ */
 async function reopen(stopAt: number) {
   const cluster = new MemoryCluster(7);
   const primary = cluster.machine('primary');
@@ -44,9 +50,17 @@ async function reopen(stopAt: number) {
   let divergedAt = 0;
   for (let step = 0; step < 100; step += 1) {
     await cluster.clock.advance(100);
-    if (stopping === undefined && divergedAt === 0 && replica.node.status().state === 'diverged') divergedAt = replica.disk.callCount;
+    if (stopping === undefined && divergedAt === 0 && replica.node.status().state === 'diverged') {
+      divergedAt = replica.disk.callCount;
+    }
   }
   const callsAtStop = stopping === undefined ? undefined : await cluster.clock.until(stopping);
   const { callCount, openFiles } = replica.disk;
-  return { state: stopping === undefined ? replica.node.status().state : 'stopped', bootstrappingAt, divergedAt, callsAfterStop: callCount - (callsAtStop ?? callCount), openFiles };
+  return {
+    state: stopping === undefined ? replica.node.status().state : 'stopped',
+    bootstrappingAt,
+    divergedAt,
+    callsAfterStop: callCount - (callsAtStop ?? callCount),
+    openFiles,
+  };
 }

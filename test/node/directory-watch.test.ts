@@ -6,7 +6,8 @@ import { FakeClock } from '../support/fake-clock.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 
 describe('a node whose data directory goes away', () => {
-  const GONE = /^\/data\/node(\/gen-000001)? was removed, renamed, unmounted or replaced .* put it back before you start the node again$/;
+  const GONE =
+    /^\/data\/node(\/gen-000001)? was removed, renamed, unmounted or replaced .* put it back before you start the node again$/;
   let cluster: MemoryCluster;
   let machine: Machine;
 
@@ -32,7 +33,10 @@ describe('a node whose data directory goes away', () => {
       await cluster.clock.advance(2_000);
       expect(machine.node.health().ok).to.equal(false);
       expect(await rejectionOf(cluster.clock.until(machine.put('key', 'value')))).to.have.property('code');
-      expect(await cluster.clock.until(machine.node.failed)).to.include({ code: 'log-poisoned' }).with.property('message').that.matches(GONE);
+      expect(await cluster.clock.until(machine.node.failed))
+        .to.include({ code: 'log-poisoned' })
+        .with.property('message')
+        .that.matches(GONE);
       await machine.stop().catch(() => {});
     });
   }
@@ -42,7 +46,10 @@ describe('a node whose data directory goes away', () => {
       await machine.disk.rename(removed, '/aside');
       expect(await cluster.clock.until(machine.node.failed)).to.be.an('error');
       await machine.stop().catch(() => {});
-      expect(await rejectionOf(machine.start())).to.include({ code: 'data-directory-invalid' }).with.property('message').that.contains('put it back');
+      expect(await rejectionOf(machine.start()))
+        .to.include({ code: 'data-directory-invalid' })
+        .with.property('message')
+        .that.contains('put it back');
       // Where it is mounted or moved back, all is as it was.
       expect(await machine.disk.exists(removed), 'its place is free').to.equal(false);
       await machine.disk.rename('/aside', removed);
@@ -51,7 +58,9 @@ describe('a node whose data directory goes away', () => {
       await machine.stop();
       await machine.disk.remove('/data/node');
       await machine.start();
-      expect(machine.get('key2'), 'removed by somebody who knew that no node was running').to.equal(undefined);
+      expect(machine.get('key2'), 'removed by somebody who knew that no node was running').to.equal(
+        undefined,
+      );
       await machine.stop();
     });
   }
@@ -71,7 +80,9 @@ describe('a node whose data directory goes away', () => {
     await machine.disk.remove('/data/node');
     // More than a segment takes.
     await machine.fill(50, 'key', 500).catch(() => {});
-    expect(await cluster.clock.until(machine.node.failed)).to.have.property('message').that.matches(GONE);
+    expect(await cluster.clock.until(machine.node.failed))
+      .to.have.property('message')
+      .that.matches(GONE);
     await machine.stop().catch(() => {});
   });
 });
@@ -87,9 +98,17 @@ describe('DirectoryWatch', () => {
     let looks = 0;
     const findMissing = (): Promise<string | undefined> => {
       looks += 1;
-      return looks < 3 ? Promise.reject(new Error('i/o error')) : Promise.resolve(looks < 5 ? undefined : '/data');
+      return looks < 3
+        ? Promise.reject(new Error('i/o error'))
+        : Promise.resolve(looks < 5 ? undefined : '/data');
     };
-    const watch = new DirectoryWatch({ clock, logger: { ...SILENT_LOGGER, warn: (message) => void warnings.push(message) }, directory: { findMissing }, mark, onGone: (error) => void gone.push(error) });
+    const watch = new DirectoryWatch({
+      clock,
+      logger: { ...SILENT_LOGGER, warn: (message) => void warnings.push(message) },
+      directory: { findMissing },
+      mark,
+      onGone: (error) => void gone.push(error),
+    });
     watch.start();
     await clock.advance(4_000);
     expect(gone).to.deep.equal([]);
@@ -101,7 +120,13 @@ describe('DirectoryWatch', () => {
 
   it('does not hold up the end of a node whose disk hangs', async () => {
     const clock = new FakeClock();
-    const watch = new DirectoryWatch({ clock, logger: SILENT_LOGGER, directory: { findMissing: () => new Promise(() => {}) }, mark, onGone: () => {} });
+    const watch = new DirectoryWatch({
+      clock,
+      logger: SILENT_LOGGER,
+      directory: { findMissing: () => new Promise(() => {}) },
+      mark,
+      onGone: () => {},
+    });
     expect(await clock.until(watch.reasonFor(failure))).to.equal(failure);
     expect(clock.timerCount).to.equal(0);
   });

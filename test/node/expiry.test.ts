@@ -17,7 +17,9 @@ describe('a key that expires', () => {
     await cluster.clock.advance(100);
     expect([primary.get('session'), replica.get('session')]).to.deep.equal([undefined, undefined]);
     await cluster.clock.advance(5_000);
-    for (const { stores } of [primary, replica]) expect(await cluster.clock.until(stores.last!.countRows())).to.equal(0);
+    for (const { stores } of [primary, replica]) {
+      expect(await cluster.clock.until(stores.last!.countRows())).to.equal(0);
+    }
     await cluster.stopAll();
   });
 
@@ -28,10 +30,18 @@ describe('a key that expires', () => {
     const other = primary.node.write({ kind: 'put', key: 'lock', value: 'b' }, { ifNoneMatch: '*' });
     expect(await clock.until(other)).to.include({ outcome: 'precondition-failed' });
     await clock.advance(10);
-    expect(await clock.until(primary.node.write({ kind: 'delete', key: 'lock' }, {}))).to.deep.equal({ outcome: 'absent' });
-    expect(await clock.until(primary.node.write({ kind: 'touch', key: 'lock', expiry: { ttlMs: HOUR_MS } }, {}))).to.deep.equal({ outcome: 'absent' });
-    expect(await clock.until(primary.node.write({ kind: 'put', key: 'lock', value: 'c' }, { ifMatch: '*' }))).to.include({ outcome: 'precondition-failed' });
-    expect(await clock.until(primary.node.write({ kind: 'put', key: 'lock', value: 'b' }, { ifNoneMatch: '*' }))).to.include({ outcome: 'written' });
+    expect(await clock.until(primary.node.write({ kind: 'delete', key: 'lock' }, {}))).to.deep.equal({
+      outcome: 'absent',
+    });
+    expect(
+      await clock.until(primary.node.write({ kind: 'touch', key: 'lock', expiry: { ttlMs: HOUR_MS } }, {})),
+    ).to.deep.equal({ outcome: 'absent' });
+    expect(
+      await clock.until(primary.node.write({ kind: 'put', key: 'lock', value: 'c' }, { ifMatch: '*' })),
+    ).to.include({ outcome: 'precondition-failed' });
+    expect(
+      await clock.until(primary.node.write({ kind: 'put', key: 'lock', value: 'b' }, { ifNoneMatch: '*' })),
+    ).to.include({ outcome: 'written' });
     // What is written anew is not deleted with what had expired.
     await clock.advance(5_000);
     expect(primary.get('lock')).to.equal('b');
@@ -58,9 +68,17 @@ describe('a key that expires', () => {
     const { expiresAtMs } = primary.node.read('session')!;
     await cluster.clock.advance(20_000);
     const events: string[] = [];
-    await cluster.clock.until((async () => {
-      for await (const { type } of replica.node.promote({ force: false, acceptLoss: null, isDryRun: false })) events.push(type);
-    })());
+    await cluster.clock.until(
+      (async () => {
+        for await (const { type } of replica.node.promote({
+          force: false,
+          acceptLoss: null,
+          isDryRun: false,
+        })) {
+          events.push(type);
+        }
+      })(),
+    );
     expect(events.at(-1)).to.equal('promoted');
     expect(replica.node.read('session')).to.include({ expiresAtMs });
     await cluster.clock.advance(39_000);

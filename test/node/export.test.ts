@@ -21,7 +21,10 @@ describe('an export', () => {
     const writeOne = async (value: number): Promise<void> => {
       const key = `k${value % 7}`;
       const isDelete = value % 5 === 4 && state.has(key);
-      const result = await primary.node.write(isDelete ? { kind: 'delete', key } : { kind: 'put', key, value: String(value) }, {});
+      const result = await primary.node.write(
+        isDelete ? { kind: 'delete', key } : { kind: 'put', key, value: String(value) },
+        {},
+      );
       if (result.outcome !== 'written') throw new Error(result.outcome);
       if (isDelete) state.delete(key);
       else state.set(key, String(value));
@@ -48,13 +51,20 @@ describe('an export', () => {
 
   it('has the deadlines of rows, on a replica too', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair();
-    await cluster.clock.until(primary.node.write({ kind: 'put', key: 'session', value: 'ann', expiresAtMs: 1_800_000_000_000 }, {}));
-    await cluster.clock.until(primary.node.write({ kind: 'put', key: 'user', value: 'ann' }, {}, { ack: 'all' }));
+    await cluster.clock.until(
+      primary.node.write({ kind: 'put', key: 'session', value: 'ann', expiresAtMs: 1_800_000_000_000 }, {}),
+    );
+    await cluster.clock.until(
+      primary.node.write({ kind: 'put', key: 'user', value: 'ann' }, {}, { ack: 'all' }),
+    );
     for (const { node } of [primary, replica]) {
       const table = await cluster.clock.until(node.exportTable());
       const documents: RowDocument[] = [];
       for await (const row of table.rows('')) documents.push(documentOf(row));
-      expect(documents).to.deep.equal([{ key: 'session', value: 'ann', expires: '2027-01-15T08:00:00.000Z' }, { key: 'user', value: 'ann' }]);
+      expect(documents).to.deep.equal([
+        { key: 'session', value: 'ann', expires: '2027-01-15T08:00:00.000Z' },
+        { key: 'user', value: 'ann' },
+      ]);
       await cluster.clock.until(table.close());
     }
     await cluster.stopAll();
@@ -69,7 +79,8 @@ describe('an export', () => {
           const value = Reflect.get(target, name, target) as unknown;
           if (typeof value !== 'function') return value;
           if (name !== 'apply') return value.bind(target) as unknown;
-          return (batches: Parameters<Store['apply']>[0]): Promise<void> => sleep(cluster.clock, 20_000).then(() => target.apply(batches));
+          return (batches: Parameters<Store['apply']>[0]): Promise<void> =>
+            sleep(cluster.clock, 20_000).then(() => target.apply(batches));
         },
       });
     await machine.start();
@@ -83,11 +94,17 @@ describe('an export', () => {
   it('is refused beyond a few at once, and possible again when one of them is closed', async () => {
     const { cluster, primary } = await MemoryCluster.pair();
     await cluster.clock.until(primary.put('k', 'v'));
-    const open = await cluster.clock.until(Promise.all(Array.from({ length: LIMITS.exportsMax }, () => primary.node.exportTable())));
-    expect(await rejectionOf(cluster.clock.until(primary.node.exportTable()))).to.include({ code: 'overloaded' });
+    const open = await cluster.clock.until(
+      Promise.all(Array.from({ length: LIMITS.exportsMax }, () => primary.node.exportTable())),
+    );
+    expect(await rejectionOf(cluster.clock.until(primary.node.exportTable()))).to.include({
+      code: 'overloaded',
+    });
     await cluster.clock.until(Promise.all([open[0]!.close(), open[0]!.close()]));
     const again = await cluster.clock.until(primary.node.exportTable());
-    expect(await rejectionOf(cluster.clock.until(primary.node.exportTable()))).to.include({ code: 'overloaded' });
+    expect(await rejectionOf(cluster.clock.until(primary.node.exportTable()))).to.include({
+      code: 'overloaded',
+    });
     for (const table of [...open, again]) await cluster.clock.until(table.close());
     await cluster.stopAll();
   });
@@ -95,7 +112,10 @@ describe('an export', () => {
   it('is refused where the disk has no room for it', async () => {
     const { cluster, primary } = await MemoryCluster.pair();
     primary.disk.setCapacity(1 << 20);
-    expect(await rejectionOf(cluster.clock.until(primary.node.exportTable()))).to.include({ code: 'disk-full', status: 507 });
+    expect(await rejectionOf(cluster.clock.until(primary.node.exportTable()))).to.include({
+      code: 'disk-full',
+      status: 507,
+    });
     await cluster.stopAll();
   });
 });

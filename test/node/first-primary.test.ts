@@ -6,7 +6,12 @@ import { rejectionOf } from '../env/rejection.ts';
 const PEERS = ['http://db1', 'http://a', 'http://b', 'http://c'];
 
 /** All have one configuration, which names the first primary in another way than that does itself. */
-function nodes(peers: readonly string[] = PEERS): { cluster: MemoryCluster; a: Machine; b: Machine; c: Machine } {
+function nodes(peers: readonly string[] = PEERS): {
+  cluster: MemoryCluster;
+  a: Machine;
+  b: Machine;
+  c: Machine;
+} {
   const cluster = new MemoryCluster();
   const machines = ['a', 'b', 'c'].map((name) => cluster.machine(name, { follow: 'http://db1', peers }));
   for (const { url } of machines) cluster.network.lead(url, 'http://db1', 'http://a');
@@ -15,7 +20,11 @@ function nodes(peers: readonly string[] = PEERS): { cluster: MemoryCluster; a: M
 }
 
 /** A start that fails leaves nothing behind but the refusal. */
-async function refusalOf(cluster: MemoryCluster, machine: Machine, options: Parameters<Machine['start']>[0] = {}): Promise<unknown> {
+async function refusalOf(
+  cluster: MemoryCluster,
+  machine: Machine,
+  options: Parameters<Machine['start']>[0] = {},
+): Promise<unknown> {
   const error = await rejectionOf(machine.start(options));
   await machine.stop();
   await cluster.clock.settle();
@@ -47,8 +56,14 @@ describe('a node that is told to follow itself', () => {
 
   it('founds one without peers only when it is told to, also after it was refused', async () => {
     const { cluster, a } = nodes([]);
-    expect(await refusalOf(cluster, a)).to.include({ code: 'bad-config' }).with.property('message').that.contains('--new-cluster');
-    expect(await refusalOf(cluster, a, { isNewCluster: true, follow: 'http://b' }), 'who follows another one founds nothing').to.include({ code: 'bad-config' });
+    expect(await refusalOf(cluster, a))
+      .to.include({ code: 'bad-config' })
+      .with.property('message')
+      .that.contains('--new-cluster');
+    expect(
+      await refusalOf(cluster, a, { isNewCluster: true, follow: 'http://b' }),
+      'who follows another one founds nothing',
+    ).to.include({ code: 'bad-config' });
     await a.start({ isNewCluster: true });
     await a.stop();
     await a.start();
@@ -72,7 +87,10 @@ describe('a node that is told to follow itself', () => {
     const { cluster, a, b } = nodes();
     for (const machine of [a, b]) {
       cluster.network.lead(machine.url, 'http://localhost', machine.url);
-      expect(await refusalOf(cluster, machine, { follow: 'http://localhost' })).to.include({ code: 'bad-config' }).with.property('message').that.contains('each machine');
+      expect(await refusalOf(cluster, machine, { follow: 'http://localhost' }))
+        .to.include({ code: 'bad-config' })
+        .with.property('message')
+        .that.contains('each machine');
     }
   });
 });

@@ -12,7 +12,10 @@ const WRITE = { method: 'POST', target: '/set/k', headers: {}, body: Buffer.from
 
 /** Of a replica whose primary takes no writes over a lasting connection. */
 function forwardingOver(transport: Transport, options: Partial<ForwardingOptions> = {}): Forwarding {
-  const peerTransport: Transport = { request: () => Promise.reject(new TransportError('no channel', { mayHaveArrived: false })), close: async () => {} };
+  const peerTransport: Transport = {
+    request: () => Promise.reject(new TransportError('no channel', { mayHaveArrived: false })),
+    close: async () => {},
+  };
   return new Forwarding({
     transport,
     peerTransport,
@@ -28,7 +31,10 @@ function forwardingOver(transport: Transport, options: Partial<ForwardingOptions
   });
 }
 
-/** Forwards a write to a replaced primary that never answers. @returns its status or error code. */
+/**
+ * Forwards a write to a replaced primary that never answers.
+ * @returns its status or error code.
+ */
 async function abandon(mayHaveArrived: boolean, next: WriteRoute | undefined): Promise<unknown> {
   const clock = new FakeClock();
   const request: Transport['request'] = (url, { signal }) =>
@@ -57,8 +63,13 @@ describe('a write that is passed on', () => {
         yield chunk;
       }
     };
-    const forwarding = forwardingOver({ request: async () => ({ status: 200, headers: {}, body: endless() }), close: async () => {} });
-    expect(await rejectionOf(told((listener) => forwarding.forward('http://primary', WRITE, 1_000, listener)))).to.have.property('code', 'outcome-unknown');
+    const forwarding = forwardingOver({
+      request: async () => ({ status: 200, headers: {}, body: endless() }),
+      close: async () => {},
+    });
+    expect(
+      await rejectionOf(told((listener) => forwarding.forward('http://primary', WRITE, 1_000, listener))),
+    ).to.have.property('code', 'outcome-unknown');
     expect(takenBytes).to.be.at.most(2 * MIB);
   });
 
@@ -79,7 +90,9 @@ describe('a write that is passed on', () => {
       },
       close: async () => {},
     });
-    expect(await rejectionOf(told((listener) => forwarding.forward('http://primary', WRITE, 1_000, listener)))).to.have.property('code', 'no-primary');
+    expect(
+      await rejectionOf(told((listener) => forwarding.forward('http://primary', WRITE, 1_000, listener))),
+    ).to.have.property('code', 'no-primary');
     expect(seen).to.deep.equal(['c']);
   });
 });

@@ -3,12 +3,23 @@ import { ShiplogError } from '../../lib/base/errors.ts';
 import { DiskFullError } from '../../lib/env/disk.ts';
 import { type Logger, SILENT_LOGGER } from '../../lib/observe/logger.ts';
 import { rejectionOf } from '../env/rejection.ts';
-import { FaultyFile, promote, promotionEvents, stateOf, untilEqual, untilMembers } from '../failover/three-nodes.ts';
+import {
+  FaultyFile,
+  promote,
+  promotionEvents,
+  stateOf,
+  untilEqual,
+  untilMembers,
+} from '../failover/three-nodes.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 
 /** Clients whose batches share a group: a frame for each. */
 async function putTogether(cluster: MemoryCluster, machine: Machine, round: number): Promise<void> {
-  const batches = Array.from({ length: 4 }, (_, index) => machine.node.writeBatch([{ operation: { kind: 'put', key: `key${round}-${index}`, value: 'x'.repeat(900_000) }, condition: {} }]));
+  const batches = Array.from({ length: 4 }, (_, index) =>
+    machine.node.writeBatch([
+      { operation: { kind: 'put', key: `key${round}-${index}`, value: 'x'.repeat(900_000) }, condition: {} },
+    ]),
+  );
   await cluster.clock.until(Promise.all(batches));
 }
 
@@ -35,7 +46,8 @@ describe('a node whose table finds no disk space', () => {
 
   it('says so to who wants a backup or an export of what it shows, also where they wait already', async () => {
     const outcomes: unknown[] = [];
-    const note = (error: unknown): void => void outcomes.push(error instanceof ShiplogError ? error.code : error);
+    const note = (error: unknown): void =>
+      void outcomes.push(error instanceof ShiplogError ? error.code : error);
     const ask = (): void => {
       machine.node.serveSnapshot({ method: 'GET', target: '/snapshot', headers: {} }).then(note, note);
       machine.node.exportTable().then(note, note);
@@ -72,13 +84,17 @@ describe('a node whose table finds no disk space', () => {
 describe('a node whose disk others have filled', () => {
   it('removes log that can go, and takes the next write', async () => {
     const cluster = new MemoryCluster();
-    const machine = cluster.machine('primary', { retention: { bytesMin: 0, msMin: 3_600_000, bytesMax: 1 << 30, msMax: 3_600_000 } });
+    const machine = cluster.machine('primary', {
+      retention: { bytesMin: 0, msMin: 3_600_000, bytesMax: 1 << 30, msMax: 3_600_000 },
+    });
     await machine.start();
     await machine.fill(200, 'key', 500);
     await cluster.clock.advance(5_000);
     const { bytes } = machine.node.status().log;
     machine.disk.setCapacity(machine.disk.usedBytes);
-    expect(await rejectionOf(cluster.clock.until(machine.put('large', 'x'.repeat(50_000))))).to.include({ code: 'disk-full' });
+    expect(await rejectionOf(cluster.clock.until(machine.put('large', 'x'.repeat(50_000))))).to.include({
+      code: 'disk-full',
+    });
     await cluster.clock.advance(1_000);
     expect(machine.node.status().log.bytes).to.be.below(bytes / 2);
     await cluster.clock.until(machine.put('large', 'x'.repeat(50_000)));
@@ -106,7 +122,11 @@ describe('a node that is asked how full its disk is', () => {
 describe('a node that starts on a full disk', () => {
   it('removes log that is kept for others, where that has filled it (slow)', async () => {
     const cluster = new MemoryCluster();
-    const options = { checkpointOperations: 1_000_000, checkpointIntervalMs: 10_000, retention: { bytesMin: 0, msMin: 3_600_000, bytesMax: 1 << 30, msMax: 3_600_000 } };
+    const options = {
+      checkpointOperations: 1_000_000,
+      checkpointIntervalMs: 10_000,
+      retention: { bytesMin: 0, msMin: 3_600_000, bytesMax: 1 << 30, msMax: 3_600_000 },
+    };
     const machine = cluster.machine('primary', options);
     await machine.start();
     await machine.fill(50, 'kept', 1_000);
@@ -143,7 +163,10 @@ describe('a replica whose disk is full', () => {
     file.failing = '/';
     await a.fill(10);
     await cluster.clock.advance(60_000);
-    expect(warnings).to.have.members(['no disk space for the log; the stream waits', 'what the primary announced could not be written down']);
+    expect(warnings).to.have.members([
+      'no disk space for the log; the stream waits',
+      'what the primary announced could not be written down',
+    ]);
     file.failing = undefined;
     await untilEqual(cluster, a, b);
     await cluster.stopAll();
@@ -211,7 +234,9 @@ describe('a replica that fetches a snapshot while the primary changes', () => {
     const file = new FaultyFile();
     const c = cluster.machine('c', { retention, follow: a.url }, file.disk);
     await c.start();
-    await cluster.clock.untilTrue(() => [a, b, c].every((each) => each.node.status().members.length === 3 && each.node.health().ok));
+    await cluster.clock.untilTrue(() =>
+      [a, b, c].every((each) => each.node.status().members.length === 3 && each.node.health().ok),
+    );
     await a.fill(50);
     await untilEqual(cluster, a, b, c);
     await c.stop();
@@ -220,7 +245,10 @@ describe('a replica that fetches a snapshot while the primary changes', () => {
       await cluster.clock.advance(2_000);
     }
     let isHeld = true;
-    cluster.network.faultOf = ({ target, from }) => (isHeld && from === c.url && target.startsWith('/snapshot') ? { responseBody: { stallAfterBytes: 100 } } : undefined);
+    cluster.network.faultOf = ({ target, from }) =>
+      isHeld && from === c.url && target.startsWith('/snapshot')
+        ? { responseBody: { stallAfterBytes: 100 } }
+        : undefined;
     await c.start();
     await cluster.clock.untilTrue(() => stateOf(c) === 'bootstrapping');
     await untilEqual(cluster, a, b);
@@ -246,7 +274,15 @@ describe('a replica that was killed while it was being promoted', () => {
     await a.start();
     const file = new FaultyFile();
     let isSlow = false;
-    const b = cluster.machine('b', { follow: a.url }, { ...file.disk, delay: ({ name, path }) => (isSlow && name === 'writeAt' && path.includes('/wal/') ? new Promise(() => {}) : Promise.resolve()) });
+    const b = cluster.machine(
+      'b',
+      { follow: a.url },
+      {
+        ...file.disk,
+        delay: ({ name, path }) =>
+          isSlow && name === 'writeAt' && path.includes('/wal/') ? new Promise(() => {}) : Promise.resolve(),
+      },
+    );
     await b.start();
     await a.fill(50);
     await untilEqual(cluster, a, b);
@@ -263,7 +299,10 @@ describe('a replica that was killed while it was being promoted', () => {
     b.kill(file.disk);
     file.failing = 'promises.json';
     let outcome: unknown = 'still starting';
-    b.starting().then(() => (outcome = 'started'), (error: unknown) => (outcome = error));
+    b.starting().then(
+      () => (outcome = 'started'),
+      (error: unknown) => (outcome = error),
+    );
     await cluster.clock.advance(20_000);
     expect(outcome).to.equal('started');
     expect(b.get('key49')).to.match(/^49 /);

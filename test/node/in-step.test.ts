@@ -4,7 +4,15 @@ import { LEASE_MS } from '../../lib/replication/step-lease.ts';
 import { promote, promotionEvents } from '../failover/three-nodes.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 
-const OPTIONS: Partial<NodeOptions> = { live: { readyLagMs: 5_000, forwardTimeoutMs: 5_000, queueBytesMax: 1 << 26, ackDefault: 'step', ackMinimum: 'memory' } };
+const OPTIONS: Partial<NodeOptions> = {
+  live: {
+    readyLagMs: 5_000,
+    forwardTimeoutMs: 5_000,
+    queueBytesMax: 1 << 26,
+    ackDefault: 'step',
+    ackMinimum: 'memory',
+  },
+};
 
 describe('replicas in step', () => {
   let cluster: MemoryCluster;
@@ -21,7 +29,10 @@ describe('replicas in step', () => {
   });
   afterEach(() => cluster.stopAll());
 
-  const untilInStep = (): Promise<void> => cluster.clock.untilTrue(() => [primary, ...replicas].every((machine) => machine.isRunning && machine.node.status().inStep));
+  const untilInStep = (): Promise<void> =>
+    cluster.clock.untilTrue(() =>
+      [primary, ...replicas].every((machine) => machine.isRunning && machine.node.status().inStep),
+    );
 
   /** How long it took, in ms. */
   async function put(value: string): Promise<number> {
@@ -41,7 +52,9 @@ describe('replicas in step', () => {
     const [one, two] = replicas as [Machine, Machine];
     cluster.network.partition(primary.url, one.url);
     const tookMs = await put('new');
-    expect(tookMs).to.be.greaterThan(0).and.to.be.at.most(2 * LEASE_MS);
+    expect(tookMs)
+      .to.be.greaterThan(0)
+      .and.to.be.at.most(2 * LEASE_MS);
     expect(one.node.status().inStep).to.equal(false);
     expect(two.get('key')).to.equal('new');
     expect(await put('newer')).to.be.lessThan(LEASE_MS / 4);
@@ -63,7 +76,9 @@ describe('replicas in step', () => {
       expect(two.node.status().inStep).to.equal(true);
       expect(two.get('key')).to.equal('old');
     }
-    const shownByAll = [primary, one].map(({ node }) => node.step.untilEverywhere(node.read('key')!.position.lsn, 'key')!);
+    const shownByAll = [primary, one].map(({ node }) =>
+      node.step.untilEverywhere(node.read('key')!.position.lsn, 'key')!,
+    );
     await cluster.clock.until(Promise.all(shownByAll));
     expect(two.node.status().inStep).to.equal(false);
     await writing;
@@ -85,16 +100,27 @@ describe('replicas in step', () => {
 
   it('find their leases gone after a suspend, in which only the time of day goes on', async () => {
     cluster.clock.jumpWall(LEASE_MS);
-    expect([primary, ...replicas].map(({ node }) => node.step.doubt)).to.deep.equal(['alone', 'behind', 'behind']);
+    expect([primary, ...replicas].map(({ node }) => node.step.doubt)).to.deep.equal([
+      'alone',
+      'behind',
+      'behind',
+    ]);
     await untilInStep();
   });
 
   it('leave out one that is slow all the time, until it is quick again', async () => {
     const [slow, quick] = replicas as [Machine, Machine];
-    cluster.network.latencyMs = (_from, to) => (to === slow.url && cluster.clock.monotonicMs() % 1_500 < 400 ? 400 : 1);
+    cluster.network.latencyMs = (_from, to) =>
+      to === slow.url && cluster.clock.monotonicMs() % 1_500 < 400 ? 400 : 1;
     const longestPutMs = async (duringMs: number): Promise<number> => {
       let longestMs = 0;
-      for (const endMs = cluster.clock.monotonicMs() + duringMs; cluster.clock.monotonicMs() < endMs; await cluster.clock.advance(50)) longestMs = Math.max(longestMs, await put('v'));
+      for (
+        const endMs = cluster.clock.monotonicMs() + duringMs;
+        cluster.clock.monotonicMs() < endMs;
+        await cluster.clock.advance(50)
+      ) {
+        longestMs = Math.max(longestMs, await put('v'));
+      }
       return longestMs;
     };
     expect(await longestPutMs(6_000)).to.be.within(200, 2 * LEASE_MS);
@@ -109,8 +135,13 @@ describe('replicas in step', () => {
     const writes: Promise<unknown>[] = [];
     // Only the frame of that write is slow.
     const delaysMs = [150];
-    cluster.network.latencyMs = (from, to) => (writes.length > 0 && from === primary.url && to === far.url ? (delaysMs.pop() ?? 1) : 1);
-    cluster.network.faultOf = (exchange) => void (exchange.target === '/peer/handover' && writes.push(primary.put('key', 'last').catch((error: unknown) => error)));
+    cluster.network.latencyMs = (from, to) =>
+      writes.length > 0 && from === primary.url && to === far.url ? (delaysMs.pop() ?? 1) : 1;
+    cluster.network.faultOf = (exchange) =>
+      void (
+        exchange.target === '/peer/handover' &&
+        writes.push(primary.put('key', 'last').catch((error: unknown) => error))
+      );
     expect(await promote(cluster, target)).to.include({ type: 'promoted', kind: 'switchover' });
     expect(await cluster.clock.until(writes[0]!)).to.include({ outcome: 'written', ack: 2 });
   });
@@ -119,7 +150,9 @@ describe('replicas in step', () => {
     await put('answered');
     primary.crash();
     const [first] = await cluster.clock.until(promotionEvents(replicas[0]!));
-    expect(first?.type === 'plan' && first.plan.warnings.join()).to.contain('loses nothing that was answered at ack=step');
+    expect(first?.type === 'plan' && first.plan.warnings.join()).to.contain(
+      'loses nothing that was answered at ack=step',
+    );
     expect(replicas[0]!.get('key')).to.equal('answered');
   });
 
@@ -127,7 +160,9 @@ describe('replicas in step', () => {
     primary.crash({ survives: 'nothing' });
     await primary.start();
     await put('after');
-    for (const replica of replicas) if (replica.node.status().inStep) expect(replica.get('key')).to.equal('after');
+    for (const replica of replicas) {
+      if (replica.node.status().inStep) expect(replica.get('key')).to.equal('after');
+    }
     await untilInStep();
   });
 });

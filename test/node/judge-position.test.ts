@@ -4,8 +4,10 @@ import { parsePosition } from '../../lib/base/position.ts';
 import { judgePosition } from '../../lib/node/judge-position.ts';
 
 const id = (tag: string): string => tag.padEnd(32, '0');
-const history = EpochHistory.EMPTY.opened({ number: 1, id: id('aaaa') }, { lsn: 0, chain: 0 })
-  .opened({ number: 3, id: id('cccc') }, { lsn: 50, chain: 1 });
+const history = EpochHistory.EMPTY.opened({ number: 1, id: id('aaaa') }, { lsn: 0, chain: 0 }).opened(
+  { number: 3, id: id('cccc') },
+  { lsn: 50, chain: 1 },
+);
 
 describe('judgePosition', () => {
   const cases: readonly (readonly [string, string, string])[] = [
@@ -28,6 +30,8 @@ describe('judgePosition', () => {
   }
 
   it('waits for everything on a node without history', () => {
-    expect(judgePosition(parsePosition('1.aaaa-1')!, { history: EpochHistory.EMPTY, visibleLsn: 0 })).to.equal('possible');
+    expect(
+      judgePosition(parsePosition('1.aaaa-1')!, { history: EpochHistory.EMPTY, visibleLsn: 0 }),
+    ).to.equal('possible');
   });
 });

@@ -14,7 +14,8 @@ describe('the log that is kept', () => {
       }
     };
     await fill('both');
-    const firstLsns = (): readonly number[] => [primary, replica].map(({ node }) => node.status().log.firstLsn);
+    const firstLsns = (): readonly number[] =>
+      [primary, replica].map(({ node }) => node.status().log.firstLsn);
     expect(Math.min(...firstLsns()), 'nobody needs what both have').to.be.above(300);
 
     const other = cluster.machine('other', { follow: primary.url, retention });
@@ -23,12 +24,16 @@ describe('the log that is kept', () => {
     await other.stop();
     const awayAfterLsn = primary.node.visiblePosition().lsn;
     await fill('away');
-    expect(Math.max(...firstLsns()), 'also where the replica becomes the primary').to.be.at.most(awayAfterLsn + 1);
+    expect(Math.max(...firstLsns()), 'also where the replica becomes the primary').to.be.at.most(
+      awayAfterLsn + 1,
+    );
     await cluster.stopAll();
   });
 
   it('leaves room on the disk, however long a replica is away', async () => {
-    const { cluster, primary, replica } = await MemoryCluster.pair({ retention: { bytesMin: 20_000, msMin: 3_600_000, bytesMax: 1 << 30, msMax: 3_600_000 } });
+    const { cluster, primary, replica } = await MemoryCluster.pair({
+      retention: { bytesMin: 20_000, msMin: 3_600_000, bytesMax: 1 << 30, msMax: 3_600_000 },
+    });
     await primary.fill(10);
     await untilEqual(cluster, primary, replica);
     await replica.stop();
@@ -46,7 +51,9 @@ describe('the log that is kept', () => {
   });
 
   it('goes after a snapshot that nobody reads any more, where the disk has no room for both', async () => {
-    const { cluster, primary, replica } = await MemoryCluster.pair({ retention: { bytesMin: 20_000, msMin: 0, bytesMax: 1 << 30, msMax: 3_600_000 } });
+    const { cluster, primary, replica } = await MemoryCluster.pair({
+      retention: { bytesMin: 20_000, msMin: 0, bytesMax: 1 << 30, msMax: 3_600_000 },
+    });
     await primary.fill(1_000, 'key', 1_000);
     // Else it gets the small one that the replica had.
     await cluster.clock.advance(6_000);
@@ -73,7 +80,9 @@ describe('the log that is kept', () => {
   });
 
   it('is kept where nobody can tell how much room there is, and the primary goes on', async () => {
-    const { cluster, primary, replica } = await MemoryCluster.pair({ retention: { bytesMin: 0, msMin: 0, bytesMax: 1 << 30, msMax: 3_600_000 } });
+    const { cluster, primary, replica } = await MemoryCluster.pair({
+      retention: { bytesMin: 0, msMin: 0, bytesMax: 1 << 30, msMax: 3_600_000 },
+    });
     await replica.stop();
     // As where somebody has removed the directory of snapshots, to make room.
     primary.disk.freeBytes = () => Promise.reject(new Error('no such file or directory'));
@@ -110,7 +119,10 @@ describe('the log that is kept', () => {
     const { cluster, primary, replica } = await MemoryCluster.pair({ retention });
     await primary.fill(100);
     const behind = cluster.machine('behind', { follow: replica.url, retention });
-    cluster.network.faultOf = ({ target, method }) => (target.startsWith('/snapshot') && method === 'GET' ? { responseBody: { stallAfterBytes: 100 } } : undefined);
+    cluster.network.faultOf = ({ target, method }) =>
+      target.startsWith('/snapshot') && method === 'GET'
+        ? { responseBody: { stallAfterBytes: 100 } }
+        : undefined;
     await behind.start();
     await cluster.clock.advance(5_000);
     behind.kill();
@@ -151,7 +163,11 @@ describe('the log that is kept', () => {
 
   it('is there for a replica that was away while its primary started', async () => {
     const retention = { bytesMin: 0, msMin: 0, bytesMax: 1 << 30, msMax: 3_600_000 };
-    const { cluster, primary, replica } = await MemoryCluster.pair({ retention, checkpointOperations: 1_000, checkpointIntervalMs: 3_600_000 });
+    const { cluster, primary, replica } = await MemoryCluster.pair({
+      retention,
+      checkpointOperations: 1_000,
+      checkpointIntervalMs: 3_600_000,
+    });
     await primary.fill(100);
     await untilEqual(cluster, primary, replica);
     const awayAfterLsn = primary.node.visiblePosition().lsn;

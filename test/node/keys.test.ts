@@ -4,7 +4,9 @@ import type { KeyListRequest, KeyRemoval } from '../../lib/node/node-api.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 
 async function keysOf(machine: Machine, request: Partial<KeyListRequest> = {}): Promise<readonly string[]> {
-  return (await machine.node.listKeys({ limit: 10_000, detail: 'key', ...request })).entries.map(({ key }) => key);
+  return (await machine.node.listKeys({ limit: 10_000, detail: 'key', ...request })).entries.map(
+    ({ key }) => key,
+  );
 }
 
 describe('keys of a node', () => {
@@ -28,9 +30,15 @@ describe('keys of a node', () => {
     await primary.fill(100);
     const all = await cluster.clock.until(keysOf(primary));
     const listed: string[] = [];
-    for (let page = all.slice(0, 7) as readonly string[]; page.length > 0; page = await cluster.clock.until(keysOf(primary, { after: page.at(-1)!, limit: 7 }))) {
+    for (
+      let page = all.slice(0, 7) as readonly string[];
+      page.length > 0;
+      page = await cluster.clock.until(keysOf(primary, { after: page.at(-1)!, limit: 7 }))
+    ) {
       listed.push(...page);
-      await cluster.clock.until(Promise.all(page.map((key) => primary.node.write({ kind: 'delete', key }, {}))));
+      await cluster.clock.until(
+        Promise.all(page.map((key) => primary.node.write({ kind: 'delete', key }, {}))),
+      );
     }
     expect(listed).to.have.length(100).and.deep.equal(all);
     await cluster.stopAll();
@@ -38,15 +46,20 @@ describe('keys of a node', () => {
 
   // consul#1278
   it('are deleted with one sync for a hundred or more, also over several turns of the store', async () => {
-    const { cluster, primary, replica } = await MemoryCluster.pair({ segmentBytes: 1 << 22, checkpointOperations: 100_000 });
+    const { cluster, primary, replica } = await MemoryCluster.pair({
+      segmentBytes: 1 << 22,
+      checkpointOperations: 100_000,
+    });
     await replica.stop();
     await primary.fill(34_000);
     const syncs = spy();
     Object.assign(primary.metrics, { syncSeconds: { observe: syncs } });
     let deleted = 0;
-    await cluster.clock.until((async () => {
-      for await ({ deleted } of primary.node.deleteKeys({ prefix: 'key' }));
-    })());
+    await cluster.clock.until(
+      (async () => {
+        for await ({ deleted } of primary.node.deleteKeys({ prefix: 'key' }));
+      })(),
+    );
     expect(deleted).to.equal(34_000);
     expect(syncs.callCount).to.be.within(1, 340);
     await cluster.stopAll();
@@ -61,16 +74,31 @@ describe('keys of a node', () => {
       for await (const progress of primary.node.deleteKeys({ prefix: 'a' })) {
         expect(progress.deleted).to.be.greaterThan(last?.deleted ?? 0);
         // Behind the cursor, under it and before it; one that is new, and one that goes.
-        if (last === undefined) await Promise.all([...['a0', 'a2500', 'a999', 'a4new'].map((key) => primary.put(key, 'new')), primary.node.write({ kind: 'delete', key: 'a998' }, {})]);
+        if (last === undefined) {
+          await Promise.all([
+            ...['a0', 'a2500', 'a999', 'a4new'].map((key) => primary.put(key, 'new')),
+            primary.node.write({ kind: 'delete', key: 'a998' }, {}),
+          ]);
+        }
         last = progress;
       }
       return last;
     })();
     const last = await cluster.clock.until(removing);
     expect(last?.deleted).to.equal(5_000 - 3);
-    expect(await cluster.clock.until(keysOf(primary, { prefix: 'a' }))).to.deep.equal(['a0', 'a2500', 'a4new', 'a999']);
+    expect(await cluster.clock.until(keysOf(primary, { prefix: 'a' }))).to.deep.equal([
+      'a0',
+      'a2500',
+      'a4new',
+      'a999',
+    ]);
     await cluster.clock.until(replica.node.waitFor(last!.position!, 5_000));
-    expect(await cluster.clock.until(keysOf(replica, { prefix: 'a' }))).to.deep.equal(['a0', 'a2500', 'a4new', 'a999']);
+    expect(await cluster.clock.until(keysOf(replica, { prefix: 'a' }))).to.deep.equal([
+      'a0',
+      'a2500',
+      'a4new',
+      'a999',
+    ]);
     expect((await cluster.clock.until(primary.node.countKeys({ prefix: 'b' }))).count).to.equal(10);
     await cluster.stopAll();
   });

@@ -15,7 +15,9 @@ function split(chunks: readonly Buffer[], lineBytesMax = 64 * KIB): { lines: str
 
 describe('LineSplitter', () => {
   it('gives the same lines whatever pieces they come in', () => {
-    const text = fc.array(fc.constantFrom('\n', 'a', 'bc', 'd'.repeat(5_000), ''), { maxLength: 30 }).map((parts) => parts.join(''));
+    const text = fc
+      .array(fc.constantFrom('\n', 'a', 'bc', 'd'.repeat(5_000), ''), { maxLength: 30 })
+      .map((parts) => parts.join(''));
     fc.assert(
       fc.property(text, fc.array(fc.nat({ max: 6_000 }), { maxLength: 20 }), (whole, lengths) => {
         const chunks: Buffer[] = [];
@@ -40,8 +42,17 @@ describe('LineSplitter', () => {
 
   it('refuses a line beyond its bound, in one piece or in many', () => {
     expect(split([Buffer.from('x'.repeat(100)), Buffer.from('\n')], 100).lines).to.have.lengthOf(1);
-    for (const chunks of [['x'.repeat(101), '\n'], [`${'x'.repeat(101)}\n`], ['x'.repeat(60), 'x'.repeat(60)]]) {
-      expect(() => split(chunks.map((chunk) => Buffer.from(chunk)), 100)).to.throw(/more than 100 bytes/);
+    for (const chunks of [
+      ['x'.repeat(101), '\n'],
+      [`${'x'.repeat(101)}\n`],
+      ['x'.repeat(60), 'x'.repeat(60)],
+    ]) {
+      expect(() =>
+        split(
+          chunks.map((chunk) => Buffer.from(chunk)),
+          100,
+        ),
+      ).to.throw(/more than 100 bytes/);
     }
   });
 });

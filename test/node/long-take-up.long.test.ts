@@ -24,7 +24,9 @@ describe('a newcomer with more log beside its snapshot than its table may lack a
         await cluster.clock.advance(2_000);
       }
       makeRoom();
-      await cluster.clock.untilTrue(() => newcomer.node.health().ok && newcomer.get('later9-99') !== undefined);
+      await cluster.clock.untilTrue(
+        () => newcomer.node.health().ok && newcomer.get('later9-99') !== undefined,
+      );
       expect(snapshots(), 'snapshots').to.equal(1);
       await cluster.stopAll();
     });
@@ -32,7 +34,15 @@ describe('a newcomer with more log beside its snapshot than its table may lack a
 });
 
 /** It has its snapshot, and the stream that came meanwhile; its table has no disk space for that. */
-async function waitingForRoom(upstream: 'primary' | 'replica'): Promise<{ cluster: MemoryCluster; primary: Machine; newcomer: Machine; makeRoom: () => void; snapshots: () => number }> {
+async function waitingForRoom(
+  upstream: 'primary' | 'replica',
+): Promise<{
+  cluster: MemoryCluster;
+  primary: Machine;
+  newcomer: Machine;
+  makeRoom: () => void;
+  snapshots: () => number;
+}> {
   const { cluster, ...machines } = await MemoryCluster.pair({ retention });
   const { primary } = machines;
   await primary.fill(10);

@@ -49,17 +49,32 @@ describe('Node', () => {
   it('has ended its log cleanly before it waits for a snapshot that is being made: whoever stops it may not be that patient', async () => {
     const copying = Promise.withResolvers<void>();
     const cluster = new MemoryCluster();
-    const machine = cluster.machine('primary', {}, { delay: (call) => (call.name === 'writeAt' && call.path.includes('/snapshots/') ? copying.promise : Promise.resolve()) });
+    const machine = cluster.machine(
+      'primary',
+      {},
+      {
+        delay: (call) =>
+          call.name === 'writeAt' && call.path.includes('/snapshots/') ? copying.promise : Promise.resolve(),
+      },
+    );
     await machine.start();
     await machine.fill(3);
-    const snapshot = machine.node.serveSnapshot({ method: 'GET', target: '/snapshot', headers: {} }).catch((error: unknown) => error);
+    const snapshot = machine.node
+      .serveSnapshot({ method: 'GET', target: '/snapshot', headers: {} })
+      .catch((error: unknown) => error);
     await cluster.clock.settle();
     expect(machine.node.status().tasks).to.have.length(1);
     let isStopped = false;
     machine.node.beginStop();
     const stopping = machine.node.stop().then(() => (isStopped = true));
     await cluster.clock.advance(5_000);
-    expect(decodeFiles(new Map([...machine.disk.contents('/data/node/gen-000001/wal')].filter(([name]) => name.endsWith('.wal')))).marks.at(-1)).to.include({ kind: 'clean-stop' });
+    expect(
+      decodeFiles(
+        new Map(
+          [...machine.disk.contents('/data/node/gen-000001/wal')].filter(([name]) => name.endsWith('.wal')),
+        ),
+      ).marks.at(-1),
+    ).to.include({ kind: 'clean-stop' });
     expect(isStopped).to.equal(false);
     copying.resolve();
     await cluster.clock.until(Promise.all([stopping, snapshot]));
@@ -70,7 +85,8 @@ describe('Node', () => {
     for (let halt = 1; calls === 0; halt += 1) {
       const cluster = new MemoryCluster(halt);
       let isOver = false;
-      const intercept = (call: DiskCall) => (call.index === halt ? { kind: 'halt' as const, effect: halt % 2 === 0 } : undefined);
+      const intercept = (call: DiskCall) =>
+        call.index === halt ? { kind: 'halt' as const, effect: halt % 2 === 0 } : undefined;
       const machine = cluster.machine('primary', {}, { intercept });
       const acknowledged: string[] = [];
       const life = (async () => {
@@ -88,7 +104,9 @@ describe('Node', () => {
       if (acknowledged.length === 4) calls = halt;
       machine.crash({ survives: 'nothing' }, { intercept: () => undefined });
       await machine.start();
-      for (const key of acknowledged) expect(machine.get(key), `${key} after a halt at call ${halt}`).to.equal(`v${key.slice(1)}`);
+      for (const key of acknowledged) {
+        expect(machine.get(key), `${key} after a halt at call ${halt}`).to.equal(`v${key.slice(1)}`);
+      }
       await cluster.clock.until(machine.put('after', 'the crash'));
       expect(machine.get('after')).to.equal('the crash');
       await machine.stop();
@@ -100,8 +118,12 @@ describe('Node', () => {
   it('opens its first epoch where a crash left a first segment without a frame', async () => {
     const cluster = new MemoryCluster();
     let writes = 0;
-    // The first write is the segment's header, under the name that it bears until the rotation; the second, its first frame.
-    const intercept = (call: DiskCall) => (call.name === 'writeAt' && call.path.endsWith('next.spare') && ++writes === 2 ? { kind: 'halt' as const, effect: false } : undefined);
+    // The first write is the segment's header, under the name that it bears until the rotation; the second,
+    // its first frame.
+    const intercept = (call: DiskCall) =>
+      call.name === 'writeAt' && call.path.endsWith('next.spare') && ++writes === 2
+        ? { kind: 'halt' as const, effect: false }
+        : undefined;
     const machine = cluster.machine('primary', {}, { intercept });
     void machine.starting();
     let isHalted = false;
@@ -121,7 +143,11 @@ describe('Node', () => {
       const cluster = new MemoryCluster(seed);
       const primary = cluster.machine('primary', { checkpointOperations: 20 }, { shortWrites: 0.2 });
       await primary.start();
-      const replica = cluster.machine('replica', { follow: primary.url, checkpointOperations: 20 }, { shortWrites: 0.2 });
+      const replica = cluster.machine(
+        'replica',
+        { follow: primary.url, checkpointOperations: 20 },
+        { shortWrites: 0.2 },
+      );
       await replica.start();
       const acknowledged = new Map<string, string>();
       for (let round = 0; round < 4; round += 1) {
@@ -138,11 +164,31 @@ describe('Node', () => {
       }
       await cluster.clock.until(primary.put('last', 'write'));
       await cluster.clock.untilTrue(() => replica.node.health().ok && replica.get('last') === 'write');
-      for (const key of acknowledged.keys()) expect(replica.get(key), `seed ${seed}, ${key}`).to.equal(primary.get(key));
-      // Written before each other's answer, so only the last of each key is certain to be there, or a later one of its round.
-      for (const [key, value] of acknowledged) expect(Number(primary.get(key)!.split('/')[0])).to.be.at.least(Number(value.split('/')[0]), `seed ${seed}, ${key}`);
-      const digests = await Promise.all([primary, replica].map((machine) => cluster.clock.until(machine.node.servePeer({ method: 'GET', target: `/peer/digest?at=${primary.node.visiblePosition().lsn}`, headers: {} }))));
-      const [one, other] = await Promise.all(digests.map(async (digest) => (await readBody(digest.body, 1_000)).toString()));
+      for (const key of acknowledged.keys()) {
+        expect(replica.get(key), `seed ${seed}, ${key}`).to.equal(primary.get(key));
+      }
+      // Written before each other's answer, so only the last of each key is certain to be there, or a later
+      // one of its round.
+      for (const [key, value] of acknowledged) {
+        expect(Number(primary.get(key)!.split('/')[0])).to.be.at.least(
+          Number(value.split('/')[0]),
+          `seed ${seed}, ${key}`,
+        );
+      }
+      const digests = await Promise.all(
+        [primary, replica].map((machine) =>
+          cluster.clock.until(
+            machine.node.servePeer({
+              method: 'GET',
+              target: `/peer/digest?at=${primary.node.visiblePosition().lsn}`,
+              headers: {},
+            }),
+          ),
+        ),
+      );
+      const [one, other] = await Promise.all(
+        digests.map(async (digest) => (await readBody(digest.body, 1_000)).toString()),
+      );
       expect(one).to.equal(other);
       await cluster.stopAll();
     }
@@ -165,7 +211,8 @@ describe('Node', () => {
       });
     await machine.start();
     await machine.fill(10);
-    const digestAt = (lsn: number): ReturnType<typeof machine.node.servePeer> => machine.node.servePeer({ method: 'GET', target: `/peer/digest?at=${lsn}`, headers: {} });
+    const digestAt = (lsn: number): ReturnType<typeof machine.node.servePeer> =>
+      machine.node.servePeer({ method: 'GET', target: `/peer/digest?at=${lsn}`, headers: {} });
     const { status, body } = await cluster.clock.until(digestAt(machine.node.visiblePosition().lsn));
     expect(status).to.equal(200);
     expect((await readBody(body, 1_000)).toString()).to.contain('"rowCount":10,');
@@ -181,7 +228,9 @@ describe('Node', () => {
     await machine.start();
     await machine.fill(10);
     machine.disk.setCapacity(0);
-    expect(await rejectionOf(cluster.clock.until(machine.put('more', 'x'.repeat(10_000))))).to.include({ code: 'disk-full' });
+    expect(await rejectionOf(cluster.clock.until(machine.put('more', 'x'.repeat(10_000))))).to.include({
+      code: 'disk-full',
+    });
     expect(machine.get('key9')).to.match(/^9 /);
     machine.disk.setCapacity(1 << 30);
     await cluster.clock.until(machine.put('more', 'fits'));
@@ -202,7 +251,9 @@ describe('Node', () => {
       await machine.start();
       expect(machine.get('key9')).to.match(/^9 /);
     }
-    expect(await rejectionOf(cluster.clock.until(primary.put('more', 'x'.repeat(10_000))))).to.include({ code: 'disk-full' });
+    expect(await rejectionOf(cluster.clock.until(primary.put('more', 'x'.repeat(10_000))))).to.include({
+      code: 'disk-full',
+    });
     for (const machine of [primary, replica]) machine.disk.setCapacity(1 << 30);
     await cluster.clock.until(primary.put('more', 'fits'));
     await cluster.clock.untilTrue(() => replica.get('more') === 'fits');
@@ -211,7 +262,11 @@ describe('Node', () => {
 
   it('has stopped for all who stop it, whenever they came', async () => {
     const cluster = new MemoryCluster();
-    const machine = cluster.machine('primary', {}, { delay: ({ path }) => (path.includes('/wal/') ? sleep(cluster.clock, 5) : Promise.resolve()) });
+    const machine = cluster.machine(
+      'primary',
+      {},
+      { delay: ({ path }) => (path.includes('/wal/') ? sleep(cluster.clock, 5) : Promise.resolve()) },
+    );
     const node = await machine.start();
     await machine.fill(10);
     node.beginStop();
@@ -230,11 +285,17 @@ describe('Node', () => {
     const { cluster, primary } = await MemoryCluster.pair();
     for (let round = 0; round < 3; round += 1) {
       await primary.fill(1, `round${round}`);
-      const { headers } = await cluster.clock.until(primary.node.serveSnapshot({ method: 'HEAD', target: '/snapshot', headers: {} }));
+      const { headers } = await cluster.clock.until(
+        primary.node.serveSnapshot({ method: 'HEAD', target: '/snapshot', headers: {} }),
+      );
       expect(headers['shiplog-position']).to.equal(primary.node.status().positions.visible);
       await primary.fill(1, `later${round}`);
-      const again = await cluster.clock.until(primary.node.serveSnapshot({ method: 'HEAD', target: '/snapshot', headers: { prefer: 'wait=5' } }));
-      expect(again.headers['shiplog-position'], 'or who asks until it is made would never get one').to.equal(headers['shiplog-position']);
+      const again = await cluster.clock.until(
+        primary.node.serveSnapshot({ method: 'HEAD', target: '/snapshot', headers: { prefer: 'wait=5' } }),
+      );
+      expect(again.headers['shiplog-position'], 'or who asks until it is made would never get one').to.equal(
+        headers['shiplog-position'],
+      );
     }
     await cluster.stopAll();
   });
@@ -278,12 +339,29 @@ describe('Node', () => {
 
   it('leaves nothing open when it stops on a disk that takes nothing any more', async () => {
     const cluster = new MemoryCluster();
-    const changes = new Set(['makeDirectory', 'remove', 'rename', 'syncDirectory', 'writeAt', 'truncate', 'sync']);
+    const changes = new Set([
+      'makeDirectory',
+      'remove',
+      'rename',
+      'syncDirectory',
+      'writeAt',
+      'truncate',
+      'sync',
+    ]);
     let isReadOnly = false;
-    const machine = cluster.machine('primary', {}, { intercept: ({ name }) => (isReadOnly && changes.has(name) ? { kind: 'error', code: 'EROFS' } : undefined) });
+    const machine = cluster.machine(
+      'primary',
+      {},
+      {
+        intercept: ({ name }) =>
+          isReadOnly && changes.has(name) ? { kind: 'error', code: 'EROFS' } : undefined,
+      },
+    );
     const node = await machine.start();
     await machine.fill(10);
-    const snapshot = await cluster.clock.until(node.serveSnapshot({ method: 'GET', target: '/snapshot', headers: {} }));
+    const snapshot = await cluster.clock.until(
+      node.serveSnapshot({ method: 'GET', target: '/snapshot', headers: {} }),
+    );
     await cluster.clock.until(readBody(snapshot.body, 1_000_000));
     isReadOnly = true;
     expect((await rejectionOf(machine.stop())).message).to.include('EROFS');
@@ -298,16 +376,32 @@ describe('Node', () => {
   it('answers outcome-unknown and fails for good when a sync fails', async () => {
     const cluster = new MemoryCluster();
     let isFailing = false;
-    const machine = cluster.machine('primary', {}, { intercept: (call) => (isFailing && call.name === 'sync' && call.path.includes('/wal/') ? { kind: 'error', code: 'EIO' } : undefined) });
+    const machine = cluster.machine(
+      'primary',
+      {},
+      {
+        intercept: (call) =>
+          isFailing && call.name === 'sync' && call.path.includes('/wal/')
+            ? { kind: 'error', code: 'EIO' }
+            : undefined,
+      },
+    );
     const node = await machine.start();
     await machine.fill(10);
     isFailing = true;
-    expect(await rejectionOf(cluster.clock.until(machine.put('key', 'value')))).to.include({ code: 'outcome-unknown' });
+    expect(await rejectionOf(cluster.clock.until(machine.put('key', 'value')))).to.include({
+      code: 'outcome-unknown',
+    });
     expect(await cluster.clock.until(node.failed)).to.include({ code: 'log-poisoned' });
     expect(node.health().ok).to.be.false;
-    expect(() => node.read('key1')).to.throw(ShiplogError).with.property('code', 'not-ready');
+    expect(() => node.read('key1'))
+      .to.throw(ShiplogError)
+      .with.property('code', 'not-ready');
     isFailing = false;
-    expect(await rejectionOf(cluster.clock.until(machine.put('key', 'value'))), 'never 200 after that').to.include({ code: 'not-primary' });
+    expect(
+      await rejectionOf(cluster.clock.until(machine.put('key', 'value'))),
+      'never 200 after that',
+    ).to.include({ code: 'not-primary' });
     await machine.stop();
   });
 
@@ -319,11 +413,15 @@ describe('Node', () => {
           if (name === 'apply') {
             return (batches: Parameters<Store['apply']>[0]) => {
               applies += 1;
-              return applies >= failsFrom ? Promise.reject(new ShiplogError('store-failed', 'disk I/O error')) : target.apply(batches);
+              return applies >= failsFrom
+                ? Promise.reject(new ShiplogError('store-failed', 'disk I/O error'))
+                : target.apply(batches);
             };
           }
           const value = Reflect.get(target, name, target) as unknown;
-          return typeof value === 'function' ? (value as (...args: unknown[]) => unknown).bind(target) : value;
+          return typeof value === 'function'
+            ? (value as (...args: unknown[]) => unknown).bind(target)
+            : value;
         },
       });
     };
@@ -353,7 +451,9 @@ describe('Node', () => {
               };
             }
             const value = Reflect.get(target, name, target) as unknown;
-            return typeof value === 'function' ? (value as (...args: unknown[]) => unknown).bind(target) : value;
+            return typeof value === 'function'
+              ? (value as (...args: unknown[]) => unknown).bind(target)
+              : value;
           },
         });
       const node = await machine.start();
@@ -380,12 +480,18 @@ describe('Node', () => {
     for (const valueBytes of [20, 1_000_000]) {
       it(`does not start where the replay of values of ${valueBytes} bytes fails, and starts when it no longer does`, async () => {
         const cluster = new MemoryCluster();
-        const machine = cluster.machine('primary', { checkpointOperations: 1_000_000, checkpointIntervalMs: 86_400_000 });
+        const machine = cluster.machine('primary', {
+          checkpointOperations: 1_000_000,
+          checkpointIntervalMs: 86_400_000,
+        });
         await machine.start();
         await machine.fill(30, 'key', valueBytes);
         machine.crash({ survives: 'everything' }, {}, () => 0);
         machine.stores.wrap = (store) => failingStore(store, 1);
-        const outcome = await machine.start().then((node) => node.failed, (error: unknown) => error);
+        const outcome = await machine.start().then(
+          (node) => node.failed,
+          (error: unknown) => error,
+        );
         expect(outcome).to.include({ code: 'store-failed' });
         if (machine.isRunning) await machine.stop();
         machine.stores.wrap = (store) => store;
@@ -398,7 +504,11 @@ describe('Node', () => {
 
   it('forgets a follower that went before it was a member', async () => {
     const { cluster, primary } = await MemoryCluster.pair();
-    const { body } = await primary.node.serveLog({ method: 'GET', target: `/wal?after=0&node=${'f'.repeat(32)}&name=passer-by&advertise=http://passer-by`, headers: {} });
+    const { body } = await primary.node.serveLog({
+      method: 'GET',
+      target: `/wal?after=0&node=${'f'.repeat(32)}&name=passer-by&advertise=http://passer-by`,
+      headers: {},
+    });
     const names = (): string[] => primary.node.status().followers.map(({ name }) => name);
     expect(await rejectionOf(primary.node.forget('passer-by'))).to.include({ code: 'bad-request' });
     await body[Symbol.asyncIterator]().return?.();
@@ -423,11 +533,15 @@ describe('Node', () => {
     await machine.start();
     await cluster.clock.until(machine.put('key', 'first'));
     const { position } = machine.node.read('key')!;
-    const both = ['a', 'b'].map((value) => machine.node.write({ kind: 'put', key: 'key', value }, { ifMatch: [position] }));
+    const both = ['a', 'b'].map((value) =>
+      machine.node.write({ kind: 'put', key: 'key', value }, { ifMatch: [position] }),
+    );
     const outcomes = await cluster.clock.until(Promise.all(both));
     expect(outcomes.map(({ outcome }) => outcome)).to.deep.equal(['written', 'precondition-failed']);
     expect(machine.get('key')).to.equal('a');
-    const created = await cluster.clock.until(machine.node.write({ kind: 'put', key: 'key', value: 'c' }, { ifNoneMatch: '*' }));
+    const created = await cluster.clock.until(
+      machine.node.write({ kind: 'put', key: 'key', value: 'c' }, { ifNoneMatch: '*' }),
+    );
     expect(created).to.deep.include({ outcome: 'precondition-failed' });
     await machine.stop();
   });
@@ -442,14 +556,26 @@ describe('a replica', () => {
       if (!target.startsWith('/wal')) return undefined;
       seen.push(Number(new URLSearchParams(target.split('?')[1]).get('after')));
       cuts += 1;
-      return cuts > 60 ? undefined : { responseBody: { cutAfterBytes: 100 + cluster.random.below(3_000), pieceBytes: 1 + cluster.random.below(700) } };
+      return cuts > 60
+        ? undefined
+        : {
+            responseBody: {
+              cutAfterBytes: 100 + cluster.random.below(3_000),
+              pieceBytes: 1 + cluster.random.below(700),
+            },
+          };
     };
     cluster.network.cut();
     await primary.fill(600);
-    await cluster.clock.untilTrue(() => replica.node.visiblePosition().lsn === primary.node.visiblePosition().lsn, 3_600_000);
+    await cluster.clock.untilTrue(
+      () => replica.node.visiblePosition().lsn === primary.node.visiblePosition().lsn,
+      3_600_000,
+    );
     expect(cuts).to.be.greaterThan(10);
     expect(seen, 'never back').to.deep.equal([...seen].sort((a, b) => a - b));
-    for (let index = 0; index < 600; index += 1) expect(replica.get(`key${index}`)).to.equal(primary.get(`key${index}`));
+    for (let index = 0; index < 600; index += 1) {
+      expect(replica.get(`key${index}`)).to.equal(primary.get(`key${index}`));
+    }
     await cluster.stopAll();
   });
 
@@ -466,10 +592,15 @@ describe('a replica', () => {
       await primary.fill(30, `round${round}-`);
       await cluster.clock.advance(500);
     }
-    await cluster.clock.untilTrue(() => replica.node.visiblePosition().lsn === primary.node.visiblePosition().lsn, 3_600_000);
+    await cluster.clock.untilTrue(
+      () => replica.node.visiblePosition().lsn === primary.node.visiblePosition().lsn,
+      3_600_000,
+    );
     expect(flips).to.be.greaterThan(15);
     for (let round = 0; round < 20; round += 1) {
-      for (let index = 0; index < 30; index += 1) expect(replica.get(`round${round}-${index}`)).to.equal(primary.get(`round${round}-${index}`));
+      for (let index = 0; index < 30; index += 1) {
+        expect(replica.get(`round${round}-${index}`)).to.equal(primary.get(`round${round}-${index}`));
+      }
     }
     expect(replica.node.status().state).to.equal('following');
     await cluster.stopAll();
@@ -485,7 +616,10 @@ describe('a replica', () => {
     await primary.fill(10, 'meanwhile');
     await cluster.clock.advance(30_000);
     expect(primary.node.status().followers[0]).to.include({ lagOperations: 10 });
-    expect(primary.node.status().followers[0]!.lagMs, 'a follower that went while it had everything').to.be.greaterThan(30_000);
+    expect(
+      primary.node.status().followers[0]!.lagMs,
+      'a follower that went while it had everything',
+    ).to.be.greaterThan(30_000);
     expect(replica.node.readiness().ok).to.be.false;
     cluster.network.heal();
     await cluster.clock.untilTrue(() => replica.get('meanwhile9') !== undefined);
@@ -499,7 +633,14 @@ describe('a replica', () => {
     for (let index = 0; index < 20; index += 1) {
       const route = replica.node.writeRoute();
       expect(route).to.deep.equal({ kind: 'forward', primaryUrl: 'http://primary' });
-      const answer = await cluster.clock.until(forwardBy(replica.node, 'http://primary', { method: 'POST', target: `/set/f${index}`, headers: {}, body: Buffer.from(`${index}`) }));
+      const answer = await cluster.clock.until(
+        forwardBy(replica.node, 'http://primary', {
+          method: 'POST',
+          target: `/set/f${index}`,
+          headers: {},
+          body: Buffer.from(`${index}`),
+        }),
+      );
       expect(answer).to.have.property('status', 200);
       expect(replica.get(`f${index}`)).to.equal(`${index}`);
     }
@@ -508,11 +649,26 @@ describe('a replica', () => {
 
   it('says no-primary for a forwarded write that did not leave, and outcome-unknown for one whose answer was lost', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair();
-    const forward = () => cluster.clock.until(forwardBy(replica.node, primary.url, { method: 'POST', target: '/set/key', headers: {}, body: Buffer.from('x') }));
-    cluster.network.faultOf = ({ target }) => (target === '/set/key' || target === '/peer/writes' ? { refuse: true } : undefined);
-    expect(await rejectionOf(forward())).to.include({ code: 'no-primary' }).with.property('message').that.matches(/^nothing was written: .* gone for good, promote this replica: bin\/promote http:\/\/replica$/);
+    const forward = () =>
+      cluster.clock.until(
+        forwardBy(replica.node, primary.url, {
+          method: 'POST',
+          target: '/set/key',
+          headers: {},
+          body: Buffer.from('x'),
+        }),
+      );
+    cluster.network.faultOf = ({ target }) =>
+      target === '/set/key' || target === '/peer/writes' ? { refuse: true } : undefined;
+    expect(await rejectionOf(forward()))
+      .to.include({ code: 'no-primary' })
+      .with.property('message')
+      .that.matches(
+        /^nothing was written: .* gone for good, promote this replica: bin\/promote http:\/\/replica$/,
+      );
     expect(primary.get('key')).to.equal(undefined);
-    cluster.network.faultOf = ({ target }) => (target === '/set/key' ? { loseAnswer: true } : target === '/peer/writes' ? { refuse: true } : undefined);
+    cluster.network.faultOf = ({ target }) =>
+      target === '/set/key' ? { loseAnswer: true } : target === '/peer/writes' ? { refuse: true } : undefined;
     expect(await rejectionOf(forward())).to.include({ code: 'outcome-unknown' });
     expect(primary.get('key')).to.equal('x');
     await cluster.stopAll();
@@ -521,9 +677,15 @@ describe('a replica', () => {
   it('never calls a forwarded write refused once the primary has carried it out', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair();
     // The answer comes at the very moment at which this replica no longer has a state to show it in.
-    cluster.network.faultOf = ({ target }) => (target === '/set/key' ? { delayMs: 50 } : target.startsWith('/wal') ? { refuse: true } : undefined);
+    cluster.network.faultOf = ({ target }) =>
+      target === '/set/key' ? { delayMs: 50 } : target.startsWith('/wal') ? { refuse: true } : undefined;
     const node = replica.node;
-    const forwarded = forwardBy(node, primary.url, { method: 'POST', target: '/set/key', headers: {}, body: Buffer.from('x') });
+    const forwarded = forwardBy(node, primary.url, {
+      method: 'POST',
+      target: '/set/key',
+      headers: {},
+      body: Buffer.from('x'),
+    });
     forwarded.catch(() => {});
     node.beginStop();
     const stopped = node.stop();
@@ -552,7 +714,9 @@ describe('a replica', () => {
     const replica = cluster.machine('replica', { follow: primary.url });
     await replica.start();
     expect(replica.node.status().state).to.equal('bootstrapping');
-    expect(() => replica.node.read('before1'), 'never a 404 before there is a state').to.throw(ShiplogError).with.property('code', 'not-ready');
+    expect(() => replica.node.read('before1'), 'never a 404 before there is a state')
+      .to.throw(ShiplogError)
+      .with.property('code', 'not-ready');
     for (let round = 0; round < 10; round += 1) {
       await primary.fill(20, `during${round}-`);
       await cluster.clock.advance(50);
@@ -560,7 +724,9 @@ describe('a replica', () => {
     await cluster.clock.untilTrue(() => replica.node.health().ok);
     await cluster.clock.untilTrue(() => replica.get('during9-19') !== undefined);
     expect(cuts).to.equal(5);
-    for (const key of ['before0', 'before399', 'during0-0', 'during9-19']) expect(replica.get(key)).to.equal(primary.get(key));
+    for (const key of ['before0', 'before399', 'during0-0', 'during9-19']) {
+      expect(replica.get(key)).to.equal(primary.get(key));
+    }
     expect(replica.disk.openFiles.filter((path) => path.endsWith('.part'))).to.deep.equal([]);
     await cluster.stopAll();
   });
@@ -570,12 +736,17 @@ describe('a replica', () => {
     const primary = cluster.machine('primary');
     const replica = cluster.machine('replica', { follow: primary.url });
     const warnings: string[] = [];
-    replica.logger = { ...SILENT_LOGGER, warn: (message, { upstream, reason } = {}) => void warnings.push(`${message}: ${upstream}: ${reason}`) };
+    replica.logger = {
+      ...SILENT_LOGGER,
+      warn: (message, { upstream, reason } = {}) => void warnings.push(`${message}: ${upstream}: ${reason}`),
+    };
     await replica.start();
     await cluster.clock.advance(120_000);
     const { lastError } = replica.node.status().upstream!;
     expect(lastError).to.be.a('string');
-    expect(replica.node.readiness().reason).to.equal(`this node is bootstrapping, and gets no snapshot from ${primary.url}: ${lastError}`);
+    expect(replica.node.readiness().reason).to.equal(
+      `this node is bootstrapping, and gets no snapshot from ${primary.url}: ${lastError}`,
+    );
     expect(warnings).to.deep.equal([`can not fetch a snapshot; trying again: ${primary.url}: ${lastError}`]);
     await primary.start();
     await cluster.clock.untilTrue(() => replica.node.health().ok);
@@ -588,7 +759,10 @@ describe('a replica', () => {
     const one = cluster.machine('one', { follow: 'http://other' });
     const other = cluster.machine('other', { follow: one.url });
     const warnings: string[] = [];
-    one.logger = { ...SILENT_LOGGER, warn: (_message, { reason } = {}) => void warnings.push(String(reason)) };
+    one.logger = {
+      ...SILENT_LOGGER,
+      warn: (_message, { reason } = {}) => void warnings.push(String(reason)),
+    };
     await one.start();
     await other.start();
     await cluster.clock.advance(600_000);
@@ -627,10 +801,15 @@ describe('a replica', () => {
     }
     expect(primary.node.status().log.firstLsn).to.be.greaterThan(200);
     await replica.start();
-    await cluster.clock.untilTrue(() => replica.node.health().ok && replica.node.visiblePosition().lsn === primary.node.visiblePosition().lsn);
+    await cluster.clock.untilTrue(
+      () =>
+        replica.node.health().ok && replica.node.visiblePosition().lsn === primary.node.visiblePosition().lsn,
+    );
     expect(replica.get('early0')).to.equal(primary.get('early0'));
     expect(replica.get('away9-99')).to.equal(primary.get('away9-99'));
-    expect((await replica.disk.list('/data/node')).filter((name) => name.startsWith('gen-'))).to.deep.equal(['gen-000002']);
+    expect((await replica.disk.list('/data/node')).filter((name) => name.startsWith('gen-'))).to.deep.equal([
+      'gen-000002',
+    ]);
     await cluster.stopAll();
   });
 
@@ -645,12 +824,16 @@ describe('a replica', () => {
       const reached = new Promise<void>((resolve) => {
         reach = resolve;
       });
-      const replica = cluster.machine('replica', { follow: primary.url }, {
-        intercept: (call) => {
-          if (call.index === stopAtCall) reach();
-          return undefined;
+      const replica = cluster.machine(
+        'replica',
+        { follow: primary.url },
+        {
+          intercept: (call) => {
+            if (call.index === stopAtCall) reach();
+            return undefined;
+          },
         },
-      });
+      );
       const node = await replica.start();
       let isReached = false;
       void reached.then(() => {
@@ -661,7 +844,9 @@ describe('a replica', () => {
       await replica.stop();
       const callsAtStop = replica.disk.callCount;
       await cluster.clock.advance(10_000);
-      expect(replica.disk.callCount, `nothing is done after the stop (call ${stopAtCall})`).to.equal(callsAtStop);
+      expect(replica.disk.callCount, `nothing is done after the stop (call ${stopAtCall})`).to.equal(
+        callsAtStop,
+      );
       expect(replica.disk.openFiles).to.deep.equal([]);
       await replica.start();
       await cluster.clock.untilTrue(() => replica.node.health().ok && replica.get('key29') !== undefined);
@@ -680,7 +865,10 @@ describe('a replica', () => {
     await replica.start({ follow: stranger.url });
     await cluster.clock.advance(2_000);
     expect(replica.node.status().state).to.equal('diverged');
-    expect(replica.node.health().reason).to.contain(`${stranger.url} belongs to another cluster than this node's data: where follow names the wrong node, correct it and restart`);
+    expect(replica.node.health().reason).to.contain(
+      `${stranger.url} belongs to another cluster than this node's data: ` +
+        'where follow names the wrong node, correct it and restart',
+    );
     await replica.stop();
     await stranger.stop();
     await replica.start({ follow: stranger.url });
@@ -708,7 +896,9 @@ describe('a replica', () => {
       expect(replica.node.status().state).to.equal('following');
       expect(replica.node.status().upstream!.lastError).to.contain('another cluster');
       expect(replica.get('key9')).to.not.equal(undefined);
-      expect(() => replica.node.writeRoute()).to.throw('nothing was written').with.property('code', 'no-primary');
+      expect(() => replica.node.writeRoute())
+        .to.throw('nothing was written')
+        .with.property('code', 'no-primary');
     }
     await primary.stop();
     primary.mount(unmounted);
@@ -748,7 +938,9 @@ describe('a replica', () => {
       await cluster.clock.advance(1_000);
       expect(replica.node.status()).to.include({ state: 'diverged' });
       expect(replica.node.status().upstream?.lastError).to.contain('one of the logs is damaged');
-      expect(() => replica.node.read('true4')).to.throw(ShiplogError).with.property('code', 'not-ready');
+      expect(() => replica.node.read('true4'))
+        .to.throw(ShiplogError)
+        .with.property('code', 'not-ready');
       await replica.stop();
       await replica.start({ follow: primary.url });
       await cluster.clock.untilTrue(() => replica.get('true4') !== undefined);
@@ -765,7 +957,9 @@ describe('a replica', () => {
       await replica.start({ follow: twin.url });
       await cluster.clock.untilTrue(() => twin.node.status().state === 'fenced');
       expect(twin.node.status().fence).to.include({ kind: 'lost-data' });
-      expect(() => twin.node.read('key1')).to.throw(ShiplogError).with.property('code', 'not-ready');
+      expect(() => twin.node.read('key1'))
+        .to.throw(ShiplogError)
+        .with.property('code', 'not-ready');
       expect(replica.get('true4')).to.not.equal(undefined);
       expect(primary.node.status().state).to.equal('primary');
       await cluster.stopAll();

@@ -4,7 +4,9 @@ import type { TransportHandler } from '../../lib/env/transport.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { MemoryCluster, handlerOf } from '../support/memory-cluster.ts';
 
-/** Followers whose names are in `older` ask for the log as commit 2aab2ed does: they don't say what they know. */
+/**
+ * Followers whose names are in `older` ask for the log as commit 2aab2ed does: they don't say what they know.
+ */
 function clusterWith(older: Set<string>): MemoryCluster {
   return new MemoryCluster(1, (node: Node): TransportHandler => {
     const handler = handlerOf(node);
@@ -26,15 +28,22 @@ describe('a cluster with members of earlier releases', () => {
     const b = cluster.machine('b', { follow: a.url });
     await b.start();
     await cluster.clock.untilTrue(() => a.node.status().members.length === 2);
-    expect(await rejectionOf(cluster.clock.until(a.node.write(EXPIRING, {})))).to.include({ code: 'outdated-member', message: 'the member b runs an earlier release, which does not know keys that expire: upgrade it first' });
-    expect(await rejectionOf(cluster.clock.until(a.node.writeBatch([{ operation: EXPIRING, condition: {} }])))).to.include({ code: 'outdated-member' });
+    expect(await rejectionOf(cluster.clock.until(a.node.write(EXPIRING, {})))).to.include({
+      code: 'outdated-member',
+      message: 'the member b runs an earlier release, which does not know keys that expire: upgrade it first',
+    });
+    expect(
+      await rejectionOf(cluster.clock.until(a.node.writeBatch([{ operation: EXPIRING, condition: {} }]))),
+    ).to.include({ code: 'outdated-member' });
     expect(a.get('session')).to.equal(undefined);
     await cluster.clock.until(a.put('plain', '1'));
 
     await b.stop();
     older.clear();
     await b.start();
-    await cluster.clock.untilTrue(() => b.node.health().ok && a.node.status().followers.some(({ connected }) => connected));
+    await cluster.clock.untilTrue(
+      () => b.node.health().ok && a.node.status().followers.some(({ connected }) => connected),
+    );
     await cluster.clock.until(a.node.write(EXPIRING, {}));
     await cluster.clock.untilTrue(() => b.get('session') === 'ann');
     await cluster.stopAll();
@@ -46,7 +55,11 @@ describe('a cluster with members of earlier releases', () => {
     await a.start();
     const b = cluster.machine('b', { follow: a.url });
     await b.start();
-    await cluster.clock.untilTrue(() => a.node.status().members.every(({ isSettled }) => isSettled === true) && a.node.status().members.length === 2);
+    await cluster.clock.untilTrue(
+      () =>
+        a.node.status().members.every(({ isSettled }) => isSettled === true) &&
+        a.node.status().members.length === 2,
+    );
     await b.stop();
     await a.stop();
     await a.start();
@@ -68,7 +81,14 @@ describe('a cluster with members of earlier releases', () => {
     await cluster.clock.untilTrue(() => old.get('plain') === '1');
     await cluster.clock.until(a.node.write(EXPIRING, {}));
     await cluster.clock.untilTrue(() => b.get('session') === 'ann');
-    await cluster.clock.untilTrue(() => old.node.status().upstream?.lastError?.includes('this log has keys that expire, which your release does not know') === true);
+    await cluster.clock.untilTrue(
+      () =>
+        old.node
+          .status()
+          .upstream?.lastError?.includes(
+            'this log has keys that expire, which your release does not know',
+          ) === true,
+    );
     expect(old.get('session')).to.equal(undefined);
     await cluster.stopAll();
   });

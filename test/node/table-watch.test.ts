@@ -27,7 +27,11 @@ describe('a table that is watched', () => {
     await damage(cluster, primary, replica);
     expect(replica.get('key7')).to.equal('righ?');
     const { table, positions } = replica.node.status();
-    expect(table).to.include({ verdict: 'damaged', position: positions.visible, reason: "its rows differ from the primary's" });
+    expect(table).to.include({
+      verdict: 'damaged',
+      position: positions.visible,
+      reason: "its rows differ from the primary's",
+    });
     expect(replica.node.readiness().ok, 'it is reported, and goes on').to.equal(true);
     expect(verdictOf(primary)).not.to.equal('damaged');
 
@@ -35,7 +39,10 @@ describe('a table that is watched', () => {
     await cluster.clock.untilTrue(() => replica.node.health().ok);
     expect(replica.get('key7')).to.equal('right');
     await cluster.clock.untilTrue(() => verdictOf(replica) === 'sound');
-    expect(await replica.disk.list('/data/node'), 'what it was is kept').to.include.members(['gen-000001', 'gen-000002']);
+    expect(await replica.disk.list('/data/node'), 'what it was is kept').to.include.members([
+      'gen-000001',
+      'gen-000002',
+    ]);
     await cluster.stopAll();
   });
 
@@ -45,13 +52,19 @@ describe('a table that is watched', () => {
     await primary.start();
     let rejoining: Promise<unknown> | undefined;
     let isPromoted = false;
-    const replica = cluster.machine('replica', { follow: primary.url }, {
-      // Its first step.
-      intercept: ({ path }) => {
-        if (isPromoted && path.includes('promises.json')) rejoining ??= replica.node.rejoin().catch((error: unknown) => error);
-        return undefined;
+    const replica = cluster.machine(
+      'replica',
+      { follow: primary.url },
+      {
+        // Its first step.
+        intercept: ({ path }) => {
+          if (isPromoted && path.includes('promises.json')) {
+            rejoining ??= replica.node.rejoin().catch((error: unknown) => error);
+          }
+          return undefined;
+        },
       },
-    });
+    );
     await replica.start();
     await damage(cluster, primary, replica);
     isPromoted = true;
@@ -64,7 +77,9 @@ describe('a table that is watched', () => {
     let snapshots = 0;
     const cluster = new MemoryCluster(1, (node) => async (request) => {
       const response = await handlerOf(node)(request);
-      if (request.method === 'GET' && request.target.startsWith('/snapshot') && response.status === 200) snapshots += 1;
+      if (request.method === 'GET' && request.target.startsWith('/snapshot') && response.status === 200) {
+        snapshots += 1;
+      }
       return response;
     });
     const primary = cluster.machine('primary');
@@ -79,7 +94,8 @@ describe('a table that is watched', () => {
     for (let count = 0; count < 200; count += 1) await write();
     snapshots = 0;
     const rejoined = replica.node.rejoin();
-    do await write(); while (!replica.node.health().ok);
+    do await write();
+    while (!replica.node.health().ok);
     await rejoined;
     expect(replica.get('key7')).to.equal('right');
     expect(snapshots).to.equal(1);
@@ -91,10 +107,14 @@ describe('a table that is watched', () => {
     await damage(cluster, primary, replica);
     primary.crash();
     await cluster.clock.advance(15_000);
-    expect(await cluster.clock.until(replica.node.rejoin().catch((error: unknown) => error))).to.include({ code: 'no-primary' });
+    expect(await cluster.clock.until(replica.node.rejoin().catch((error: unknown) => error))).to.include({
+      code: 'no-primary',
+    });
     await cluster.clock.advance(15_000);
     expect(replica.node.health().ok).to.equal(true);
-    expect(await promote(cluster, replica, { force: true, acceptLoss: 'unknown' })).to.include({ type: 'promoted' });
+    expect(await promote(cluster, replica, { force: true, acceptLoss: 'unknown' })).to.include({
+      type: 'promoted',
+    });
     await cluster.stopAll();
   });
 
@@ -102,7 +122,11 @@ describe('a table that is watched', () => {
     const { cluster, primary, replica } = await MemoryCluster.pair();
     await damage(cluster, primary, replica);
     const [event] = await cluster.clock.until(promotionEvents(replica, { isDryRun: true }));
-    expect(event).to.have.nested.property('plan.warnings[0]').that.matches(/^the table of replica is damaged: .* Once it is the primary, all others are compared with it/);
+    expect(event)
+      .to.have.nested.property('plan.warnings[0]')
+      .that.matches(
+        /^the table of replica is damaged: .* Once it is the primary, all others are compared with it/,
+      );
     await cluster.stopAll();
   });
 
@@ -134,16 +158,36 @@ describe('a table that is watched', () => {
   });
 });
 
-/** The store of `wrong` writes the last byte of one value wrongly; log and LSN are right. Returns once those who see it say so. */
-async function damage(cluster: MemoryCluster, primary: Machine, wrong: Machine, noticing: readonly Machine[] = [wrong]): Promise<void> {
+/**
+ * The store of `wrong` writes the last byte of one value wrongly; log and LSN are right. Returns once those
+ * who see it say so.
+ */
+async function damage(
+  cluster: MemoryCluster,
+  primary: Machine,
+  wrong: Machine,
+  noticing: readonly Machine[] = [wrong],
+): Promise<void> {
   await primary.fill(30);
   await cluster.clock.untilTrue(() => noticing.every((machine) => verdictOf(machine) === 'sound'));
   const store = wrong.stores.last!;
   const apply = store.apply.bind(store);
-  store.apply = (batches) => apply(batches.map((batch) => ({ ...batch, payload: Buffer.concat([batch.payload.subarray(0, -1), Buffer.from('?')]) })));
+  store.apply = (batches) =>
+    apply(
+      batches.map((batch) => ({
+        ...batch,
+        payload: Buffer.concat([batch.payload.subarray(0, -1), Buffer.from('?')]),
+      })),
+    );
   await cluster.clock.until(primary.put('key7', 'right'));
   const endMs = cluster.clock.monotonicMs() + THREE_HEARTBEATS_MS;
-  await cluster.clock.untilTrue(() => noticing.every((machine) => primary.node.status().followers.some(({ name, table }) => name === machine.name && table.verdict === 'damaged')));
+  await cluster.clock.untilTrue(() =>
+    noticing.every((machine) =>
+      primary.node
+        .status()
+        .followers.some(({ name, table }) => name === machine.name && table.verdict === 'damaged'),
+    ),
+  );
   expect(cluster.clock.monotonicMs()).to.be.at.most(endMs);
   store.apply = apply;
 }

@@ -10,16 +10,29 @@ import type { ExchangeInfo } from '../support/memory-transport.ts';
 import { settled } from '../support/until.ts';
 
 function set(replica: Machine, key: string, value = key): Promise<Forwarded> {
-  return forwardBy(replica.node, 'http://primary', { method: 'POST', target: `/set/${key}`, headers: {}, body: Buffer.from(value) });
+  return forwardBy(replica.node, 'http://primary', {
+    method: 'POST',
+    target: `/set/${key}`,
+    headers: {},
+    body: Buffer.from(value),
+  });
 }
 
 /** What became of it: a status, or the code of an error. */
 function outcomeOf(forwarded: Promise<Forwarded>): Promise<string> {
-  return forwarded.then((answer) => (answer === 'local' ? answer : String(answer.status)), (error: unknown) => (isShiplogError(error) ? error.code : String(error)));
+  return forwarded.then(
+    (answer) => (answer === 'local' ? answer : String(answer.status)),
+    (error: unknown) => (isShiplogError(error) ? error.code : String(error)),
+  );
 }
 
 /** A pair whose replica has its lasting connection. */
-async function connectedPair(): Promise<{ cluster: MemoryCluster; primary: Machine; replica: Machine; exchanges: ExchangeInfo[] }> {
+async function connectedPair(): Promise<{
+  cluster: MemoryCluster;
+  primary: Machine;
+  replica: Machine;
+  exchanges: ExchangeInfo[];
+}> {
   const pair = await MemoryCluster.pair();
   const exchanges: ExchangeInfo[] = [];
   pair.cluster.network.faultOf = (exchange) => void exchanges.push(exchange);
@@ -43,7 +56,8 @@ describe('the writes that a replica passes on', () => {
 
   it('hold no connection when there have been none for a while', async () => {
     const { cluster, primary, replica, exchanges } = await connectedPair();
-    const channels = (): number => cluster.network.live.filter(({ target }) => target === '/peer/writes').length;
+    const channels = (): number =>
+      cluster.network.live.filter(({ target }) => target === '/peer/writes').length;
     await cluster.clock.advance(50_000);
     expect(channels()).to.equal(1);
     await cluster.clock.advance(15_000);
@@ -55,8 +69,16 @@ describe('the writes that a replica passes on', () => {
 
   it('hold up no node that stops while its primary does not answer', async () => {
     const request = (_url: string, { signal }: { readonly signal?: AbortSignal }): Promise<never> =>
-      new Promise((_resolve, reject) => signal!.addEventListener('abort', () => reject(signal!.reason as Error)));
-    const channel = new WriteChannel({ transport: { request, close: () => Promise.resolve() }, clock: new FakeClock(), primaryUrl: 'http://frozen', nodeId: 'n', clusterId: 'c' });
+      new Promise((_resolve, reject) =>
+        signal!.addEventListener('abort', () => reject(signal!.reason as Error)),
+      );
+    const channel = new WriteChannel({
+      transport: { request, close: () => Promise.resolve() },
+      clock: new FakeClock(),
+      primaryUrl: 'http://frozen',
+      nodeId: 'n',
+      clusterId: 'c',
+    });
     let hasEnded = false;
     void channel.ended.then(() => (hasEnded = true));
     await settled();
@@ -68,7 +90,8 @@ describe('the writes that a replica passes on', () => {
   it('each take a request where the primary is of a release that does not know better', async () => {
     const cluster = new MemoryCluster(1, (node) => {
       const handler = handlerOf(node);
-      return (request) => handler(request.target === '/peer/writes' ? { ...request, target: '/peer/nothing' } : request);
+      return (request) =>
+        handler(request.target === '/peer/writes' ? { ...request, target: '/peer/nothing' } : request);
     });
     const primary = cluster.machine('primary');
     await primary.start();
@@ -85,7 +108,8 @@ describe('the writes that a replica passes on', () => {
   it('each take a request where something between the nodes holds back what either says', async () => {
     for (const side of ['requestBody', 'responseBody'] as const) {
       const { cluster, replica } = await MemoryCluster.pair();
-      cluster.network.faultOf = ({ method, target }) => (method === 'POST' && target === '/peer/writes' ? { [side]: { stallAfterBytes: 0 } } : undefined);
+      cluster.network.faultOf = ({ method, target }) =>
+        method === 'POST' && target === '/peer/writes' ? { [side]: { stallAfterBytes: 0 } } : undefined;
       for (let index = 0; index < 5; index += 1) {
         expect(await cluster.clock.until(outcomeOf(set(replica, `k${index}`))), side).to.equal('200');
         await cluster.clock.advance(3_000);
@@ -99,11 +123,14 @@ describe('the writes that a replica passes on', () => {
     for (let cutAfterBytes = 20; cutAfterBytes < 420; cutAfterBytes += 43) {
       for (const side of ['requestBody', 'responseBody'] as const) {
         const { cluster, primary, replica } = await MemoryCluster.pair();
-        cluster.network.faultOf = ({ method, target }) => (method === 'POST' && target === '/peer/writes' ? { [side]: { cutAfterBytes } } : undefined);
+        cluster.network.faultOf = ({ method, target }) =>
+          method === 'POST' && target === '/peer/writes' ? { [side]: { cutAfterBytes } } : undefined;
         await cluster.clock.until(set(replica, 'first'));
         await cluster.clock.advance(100);
         const before = primary.node.visiblePosition().lsn;
-        const outcomes = await cluster.clock.until(Promise.all(Array.from({ length: 10 }, (_, index) => outcomeOf(set(replica, `k${index}`)))));
+        const outcomes = await cluster.clock.until(
+          Promise.all(Array.from({ length: 10 }, (_, index) => outcomeOf(set(replica, `k${index}`)))),
+        );
         await cluster.clock.advance(100);
         let written = 0;
         for (const [index, outcome] of outcomes.entries()) {
@@ -122,12 +149,15 @@ describe('the writes that a replica passes on', () => {
 
   it('are not carried out twice where something between the nodes doubles what it hands on', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair();
-    cluster.network.faultOf = ({ method, target }) => (method === 'POST' && target === '/peer/writes' ? { requestBody: { repeats: true } } : undefined);
+    cluster.network.faultOf = ({ method, target }) =>
+      method === 'POST' && target === '/peer/writes' ? { requestBody: { repeats: true } } : undefined;
     for (let index = 0; index < 10; index += 1) {
       await cluster.clock.until(outcomeOf(set(replica, `k${index}`)));
       await cluster.clock.advance(700);
     }
-    const written = Array.from({ length: 10 }, (_, index) => primary.get(`k${index}`)).filter((value) => value !== undefined).length;
+    const written = Array.from({ length: 10 }, (_, index) => primary.get(`k${index}`)).filter(
+      (value) => value !== undefined,
+    ).length;
     // Beside them there is the record that began the epoch.
     expect(primary.node.visiblePosition().lsn).to.equal(1 + written);
     await cluster.stopAll();
@@ -148,7 +178,15 @@ describe('the writes that a replica passes on', () => {
     const cluster = new MemoryCluster(1, (node) => {
       const handler = handlerOf(node);
       const stuck = new Promise<never>(() => {});
-      return (request) => (request.target === '/peer/writes' && request.method === 'POST' ? Promise.resolve(node.serveWrites(request, carryOutBy((write) => (write.target === '/set/stuck' ? stuck : handler(write))))) : handler(request));
+      return (request) =>
+        request.target === '/peer/writes' && request.method === 'POST'
+          ? Promise.resolve(
+              node.serveWrites(
+                request,
+                carryOutBy((write) => (write.target === '/set/stuck' ? stuck : handler(write))),
+              ),
+            )
+          : handler(request);
     });
     const primary = cluster.machine('primary');
     await primary.start();

@@ -28,7 +28,9 @@ class SlowDisk {
 
   /** Writes since the last question. */
   get writes(): readonly string[] {
-    return this.calls.splice(0).flatMap(({ name, path }) => (name === 'writeAt' ? [path.split('/').at(-1)!] : []));
+    return this.calls
+      .splice(0)
+      .flatMap(({ name, path }) => (name === 'writeAt' ? [path.split('/').at(-1)!] : []));
   }
 }
 
@@ -55,7 +57,10 @@ describe('the proof that a node is alive', () => {
     const replica = cluster.machine('replica', { follow: primary.url }, ofReplica.options);
     await replica.start();
     await cluster.clock.untilTrue(() => replica.node.health().ok);
-    for (const [machine, disk] of [[primary, slow], [replica, ofReplica]] as const) {
+    for (const [machine, disk] of [
+      [primary, slow],
+      [replica, ofReplica],
+    ] as const) {
       // What was committed before was proof enough.
       expect(await isProven(machine)).to.equal(true);
       await cluster.clock.advance(5_000);

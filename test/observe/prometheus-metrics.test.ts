@@ -28,7 +28,14 @@ const GAUGES: NodeGauges = {
   followers: [],
 };
 
-const FOLLOWER: FollowerGauges = { name: 'replica-1', connected: true, lagOperations: 5, lagBytes: 500, lagSeconds: 0.25, isTableSound: false };
+const FOLLOWER: FollowerGauges = {
+  name: 'replica-1',
+  connected: true,
+  lagOperations: 5,
+  lagBytes: 500,
+  lagSeconds: 0.25,
+  isTableSound: false,
+};
 
 describe('createMetrics', () => {
   const open: PrometheusMetrics[] = [];
@@ -99,12 +106,24 @@ describe('createMetrics', () => {
 
   it('shows requests by who answered them, hand-overs by reason, and refused connections, each time as they are', async () => {
     const metrics = create();
-    const counts = { fastRequests: 7, koaRequests: 2, handOvers: new Map([['field', 1], ['target', 0]]), refusedConnections: 3 };
+    const counts = {
+      fastRequests: 7,
+      koaRequests: 2,
+      handOvers: new Map([
+        ['field', 1],
+        ['target', 0],
+      ]),
+      refusedConnections: 3,
+    };
     metrics.readRequestsFrom(() => counts);
     for (let time = 0; time < 2; time += 1) {
       const text = await metrics.text();
-      expect(text).to.include('shiplog_http_requests_total{path="fast"} 7\nshiplog_http_requests_total{path="koa"} 2\n');
-      expect(text).to.include('shiplog_http_handovers_total{reason="field"} 1\nshiplog_http_handovers_total{reason="target"} 0\n');
+      expect(text).to.include(
+        'shiplog_http_requests_total{path="fast"} 7\nshiplog_http_requests_total{path="koa"} 2\n',
+      );
+      expect(text).to.include(
+        'shiplog_http_handovers_total{reason="field"} 1\nshiplog_http_handovers_total{reason="target"} 0\n',
+      );
       expect(text).to.include('shiplog_http_refused_connections_total 3\n');
     }
   });
@@ -122,12 +141,17 @@ describe('createMetrics', () => {
       histogram.observe(least);
       histogram.observe(most);
       const text = await metrics.text();
-      const buckets = [...text.matchAll(new RegExp(`^${name}_bucket\\{le="(.+)"\\} (\\d+)$`, 'gm'))].map(([, le, count]) => [Number(le), Number(count)]);
+      const buckets = [...text.matchAll(new RegExp(`^${name}_bucket\\{le="(.+)"\\} (\\d+)$`, 'gm'))].map(
+        ([, le, count]) => [Number(le), Number(count)],
+      );
       // The last one is +Inf, which Number does not read.
       const finite = buckets.slice(0, -1);
       expect(finite[0], name).to.deep.equal([least, 1]);
       expect(finite.at(-1), name).to.deep.equal([most, 2]);
-      expect(finite.every(([le], index) => index === 0 || le! > finite[index - 1]![0]!), name).to.equal(true);
+      expect(
+        finite.every(([le], index) => index === 0 || le! > finite[index - 1]![0]!),
+        name,
+      ).to.equal(true);
       expect(await valueOf(metrics, `${name}_sum`)).to.equal(least + most);
       expect(await valueOf(metrics, `${name}_count`)).to.equal(2);
     }
@@ -154,7 +178,9 @@ describe('createMetrics', () => {
       shiplog_disk_free_bytes: 1200,
       shiplog_request_body_bytes: 1000,
     };
-    for (const [name, value] of Object.entries(expected)) expect(await valueOf(metrics, name), name).to.equal(value);
+    for (const [name, value] of Object.entries(expected)) {
+      expect(await valueOf(metrics, name), name).to.equal(value);
+    }
     gauges = { ...GAUGES, isPrimary: false, durableLsn: 200 };
     expect(await valueOf(metrics, 'shiplog_primary')).to.equal(0);
     expect(await valueOf(metrics, 'shiplog_durable_lsn')).to.equal(200);
@@ -179,7 +205,9 @@ describe('createMetrics', () => {
     expect(await valueOf(metrics, 'shiplog_follower_lag_operations{follower="replica-1"}')).to.equal(5);
     expect(await valueOf(metrics, 'shiplog_follower_lag_bytes{follower="replica-1"}')).to.equal(500);
     expect(await valueOf(metrics, 'shiplog_follower_lag_seconds{follower="replica-1"}')).to.equal(0.25);
-    expect(await valueOf(metrics, 'shiplog_follower_connected{follower="a \\"quoted\\"\\nname"}')).to.equal(0);
+    expect(await valueOf(metrics, 'shiplog_follower_connected{follower="a \\"quoted\\"\\nname"}')).to.equal(
+      0,
+    );
     followers = [];
     expect(await metrics.text()).not.to.match(/^shiplog_follower_\w+\{/m);
   });

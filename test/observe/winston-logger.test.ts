@@ -5,10 +5,28 @@ import { PassThrough, Writable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import type { LogFields } from '../../lib/observe/logger.ts';
 import { printable } from '../../lib/observe/printable.ts';
-import { createLogger, type LogFormat, type LoggerOptions, type NodeLogger } from '../../lib/observe/winston-logger.ts';
+import {
+  createLogger,
+  type LogFormat,
+  type LoggerOptions,
+  type NodeLogger,
+} from '../../lib/observe/winston-logger.ts';
 
 /** All that could end a line, move a cursor or turn text around. */
-const HOSTILE = ['\n', '\r', '\u001b[31m', '\u0000', '\u007f', '\u0085', '\u009b31m', '\u2028', '\u2029', '\u202e', '\u2066', '\ufeff'];
+const HOSTILE = [
+  '\n',
+  '\r',
+  '\u001b[31m',
+  '\u0000',
+  '\u007f',
+  '\u0085',
+  '\u009b31m',
+  '\u2028',
+  '\u2029',
+  '\u202e',
+  '\u2066',
+  '\ufeff',
+];
 const UNSAFE = /[\u0000-\u0009\u000b-\u001f\u007f-\u009f\u2028\u2029\u202e\u2066\ufeff]/;
 
 describe('printable', () => {
@@ -29,18 +47,30 @@ describe('printable', () => {
 
 describe('createLogger', () => {
   it('writes one line for eyes', async () => {
-    const lines = await linesOf('human', ({ logger }) => logger.info('the stream is open', { follower: 'replica-1', lagMs: 12, ok: true }));
+    const lines = await linesOf('human', ({ logger }) =>
+      logger.info('the stream is open', { follower: 'replica-1', lagMs: 12, ok: true }),
+    );
     expect(lines).to.have.length(1);
-    expect(lines[0]).to.match(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z info {2}primary {2}the stream is open follower=replica-1 lagMs=12 ok=true$/);
+    expect(lines[0]).to.match(
+      /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z info {2}primary {2}the stream is open follower=replica-1 lagMs=12 ok=true$/,
+    );
   });
 
   it('writes one JSON object per line', async () => {
-    const lines = await linesOf('json', ({ logger }) => logger.warn('slow sync', { seconds: 1.5, path: null, gone: undefined }));
+    const lines = await linesOf('json', ({ logger }) =>
+      logger.warn('slow sync', { seconds: 1.5, path: null, gone: undefined }),
+    );
     expect(lines).to.have.length(1);
     const entry = JSON.parse(lines[0]!) as Record<string, unknown>;
     expect(entry['time']).to.match(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/);
     delete entry['time'];
-    expect(entry).to.deep.equal({ level: 'warn', node: 'primary', message: 'slow sync', seconds: 1.5, path: null });
+    expect(entry).to.deep.equal({
+      level: 'warn',
+      node: 'primary',
+      message: 'slow sync',
+      seconds: 1.5,
+      path: null,
+    });
   });
 
   for (const format of ['human', 'json'] as const) {
@@ -48,7 +78,8 @@ describe('createLogger', () => {
       for (const hostile of HOSTILE) {
         const lines = await linesOf(
           format,
-          ({ logger }) => logger.error(`before${hostile}after`, { field: `x${hostile}y`, [`n${hostile}m`]: 1 }),
+          ({ logger }) =>
+            logger.error(`before${hostile}after`, { field: `x${hostile}y`, [`n${hostile}m`]: 1 }),
           { name: `node${hostile}` },
         );
         expect(lines, JSON.stringify(hostile)).to.have.length(1);
@@ -64,7 +95,9 @@ describe('createLogger', () => {
   });
 
   it('quotes values in which it would be unclear where they end', async () => {
-    const [line] = await linesOf('human', ({ logger }) => logger.info('m', { spaced: 'a b', quoted: 'a"b', empty: '', forged: 'x level=error' }));
+    const [line] = await linesOf('human', ({ logger }) =>
+      logger.info('m', { spaced: 'a b', quoted: 'a"b', empty: '', forged: 'x level=error' }),
+    );
     expect(line).to.match(/ m spaced="a b" quoted="a\\"b" empty="" forged="x level=error"$/);
   });
 
@@ -72,7 +105,13 @@ describe('createLogger', () => {
     // The type forbids these names, where it sees them.
     const fields = JSON.parse('{"level":"error","time":"never","node":"other","message":"n"}') as LogFields;
     const [line] = await linesOf('json', ({ logger }) => logger.info('m', fields));
-    expect(JSON.parse(line!)).to.include({ level: 'info', node: 'primary', message: 'm', 'fields.level': 'error', 'fields.time': 'never' });
+    expect(JSON.parse(line!)).to.include({
+      level: 'info',
+      node: 'primary',
+      message: 'm',
+      'fields.level': 'error',
+      'fields.time': 'never',
+    });
   });
 
   it('drops what is below the level, which can change at any time', async () => {
@@ -128,7 +167,12 @@ describe('createLogger', () => {
         });
       },
     });
-    const { logger, close } = createLogger({ level: 'info', format: 'json', name: 'primary', destination: slow });
+    const { logger, close } = createLogger({
+      level: 'info',
+      format: 'json',
+      name: 'primary',
+      destination: slow,
+    });
     for (let index = 0; index < 500; index += 1) logger.info(`line ${index}`);
     await close();
     expect(lineCount).to.equal(500);
@@ -146,7 +190,12 @@ describe('createLogger', () => {
 
   it('survives a destination whose reader went away', async () => {
     const gone = new Writable({ write: (_chunk, _encoding, next) => next(new Error('EPIPE')) });
-    const { logger, close } = createLogger({ level: 'info', format: 'json', name: 'primary', destination: gone });
+    const { logger, close } = createLogger({
+      level: 'info',
+      format: 'json',
+      name: 'primary',
+      destination: gone,
+    });
     logger.info('one');
     await new Promise((resolve) => setImmediate(resolve));
     logger.info('two');
@@ -164,7 +213,10 @@ describe('createLogger', () => {
     two.logger.error('m');
     await two.close();
     destination.end();
-    const nodes = (await text(destination)).trim().split('\n').map((line) => (JSON.parse(line) as { node: string }).node);
+    const nodes = (await text(destination))
+      .trim()
+      .split('\n')
+      .map((line) => (JSON.parse(line) as { node: string }).node);
     expect(nodes).to.deep.equal(['one', 'two']);
   });
 
@@ -186,7 +238,10 @@ describe('createLogger', () => {
   });
 
   it('gets its last words out also where the process dies without closing it', () => {
-    const { stderr } = runWithLogger('json', "logger.info('one'); logger.error('the last words'); process.abort();");
+    const { stderr } = runWithLogger(
+      'json',
+      "logger.info('one'); logger.error('the last words'); process.abort();",
+    );
     expect(stderr).to.contain('the last words');
   });
 
@@ -200,7 +255,10 @@ describe('createLogger', () => {
       const { logger, close } = createLogger({ level: 'info', format: '${format}', name: 'primary' });
       ${body}
     `;
-    return spawnSync(process.execPath, ['--input-type=module', '-e', script], { encoding: 'utf8', timeout: 15_000 });
+    return spawnSync(process.execPath, ['--input-type=module', '-e', script], {
+      encoding: 'utf8',
+      timeout: 15_000,
+    });
   }
 
   async function linesOf(

@@ -59,7 +59,9 @@ describe('the install commands of the manual', () => {
     it(`installs with: ${command}`, async () => {
       const machine = await newMachine();
       // The commands for servers are also those of an upgrade, so they find an installed package.
-      if (command.includes('--prefix')) await type(`npm install -g --prefix /opt/shiplog ./${TARBALL}`, machine);
+      if (command.includes('--prefix')) {
+        await type(`npm install -g --prefix /opt/shiplog ./${TARBALL}`, machine);
+      }
       await install(command, machine);
     });
   }
@@ -136,6 +138,8 @@ describe('the install commands of the manual', () => {
 function commandsOfManual(): readonly string[] {
   const pages = globSync(['README.md', 'docs/*.md'], { cwd: PROJECT }).toSorted();
   const text = pages.map((page) => readFileSync(join(PROJECT, page), 'utf8')).join('\n');
-  const commands = [...text.matchAll(/^ *[$#] (.+)$|`([^`\n]+)`/gm)].map(([, typed, quoted]) => typed ?? quoted!);
+  const commands = [...text.matchAll(/^ *[$#] (.+)$|`([^`\n]+)`/gm)].map(
+    ([, typed, quoted]) => typed ?? quoted!,
+  );
   return [...new Set(commands.filter((command) => /\bnpm (install \S|ci\b|pack\b)/.test(command)))];
 }

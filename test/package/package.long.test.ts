@@ -1,6 +1,6 @@
 /**
- * The package as users get it: packed, installed in an empty directory by npm, and at work there. No compiler is at hand, and what runs
- * knows nothing of this checkout but the Node.js that it brings.
+ * The package as users get it: packed, installed in an empty directory by npm, and at work there. No compiler
+ * is at hand, and what runs knows nothing of this checkout but the Node.js that it brings.
  */
 import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, readFile, readdir, rm, symlink, writeFile } from 'node:fs/promises';
@@ -38,13 +38,27 @@ describe('the package', () => {
     if (directory !== undefined) await rm(directory, { recursive: true, force: true });
   });
 
-  const npm = async (cwd: string, ...args: readonly string[]): Promise<string> => (await run('npm', [...args, '--no-audit', '--no-fund', '--prefer-offline'], { cwd, env: environment })).stdout;
+  const npm = async (cwd: string, ...args: readonly string[]): Promise<string> =>
+    (await run('npm', [...args, '--no-audit', '--no-fund', '--prefer-offline'], { cwd, env: environment }))
+      .stdout;
   const installed = (...path: readonly string[]): string => join(home, 'node_modules', ...path);
 
   it('has what users need, no tests, and nothing that publint finds', async () => {
     const tarball = (await readdir(directory)).find((name) => name.endsWith('.tgz'))!;
     await npm(home, 'install', join(directory, tarball));
-    expect(await readdir(installed('shiplog'))).to.have.members(['ARCHITECTURE.md', 'CHANGELOG.md', 'LICENSE', 'README.md', 'SECURITY.md', 'bin', 'config', 'dist', 'docs', 'node_modules', 'package.json']);
+    expect(await readdir(installed('shiplog'))).to.have.members([
+      'ARCHITECTURE.md',
+      'CHANGELOG.md',
+      'LICENSE',
+      'README.md',
+      'SECURITY.md',
+      'bin',
+      'config',
+      'dist',
+      'docs',
+      'node_modules',
+      'package.json',
+    ]);
     const { messages, pkg } = await publint({ pkgDir: installed('shiplog'), pack: false, strict: true });
     expect(messages.map((message) => formatMessage(message, pkg, { color: false }))).to.deep.equal([]);
   });
@@ -54,7 +68,9 @@ describe('the package', () => {
       expect(said).to.contain(join(directory, 'share/shiplog/primary'));
       await run('curl', ['-sf', `${primary}/set/key?ack=1`, '-d', 'value=kept']);
       expect((await run('curl', ['-sf', `${replica}/get/key`])).stdout).to.equal('kept');
-      expect((await run('curl', ['-sf', `${replica}/console/console/chart.js`])).stdout).to.contain("from '/console/uplot.js'");
+      expect((await run('curl', ['-sf', `${replica}/console/console/chart.js`])).stdout).to.contain(
+        "from '/console/uplot.js'",
+      );
     });
   });
 
@@ -79,7 +95,9 @@ describe('the package', () => {
   it('is installed from a git URL, too, and keeps the data through that upgrade', async () => {
     // npm clones it without node_modules, and compiles it there.
     await npm(home, 'install', '--allow-git=root', `git+file://${clone}`);
-    const { packages } = JSON.parse(await readFile(join(home, 'package-lock.json'), 'utf8')) as { readonly packages: Readonly<Record<string, { readonly resolved?: string }>> };
+    const { packages } = JSON.parse(await readFile(join(home, 'package-lock.json'), 'utf8')) as {
+      readonly packages: Readonly<Record<string, { readonly resolved?: string }>>;
+    };
     expect(packages['node_modules/shiplog']?.resolved).to.match(/^git\+file:/);
     await withInstalledCluster(async (primary, replica) => {
       expect((await run('curl', ['-sf', `${replica}/get/key`])).stdout).to.equal('kept');
@@ -89,17 +107,36 @@ describe('the package', () => {
 
   it('names commands in its messages that are there', async () => {
     const port = await freePort(CLUSTER_PORTS);
-    const failure = await run(installed('.bin/shiplog'), ['get', 'key', '--url', `http://127.0.0.1:${port}`], { env: environment }).catch((error: { readonly stderr: string }) => error);
+    const failure = await run(
+      installed('.bin/shiplog'),
+      ['get', 'key', '--url', `http://127.0.0.1:${port}`],
+      { env: environment },
+    ).catch((error: { readonly stderr: string }) => error);
     expect(failure.stderr).to.contain('Is a node running there?');
     const { stdout } = await run(installed('.bin/shiplog'), ['promote', '--help'], { env: environment });
     expect(stdout).to.contain('$ shiplog promote http').and.not.contain('bin/promote');
-    const { version } = JSON.parse(await readFile(join(PROJECT, 'package.json'), 'utf8')) as { readonly version: string };
-    expect((await run(installed('shiplog/bin/promote'), ['--version'], { env: environment })).stdout).to.equal(`${version}\n`);
+    const { version } = JSON.parse(await readFile(join(PROJECT, 'package.json'), 'utf8')) as {
+      readonly version: string;
+    };
+    expect(
+      (await run(installed('shiplog/bin/promote'), ['--version'], { env: environment })).stdout,
+    ).to.equal(`${version}\n`);
   });
 
   async function checkTypes(file: string, target: string): Promise<void> {
-    const types = ['--types', 'node', '--typeRoots', join(PROJECT, 'node_modules/@types'), '--target', target];
-    const { stdout } = await run(join(PROJECT, 'node_modules/.bin/tsc'), ['--strict', '--noEmit', '--module', 'nodenext', ...types, file], { cwd: home }).catch((error: { readonly stdout: string }) => expect.fail(error.stdout));
+    const types = [
+      '--types',
+      'node',
+      '--typeRoots',
+      join(PROJECT, 'node_modules/@types'),
+      '--target',
+      target,
+    ];
+    const { stdout } = await run(
+      join(PROJECT, 'node_modules/.bin/tsc'),
+      ['--strict', '--noEmit', '--module', 'nodenext', ...types, file],
+      { cwd: home },
+    ).catch((error: { readonly stdout: string }) => expect.fail(error.stdout));
     expect(stdout).to.equal('');
   }
 
@@ -107,10 +144,17 @@ describe('the package', () => {
   async function runManual(primary: string, replica: string): Promise<void> {
     const page = await readFile(installed('shiplog/docs/client.md'), 'utf8');
     const program = [...page.matchAll(/^```ts\n([\s\S]*?)^```$/gm)].map(([, code]) => code).join('\n');
-    await writeFile(join(home, 'manual.mts'), program.replaceAll(/http:\/\/127\.0\.0\.1:(4455|4466)/g, (_url, port) => (port === '4455' ? primary : replica)));
+    await writeFile(
+      join(home, 'manual.mts'),
+      program.replaceAll(/http:\/\/127\.0\.0\.1:(4455|4466)/g, (_url, port) =>
+        port === '4455' ? primary : replica,
+      ),
+    );
     await checkTypes('manual.mts', 'esnext');
     const { stdout } = await run('node', ['manual.mts'], { cwd: home, env: environment });
-    expect(stdout.trimEnd().split('\n')).to.deep.equal([...program.matchAll(/\/\/ → (.*)/g)].map(([, line]) => line));
+    expect(stdout.trimEnd().split('\n')).to.deep.equal(
+      [...program.matchAll(/\/\/ → (.*)/g)].map(([, line]) => line),
+    );
   }
 
   /** Runs `shiplog cluster` in a directory that has nothing of the package. */

@@ -24,13 +24,25 @@ describe('LogReceiver', () => {
   let committed: number;
   const greeting = (): Buffer =>
     Buffer.concat([
-      encodeControl({ kind: 'hello', streamId: ID, clusterId: ID, nodeId: ID, nodeName: 'upstream', members: [] }),
+      encodeControl({
+        kind: 'hello',
+        streamId: ID,
+        clusterId: ID,
+        nodeId: ID,
+        nodeName: 'upstream',
+        members: [],
+      }),
       encodeControl({ kind: 'salt', salt: SALT.toString('hex') }),
     ]);
 
   function frame(lsn: number): Buffer {
     const bytes = Buffer.alloc(FRAME_HEADER_BYTES + 8 + 1 + 1);
-    const frame = encodeFrame({ firstLsn: lsn, epochNumber: 1, wallMs: 1, ...encoded([{ kind: 'put', key: 'k', value: 'v' }]) }, bytes, 0, { chain, seed: saltSeed(SALT) });
+    const frame = encodeFrame(
+      { firstLsn: lsn, epochNumber: 1, wallMs: 1, ...encoded([{ kind: 'put', key: 'k', value: 'v' }]) },
+      bytes,
+      0,
+      { chain, seed: saltSeed(SALT) },
+    );
     chain = frame.chain;
     return bytes;
   }
@@ -42,17 +54,28 @@ describe('LogReceiver', () => {
   }
 
   /** Follows a stream until so many frames are committed, for a second at most. */
-  async function follow(frameCount: number, stream: (cut: Promise<never>) => AsyncGenerator<Buffer>, onCommit: () => Promise<void>, circumstances: Circumstances = {}): Promise<void> {
+  async function follow(
+    frameCount: number,
+    stream: (cut: Promise<never>) => AsyncGenerator<Buffer>,
+    onCommit: () => Promise<void>,
+    circumstances: Circumstances = {},
+  ): Promise<void> {
     chain = 0;
     committed = 0;
     const receiver = receiverOf(stream, onCommit, circumstances);
     receiver.start();
-    for (let waits = 0; waits < 100 && committed < frameCount; waits += 1) await new Promise((wake) => setTimeout(wake, 10));
+    for (let waits = 0; waits < 100 && committed < frameCount; waits += 1) {
+      await new Promise((wake) => setTimeout(wake, 10));
+    }
     await receiver.stop();
     expect(committed).to.equal(frameCount);
   }
 
-  function receiverOf(stream: (cut: Promise<never>) => AsyncGenerator<Buffer>, onCommit: () => Promise<void>, { clock = environment.clock, readCount = () => 0, isAwaitedHere = false }: Circumstances): LogReceiver {
+  function receiverOf(
+    stream: (cut: Promise<never>) => AsyncGenerator<Buffer>,
+    onCommit: () => Promise<void>,
+    { clock = environment.clock, readCount = () => 0, isAwaitedHere = false }: Circumstances,
+  ): LogReceiver {
     const end: { point: LogPoint } = { point: { lsn: 0, chain: 0 } };
     return new LogReceiver({
       ...environment,
@@ -61,7 +84,9 @@ describe('LogReceiver', () => {
       metrics: noMetrics(),
       transport: {
         request: (_url: string, { method, signal }: TransportRequest): Promise<TransportResponse> => {
-          const cut = new Promise<never>((_resolve, reject) => signal!.addEventListener('abort', () => reject(signal!.reason as Error)));
+          const cut = new Promise<never>((_resolve, reject) =>
+            signal!.addEventListener('abort', () => reject(signal!.reason as Error)),
+          );
           cut.catch(() => {});
           return method === 'GET' ? Promise.resolve({ status: 200, headers: {}, body: stream(cut) }) : cut;
         },
@@ -103,7 +128,13 @@ describe('LogReceiver', () => {
     async function* stream(cut: Promise<never>): AsyncGenerator<Buffer> {
       for (const [index, atMs] of heartbeatsAtMs.entries()) {
         await Promise.race([sleep(clock, atMs - clock.monotonicMs()), cut]);
-        const heartbeat = encodeControl({ kind: 'heartbeat', lsn: 0, epoch: { number: 1, id: ID }, wallMs: atMs, path: [ID] });
+        const heartbeat = encodeControl({
+          kind: 'heartbeat',
+          lsn: 0,
+          epoch: { number: 1, id: ID },
+          wallMs: atMs,
+          path: [ID],
+        });
         yield index === 0 ? Buffer.concat([greeting(), heartbeat]) : heartbeat;
       }
       await cut;
@@ -121,7 +152,9 @@ describe('LogReceiver', () => {
     const plain = 'http://upstream was silent for 10000 ms';
     expect(await silenceAfter([1_000, 2_000, 3_000, 4_000])).to.equal(plain);
     for (const lumps of [[], [1_000], [1_000, 7_000, 13_000]]) {
-      expect(await silenceAfter(lumps)).to.equal(`${plain}: it is cut off, or a proxy in between buffers its answers`);
+      expect(await silenceAfter(lumps)).to.equal(
+        `${plain}: it is cut off, or a proxy in between buffers its answers`,
+      );
     }
   });
 
@@ -177,13 +210,26 @@ describe('LogReceiver', () => {
       },
     };
 
-    async function commitsOf(isAwaited: boolean | undefined, readsPerTurn: number, isAwaitedHere = false): Promise<number> {
+    async function commitsOf(
+      isAwaited: boolean | undefined,
+      readsPerTurn: number,
+      isAwaitedHere = false,
+    ): Promise<number> {
       let commits = 0;
       async function* stream(cut: Promise<never>): AsyncGenerator<Buffer> {
-        const heartbeat = { kind: 'heartbeat', lsn: 0, epoch: { number: 1, id: ID }, wallMs: 1, path: [ID] } as const;
-        yield Buffer.concat([greeting(), encodeControl(isAwaited === undefined ? heartbeat : { ...heartbeat, isAwaited })]);
+        const heartbeat = {
+          kind: 'heartbeat',
+          lsn: 0,
+          epoch: { number: 1, id: ID },
+          wallMs: 1,
+          path: [ID],
+        } as const;
+        yield Buffer.concat([
+          greeting(),
+          encodeControl(isAwaited === undefined ? heartbeat : { ...heartbeat, isAwaited }),
+        ]);
         let askedTurns = turns;
-        for (let lsn = 1; lsn <= frameCount; ) {
+        for (let lsn = 1; lsn <= frameCount;) {
           const arrived = Math.min(Math.max(1, turns - askedTurns), frameCount + 1 - lsn);
           askedTurns = turns;
           yield Buffer.concat(Array.from({ length: arrived }, () => frame(lsn++)));
@@ -191,7 +237,11 @@ describe('LogReceiver', () => {
         }
         await cut;
       }
-      await follow(frameCount, stream, () => Promise.resolve(void (commits += 1)), { clock, readCount: () => readsPerTurn * turns, isAwaitedHere });
+      await follow(frameCount, stream, () => Promise.resolve(void (commits += 1)), {
+        clock,
+        readCount: () => readsPerTurn * turns,
+        isAwaitedHere,
+      });
       return commits;
     }
 

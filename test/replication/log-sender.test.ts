@@ -42,16 +42,27 @@ async function senderUnderTest(logger: Logger = SILENT_LOGGER, keepsStep = false
     onConfirmed: () => {
       confirmations += 1;
     },
-    heartbeat: () => ({ kind: 'heartbeat', lsn: wal.end.lsn, epoch: EPOCH, wallMs: clock.wallMs(), path: [nodeId(0xffff)] }),
+    heartbeat: () => ({
+      kind: 'heartbeat',
+      lsn: wal.end.lsn,
+      epoch: EPOCH,
+      wallMs: clock.wallMs(),
+      path: [nodeId(0xffff)],
+    }),
   });
-  const serve = (query: string, more: Partial<TransportRequest> = {}): Promise<TransportResponse> => clock.until(sender.serve({ method: 'GET', target: `/wal?${query}`, headers: {}, ...more }));
+  const serve = (query: string, more: Partial<TransportRequest> = {}): Promise<TransportResponse> =>
+    clock.until(sender.serve({ method: 'GET', target: `/wal?${query}`, headers: {}, ...more }));
   /** What a follower says that has all there is now. */
-  const atEnd = (): string => `after=${wal.end.lsn}&epoch=${EPOCH.id}&chain=${wal.end.chain.toString(16).padStart(8, '0')}`;
+  const atEnd = (): string =>
+    `after=${wal.end.lsn}&epoch=${EPOCH.id}&chain=${wal.end.chain.toString(16).padStart(8, '0')}`;
   return { test, clock, disk, wal, members, sender, serve, atEnd, confirmationCount: () => confirmations };
 }
 
 /** Reads a stream's records until `enough` says so; the stream stays open. */
-function reader(response: TransportResponse): { next: () => Promise<StreamRecord[] | undefined>; leave: () => Promise<void> } {
+function reader(response: TransportResponse): {
+  next: () => Promise<StreamRecord[] | undefined>;
+  leave: () => Promise<void>;
+} {
   const decoder = new StreamDecoder();
   const chunks = response.body[Symbol.asyncIterator]();
   return {
@@ -65,12 +76,18 @@ function reader(response: TransportResponse): { next: () => Promise<StreamRecord
   };
 }
 
-async function kindsUntil(stream: ReturnType<typeof reader>, clock: { until: <Value>(promise: Promise<Value>) => Promise<Value> }, enough: (kinds: readonly string[]) => boolean): Promise<string[]> {
+async function kindsUntil(
+  stream: ReturnType<typeof reader>,
+  clock: { until: <Value>(promise: Promise<Value>) => Promise<Value> },
+  enough: (kinds: readonly string[]) => boolean,
+): Promise<string[]> {
   const kinds: string[] = [];
   while (!enough(kinds)) {
     const records = await clock.until(stream.next());
     if (records === undefined) break;
-    for (const record of records) kinds.push(record.type === 'frame' ? `frame ${record.header.firstLsn}` : record.control.kind);
+    for (const record of records) {
+      kinds.push(record.type === 'frame' ? `frame ${record.header.firstLsn}` : record.control.kind);
+    }
   }
   return kinds;
 }
@@ -80,8 +97,19 @@ describe('LogSender', () => {
     const { test, clock, serve } = await senderUnderTest();
     await clock.until(test.put('a', '1'));
     const stream = reader(await serve('after=0'));
-    expect(await kindsUntil(stream, clock, (kinds) => kinds.length >= 7)).to.deep.equal(['hello', 'salt', 'frame 1', 'frame 2', 'heartbeat', 'heartbeat', 'heartbeat']);
-    const [startedMs, kinds] = [clock.monotonicMs(), await kindsUntil(stream, clock, (kinds) => kinds.length >= 10)];
+    expect(await kindsUntil(stream, clock, (kinds) => kinds.length >= 7)).to.deep.equal([
+      'hello',
+      'salt',
+      'frame 1',
+      'frame 2',
+      'heartbeat',
+      'heartbeat',
+      'heartbeat',
+    ]);
+    const [startedMs, kinds] = [
+      clock.monotonicMs(),
+      await kindsUntil(stream, clock, (kinds) => kinds.length >= 10),
+    ];
     expect(kinds.every((kind) => kind === 'heartbeat')).to.be.true;
     expect(clock.monotonicMs() - startedMs).to.be.within(9_000, 11_000);
     await stream.leave();
@@ -106,7 +134,9 @@ describe('LogSender', () => {
     for (let index = 0; index < 30; index += 1) {
       const write = test.put(`k${index}`, 'v');
       const records = await clock.until(stream.next());
-      for (const record of records ?? []) if (record.type === 'frame') expect(record.header.firstLsn).to.be.at.most(wal.durable.lsn);
+      for (const record of records ?? []) {
+        if (record.type === 'frame') expect(record.header.firstLsn).to.be.at.most(wal.durable.lsn);
+      }
       await clock.until(write);
     }
     await stream.leave();
@@ -137,7 +167,9 @@ describe('LogSender', () => {
     it(`refuses ${title}`, async () => {
       const { disk, serve, sender } = await senderUnderTest();
       const open = [...disk.openFiles];
-      expect(await rejectionOf(serve(`${query}${query.includes('node') ? '' : `&node=${nodeId(1)}`}`))).to.include({ code });
+      expect(
+        await rejectionOf(serve(`${query}${query.includes('node') ? '' : `&node=${nodeId(1)}`}`)),
+      ).to.include({ code });
       expect(sender.followers).to.deep.equal([]);
       expect(disk.openFiles).to.deep.equal(open);
     });
@@ -147,13 +179,21 @@ describe('LogSender', () => {
     const { test, clock, serve } = await senderUnderTest();
     await clock.until(Promise.all(['a', 'b', 'c'].map((key) => test.put(key, '1'))));
     const refusal = await rejectionOf(serve('after=3'));
-    expect(refusal).to.include({ code: 'bad-request', message: 'LSN 3 is within a batch, which ends with LSN 4: ask for what comes after that' });
-    expect(await rejectionOf(serve(`after=3&epoch=${EPOCH.id}&chain=00000000&node=${nodeId(1)}`))).to.include({ code: 'chain-mismatch' });
+    expect(refusal).to.include({
+      code: 'bad-request',
+      message: 'LSN 3 is within a batch, which ends with LSN 4: ask for what comes after that',
+    });
+    expect(await rejectionOf(serve(`after=3&epoch=${EPOCH.id}&chain=00000000&node=${nodeId(1)}`))).to.include(
+      { code: 'chain-mismatch' },
+    );
   });
 
   it('says which part of a position it wants', async () => {
     const { serve } = await senderUnderTest();
-    expect(await rejectionOf(serve('after=1.9241-5'))).to.have.property('message', 'after is "1.9241-5", expected an LSN: the number after the dash of a position');
+    expect(await rejectionOf(serve('after=1.9241-5'))).to.have.property(
+      'message',
+      'after is "1.9241-5", expected an LSN: the number after the dash of a position',
+    );
   });
 
   it('says nothing in the middle of a frame, not even that it ends', async () => {
@@ -198,7 +238,9 @@ describe('LogSender', () => {
     const { clock, serve, sender, atEnd } = await senderUnderTest();
     const stays = reader(await serve(`${atEnd()}&node=${nodeId(0)}`));
     await clock.until(stays.next());
-    for (let index = 1; index <= LIMITS.membersMax + 50; index += 1) await reader(await serve(`${atEnd()}&node=${nodeId(index)}`)).leave();
+    for (let index = 1; index <= LIMITS.membersMax + 50; index += 1) {
+      await reader(await serve(`${atEnd()}&node=${nodeId(index)}`)).leave();
+    }
     expect(sender.followers).to.have.length(LIMITS.membersMax);
     expect(sender.followers[0], 'one that is connected is not forgotten').to.include({ nodeId: nodeId(0) });
     await stays.leave();
@@ -208,7 +250,10 @@ describe('LogSender', () => {
     const { clock, serve, sender, atEnd } = await senderUnderTest();
     const first = reader(await serve(`${atEnd()}&node=${nodeId(1)}`));
     await clock.until(first.next());
-    expect(await rejectionOf(serve(`${atEnd()}&node=${nodeId(1)}`))).to.include({ code: 'duplicate-node', status: 409 });
+    expect(await rejectionOf(serve(`${atEnd()}&node=${nodeId(1)}`))).to.include({
+      code: 'duplicate-node',
+      status: 409,
+    });
     await clock.advance(2 * LIMITS.heartbeatIntervalMs);
     const second = reader(await serve(`${atEnd()}&node=${nodeId(1)}`));
     expect(sender.followers).to.have.length(1);
@@ -220,7 +265,12 @@ describe('LogSender', () => {
   it('drops a follower that confirms nothing for too long, with its confirmations', async () => {
     const { clock, serve, sender, atEnd } = await senderUnderTest();
     const response = await serve(`${atEnd()}&node=${nodeId(1)}&name=frozen`);
-    const confirming = sender.takeConfirmations({ method: 'POST', target: `/peer/confirm?stream=${response.headers['shiplog-stream']}`, headers: {}, body: neverEnding() });
+    const confirming = sender.takeConfirmations({
+      method: 'POST',
+      target: `/peer/confirm?stream=${response.headers['shiplog-stream']}`,
+      headers: {},
+      body: neverEnding(),
+    });
     let isDropped = false;
     response.abort?.addEventListener('abort', () => {
       isDropped = true;
@@ -235,12 +285,17 @@ describe('LogSender', () => {
 
   it('names a buffering proxy where it drops a follower whose confirmations never began to arrive', async () => {
     const warnings: unknown[] = [];
-    const { clock, serve } = await senderUnderTest({ ...SILENT_LOGGER, warn: (message, fields) => void warnings.push([message, fields?.['hint']]) });
+    const { clock, serve } = await senderUnderTest({
+      ...SILENT_LOGGER,
+      warn: (message, fields) => void warnings.push([message, fields?.['hint']]),
+    });
     const stream = reader(await serve(`after=0&node=${nodeId(1)}&name=b&advertise=http://b`));
     await kindsUntil(stream, clock, (kinds) => kinds.includes('heartbeat'));
     await clock.advance(LIMITS.peerSilentMs + 2_000);
     expect(warnings).to.have.length(1);
-    expect(String(warnings[0])).to.match(/^dropping a follower that has been silent,.*confirmations do not arrive.*proxy/);
+    expect(String(warnings[0])).to.match(
+      /^dropping a follower that has been silent,.*confirmations do not arrive.*proxy/,
+    );
     await stream.leave();
   });
 
@@ -248,7 +303,11 @@ describe('LogSender', () => {
     const { clock, serve } = await senderUnderTest();
     const [deaf, awake] = [await serve('after=1'), await serve('after=1')];
     const stream = reader(awake);
-    await kindsUntil(stream, clock, (kinds) => kinds.length > 2 * (LIMITS.answerIdleMs / LIMITS.heartbeatIntervalMs));
+    await kindsUntil(
+      stream,
+      clock,
+      (kinds) => kinds.length > 2 * (LIMITS.answerIdleMs / LIMITS.heartbeatIntervalMs),
+    );
     expect([deaf.abort!.aborted, awake.abort!.aborted]).to.deep.equal([true, false]);
     await stream.leave();
   });
@@ -259,8 +318,22 @@ describe('LogSender', () => {
     const response = await serve(`after=0&node=${nodeId(1)}`);
     const stream = reader(response);
     await kindsUntil(stream, clock, (kinds) => kinds.includes('frame 2'));
-    const lines = [encodeConfirmation({ epochId: EPOCH.id, durableLsn: 999, appliedLsn: 999, isReady: true, membersDigest: '' }), Buffer.from('{"epoch":1}\n')];
-    const confirming = sender.takeConfirmations({ method: 'POST', target: `/peer/confirm?stream=${response.headers['shiplog-stream']}`, headers: {}, body: inPieces(lines) });
+    const lines = [
+      encodeConfirmation({
+        epochId: EPOCH.id,
+        durableLsn: 999,
+        appliedLsn: 999,
+        isReady: true,
+        membersDigest: '',
+      }),
+      Buffer.from('{"epoch":1}\n'),
+    ];
+    const confirming = sender.takeConfirmations({
+      method: 'POST',
+      target: `/peer/confirm?stream=${response.headers['shiplog-stream']}`,
+      headers: {},
+      body: inPieces(lines),
+    });
     expect(await rejectionOf(clock.until(confirming))).to.include({ code: 'bad-request' });
     expect(sender.followers[0]).to.include({ durableLsn: 2, appliedLsn: 2 });
     expect(response.abort?.aborted).to.be.true;
@@ -274,7 +347,13 @@ describe('LogSender', () => {
     let keptCount = Number.NaN;
     async function* body(): AsyncGenerator<Buffer> {
       while (sent.length < 1_000) {
-        const line = encodeConfirmation({ epochId: EPOCH.id, durableLsn: 0, appliedLsn: 0, isReady: true, membersDigest: '' });
+        const line = encodeConfirmation({
+          epochId: EPOCH.id,
+          durableLsn: 0,
+          appliedLsn: 0,
+          isReady: true,
+          membersDigest: '',
+        });
         sent.push(new WeakRef(line));
         yield line;
       }
@@ -282,7 +361,12 @@ describe('LogSender', () => {
       collectGarbage();
       keptCount = sent.filter((line) => line.deref() !== undefined).length;
     }
-    await sender.takeConfirmations({ method: 'POST', target: `/peer/confirm?stream=${response.headers['shiplog-stream']}`, headers: {}, body: body() });
+    await sender.takeConfirmations({
+      method: 'POST',
+      target: `/peer/confirm?stream=${response.headers['shiplog-stream']}`,
+      headers: {},
+      body: body(),
+    });
     expect(keptCount).to.be.below(10);
   });
 
@@ -296,13 +380,24 @@ describe('LogSender', () => {
     expect(members.all, 'who only asked for the stream is no member').to.deep.equal([]);
     const reading = Promise.withResolvers<void>();
     const forgotten = Promise.withResolvers<void>();
-    const line = encodeConfirmation({ epochId: EPOCH.id, durableLsn: 0, appliedLsn: 0, isReady: true, membersDigest: '' });
+    const line = encodeConfirmation({
+      epochId: EPOCH.id,
+      durableLsn: 0,
+      appliedLsn: 0,
+      isReady: true,
+      membersDigest: '',
+    });
     const body = (async function* () {
       reading.resolve();
       await forgotten.promise;
       yield line;
     })();
-    const confirming = sender.takeConfirmations({ method: 'POST', target: `/peer/confirm?stream=${streamId}`, headers: {}, body });
+    const confirming = sender.takeConfirmations({
+      method: 'POST',
+      target: `/peer/confirm?stream=${streamId}`,
+      headers: {},
+      body,
+    });
     await clock.until(reading.promise);
     // The order to forget it was given before it came, and comes to its end now.
     sender.forget(nodeId(1));
@@ -321,10 +416,21 @@ describe('LogSender', () => {
     const response = await serve(`after=0&node=${nodeId(1)}`);
     const stream = reader(response);
     await kindsUntil(stream, clock, (kinds) => kinds.includes('frame 6'));
-    const line = encodeConfirmation({ epochId: EPOCH.id, durableLsn: 2, appliedLsn: 2, isReady: true, membersDigest: '' });
+    const line = encodeConfirmation({
+      epochId: EPOCH.id,
+      durableLsn: 2,
+      appliedLsn: 2,
+      isReady: true,
+      membersDigest: '',
+    });
     line[line.indexOf('"durable":2') + '"durable":'.length]! ^= 4;
     expect(line.toString()).to.include('"durable":6');
-    const confirming = sender.takeConfirmations({ method: 'POST', target: `/peer/confirm?stream=${response.headers['shiplog-stream']}`, headers: {}, body: inPieces([line]) });
+    const confirming = sender.takeConfirmations({
+      method: 'POST',
+      target: `/peer/confirm?stream=${response.headers['shiplog-stream']}`,
+      headers: {},
+      body: inPieces([line]),
+    });
     expect(await rejectionOf(clock.until(confirming))).to.include({ code: 'bad-request' });
     expect(sender.followers[0]).to.include({ durableLsn: 0 });
     expect(confirmationCount()).to.equal(0);

@@ -5,7 +5,11 @@ import { MemberList } from '../../lib/replication/member-list.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { MemoryDisk } from '../support/memory-disk.ts';
 
-const member = (index: number, url = `http://n${index}`) => ({ nodeId: index.toString(16).padStart(32, '0'), name: `n${index}`, url });
+const member = (index: number, url = `http://n${index}`) => ({
+  nodeId: index.toString(16).padStart(32, '0'),
+  name: `n${index}`,
+  url,
+});
 
 async function emptyList(): Promise<{ disk: MemoryDisk; list: MemberList }> {
   const disk = new MemoryDisk({ seed: 1 });
@@ -28,7 +32,9 @@ describe('MemberList', () => {
     expect((await rejectionOf(list.add(member(1)))).name).to.equal('DiskFullError');
     disk.setCapacity(1 << 20);
     await list.add(member(1));
-    expect((await MemberList.load(disk.crash({ survives: 'nothing' }), '/node')).all).to.deep.equal([member(1)]);
+    expect((await MemberList.load(disk.crash({ survives: 'nothing' }), '/node')).all).to.deep.equal([
+      member(1),
+    ]);
   });
 
   it('writes nothing where nothing has changed', async () => {

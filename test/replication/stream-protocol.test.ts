@@ -3,7 +3,12 @@ import { expect } from 'chai';
 import * as fc from 'fast-check';
 import { ShiplogError } from '../../lib/base/errors.ts';
 import { LIMITS } from '../../lib/base/limits.ts';
-import { type ControlFrame, StreamDecoder, type StreamRecord, encodeControl } from '../../lib/replication/stream-protocol.ts';
+import {
+  type ControlFrame,
+  StreamDecoder,
+  type StreamRecord,
+  encodeControl,
+} from '../../lib/replication/stream-protocol.ts';
 import { FRAME_HEADER_BYTES, encodeFrame, saltSeed, sealFrameHeader } from '../../lib/wal/frame.ts';
 import { encoded } from '../support/encoded.ts';
 
@@ -11,9 +16,22 @@ const id = (digit: string): string => digit.repeat(32);
 const SALT = '0123456789abcdef';
 const SEED = saltSeed(Buffer.from(SALT, 'hex'));
 const controls: readonly ControlFrame[] = [
-  { kind: 'hello', streamId: id('1'), clusterId: id('2'), nodeId: id('3'), nodeName: 'primary', members: [{ nodeId: id('3'), name: 'primary', url: 'http://127.0.0.1:4455' }] },
+  {
+    kind: 'hello',
+    streamId: id('1'),
+    clusterId: id('2'),
+    nodeId: id('3'),
+    nodeName: 'primary',
+    members: [{ nodeId: id('3'), name: 'primary', url: 'http://127.0.0.1:4455' }],
+  },
   { kind: 'salt', salt: SALT },
-  { kind: 'heartbeat', lsn: 7, epoch: { number: 1, id: id('e') }, wallMs: 1_700_000_000_000, path: [id('3')] },
+  {
+    kind: 'heartbeat',
+    lsn: 7,
+    epoch: { number: 1, id: id('e') },
+    wallMs: 1_700_000_000_000,
+    path: [id('3')],
+  },
   { kind: 'members', members: [] },
   { kind: 'end', reason: 'the node is stopping' },
 ];
@@ -22,24 +40,46 @@ const heartbeat = controls.find((control) => control.kind === 'heartbeat')!;
 
 function frame(firstLsn: number, values: readonly string[], seed = SEED): Buffer {
   const operations = values.map((value, index) => ({ kind: 'put' as const, key: `key ${index}`, value }));
-  const bytes = Buffer.alloc(FRAME_HEADER_BYTES + operations.reduce((sum, { key, value }) => sum + 8 + Buffer.byteLength(key) + Buffer.byteLength(value), 0));
+  const bytes = Buffer.alloc(
+    FRAME_HEADER_BYTES +
+      operations.reduce(
+        (sum, { key, value }) => sum + 8 + Buffer.byteLength(key) + Buffer.byteLength(value),
+        0,
+      ),
+  );
   encodeFrame({ firstLsn, epochNumber: 1, wallMs: 1, ...encoded(operations) }, bytes, 0, { chain: 5, seed });
   return bytes;
 }
 
 /** Copies, since a record is only valid until the next push. */
 function decode(decoder: StreamDecoder, chunks: readonly Buffer[]): StreamRecord[] {
-  return chunks.flatMap((chunk) => [...decoder.push(chunk)].map((record) => (record.type === 'frame' ? { ...record, bytes: Buffer.from(record.bytes) } : record)));
+  return chunks.flatMap((chunk) =>
+    [...decoder.push(chunk)].map((record) =>
+      record.type === 'frame' ? { ...record, bytes: Buffer.from(record.bytes) } : record,
+    ),
+  );
 }
 
-const stream = Buffer.concat([...controls.slice(0, 2).map(encodeControl), frame(1, ['a']), frame(2, ['b'.repeat(3_000), 'ü']), ...controls.slice(2).map(encodeControl), frame(4, ['c'])]);
+const stream = Buffer.concat([
+  ...controls.slice(0, 2).map(encodeControl),
+  frame(1, ['a']),
+  frame(2, ['b'.repeat(3_000), 'ü']),
+  ...controls.slice(2).map(encodeControl),
+  frame(4, ['c']),
+]);
 const whole = decode(new StreamDecoder(), [stream]);
 
 describe('StreamDecoder', () => {
   it('yields what was encoded', () => {
-    expect(whole.map((record) => (record.type === 'control' ? record.control.kind : record.header.firstLsn))).to.deep.equal(['hello', 'salt', 1, 2, 'heartbeat', 'members', 'end', 4]);
-    expect(whole.flatMap((record) => (record.type === 'control' ? [record.control] : []))).to.deep.equal(controls);
-    expect(Buffer.concat(whole.flatMap((record) => (record.type === 'frame' ? [record.bytes] : [])))).to.deep.equal(Buffer.concat([frame(1, ['a']), frame(2, ['b'.repeat(3_000), 'ü']), frame(4, ['c'])]));
+    expect(
+      whole.map((record) => (record.type === 'control' ? record.control.kind : record.header.firstLsn)),
+    ).to.deep.equal(['hello', 'salt', 1, 2, 'heartbeat', 'members', 'end', 4]);
+    expect(whole.flatMap((record) => (record.type === 'control' ? [record.control] : []))).to.deep.equal(
+      controls,
+    );
+    expect(
+      Buffer.concat(whole.flatMap((record) => (record.type === 'frame' ? [record.bytes] : []))),
+    ).to.deep.equal(Buffer.concat([frame(1, ['a']), frame(2, ['b'.repeat(3_000), 'ü']), frame(4, ['c'])]));
   });
 
   it('keeps every known field of a control frame, and no other at any depth', () => {
@@ -67,7 +107,12 @@ describe('StreamDecoder', () => {
   });
 
   it('yields the same byte by byte', () => {
-    expect(decode(new StreamDecoder(), [...stream].map((byte) => Buffer.of(byte)))).to.deep.equal(whole);
+    expect(
+      decode(
+        new StreamDecoder(),
+        [...stream].map((byte) => Buffer.of(byte)),
+      ),
+    ).to.deep.equal(whole);
   });
 
   it('yields the same however the bytes are split', () => {
@@ -83,7 +128,7 @@ describe('StreamDecoder', () => {
   it('never yields a record that was not sent where one bit of the stream is flipped, other than inside a payload (slow)', () => {
     for (let at = 0; at < stream.length; at += 1) {
       const flipped = Buffer.from(stream);
-      flipped[at]! ^= 1 << at % 8;
+      flipped[at]! ^= 1 << (at % 8);
       const decoder = new StreamDecoder();
       const seen: StreamRecord[] = [];
       try {
@@ -115,18 +160,50 @@ describe('StreamDecoder', () => {
 
   const refusals: readonly (readonly [string, () => Buffer, string])[] = [
     ['a frame before any salt', () => frame(1, ['a']), 'before any salt'],
-    ['a frame under another salt', () => Buffer.concat([encodeControl(controls[1]!), frame(1, ['a'], 999)]), 'wrong checksum'],
-    ['a control frame above the bound, by its header alone', () => controlHeader(LIMITS.controlPayloadBytesMax + 1), 'bytes'],
-    ['a frame above the bound, by its header alone, under a good checksum', () => Buffer.concat([encodeControl(controls[1]!), frameHeader(LIMITS.framePayloadBytesMax + 1)]), 'wrong checksum'],
+    [
+      'a frame under another salt',
+      () => Buffer.concat([encodeControl(controls[1]!), frame(1, ['a'], 999)]),
+      'wrong checksum',
+    ],
+    [
+      'a control frame above the bound, by its header alone',
+      () => controlHeader(LIMITS.controlPayloadBytesMax + 1),
+      'bytes',
+    ],
+    [
+      'a frame above the bound, by its header alone, under a good checksum',
+      () => Buffer.concat([encodeControl(controls[1]!), frameHeader(LIMITS.framePayloadBytesMax + 1)]),
+      'wrong checksum',
+    ],
     ['a control frame that is not JSON', () => rawControl(3, '{'), 'not JSON'],
     ['a control frame without its members', () => rawControl(3, '{}'), 'missing or wrong'],
     ['a control frame that is null', () => rawControl(2, 'null'), 'not JSON'],
-    ['a heartbeat with an LSN beyond the integers', () => rawControl(3, `{"lsn":1e300,"epoch":{"number":1,"id":"${id('e')}"},"wallMs":1,"path":[]}`), 'missing or wrong'],
-    ['too many members', () => rawControl(5, JSON.stringify({ members: Array.from({ length: LIMITS.membersMax + 1 }, () => ({ nodeId: id('1'), name: 'n', url: 'u' })) })), 'missing or wrong'],
+    [
+      'a heartbeat with an LSN beyond the integers',
+      () => rawControl(3, `{"lsn":1e300,"epoch":{"number":1,"id":"${id('e')}"},"wallMs":1,"path":[]}`),
+      'missing or wrong',
+    ],
+    [
+      'too many members',
+      () =>
+        rawControl(
+          5,
+          JSON.stringify({
+            members: Array.from({ length: LIMITS.membersMax + 1 }, () => ({
+              nodeId: id('1'),
+              name: 'n',
+              url: 'u',
+            })),
+          }),
+        ),
+      'missing or wrong',
+    ],
   ];
   for (const [title, bytes, message] of refusals) {
     it(`refuses ${title}`, () => {
-      expect(() => decode(new StreamDecoder(), [bytes()])).to.throw(ShiplogError, message).with.property('code', 'peer-protocol');
+      expect(() => decode(new StreamDecoder(), [bytes()]))
+        .to.throw(ShiplogError, message)
+        .with.property('code', 'peer-protocol');
     });
   }
 
@@ -139,7 +216,9 @@ describe('StreamDecoder', () => {
   });
 
   it('passes over a kind of control frame that it does not know', () => {
-    expect(decode(new StreamDecoder(), [rawControl(77, 'anything'), encodeControl(controls[4]!)])).to.deep.equal([{ type: 'control', control: controls[4] }]);
+    expect(
+      decode(new StreamDecoder(), [rawControl(77, 'anything'), encodeControl(controls[4]!)]),
+    ).to.deep.equal([{ type: 'control', control: controls[4] }]);
   });
 
   it('does not let a payload say that it is of another kind than the one that was checked', () => {

@@ -4,7 +4,10 @@ import { TableAgreement } from '../../lib/replication/table-agreement.ts';
 
 const [FIRST, SECOND, FOREIGN] = ['1', '2', 'f'].map((digit) => digit.repeat(32)) as [string, string, string];
 /** The first epoch ended with LSN 100. */
-const HISTORY = EpochHistory.EMPTY.opened({ number: 1, id: FIRST }, { lsn: 0, chain: 0 }).opened({ number: 2, id: SECOND }, { lsn: 100, chain: 7 });
+const HISTORY = EpochHistory.EMPTY.opened({ number: 1, id: FIRST }, { lsn: 0, chain: 0 }).opened(
+  { number: 2, id: SECOND },
+  { lsn: 100, chain: 7 },
+);
 
 describe('TableAgreement', () => {
   let agreement: TableAgreement;
@@ -14,7 +17,13 @@ describe('TableAgreement', () => {
 
   it('says nothing before both were at one LSN, whoever is there first', () => {
     agreement.noteOwn({ lsn: 110, digest: 'a' });
-    agreement.notePrimary([{ lsn: 109, digest: 'x' }, { lsn: 111, digest: 'b' }], SECOND);
+    agreement.notePrimary(
+      [
+        { lsn: 109, digest: 'x' },
+        { lsn: 111, digest: 'b' },
+      ],
+      SECOND,
+    );
     expect(agreement.finding).to.equal(undefined);
     agreement.noteOwn({ lsn: 111, digest: 'b' });
     expect(agreement.finding).to.deep.equal({ isSound: true, lsn: 111 });
@@ -24,7 +33,11 @@ describe('TableAgreement', () => {
   });
 
   it('names the first LSN at which tables differed, until they are equal again', () => {
-    for (const [lsn, own, primarys] of [[110, 'a', 'a'], [120, 'b', 'x'], [130, 'c', 'y']] as const) {
+    for (const [lsn, own, primarys] of [
+      [110, 'a', 'a'],
+      [120, 'b', 'x'],
+      [130, 'c', 'y'],
+    ] as const) {
       agreement.noteOwn({ lsn, digest: own });
       agreement.notePrimary([{ lsn, digest: primarys }], SECOND);
     }

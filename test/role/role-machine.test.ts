@@ -1,11 +1,42 @@
 import { expect } from 'chai';
 import { type RoleEvent, type RoleState, servesReads, transition } from '../../lib/role/role-machine.ts';
 
-const STATES: readonly RoleState[] = ['starting', 'primary', 'handing-over', 'handed-over', 'bootstrapping', 'following', 'promised', 'fenced', 'diverged', 'stopping', 'failed'];
+const STATES: readonly RoleState[] = [
+  'starting',
+  'primary',
+  'handing-over',
+  'handed-over',
+  'bootstrapping',
+  'following',
+  'promised',
+  'fenced',
+  'diverged',
+  'stopping',
+  'failed',
+];
 const EVENTS: readonly RoleEvent[] = [
-  'recovered-as-primary', 'recovered-as-replica', 'recovered-without-data', 'recovered-handed-over', 'recovered-promised', 'snapshot-installed', 'snapshot-installed-promised',
-  'position-gone', 'history-diverged', 'handover-begun', 'handover-failed', 'epoch-ended', 'promised', 'released', 'released-handed-over', 'epoch-opened', 'superseded',
-  'primary-found', 'reseed', 'rejoin-allowed', 'stop-requested', 'fault',
+  'recovered-as-primary',
+  'recovered-as-replica',
+  'recovered-without-data',
+  'recovered-handed-over',
+  'recovered-promised',
+  'snapshot-installed',
+  'snapshot-installed-promised',
+  'position-gone',
+  'history-diverged',
+  'handover-begun',
+  'handover-failed',
+  'epoch-ended',
+  'promised',
+  'released',
+  'released-handed-over',
+  'epoch-opened',
+  'superseded',
+  'primary-found',
+  'reseed',
+  'rejoin-allowed',
+  'stop-requested',
+  'fault',
 ];
 
 /** Every transition there is: `state event → state effects`. What isn't here must be refused. */
@@ -92,20 +123,41 @@ describe('the role machine', () => {
   for (const state of STATES) {
     for (const event of EVENTS) {
       const expected = TABLE.get(`${state} ${event}`);
-      it(expected === undefined ? `refuses ${event} while ${state}` : `goes from ${state} to ${expected.state} on ${event}`, () => {
-        if (expected === undefined) expect(() => transition(state, event)).to.throw(`the event ${event} has no meaning while ${state}`);
-        else expect(transition(state, event)).to.deep.equal(expected);
-      });
+      it(
+        expected === undefined
+          ? `refuses ${event} while ${state}`
+          : `goes from ${state} to ${expected.state} on ${event}`,
+        () => {
+          if (expected === undefined) {
+            expect(() => transition(state, event)).to.throw(
+              `the event ${event} has no meaning while ${state}`,
+            );
+          } else {
+            expect(transition(state, event)).to.deep.equal(expected);
+          }
+        },
+      );
     }
   }
 
   it('serves reads exactly where there is a consistent state that may be shown', () => {
-    expect(STATES.filter(servesReads)).to.deep.equal(['primary', 'handing-over', 'handed-over', 'following', 'promised', 'stopping']);
+    expect(STATES.filter(servesReads)).to.deep.equal([
+      'primary',
+      'handing-over',
+      'handed-over',
+      'following',
+      'promised',
+      'stopping',
+    ]);
   });
 
   it('has no way to primary but recovery, an opened epoch and a handover that did not begin, and none from failed', () => {
     for (const [from, { state }] of TABLE) {
-      if (state === 'primary') expect(from).to.match(/^starting recovered-as-primary$| epoch-opened$|^handing-over handover-failed$/);
+      if (state === 'primary') {
+        expect(from).to.match(
+          /^starting recovered-as-primary$| epoch-opened$|^handing-over handover-failed$/,
+        );
+      }
       if (from.startsWith('failed ')) expect(state).to.equal('failed');
     }
   });

@@ -15,7 +15,11 @@ export interface WriteAnswer {
 }
 
 /** @throws ShiplogError as the node answers it. */
-export async function write(node: Node, operation: DataOperation, durability: WriteDurability): Promise<WriteAnswer> {
+export async function write(
+  node: Node,
+  operation: DataOperation,
+  durability: WriteDurability,
+): Promise<WriteAnswer> {
   const route = await node.writeRoute();
   switch (route.kind) {
     case 'local':
@@ -29,11 +33,18 @@ export async function write(node: Node, operation: DataOperation, durability: Wr
   }
 }
 
-async function writeHere(node: Node, operation: DataOperation, durability: WriteDurability): Promise<WriteAnswer> {
+async function writeHere(
+  node: Node,
+  operation: DataOperation,
+  durability: WriteDurability,
+): Promise<WriteAnswer> {
   const result = await node.write(operation, {}, durability);
   switch (result.outcome) {
     case 'written':
-      return { position: result.position ?? undefined, replicas: typeof result.ack === 'number' ? result.ack : 0 };
+      return {
+        position: result.position ?? undefined,
+        replicas: typeof result.ack === 'number' ? result.ack : 0,
+      };
     case 'absent':
       throw new ShiplogError('not-found', operation.key);
     case 'precondition-failed':
@@ -43,16 +54,37 @@ async function writeHere(node: Node, operation: DataOperation, durability: Write
   }
 }
 
-async function passOn(node: Node, primaryUrl: string, operation: DataOperation, { ack, timeoutMs }: WriteDurability): Promise<WriteAnswer> {
-  const query = new URLSearchParams({ ...(ack !== undefined && { ack: String(ack) }), ...(timeoutMs !== undefined && { timeout: `${timeoutMs}ms` }) });
+async function passOn(
+  node: Node,
+  primaryUrl: string,
+  operation: DataOperation,
+  { ack, timeoutMs }: WriteDurability,
+): Promise<WriteAnswer> {
+  const query = new URLSearchParams({
+    ...(ack !== undefined && { ack: String(ack) }),
+    ...(timeoutMs !== undefined && { timeout: `${timeoutMs}ms` }),
+  });
   const isPut = operation.kind === 'put';
-  const response = await forwardBy(node, primaryUrl, {
-    method: isPut ? 'POST' : 'DELETE',
-    target: `/${isPut ? 'set' : 'del'}/${encodeURIComponent(operation.key)}?${query.toString()}`,
-    headers: {},
-    ...(isPut && { body: Buffer.from(operation.value) }),
-  }, { ...(ack !== undefined && { ack }), ...(timeoutMs !== undefined && { timeoutMs }) });
-  if (response === 'local') return await writeHere(node, operation, { ...(ack !== undefined && { ack }), ...(timeoutMs !== undefined && { timeoutMs }) });
+  const response = await forwardBy(
+    node,
+    primaryUrl,
+    {
+      method: isPut ? 'POST' : 'DELETE',
+      target: `/${isPut ? 'set' : 'del'}/${encodeURIComponent(operation.key)}?${query.toString()}`,
+      headers: {},
+      ...(isPut && { body: Buffer.from(operation.value) }),
+    },
+    { ...(ack !== undefined && { ack }), ...(timeoutMs !== undefined && { timeoutMs }) },
+  );
+  if (response === 'local') {
+    return await writeHere(node, operation, {
+      ...(ack !== undefined && { ack }),
+      ...(timeoutMs !== undefined && { timeoutMs }),
+    });
+  }
   if (response.status >= 400) throw errorFromProblem(response.status, response.body);
-  return { position: parsePosition((response.headers['etag'] ?? '').replaceAll('"', '')), replicas: Number.parseInt(response.headers['shiplog-ack'] ?? '0', 10) || 0 };
+  return {
+    position: parsePosition((response.headers['etag'] ?? '').replaceAll('"', '')),
+    replicas: Number.parseInt(response.headers['shiplog-ack'] ?? '0', 10) || 0,
+  };
 }

@@ -1,4 +1,7 @@
-/** A power cut at a chosen moment: while a small file (CURRENT, node.json) is replaced, or while the log grows. */
+/**
+ * A power cut at a chosen moment: while a small file (CURRENT, node.json) is replaced, or while the log
+ * grows.
+ */
 import type { DiskCall, DiskFault, MemoryDiskOptions } from '../support/memory-disk.ts';
 
 /** `before`: nothing of it has happened. `after`: it is there for good. */
@@ -17,13 +20,19 @@ export class DiskFaults {
   #armed: Armed | undefined;
 
   crashAtReplacing(fileName: string, moment: Moment): void {
-    const isChange = (call: DiskCall): boolean => call.name === 'rename' && call.to?.endsWith(`/${fileName}`) === true;
+    const isChange = (call: DiskCall): boolean =>
+      call.name === 'rename' && call.to?.endsWith(`/${fileName}`) === true;
     this.#armed = { moment, isChange, isSync: (call) => call.name === 'syncDirectory', isChanged: false };
   }
 
   crashAtLogging(moment: Moment): void {
     const isOfLog = (call: DiskCall): boolean => call.path.includes('/wal/');
-    this.#armed = { moment, isChange: (call) => call.name === 'writeAt' && isOfLog(call), isSync: (call) => call.name === 'sync' && isOfLog(call), isChanged: false };
+    this.#armed = {
+      moment,
+      isChange: (call) => call.name === 'writeAt' && isOfLog(call),
+      isSync: (call) => call.name === 'sync' && isOfLog(call),
+      isChanged: false,
+    };
   }
 
   #faultOf(call: DiskCall): DiskFault | undefined {

@@ -34,15 +34,28 @@ export class Journal {
     const found = survivor.read(write.key);
     if (found?.value === write.value && write.value !== undefined) return 'in the table';
     if (this.#isOverwritten(write, found, survivor.status().history)) return 'overwritten';
-    const isSalvaged = salvaged.some((each) => each.key === write.key && (each.kind === 'put' ? each.value : undefined) === write.value);
+    const isSalvaged = salvaged.some(
+      (each) => each.key === write.key && (each.kind === 'put' ? each.value : undefined) === write.value,
+    );
     return isSalvaged ? 'in salvage' : 'nowhere';
   }
 
   /** What came later in the same history may have replaced it, and a delete leaves no row. */
-  #isOverwritten({ key, position }: ToldWrite, found: ReadResult | undefined, history: EpochHistory): boolean {
+  #isOverwritten(
+    { key, position }: ToldWrite,
+    found: ReadResult | undefined,
+    history: EpochHistory,
+  ): boolean {
     if (position === undefined || !history.contains(position)) return false;
     if (found !== undefined) return found.position.lsn > position.lsn;
-    return [...this.acknowledged, ...this.unconfirmed].some((each) => each.key === key && each.value === undefined && each.position !== undefined && each.position.lsn >= position.lsn && history.contains(each.position));
+    return [...this.acknowledged, ...this.unconfirmed].some(
+      (each) =>
+        each.key === key &&
+        each.value === undefined &&
+        each.position !== undefined &&
+        each.position.lsn >= position.lsn &&
+        history.contains(each.position),
+    );
   }
 }
 
@@ -61,7 +74,11 @@ export async function readSalvage({ disk }: Machine): Promise<readonly SalvageCo
     const reader = await SalvageReader.open(disk, `${directory}/${name}`);
     const writes: SalvagedWrite[] = [];
     for await (const { operation } of reader.operations()) if ('key' in operation) writes.push(operation);
-    files.push({ forkPosition: reader.header.forkPosition, throughPosition: reader.header.throughPosition, writes });
+    files.push({
+      forkPosition: reader.header.forkPosition,
+      throughPosition: reader.header.throughPosition,
+      writes,
+    });
   }
   return files;
 }

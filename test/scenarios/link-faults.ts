@@ -49,7 +49,9 @@ export class LinkFaults {
   }
 
   faultOf({ from, to, target }: ExchangeInfo): Fault | undefined {
-    const rule = this.#rules.find((each) => each.askingUrl === from && each.askedUrl === to && target.split('?')[0] === each.path);
+    const rule = this.#rules.find(
+      (each) => each.askingUrl === from && each.askedUrl === to && target.split('?')[0] === each.path,
+    );
     if (rule?.isOnce === true) this.#rules.splice(this.#rules.indexOf(rule), 1);
     return rule?.fault;
   }

@@ -38,7 +38,9 @@ describe('scenarios', () => {
   }
 
   it('tell of each bug that was seen elsewhere', () => {
-    const told = FILES.flatMap((path) => parseTranscript(basename(path), readFileSync(path, 'utf8')).title.match(/\bB\d+\b/g) ?? []);
+    const told = FILES.flatMap(
+      (path) => parseTranscript(basename(path), readFileSync(path, 'utf8')).title.match(/\bB\d+\b/g) ?? [],
+    );
     expect(told).to.include.members(BUGS);
   });
 });

@@ -30,7 +30,10 @@ export class SeededNames {
       .replace(/\b(\w+) \(http:\/\/\1\)/g, '$1')
       .replaceAll('http://', '')
       .replace(/\b0\.0000-0\b/g, 'nothing')
-      .replace(/\b(\d+)\.([0-9a-f]{4})-(\d+)\b/g, (_, number: string, tag: string, lsn: string) => `${number}.${this.epoch(tag)}-${lsn}`)
+      .replace(
+        /\b(\d+)\.([0-9a-f]{4})-(\d+)\b/g,
+        (_, number: string, tag: string, lsn: string) => `${number}.${this.epoch(tag)}-${lsn}`,
+      )
       .replace(/\b[0-9a-f]{32}\b/g, (id) => this.#name(id, 'id'))
       .replace(/\b[0-9a-f]{8}\b/g, (chain) => this.#name(chain, 'chain'));
   }

@@ -98,7 +98,15 @@ export class Stage {
     for (const name of names) {
       const faults = new DiskFaults();
       const machine = this.#cluster.machine(name, {}, faults.disk);
-      this.#actors.set(name, { machine, faults, config: {}, gone: Promise.withResolvers(), lastError: undefined, snapshot: undefined, unmounted: undefined });
+      this.#actors.set(name, {
+        machine,
+        faults,
+        config: {},
+        gone: Promise.withResolvers(),
+        lastError: undefined,
+        snapshot: undefined,
+        unmounted: undefined,
+      });
     }
     return [];
   }
@@ -132,16 +140,26 @@ export class Stage {
     actor.gone = Promise.withResolvers();
     const { gone } = actor;
     void machine.disk.halted.then(() => {
-      if (actor.gone === gone && machine.isRunning) this.#end(actor, () => machine.crash({ survives: 'nothing' }, actor.faults.disk, () => 0));
+      if (actor.gone === gone && machine.isRunning) {
+        this.#end(actor, () => machine.crash({ survives: 'nothing' }, actor.faults.disk, () => 0));
+      }
       gone.resolve();
     });
     try {
-      const options = { ...this.#options, follow: follow === undefined ? undefined : this.#actor(follow).machine.url, peers: (peers ?? []).map((each) => this.#actor(each).machine.url), isNewCluster: isNewCluster === true };
+      const options = {
+        ...this.#options,
+        follow: follow === undefined ? undefined : this.#actor(follow).machine.url,
+        peers: (peers ?? []).map((each) => this.#actor(each).machine.url),
+        isNewCluster: isNewCluster === true,
+      };
       const node = await Promise.race([machine.starting(options), gone.promise]);
       if (node instanceof Object) this.#watch(actor, node);
     } catch (error) {
       this.#end(actor, () => machine.kill(actor.faults.disk));
-      return [`${name} does not start: ${isShiplogError(error) ? `${error.code}: ${error.message}` : messageOf(error)}`];
+      return [
+        `${name} does not start: ` +
+          (isShiplogError(error) ? `${error.code}: ${error.message}` : messageOf(error)),
+      ];
     }
     await this.#until(() => !machine.isRunning || isInPlace(machine.node.status()), START_MS);
     return [this.#describe(name)];
@@ -241,7 +259,9 @@ export class Stage {
 
   /** Nothing passes in either direction, and nobody is told. */
   cut(name: string, others: readonly string[]): readonly string[] {
-    for (const other of others) this.#cluster.network.partition(this.#actor(name).machine.url, this.#actor(other).machine.url);
+    for (const other of others) {
+      this.#cluster.network.partition(this.#actor(name).machine.url, this.#actor(other).machine.url);
+    }
     return [];
   }
 
@@ -259,7 +279,11 @@ export class Stage {
   }
 
   fault(what: string, message: string, asking: string, asked: string, isOnce: boolean): readonly string[] {
-    this.#links.add(what, message, { askingUrl: this.#actor(asking).machine.url, askedUrl: this.#actor(asked).machine.url, isOnce });
+    this.#links.add(what, message, {
+      askingUrl: this.#actor(asking).machine.url,
+      askedUrl: this.#actor(asked).machine.url,
+      isOnce,
+    });
     return [];
   }
 
@@ -299,8 +323,15 @@ export class Stage {
 
   // ——— clients ———
 
-  async set(keys: readonly string[], value: string, name: string, durability: WriteDurability): Promise<readonly string[]> {
-    const answers = await Promise.all(keys.map((key) => this.#write({ kind: 'put', key, value }, name, durability)));
+  async set(
+    keys: readonly string[],
+    value: string,
+    name: string,
+    durability: WriteDurability,
+  ): Promise<readonly string[]> {
+    const answers = await Promise.all(
+      keys.map((key) => this.#write({ kind: 'put', key, value }, name, durability)),
+    );
     return answers.length === 1 ? answers : summary(answers);
   }
 
@@ -319,7 +350,9 @@ export class Stage {
       this.#journal.acknowledged.push({ key, value, position, replicas });
       return `OK${position === undefined ? '' : ` at ${formatPosition(position)}`}${replicas > 0 ? `, confirmed by ${replicas}` : ''}`;
     } catch (error) {
-      const position = isShiplogError(error, 'ack-timeout') ? parsePosition(String(error.extra['position'])) : undefined;
+      const position = isShiplogError(error, 'ack-timeout')
+        ? parsePosition(String(error.extra['position']))
+        : undefined;
       if (position !== undefined) this.#journal.unconfirmed.push({ key, value, position, replicas: 0 });
       return refusalOf(error);
     }
@@ -341,12 +374,28 @@ export class Stage {
   async promote(name: string, options: PromoteOptions): Promise<readonly string[]> {
     const last = await this.#unlessGone(name, lastOf(this.#node(name).promote(options)));
     if (last === undefined) return [`no answer, ${name} is gone`];
-    if (last.type === 'plan') return [`would be ${last.plan.kind}`, ...(last.plan.refusal === null ? [] : describeRefusal('would be refused', last.plan.refusal)), ...last.plan.warnings.map((warning) => `warning: ${warning}`)];
+    if (last.type === 'plan') {
+      return [
+        `would be ${last.plan.kind}`,
+        ...(last.plan.refusal === null ? [] : describeRefusal('would be refused', last.plan.refusal)),
+        ...last.plan.warnings.map((warning) => `warning: ${warning}`),
+      ];
+    }
     if (last.type === 'refused') return describeRefusal('refused', last);
     if (last.type !== 'promoted') throw new Error(`the promotion ended with ${last.type}`);
     this.#wasForced ||= last.kind === 'forced';
-    const lost = last.lost === null ? [] : [`given up: ${last.lost.operations} operations after ${last.lost.afterPosition}, through ${last.lost.throughPosition}`];
-    return [`${last.kind}: ${name} is the primary from ${last.position} on`, ...lost, ...last.warnings.map((warning) => `warning: ${warning}`)];
+    const lost =
+      last.lost === null
+        ? []
+        : [
+            `given up: ${last.lost.operations} operations after ${last.lost.afterPosition}, ` +
+              `through ${last.lost.throughPosition}`,
+          ];
+    return [
+      `${last.kind}: ${name} is the primary from ${last.position} on`,
+      ...lost,
+      ...last.warnings.map((warning) => `warning: ${warning}`),
+    ];
   }
 
   async rejoin(name: string): Promise<readonly string[]> {
@@ -362,7 +411,11 @@ export class Stage {
     try {
       const { members, followers } = this.#node(at).status();
       // Of several with one name an operator takes the one that is not there.
-      const away = members.find((member) => member.name === name && followers.every((follower) => follower.nodeId !== member.nodeId || !follower.connected));
+      const away = members.find(
+        (member) =>
+          member.name === name &&
+          followers.every((follower) => follower.nodeId !== member.nodeId || !follower.connected),
+      );
       await this.#node(at).forget(away?.nodeId ?? name);
       return [];
     } catch (error) {
@@ -378,12 +431,25 @@ export class Stage {
 
   #describe(name: string): string {
     const { machine, lastError } = this.#actor(name);
-    if (!machine.isRunning) return `${name} is down${lastError === undefined ? '' : `, it ended with ${lastError}`}`;
+    if (!machine.isRunning) {
+      return `${name} is down${lastError === undefined ? '' : `, it ended with ${lastError}`}`;
+    }
     const status = machine.node.status();
     const { upstream, promise, fence, salvage, positions } = status;
-    const parts = [`${name} is ${status.state}${isReplica(status) && upstream !== null ? ` ${status.state === 'following' ? '' : 'from '}${upstream.url}` : ''}`, `at ${positions.durable}`];
-    if (isReplica(status) && upstream?.connected === false && status.state === 'following') parts.push(`no stream${upstream.lastError === null ? '' : ` (${upstream.lastError})`}`);
-    if (promise !== null) parts.push(`promised to ${promise.targetUrl} for ${promise.epoch.number}.${this.#names.epoch(promise.epoch.id.slice(0, 4))}`);
+    const parts = [
+      `${name} is ` +
+        `${status.state}${isReplica(status) && upstream !== null ? ` ${status.state === 'following' ? '' : 'from '}${upstream.url}` : ''}`,
+      `at ${positions.durable}`,
+    ];
+    if (isReplica(status) && upstream?.connected === false && status.state === 'following') {
+      parts.push(`no stream${upstream.lastError === null ? '' : ` (${upstream.lastError})`}`);
+    }
+    if (promise !== null) {
+      parts.push(
+        `promised to ${promise.targetUrl} for ` +
+          `${promise.epoch.number}.${this.#names.epoch(promise.epoch.id.slice(0, 4))}`,
+      );
+    }
     if (fence !== null) parts.push(fence.kind === 'diverged' ? fence.reason : `fenced: ${fence.kind}`);
     if (salvage.length > 0) parts.push(`salvage ${salvage.length}`);
     return parts.join(', ');
@@ -400,7 +466,12 @@ export class Stage {
   }
 
   members(name: string): readonly string[] {
-    return [this.#node(name).status().members.map((member) => member.name).join(' ')];
+    return [
+      this.#node(name)
+        .status()
+        .members.map((member) => member.name)
+        .join(' '),
+    ];
   }
 
   /** The tables of all who answer: one line for each state that there is. */
@@ -428,7 +499,13 @@ export class Stage {
   async salvage(name: string): Promise<readonly string[]> {
     const files = await readSalvage(this.#actor(name).machine);
     if (files.length === 0) return ['nothing'];
-    return files.map(({ forkPosition, throughPosition, writes }) => `after ${forkPosition}, through ${throughPosition}: ${describeRows(writes.map((each) => [each.key, each.kind === 'put' ? each.value : '(deleted)'] as const))}`);
+    return files.map(
+      ({ forkPosition, throughPosition, writes }) =>
+        `after ${forkPosition}, through ${throughPosition}: ` +
+        describeRows(
+          writes.map((each) => [each.key, each.kind === 'put' ? each.value : '(deleted)'] as const),
+        ),
+    );
   }
 
   /**
@@ -437,14 +514,23 @@ export class Stage {
    * @throws Error where that is not so.
    */
   async end(without: readonly string[]): Promise<readonly string[]> {
-    const survivors = [...this.#actors].filter(([name]) => !without.includes(name)).map(([, { machine }]) => machine);
+    const survivors = [...this.#actors]
+      .filter(([name]) => !without.includes(name))
+      .map(([, { machine }]) => machine);
     const areEqual = await this.#until(() => areAllEqual(survivors), END_MS);
-    if (!areEqual) throw new Error(`the nodes do not become equal:\n${this.status().map((line) => this.#names.toTranscript(line)).join('\n')}`);
+    if (!areEqual) {
+      throw new Error(
+        `the nodes do not become equal:\n${this.status()
+          .map((line) => this.#names.toTranscript(line))
+          .join('\n')}`,
+      );
+    }
     const digests = await Promise.all(survivors.map((machine) => digestOf(machine)));
     if (new Set(digests).size !== 1) throw new Error(`logs or tables differ: ${digests.join(', ')}`);
     const primary = survivors.find(({ node }) => node.status().state === 'primary')!;
     return [
-      `${survivors.map(({ name }) => name).join(' ')} equal at ${primary.node.status().positions.durable}, primary ${primary.name}`,
+      `${survivors.map(({ name }) => name).join(' ')} equal at ` +
+        `${primary.node.status().positions.durable}, primary ${primary.name}`,
       ...without.map((name) => this.#describe(name)),
       await this.#account(primary.node, without),
     ];
@@ -453,17 +539,32 @@ export class Stage {
   async #account(survivor: Node, without: readonly string[]): Promise<string> {
     const { acknowledged } = this.#journal;
     if (acknowledged.length === 0) throw new Error('no write was acknowledged: such a story shows nothing');
-    const salvaged = (await Promise.all([...this.#actors.values()].map(({ machine }) => readSalvage(machine)))).flat().flatMap(({ writes }) => writes);
+    const salvaged = (
+      await Promise.all([...this.#actors.values()].map(({ machine }) => readSalvage(machine)))
+    )
+      .flat()
+      .flatMap(({ writes }) => writes);
     const found = new Map<Whereabouts, ToldWrite[]>();
     for (const write of acknowledged) {
       const where = this.#journal.whereIs(write, survivor, salvaged);
       found.set(where, [...(found.get(where) ?? []), write]);
     }
     const lost = found.get('nowhere') ?? [];
-    if (lost.length > 0 && without.length === 0) throw new Error(`acknowledged and lost: ${describeWrites(lost)}`);
+    if (lost.length > 0 && without.length === 0) {
+      throw new Error(`acknowledged and lost: ${describeWrites(lost)}`);
+    }
     const broken = [...(found.get('in salvage') ?? []), ...lost].filter(({ replicas }) => replicas > 0);
-    if (broken.length > 0 && !this.#wasForced) throw new Error(`confirmed by replicas and not in the table, though no promotion was forced: ${describeWrites(broken)}`);
-    const parts = [...found].map(([where, writes]) => (where === 'nowhere' ? `${writes.length} not here: ${describeWrites(writes)}` : `${writes.length} ${where}`));
+    if (broken.length > 0 && !this.#wasForced) {
+      throw new Error(
+        'confirmed by replicas and not in the table, though no promotion was forced: ' +
+          describeWrites(broken),
+      );
+    }
+    const parts = [...found].map(([where, writes]) =>
+      where === 'nowhere'
+        ? `${writes.length} not here: ${describeWrites(writes)}`
+        : `${writes.length} ${where}`,
+    );
     return `acknowledged writes: ${parts.join(', ')}`;
   }
 
@@ -497,7 +598,10 @@ function isReplica({ state }: NodeStatus): boolean {
 /** Did the start lead where it can lead without anything else happening? */
 function isInPlace({ state, upstream, members, nodeId }: NodeStatus): boolean {
   if (state !== 'following') return state !== 'starting' && state !== 'bootstrapping' && state !== 'fenced';
-  return upstream?.connected === true && (members.length === 0 || members.some((member) => member.nodeId === nodeId));
+  return (
+    upstream?.connected === true &&
+    (members.length === 0 || members.some((member) => member.nodeId === nodeId))
+  );
 }
 
 function refusalOf(error: unknown): string {
@@ -506,8 +610,15 @@ function refusalOf(error: unknown): string {
   return `${error.status} ${error.code}${typeof position === 'string' ? ` at ${position}` : ''}`;
 }
 
-function describeRefusal(verdict: string, { code, message, betterUrl, command }: PromotionRefusal): readonly string[] {
-  return [`${verdict} (${code}): ${message}`, ...(betterUrl === null ? [] : [`better: ${betterUrl}`]), ...(command === null ? [] : [`go on with: ${command}`])];
+function describeRefusal(
+  verdict: string,
+  { code, message, betterUrl, command }: PromotionRefusal,
+): readonly string[] {
+  return [
+    `${verdict} (${code}): ${message}`,
+    ...(betterUrl === null ? [] : [`better: ${betterUrl}`]),
+    ...(command === null ? [] : [`go on with: ${command}`]),
+  ];
 }
 
 /** Of many writes: what the last one said, or how many said what. */
@@ -528,10 +639,12 @@ function describeWrites(writes: readonly ToldWrite[]): string {
 /** `k=1 n1..n30=x`: keys that only count up and hold the same are one. */
 function describeRows(rows: readonly (readonly [key: string, value: string])[]): string {
   const parts: string[] = [];
-  for (let index = 0; index < rows.length; ) {
+  for (let index = 0; index < rows.length;) {
     const [key, value] = rows[index]!;
     let end = index + 1;
-    while (end < rows.length && rows[end]![1] === value && isSuccessor(rows[end - 1]![0], rows[end]![0])) end += 1;
+    while (end < rows.length && rows[end]![1] === value && isSuccessor(rows[end - 1]![0], rows[end]![0])) {
+      end += 1;
+    }
     parts.push(`${key}${end - index > 1 ? `..${rows[end - 1]![0]}` : ''}=${value}`);
     index = end;
   }

@@ -14,7 +14,9 @@ export interface TranscriptCommand {
   readonly lineNumber: number;
 }
 
-type Line = { readonly kind: 'text'; readonly text: string } | { readonly kind: 'command'; readonly command: TranscriptCommand };
+type Line =
+  | { readonly kind: 'text'; readonly text: string }
+  | { readonly kind: 'command'; readonly command: TranscriptCommand };
 
 export interface Transcript {
   readonly name: string;
@@ -35,7 +37,10 @@ const COMMAND = '> ';
 const OUTPUT = '  ';
 const COMMENT = '#';
 
-/** @throws TranscriptError for a line that is none of the four kinds, and for output that no command could have. */
+/**
+ * @throws TranscriptError for a line that is none of the four kinds, and for output that no command could
+ * have.
+ */
 export function parseTranscript(name: string, text: string): Transcript {
   const lines: Line[] = [];
   let isAfterCommand = false;
@@ -47,22 +52,44 @@ export function parseTranscript(name: string, text: string): Transcript {
       continue;
     }
     if (line.startsWith(OUTPUT)) {
-      if (!isAfterCommand) throw new TranscriptError(name, lineNumber, 'output is expected here, but of no command');
+      if (!isAfterCommand) {
+        throw new TranscriptError(name, lineNumber, 'output is expected here, but of no command');
+      }
       continue;
     }
-    if (line !== '' && !line.startsWith(COMMENT)) throw new TranscriptError(name, lineNumber, `neither a comment (#), a command (>) nor output (two spaces): ${JSON.stringify(line)}`);
+    if (line !== '' && !line.startsWith(COMMENT)) {
+      throw new TranscriptError(
+        name,
+        lineNumber,
+        `neither a comment (#), a command (>) nor output (two spaces): ${JSON.stringify(line)}`,
+      );
+    }
     lines.push({ kind: 'text', text: line });
     isAfterCommand = false;
   }
   const [first] = lines;
-  if (first?.kind !== 'text' || !/^# \S/.test(first.text)) throw new TranscriptError(name, 1, 'a transcript begins with a comment that tells its story');
-  return { name, title: first.text.slice(2), commands: lines.flatMap((line) => (line.kind === 'command' ? [line.command] : [])), lines };
+  if (first?.kind !== 'text' || !/^# \S/.test(first.text)) {
+    throw new TranscriptError(name, 1, 'a transcript begins with a comment that tells its story');
+  }
+  return {
+    name,
+    title: first.text.slice(2),
+    commands: lines.flatMap((line) => (line.kind === 'command' ? [line.command] : [])),
+    lines,
+  };
 }
 
-/** Carries out one command. @returns what it says. */
+/**
+ * Carries out one command.
+ * @returns what it says.
+ */
 export type Perform = (text: string) => Promise<readonly string[]>;
 
-/** Plays the commands. @returns the transcript with what they said. @throws TranscriptError where one can't be carried out. */
+/**
+ * Plays the commands.
+ * @returns the transcript with what they said.
+ * @throws TranscriptError where one can't be carried out.
+ */
 export async function playTranscript(transcript: Transcript, perform: Perform): Promise<string> {
   const played: string[] = [];
   for (const line of transcript.lines) {
@@ -75,15 +102,25 @@ export async function playTranscript(transcript: Transcript, perform: Perform): 
     try {
       for (const said of await perform(text)) played.push(OUTPUT + said);
     } catch (error) {
-      throw new TranscriptError(transcript.name, lineNumber, `${text}: ${(error as Error).message}\nbefore that:\n${played.join('\n')}`, error);
+      throw new TranscriptError(
+        transcript.name,
+        lineNumber,
+        `${text}: ${(error as Error).message}\nbefore that:\n${played.join('\n')}`,
+        error,
+      );
     }
   }
   return `${played.join('\n')}\n`;
 }
 
-/** Should what was said become what is expected? @throws Error where nobody could look at the difference. */
+/**
+ * Should what was said become what is expected?
+ * @throws Error where nobody could look at the difference.
+ */
 export function isUpdateWanted(environment: Readonly<Record<string, string | undefined>>): boolean {
   const isWanted = (environment['UPDATE_TRANSCRIPTS'] ?? '') !== '';
-  if (isWanted && (environment['CI'] ?? '') !== '') throw new Error('UPDATE_TRANSCRIPTS would make every transcript right: not where CI is set');
+  if (isWanted && (environment['CI'] ?? '') !== '') {
+    throw new Error('UPDATE_TRANSCRIPTS would make every transcript right: not where CI is set');
+  }
   return isWanted;
 }

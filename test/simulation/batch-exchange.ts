@@ -1,4 +1,7 @@
-/** A batch on its way to a node, and what comes back: what http/ does, also where one node passes it on to another. */
+/**
+ * A batch on its way to a node, and what comes back: what http/ does, also where one node passes it on to
+ * another.
+ */
 import type { AckLevel } from '../../lib/base/ack-level.ts';
 import { ShiplogError, unreachable } from '../../lib/base/errors.ts';
 import { type Position, formatPosition, parsePosition } from '../../lib/base/position.ts';
@@ -14,7 +17,11 @@ interface Durability {
 }
 
 /** @returns an answer for each operation. */
-export async function sendBatch(node: Node, writes: readonly BatchWrite[], durability: Durability): Promise<readonly WriteAnswer[]> {
+export async function sendBatch(
+  node: Node,
+  writes: readonly BatchWrite[],
+  durability: Durability,
+): Promise<readonly WriteAnswer[]> {
   const route = await node.writeRoute();
   switch (route.kind) {
     case 'local':
@@ -28,8 +35,18 @@ export async function sendBatch(node: Node, writes: readonly BatchWrite[], durab
   }
 }
 
-async function passOn(node: Node, primaryUrl: string, writes: readonly BatchWrite[], durability: Durability): Promise<readonly WriteAnswer[]> {
-  const request = { method: 'POST', target: `/batch?ack=${durability.ack}&timeout=${durability.timeoutMs}ms`, headers: {}, body: batchBody(writes) };
+async function passOn(
+  node: Node,
+  primaryUrl: string,
+  writes: readonly BatchWrite[],
+  durability: Durability,
+): Promise<readonly WriteAnswer[]> {
+  const request = {
+    method: 'POST',
+    target: `/batch?ack=${durability.ack}&timeout=${durability.timeoutMs}ms`,
+    headers: {},
+    body: batchBody(writes),
+  };
   const response = await forwardBy(node, primaryUrl, request, durability);
   if (response === 'local') return answersTo(writes, await node.writeBatch(writes, durability));
   const { status, body } = response;
@@ -49,15 +66,26 @@ function answersTo(writes: readonly BatchWrite[], result: BatchResult): readonly
   if (result.outcome === 'precondition-failed') return writes.map(() => REFUSED);
   const { ack, position, results } = result;
   // Of what was not there, the state that says so.
-  return results.map((each) => (each.outcome === 'written' ? { outcome: 'ok', ackReached: ack, position: each.position } : { outcome: 'not-found', ackReached: null, position }));
+  return results.map((each) =>
+    each.outcome === 'written'
+      ? { outcome: 'ok', ackReached: ack, position: each.position }
+      : { outcome: 'not-found', ackReached: null, position },
+  );
 }
 
 // ——— in between ———
 
-type SentWrite = Pick<BatchWrite, 'operation'> & { readonly ifMatch: string | null; readonly isOnlyIfAbsent: boolean };
+type SentWrite = Pick<BatchWrite, 'operation'> & {
+  readonly ifMatch: string | null;
+  readonly isOnlyIfAbsent: boolean;
+};
 
 function batchBody(writes: readonly BatchWrite[]): Buffer {
-  const sent = writes.map(({ operation, condition: { ifMatch, ifNoneMatch } }): SentWrite => ({ operation, ifMatch: ifMatch === undefined ? null : ifMatch === '*' ? '*' : formatPosition(ifMatch[0]!), isOnlyIfAbsent: ifNoneMatch !== undefined }));
+  const sent = writes.map(({ operation, condition: { ifMatch, ifNoneMatch } }): SentWrite => ({
+    operation,
+    ifMatch: ifMatch === undefined ? null : ifMatch === '*' ? '*' : formatPosition(ifMatch[0]!),
+    isOnlyIfAbsent: ifNoneMatch !== undefined,
+  }));
   return Buffer.from(JSON.stringify(sent));
 }
 
@@ -66,7 +94,10 @@ export function batchIn(body: Uint8Array): readonly BatchWrite[] {
   const sent = JSON.parse(Buffer.from(body).toString('utf8')) as readonly SentWrite[];
   return sent.map(({ operation, ifMatch, isOnlyIfAbsent }) => ({
     operation,
-    condition: { ...(ifMatch !== null && { ifMatch: ifMatch === '*' ? ('*' as const) : [positionIn(ifMatch)] }), ...(isOnlyIfAbsent && { ifNoneMatch: '*' as const }) },
+    condition: {
+      ...(ifMatch !== null && { ifMatch: ifMatch === '*' ? ('*' as const) : [positionIn(ifMatch)] }),
+      ...(isOnlyIfAbsent && { ifNoneMatch: '*' as const }),
+    },
   }));
 }
 
@@ -74,13 +105,40 @@ type WrittenBatch = Extract<BatchResult, { readonly outcome: 'written' }>;
 
 export function resultBody({ position, ack, results }: WrittenBatch): Buffer {
   const shown = (each: Position | null): string | null => (each === null ? null : formatPosition(each));
-  return Buffer.from(JSON.stringify({ position: shown(position), ack, results: results.map((each) => (each.outcome === 'written' ? { outcome: 'written', position: shown(each.position) } : { outcome: 'absent' })) }));
+  return Buffer.from(
+    JSON.stringify({
+      position: shown(position),
+      ack,
+      results: results.map((each) =>
+        each.outcome === 'written'
+          ? { outcome: 'written', position: shown(each.position) }
+          : { outcome: 'absent' },
+      ),
+    }),
+  );
 }
 
 function resultIn(body: Uint8Array): WrittenBatch {
-  const { position, ack, results } = JSON.parse(Buffer.from(body).toString('utf8')) as { readonly position: string | null; readonly ack: WrittenBatch['ack']; readonly results: readonly { readonly outcome: 'written' | 'absent'; readonly position?: string | null }[] };
-  const shown = (text: string | null | undefined): Position | null => (text == null ? null : positionIn(text));
-  return { outcome: 'written', position: shown(position), ack, results: results.map((each) => (each.outcome === 'written' ? { outcome: 'written', position: shown(each.position) } : { outcome: 'absent' })) };
+  const { position, ack, results } = JSON.parse(Buffer.from(body).toString('utf8')) as {
+    readonly position: string | null;
+    readonly ack: WrittenBatch['ack'];
+    readonly results: readonly {
+      readonly outcome: 'written' | 'absent';
+      readonly position?: string | null;
+    }[];
+  };
+  const shown = (text: string | null | undefined): Position | null =>
+    text == null ? null : positionIn(text);
+  return {
+    outcome: 'written',
+    position: shown(position),
+    ack,
+    results: results.map((each) =>
+      each.outcome === 'written'
+        ? { outcome: 'written', position: shown(each.position) }
+        : { outcome: 'absent' },
+    ),
+  };
 }
 
 function positionIn(text: string): Position {

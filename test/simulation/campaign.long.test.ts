@@ -5,7 +5,12 @@ import type { SimulationPlan } from './plan.ts';
 import { STEPS_DEFAULT } from './simulation.ts';
 
 /** Always the same: a run that failed can be repeated. */
-const WORLD = { fromSeed: 1, steps: STEPS_DEFAULT, profile: 'default', budgetMs: Number.POSITIVE_INFINITY } as const;
+const WORLD = {
+  fromSeed: 1,
+  steps: STEPS_DEFAULT,
+  profile: 'default',
+  budgetMs: Number.POSITIVE_INFINITY,
+} as const;
 const SEEDS_MIN = 30;
 /** More than the first ones only until everything has come about. */
 const SEEDS_MAX = 300;
@@ -14,8 +19,31 @@ const CHANGES_SEEDS = 4;
 
 const CHANGES: readonly (readonly [string, Partial<SimulationPlan>])[] = [
   ['nodes join meanwhile', { newcomers: 2 }],
-  ['machines move, follow others, or are emptied meanwhile', { newcomers: 1, moves: 2, redirections: 2, emptyings: 2, acks: [['local', 1], [1, 6], ['all', 4]] }],
-  ['replicas are seeded with copies of other nodes meanwhile', { copies: 3, acks: [['local', 1], [1, 6], ['all', 4]] }],
+  [
+    'machines move, follow others, or are emptied meanwhile',
+    {
+      newcomers: 1,
+      moves: 2,
+      redirections: 2,
+      emptyings: 2,
+      acks: [
+        ['local', 1],
+        [1, 6],
+        ['all', 4],
+      ],
+    },
+  ],
+  [
+    'replicas are seeded with copies of other nodes meanwhile',
+    {
+      copies: 3,
+      acks: [
+        ['local', 1],
+        [1, 6],
+        ['all', 4],
+      ],
+    },
+  ],
   ['clients count, and send again what was not answered', { countingClients: 4 }],
 ];
 
@@ -28,19 +56,28 @@ describe('simulated clusters', () => {
       onSeed: (report) => addCounts(seen, report.counters),
       until: ({ seed }) => seed >= SEEDS_MIN && missingIn(seen).length === 0,
     });
-    process.stdout.write(`      ${done} clusters in ${(elapsedMs / 1000).toFixed(0)} s: ${Object.entries(counters).map(([name, count]) => `${name} ${count}`).join(', ')}\n`);
+    process.stdout.write(
+      `      ${done} clusters in ${(elapsedMs / 1000).toFixed(0)} s: ${Object.entries(counters)
+        .map(([name, count]) => `${name} ${count}`)
+        .join(', ')}\n`,
+    );
     expect(failures.map((failure) => describeFailure(failure))).to.deep.equal([]);
     expect(missingIn(counters), 'what never came about').to.deep.equal([]);
     expect(counters.operations / done, 'operations of a cluster').to.be.at.least(300);
     expect(counters.faults / done, 'faults of a cluster').to.be.at.least(10);
     expect(counters.calmOperations, 'operations outside of fault windows').to.be.above(done);
-    expect(counters.calmSuccesses / counters.calmOperations, 'success outside of fault windows').to.be.at.least(0.8);
+    expect(
+      counters.calmSuccesses / counters.calmOperations,
+      'success outside of fault windows',
+    ).to.be.at.least(0.8);
   });
 
   for (const [what, plan] of CHANGES) {
     it(`find them kept where ${what}`, async () => {
       const { failures } = await runCampaign({ ...WORLD, seeds: CHANGES_SEEDS, plan });
-      expect(failures.map((failure) => describeFailure(failure, ` --plan '${JSON.stringify(plan)}'`))).to.deep.equal([]);
+      expect(
+        failures.map((failure) => describeFailure(failure, ` --plan '${JSON.stringify(plan)}'`)),
+      ).to.deep.equal([]);
     });
   }
 });

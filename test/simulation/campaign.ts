@@ -18,7 +18,10 @@ export interface CampaignOptions {
   readonly profile: ProfileName;
   readonly budgetMs: number;
   /** Called after each seed. */
-  readonly onSeed?: (report: SeedReport, progress: { readonly done: number; readonly failed: number }) => void;
+  readonly onSeed?: (
+    report: SeedReport,
+    progress: { readonly done: number; readonly failed: number },
+  ) => void;
   readonly workers?: number;
   /** A safeguard to take away. */
   readonly mutant?: Mutant;
@@ -63,7 +66,10 @@ export async function runCampaign(options: CampaignOptions): Promise<CampaignRes
 
 /** In one line, and how to see it again. */
 export function describeFailure({ seed, violations }: SeedReport, flags = ''): string {
-  return `npm run simulate -- --seed ${seed}${flags}    # ${violations.map(({ code, message }) => `${code}: ${message.split('\n')[0]}`).slice(0, 3).join('; ')}`;
+  return `npm run simulate -- --seed ${seed}${flags}    # ${violations
+    .map(({ code, message }) => `${code}: ${message.split('\n')[0]}`)
+    .slice(0, 3)
+    .join('; ')}`;
 }
 
 class Campaign {
@@ -81,7 +87,11 @@ class Campaign {
   }
 
   get result(): Omit<CampaignResult, 'elapsedMs'> {
-    return { done: this.#done, failures: this.#failures.toSorted((a, b) => a.seed - b.seed), counters: this.#counters };
+    return {
+      done: this.#done,
+      failures: this.#failures.toSorted((a, b) => a.seed - b.seed),
+      counters: this.#counters,
+    };
   }
 
   /** One worker process, as long as there are seeds and time. */
@@ -90,7 +100,13 @@ class Campaign {
     let worker = await startWorker(mutant);
     try {
       for (let seed = this.#take(); seed !== undefined; seed = this.#take()) {
-        const report = await runAt(worker, { seed, steps, profile, ...(plan !== undefined && { plan }), ...(mutant !== undefined && { mutant: mutant.name }) });
+        const report = await runAt(worker, {
+          seed,
+          steps,
+          profile,
+          ...(plan !== undefined && { plan }),
+          ...(mutant !== undefined && { mutant: mutant.name }),
+        });
         if (report.traceHash === '') {
           // It ended or hung: the next seed gets a new one.
           worker.kill('SIGKILL');
@@ -126,8 +142,15 @@ async function startWorker(mutant: Mutant | undefined): Promise<ChildProcess> {
 
 function runAt(worker: ChildProcess, order: SeedOrder): Promise<SeedReport> {
   return new Promise((resolve) => {
-    const lost = (message: string): void => settle({ seed: order.seed, violations: [{ code: 'unfinished', message, recordIds: [] }], counters: noCounts(), traceHash: '' });
-    const onExit = (code: number | null, signal: string | null): void => lost(`the process ended with ${code ?? signal} in the middle of the run`);
+    const lost = (message: string): void =>
+      settle({
+        seed: order.seed,
+        violations: [{ code: 'unfinished', message, recordIds: [] }],
+        counters: noCounts(),
+        traceHash: '',
+      });
+    const onExit = (code: number | null, signal: string | null): void =>
+      lost(`the process ended with ${code ?? signal} in the middle of the run`);
     const timer = setTimeout(() => lost(`the run took more than ${SEED_MS_MAX / 1000} s`), SEED_MS_MAX);
     const settle = (report: SeedReport): void => {
       clearTimeout(timer);

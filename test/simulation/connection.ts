@@ -16,7 +16,6 @@ export type Outcome<Value> =
   /** Sent, and no answer came. */
   | { readonly kind: 'no-answer' };
 
-
 export class Connection {
   readonly #world: World;
   /** Address, for partitions. */
@@ -28,7 +27,11 @@ export class Connection {
   }
 
   /** Carries `work` out at the node of a machine, and brings back what came of it. */
-  async call<Value>(machine: SimulatedMachine, work: (node: Node) => Value | Promise<Value>, patienceMs: number): Promise<Outcome<Value>> {
+  async call<Value>(
+    machine: SimulatedMachine,
+    work: (node: Node) => Value | Promise<Value>,
+    patienceMs: number,
+  ): Promise<Outcome<Value>> {
     const { clock, network } = this.#world;
     const state = { isSent: false };
     const patience = new AbortController();
@@ -44,7 +47,9 @@ export class Connection {
       if (node === undefined && network.isDark(machine.url)) return await new Promise<never>(() => {});
       if (node === undefined) return { kind: 'not-sent' };
       state.isSent = true;
-      const gone = machine.ended.then(async (): Promise<Outcome<Value>> => (network.isDark(machine.url) ? await new Promise<never>(() => {}) : { kind: 'no-answer' }));
+      const gone = machine.ended.then(async (): Promise<Outcome<Value>> =>
+        network.isDark(machine.url) ? await new Promise<never>(() => {}) : { kind: 'no-answer' },
+      );
       const answered = outcomeOf(node, work).then(async (outcome): Promise<Outcome<Value>> => {
         await this.#travel(machine.url, this.#from);
         return outcome;
@@ -63,7 +68,10 @@ export class Connection {
   }
 }
 
-async function outcomeOf<Value>(node: Node, work: (node: Node) => Value | Promise<Value>): Promise<Outcome<Value>> {
+async function outcomeOf<Value>(
+  node: Node,
+  work: (node: Node) => Value | Promise<Value>,
+): Promise<Outcome<Value>> {
   try {
     return { kind: 'answered', value: await work(node) };
   } catch (error) {

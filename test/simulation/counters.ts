@@ -19,7 +19,22 @@ export const COUNTED = [
 ] as const;
 
 /** Of interest, but not asked for. */
-export const ALSO_COUNTED = ['clusters', 'operations', 'faults', 'crashes', 'refusedPromotions', 'divergences', 'calmOperations', 'calmSuccesses', 'doubtfulReads', 'heldReads', 'heldWrites', 'watchedBatches', 'compactedWatches', 'lostWatches'] as const;
+export const ALSO_COUNTED = [
+  'clusters',
+  'operations',
+  'faults',
+  'crashes',
+  'refusedPromotions',
+  'divergences',
+  'calmOperations',
+  'calmSuccesses',
+  'doubtfulReads',
+  'heldReads',
+  'heldWrites',
+  'watchedBatches',
+  'compactedWatches',
+  'lostWatches',
+] as const;
 
 export type CounterName = (typeof COUNTED)[number] | (typeof ALSO_COUNTED)[number];
 

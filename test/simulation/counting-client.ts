@@ -1,6 +1,6 @@
 /**
- * A client that counts: it adds 1 to a counter at some node, again and again. Most of its increments bear an idempotency key, and are sent
- * until they are answered, wherever the primary may be by then.
+ * A client that counts: it adds 1 to a counter at some node, again and again. Most of its increments bear an
+ * idempotency key, and are sent until they are answered, wherever the primary may be by then.
  */
 import { ShiplogError, isShiplogError } from '../../lib/base/errors.ts';
 import type { RepeatableRequest } from '../../lib/base/first-answer.ts';
@@ -52,7 +52,9 @@ export class CountingClient {
         this.records.push({ key, outcome: 'ok', attempts, ...answer.value });
         return;
       }
-      const isCertain = answer.kind === 'not-sent' || (answer.kind === 'refused' && isShiplogError(answer.error) && answer.error.status === 503);
+      const isCertain =
+        answer.kind === 'not-sent' ||
+        (answer.kind === 'refused' && isShiplogError(answer.error) && answer.error.status === 503);
       if (id === undefined) {
         if (!isCertain) this.records.push({ key, outcome: 'unknown', attempts });
         return;
@@ -64,17 +66,34 @@ export class CountingClient {
   async #attempt(key: string, id: string | undefined): Promise<Outcome<Counted>> {
     const machine = this.#random.pick(this.#world.machines);
     const ack = this.#random.pick(['local', 'local', 1] as const);
-    const outcome = await this.#connection.call(machine, (node) => increment(node, key, id, ack), this.#random.pick(PATIENCES_MS));
-    this.#world.trace.event('counter', `${key} ${id ?? 'without a key'} ack=${ack} at ${machine.name}: ${outcome.kind === 'answered' ? outcome.value.count : outcome.kind}`);
+    const outcome = await this.#connection.call(
+      machine,
+      (node) => increment(node, key, id, ack),
+      this.#random.pick(PATIENCES_MS),
+    );
+    this.#world.trace.event(
+      'counter',
+      `${key} ${id ?? 'without a key'} ack=${ack} at ${machine.name}: ` +
+        (outcome.kind === 'answered' ? outcome.value.count : outcome.kind),
+    );
     return outcome;
   }
 }
 
-async function increment(node: Node, key: string, id: string | undefined, ack: 'local' | 1): Promise<Counted> {
+async function increment(
+  node: Node,
+  key: string,
+  id: string | undefined,
+  ack: 'local' | 1,
+): Promise<Counted> {
   const route = await node.writeRoute();
   if (route.kind === 'local') return await incrementHere(node, key, id, ack);
   if (route.kind === 'redirect') throw new ShiplogError('no-primary', 'no client follows redirects here');
-  const request = { method: 'POST', target: `/incr/${encodeURIComponent(key)}?ack=${ack}`, headers: id === undefined ? {} : { 'idempotency-key': id } };
+  const request = {
+    method: 'POST',
+    target: `/incr/${encodeURIComponent(key)}?ack=${ack}`,
+    headers: id === undefined ? {} : { 'idempotency-key': id },
+  };
   const response = await forwardBy(node, route.primaryUrl, request, { ack });
   if (response === 'local') return await incrementHere(node, key, id, ack);
   if (response.status !== 200) throw errorFromProblem(response.status, response.body);
@@ -85,9 +104,19 @@ async function increment(node: Node, key: string, id: string | undefined, ack: '
 }
 
 /** What http/ makes of such a request on the primary. */
-export async function incrementHere(node: Node, key: string, id: string | undefined, ack: 'local' | 1): Promise<Counted> {
-  const request: RepeatableRequest | undefined = id === undefined ? undefined : { requestId: Buffer.from(id).toString('hex').padStart(32, '0'), fingerprint: '0'.repeat(16) };
+export async function incrementHere(
+  node: Node,
+  key: string,
+  id: string | undefined,
+  ack: 'local' | 1,
+): Promise<Counted> {
+  const request: RepeatableRequest | undefined =
+    id === undefined
+      ? undefined
+      : { requestId: Buffer.from(id).toString('hex').padStart(32, '0'), fingerprint: '0'.repeat(16) };
   const result = await node.write({ kind: 'increment', key, by: 1n }, {}, { ack }, request);
-  if (result.outcome !== 'written' || result.position === null || result.count === undefined) throw new Error(`an increment ended as ${JSON.stringify(result)}`);
+  if (result.outcome !== 'written' || result.position === null || result.count === undefined) {
+    throw new Error(`an increment ended as ${JSON.stringify(result)}`);
+  }
   return { position: result.position, count: result.count };
 }

@@ -1,6 +1,7 @@
 /**
- * A client with a key of its own that expires: sets it, touches it, and reads it at any node. Nobody else writes it, so the client knows how
- * long it has to live, by the true time, which no clock of the simulation can falsify. Runs in worlds without other clients.
+ * A client with a key of its own that expires: sets it, touches it, and reads it at any node. Nobody else
+ * writes it, so the client knows how long it has to live, by the true time, which no clock of the simulation
+ * can falsify. Runs in worlds without other clients.
  */
 import { isShiplogError } from '../../lib/base/errors.ts';
 import type { Position } from '../../lib/base/position.ts';
@@ -22,7 +23,10 @@ interface Lease {
 const TTLS_MS = [2_000, 8_000, 25_000] as const;
 /** A write without an answer may still be carried out for so long. */
 const ON_ITS_WAY_MS = 30_000;
-/** So much the clocks may part a node from the primary: messages take their time, and a replica hears every second. */
+/**
+ * So much the clocks may part a node from the primary: messages take their time, and a replica hears every
+ * second.
+ */
 const BOUND_MS = 1_500;
 /** How much longer or shorter a key may live while clocks come together. */
 const SHARE = 0.05;
@@ -81,7 +85,11 @@ export class ExpiringClient {
 
   async #write(value: string, ttlMs: number, operation: WantedOperation): Promise<void> {
     const { world } = this;
-    const machine = this.#random.pick(world.machines.filter(({ node }) => node?.status().state === 'primary').concat(this.#random.pick(world.machines)));
+    const machine = this.#random.pick(
+      world.machines
+        .filter(({ node }) => node?.status().state === 'primary')
+        .concat(this.#random.pick(world.machines)),
+    );
     const begunMs = this.#nowMs;
     // Whatever is heard of it, it may have been carried out.
     this.#noteLife(value, begunMs + ON_ITS_WAY_MS + ttlMs);
@@ -90,7 +98,13 @@ export class ExpiringClient {
     const endedMs = this.#nowMs;
     const told = outcome.kind === 'answered' ? outcome.value.outcome : outcome.kind;
     world.trace.event(this.#key, `${operation.kind} of ${value} for ${ttlMs} ms at ${machine.name}: ${told}`);
-    if (outcome.kind === 'answered' && outcome.value.outcome === 'written' && outcome.value.position !== null) this.#lease = { value, position: outcome.value.position, begunMs, endedMs, ttlMs };
+    if (
+      outcome.kind === 'answered' &&
+      outcome.value.outcome === 'written' &&
+      outcome.value.position !== null
+    ) {
+      this.#lease = { value, position: outcome.value.position, begunMs, endedMs, ttlMs };
+    }
   }
 
   get world(): World {
@@ -119,10 +133,31 @@ export class ExpiringClient {
     const { value, readMs } = outcome.value;
     world.trace.event(this.#key, `read at ${machine.name}: ${value ?? 'nothing'}`);
     world.counters.calmOperations += 1;
-    const about = `${machine.name} at ${Math.round(readMs)} ms, ${lease === undefined ? 'of a key of which nothing is known' : `${Math.round(readMs - lease.begunMs)} ms after ${lease.value} was to live for ${lease.ttlMs} ms`}`;
-    if (value !== undefined && value === lease?.value && readMs > lease.endedMs + lease.ttlMs * (1 + SHARE) + BOUND_MS) world.violate('expired-key-shown', `${value} is still there on ${about}`);
-    if (value !== undefined && begunMs > (this.#mayLiveUntilMs.get(value) ?? 0) + BOUND_MS + SHARE * ON_ITS_WAY_MS) world.violate('expired-key-shown', `${value} is there again on ${about}`);
-    if (value === undefined && lease !== undefined && readMs < lease.begunMs + lease.ttlMs * (1 - SHARE) - BOUND_MS) world.violate('live-key-hidden', `nothing is there on ${about}`);
+    const about =
+      `${machine.name} at ${Math.round(readMs)} ms, ` +
+      (lease === undefined
+        ? 'of a key of which nothing is known'
+        : `${Math.round(readMs - lease.begunMs)} ms after ${lease.value} was to live for ${lease.ttlMs} ms`);
+    if (
+      value !== undefined &&
+      value === lease?.value &&
+      readMs > lease.endedMs + lease.ttlMs * (1 + SHARE) + BOUND_MS
+    ) {
+      world.violate('expired-key-shown', `${value} is still there on ${about}`);
+    }
+    if (
+      value !== undefined &&
+      begunMs > (this.#mayLiveUntilMs.get(value) ?? 0) + BOUND_MS + SHARE * ON_ITS_WAY_MS
+    ) {
+      world.violate('expired-key-shown', `${value} is there again on ${about}`);
+    }
+    if (
+      value === undefined &&
+      lease !== undefined &&
+      readMs < lease.begunMs + lease.ttlMs * (1 - SHARE) - BOUND_MS
+    ) {
+      world.violate('live-key-hidden', `nothing is there on ${about}`);
+    }
   }
 }
 

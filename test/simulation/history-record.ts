@@ -50,9 +50,15 @@ export interface MutationRecord extends RecordBase {
   readonly ackReached: ReachedAck | null;
   /** The write's own (ETag), where the answer told it; of a `not-found`, the node's Shiplog-Position. */
   readonly position: Position | null;
-  /** A condition that was sent along: the position of the key's last write (`If-Match`), or whether there is such a key. */
+  /**
+   * A condition that was sent along: the position of the key's last write (`If-Match`), or whether there is
+   * such a key.
+   */
   readonly onlyIf?: Position | 'present' | 'absent';
-  /** Of an operation that was sent with others, to happen together or not at all: each has a record, with event numbers of its own. */
+  /**
+   * Of an operation that was sent with others, to happen together or not at all: each has a record, with
+   * event numbers of its own.
+   */
   readonly batch?: BatchPlace;
 }
 
@@ -78,7 +84,10 @@ export interface ReadRecord extends RecordBase {
   /** What was read; null where there was no such key, or no answer. */
   readonly value: string | null;
   readonly outcome: ReadOutcome;
-  /** The node's role in the turn in which it read; null where the simulator can't tell: then it counts as a replica. */
+  /**
+   * The node's role in the turn in which it read; null where the simulator can't tell: then it counts as a
+   * replica.
+   */
   readonly role: 'primary' | 'replica' | null;
   /** The node's Shiplog-Position: the answer shows the history up to it. */
   readonly position: Position | null;
@@ -112,14 +121,20 @@ export interface OpenedEpoch {
    * The moment at which the epoch-begin record was handed to the log is right.
    */
   readonly openedAt: number;
-  /** What a forced promotion was told it may give up, counted from `announcedLsn`; null = unknown. 0 for all others. */
+  /**
+   * What a forced promotion was told it may give up, counted from `announcedLsn`; null = unknown. 0 for all
+   * others.
+   */
   readonly acceptedLoss: number | null;
   /**
    * Of a forced promotion: the highest LSN of the parent that the target knew to have been announced.
    * Null where the simulator does not know it: then every lost operation counts against `acceptedLoss`.
    */
   readonly announcedLsn: number | null;
-  /** Of a forced promotion: the lowest `ack` that it said was safe all the same (n − p + 1); null = said nothing. */
+  /**
+   * Of a forced promotion: the lowest `ack` that it said was safe all the same (n − p + 1); null = said
+   * nothing.
+   */
   readonly safeAck: number | null;
 }
 
@@ -143,14 +158,22 @@ export interface NodeEnd {
   /** As reads on this node show it. */
   readonly table: ReadonlyMap<string, { readonly value: string; readonly lsn: number }>;
   /** The node's own digest of its table, and the point at which it was taken. */
-  readonly digest: { readonly lsn: number; readonly chain: number; readonly rowCount: number; readonly sha256: string };
+  readonly digest: {
+    readonly lsn: number;
+    readonly chain: number;
+    readonly rowCount: number;
+    readonly sha256: string;
+  };
 }
 
 export interface Ruin {
   readonly nodeId: string;
   /** Event number of the last time. */
   readonly at: number;
-  /** From here on its disk was there again, whole, and nobody had been told meanwhile that it is gone for good. */
+  /**
+   * From here on its disk was there again, whole, and nobody had been told meanwhile that it is gone for
+   * good.
+   */
   readonly backAt?: number;
 }
 
@@ -171,7 +194,9 @@ export interface HistoryTruth {
 
 /** What one checker has to say. */
 export interface CheckReport {
-  /** Operations (or nodes, or log entries) that it could judge. A check that judged nothing proves nothing. */
+  /**
+   * Operations (or nodes, or log entries) that it could judge. A check that judged nothing proves nothing.
+   */
   readonly checkedCount: number;
   readonly violations: readonly Violation[];
 }

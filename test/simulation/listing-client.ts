@@ -1,6 +1,7 @@
 /**
- * A client that writes some keys of its own, and lists them page by page, each page at any node, while it writes others. Nobody else writes
- * them, so it knows which ones were there all the time. Runs in worlds without other clients.
+ * A client that writes some keys of its own, and lists them page by page, each page at any node, while it
+ * writes others. Nobody else writes them, so it knows which ones were there all the time. Runs in worlds
+ * without other clients.
  */
 import { isShiplogError } from '../../lib/base/errors.ts';
 import type { Position } from '../../lib/base/position.ts';
@@ -42,12 +43,26 @@ export class ListingClient {
   async #write(): Promise<void> {
     const { machines, trace } = this.#world;
     const isDelete = this.#present.size >= KEYS_MAX || (this.#present.size > 0 && this.#random.chance(0.4));
-    const key = isDelete ? this.#random.pick([...this.#present]) : `${this.#prefix}${this.#random.below(1_000)}-${(this.#keyCount += 1)}`;
-    const machine = this.#random.pick(machines.filter(({ node }) => node?.status().state === 'primary').concat(this.#random.pick(machines)));
+    const key = isDelete
+      ? this.#random.pick([...this.#present])
+      : `${this.#prefix}${this.#random.below(1_000)}-${(this.#keyCount += 1)}`;
+    const machine = this.#random.pick(
+      machines.filter(({ node }) => node?.status().state === 'primary').concat(this.#random.pick(machines)),
+    );
     this.#present.delete(key);
-    const outcome = await this.#connection.call(machine, (node) => node.write(isDelete ? { kind: 'delete', key } : { kind: 'put', key, value: 'v' }, {}), 5_000);
+    const outcome = await this.#connection.call(
+      machine,
+      (node) => node.write(isDelete ? { kind: 'delete', key } : { kind: 'put', key, value: 'v' }, {}),
+      5_000,
+    );
     trace.event(this.#prefix, `${isDelete ? 'delete' : 'put'} ${key} at ${machine.name}: ${outcome.kind}`);
-    if (outcome.kind !== 'answered' || outcome.value.outcome !== 'written' || outcome.value.position === null) return;
+    if (
+      outcome.kind !== 'answered' ||
+      outcome.value.outcome !== 'written' ||
+      outcome.value.position === null
+    ) {
+      return;
+    }
     this.#last = outcome.value.position;
     (isDelete ? this.#gone : this.#present).add(key);
   }
@@ -58,14 +73,20 @@ export class ListingClient {
     const isReverse = this.#random.chance(0.3);
     const limit = 1 + this.#random.below(PAGE_MAX);
     const shown: string[] = [];
-    for (let isLast = false; !isLast; ) {
+    for (let isLast = false; !isLast;) {
       const machine = this.#random.pick(world.machines);
       const last = this.#last;
       const outcome = await this.#connection.call(
         machine,
         async (node) => {
           if (last !== undefined) await node.waitFor(last, 1_000);
-          return await node.listKeys({ prefix: this.#prefix, limit, isReverse, detail: 'key', ...(shown.length > 0 && { after: shown.at(-1)! }) });
+          return await node.listKeys({
+            prefix: this.#prefix,
+            limit,
+            isReverse,
+            detail: 'key',
+            ...(shown.length > 0 && { after: shown.at(-1)! }),
+          });
         },
         5_000,
       );
@@ -73,7 +94,9 @@ export class ListingClient {
       if (outcome.kind === 'refused' && isShiplogError(outcome.error, 'position-lost')) return this.#forget();
       if (outcome.kind !== 'answered') return;
       shown.push(...outcome.value.entries.map(({ key }) => key));
-      if (!isInOrder(shown, isReverse)) return world.violate('listed-twice', `${this.#prefix}: ${shown.join(', ')}`);
+      if (!isInOrder(shown, isReverse)) {
+        return world.violate('listed-twice', `${this.#prefix}: ${shown.join(', ')}`);
+      }
       isLast = outcome.value.isLast;
       if (this.#random.chance(0.5)) await this.#write();
       for (const key of present) if (!this.#present.has(key)) present.delete(key);
@@ -81,7 +104,13 @@ export class ListingClient {
     world.trace.event(this.#prefix, `listed ${shown.length}`);
     world.counters.calmOperations += 1;
     const missing = [...present].filter((key) => !shown.includes(key));
-    if (missing.length > 0) world.violate('not-listed', `${missing.join(', ')} were there all the time; pages of ${limit} showed ${shown.join(', ') || 'nothing'}`);
+    if (missing.length > 0) {
+      world.violate(
+        'not-listed',
+        `${missing.join(', ')} were there all the time; ` +
+          `pages of ${limit} showed ${shown.join(', ') || 'nothing'}`,
+      );
+    }
     const ghosts = shown.filter((key) => gone.has(key));
     if (ghosts.length > 0) world.violate('listed-after-delete', `${ghosts.join(', ')} were deleted before`);
   }
@@ -96,5 +125,7 @@ export class ListingClient {
 /** Each key behind the one before it: none comes twice. */
 function isInOrder(keys: readonly string[], isReverse: boolean): boolean {
   const upwards = isReverse ? keys.toReversed() : keys;
-  return upwards.every((key, index) => index === 0 || Buffer.compare(Buffer.from(upwards[index - 1]!), Buffer.from(key)) < 0);
+  return upwards.every(
+    (key, index) => index === 0 || Buffer.compare(Buffer.from(upwards[index - 1]!), Buffer.from(key)) < 0,
+  );
 }

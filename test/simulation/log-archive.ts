@@ -21,7 +21,10 @@ export class LogArchive {
     for (const directory of disk.directories(path)) this.#add(disk.contents(directory));
   }
 
-  /** A byte of a segment will not be what it was. What is written behind it later shall be readable all the same. */
+  /**
+   * A byte of a segment will not be what it was. What is written behind it later shall be readable all the
+   * same.
+   */
   noteRot(name: string, offset: number, byte: number): void {
     this.#rots.push({ name, offset, byte });
   }

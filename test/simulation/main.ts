@@ -43,7 +43,11 @@ async function main(): Promise<number> {
     return 2;
   }
   if (order === undefined) return 0;
-  if (order.mutants !== undefined) return (await survivors({ names: order.mutants, fromSeed: order.from, seeds: order.seeds })) === 0 ? 0 : 1;
+  if (order.mutants !== undefined) {
+    return (await survivors({ names: order.mutants, fromSeed: order.from, seeds: order.seeds })) === 0
+      ? 0
+      : 1;
+  }
   return order.seed === undefined ? await runMany(order) : await replay(order.seed, order);
 }
 
@@ -71,15 +75,31 @@ async function replay(seed: number, order: Order): Promise<number> {
     pending.push(`${line}\n`);
     if (pending.length > 500) flush();
   };
-  const result = await runSimulation({ seed, steps: order.steps, profile: order.profile, plan: order.plan, ...(order.isQuiet ? {} : { onLine }) });
+  const result = await runSimulation({
+    seed,
+    steps: order.steps,
+    profile: order.profile,
+    plan: order.plan,
+    ...(order.isQuiet ? {} : { onLine }),
+  });
   flush();
-  process.stdout.write(`\nseed ${seed}, commit ${commit()}, trace ${result.traceHash}, ${(result.simulatedMs / 1000).toFixed(1)} simulated seconds\n`);
-  process.stdout.write(`${countersText(result.counters)}\n${result.verdict === 'passed' ? 'passed' : violationsText(result.violations)}\n`);
+  process.stdout.write(
+    `\nseed ${seed}, commit ${commit()}, trace ${result.traceHash}, ` +
+      `${(result.simulatedMs / 1000).toFixed(1)} simulated seconds\n`,
+  );
+  process.stdout.write(
+    `${countersText(result.counters)}\n${result.verdict === 'passed' ? 'passed' : violationsText(result.violations)}\n`,
+  );
   return result.verdict === 'passed' ? 0 : 1;
 }
 
 async function runMany(order: Order): Promise<number> {
-  const bar = new SingleBar({ format: '{bar} {value}/{total} clusters · {failed} failed · {eta_formatted}', stream: process.stderr, hideCursor: true, noTTYOutput: false });
+  const bar = new SingleBar({
+    format: '{bar} {value}/{total} clusters · {failed} failed · {eta_formatted}',
+    stream: process.stderr,
+    hideCursor: true,
+    noTTYOutput: false,
+  });
   const flags = replayFlags(order);
   bar.start(order.seeds, 0, { failed: 0 });
   const result = await runCampaign({
@@ -91,7 +111,12 @@ async function runMany(order: Order): Promise<number> {
     budgetMs: order.minutes * 60_000,
     onSeed: ({ seed, violations }, { done, failed }) => {
       bar.update(done, { failed });
-      if (violations.length > 0) process.stdout.write(`\nseed ${seed}: ${violations[0]!.code}: ${violations[0]!.message.split('\n')[0]}\n  npm run simulate -- --seed ${seed}${flags}\n`);
+      if (violations.length > 0) {
+        process.stdout.write(
+          `\nseed ${seed}: ${violations[0]!.code}: ` +
+            `${violations[0]!.message.split('\n')[0]}\n  npm run simulate -- --seed ${seed}${flags}\n`,
+        );
+      }
     },
   });
   bar.stop();
@@ -103,11 +128,17 @@ function summaryText(result: CampaignResult, order: Order): string {
   const { done, failures, counters, elapsedMs } = result;
   const missing = missingIn(counters);
   return [
-    `${done} clusters of ${(counters.operations / Math.max(1, done)).toFixed(0)} operations and ${(counters.faults / Math.max(1, done)).toFixed(1)} faults in ${(elapsedMs / 1000).toFixed(0)} s, commit ${commit()}`,
+    `${done} clusters of ${(counters.operations / Math.max(1, done)).toFixed(0)} operations and ` +
+      `${(counters.faults / Math.max(1, done)).toFixed(1)} faults in ${(elapsedMs / 1000).toFixed(0)} ` +
+      `s, commit ${commit()}`,
     countersText(counters),
-    `${((100 * counters.calmSuccesses) / Math.max(1, counters.calmOperations)).toFixed(1)} % of ${counters.calmOperations} operations outside of fault windows succeeded`,
+    `${((100 * counters.calmSuccesses) / Math.max(1, counters.calmOperations)).toFixed(1)} % of ` +
+      `${counters.calmOperations} operations outside of fault windows succeeded`,
     ...(missing.length > 0 ? [`never came about: ${missing.join(', ')}`] : []),
-    failures.length === 0 ? 'no seed failed' : `${failures.length} failed: ${failures.map(({ seed }) => seed).join(' ')}${replayFlags(order) === '' ? '' : ` (${replayFlags(order).trim()})`}`,
+    failures.length === 0
+      ? 'no seed failed'
+      : `${failures.length} failed: ` +
+        `${failures.map(({ seed }) => seed).join(' ')}${replayFlags(order) === '' ? '' : ` (${replayFlags(order).trim()})`}`,
   ].join('\n');
 }
 
@@ -126,13 +157,19 @@ function violationsText(violations: readonly SimulationViolation[]): string {
 
 function commit(): string {
   try {
-    return execFileSync('git', ['describe', '--always', '--dirty'], { cwd: import.meta.dirname, encoding: 'utf8' }).trim();
+    return execFileSync('git', ['describe', '--always', '--dirty'], {
+      cwd: import.meta.dirname,
+      encoding: 'utf8',
+    }).trim();
   } catch {
     return 'unknown';
   }
 }
 
-/** @returns undefined where help was all that was wanted. @throws Error for what can't be carried out. */
+/**
+ * @returns undefined where help was all that was wanted.
+ * @throws Error for what can't be carried out.
+ */
 function readOrder(): Order | undefined {
   const { values, positionals } = parseArgs({
     allowPositionals: true,
@@ -155,8 +192,16 @@ function readOrder(): Order | undefined {
     return undefined;
   }
   if (values.plan !== undefined && isForMutants) throw new Error('mutants have plans of their own');
-  const stray = isForMutants ? positionals.find((name) => !MUTANTS.some((mutant) => mutant.name === name)) : positionals[0];
-  if (stray !== undefined) throw new Error(isForMutants ? `there is no mutant ${stray}; there are ${MUTANTS.map(({ name }) => name).join(', ')}` : `what is ${JSON.stringify(stray)}?`);
+  const stray = isForMutants
+    ? positionals.find((name) => !MUTANTS.some((mutant) => mutant.name === name))
+    : positionals[0];
+  if (stray !== undefined) {
+    throw new Error(
+      isForMutants
+        ? `there is no mutant ${stray}; there are ${MUTANTS.map(({ name }) => name).join(', ')}`
+        : `what is ${JSON.stringify(stray)}?`,
+    );
+  }
   return {
     seed: values.seed === undefined ? undefined : wholeNumber('--seed', values.seed),
     seeds: wholeNumber('--seeds', values.seeds ?? String(isForMutants ? MUTANT_SEEDS_DEFAULT : 1)),

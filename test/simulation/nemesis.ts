@@ -69,9 +69,17 @@ export class Nemesis {
         await machine.stop();
         return await this.#untilUp(machine);
       case 'isolate':
-        return await this.#partition(this.#world.addresses.filter((url) => url !== machine.url && (url.startsWith('http://n') || this.#random.chance(0.5))).map((url) => [machine.url, url]));
+        return await this.#partition(
+          this.#world.addresses
+            .filter((url) => url !== machine.url && (url.startsWith('http://n') || this.#random.chance(0.5)))
+            .map((url) => [machine.url, url]),
+        );
       case 'partition':
-        return await this.#partition(this.#otherUrls(machine).map((url) => [machine.url, url] as const).slice(0, 1));
+        return await this.#partition(
+          this.#otherUrls(machine)
+            .map((url) => [machine.url, url] as const)
+            .slice(0, 1),
+        );
       case 'one-way': {
         const other = this.#random.pick(this.#otherUrls(machine));
         network.partitionOneWay(machine.url, other);
@@ -107,10 +115,22 @@ export class Nemesis {
         return;
       }
       case 'write-error':
-        machine.arm({ names: this.#random.pick([['writeAt'], ['writeAt', 'open', 'rename', 'truncate'], ['readAt']] as const), countdown: 1 + this.#random.below(10), fault: { kind: 'error', code: 'EIO' } });
+        machine.arm({
+          names: this.#random.pick([
+            ['writeAt'],
+            ['writeAt', 'open', 'rename', 'truncate'],
+            ['readAt'],
+          ] as const),
+          countdown: 1 + this.#random.below(10),
+          fault: { kind: 'error', code: 'EIO' },
+        });
         return await this.#pause(3_000);
       case 'sync-error':
-        machine.arm({ names: ['sync'], countdown: 1 + this.#random.below(10), fault: { kind: 'error', code: 'EIO' } });
+        machine.arm({
+          names: ['sync'],
+          countdown: 1 + this.#random.below(10),
+          fault: { kind: 'error', code: 'EIO' },
+        });
         return await this.#pause(3_000);
       case 'slow-disk':
         machine.diskSlowness = this.#random.pick([20, 200]);
@@ -150,12 +170,23 @@ export class Nemesis {
   async #partition(links: readonly (readonly [string, string])[]): Promise<void> {
     const { network } = this.#world;
     for (const [one, other] of links) network.partition(one, other);
-    this.#world.trace.event('nemesis', `nothing passes: ${links.map(([one, other]) => `${one.slice(7)}–${other.slice(7)}`).join(' ')}`);
+    this.#world.trace.event(
+      'nemesis',
+      `nothing passes: ${links.map(([one, other]) => `${one.slice(7)}–${other.slice(7)}`).join(' ')}`,
+    );
     await this.#pause(this.#random.pick(PARTITION_MS));
     for (const [one, other] of links) network.join(one, other);
     this.#world.trace.event('nemesis', 'passes again');
     // What broke meanwhile may be noticed at once, or only by silence.
-    if (this.#random.chance(0.4)) network.cut((exchange) => links.some(([one, other]) => (exchange.from === one && exchange.to === other) || (exchange.from === other && exchange.to === one)));
+    if (this.#random.chance(0.4)) {
+      network.cut((exchange) =>
+        links.some(
+          ([one, other]) =>
+            (exchange.from === one && exchange.to === other) ||
+            (exchange.from === other && exchange.to === one),
+        ),
+      );
+    }
   }
 
   async #whileDown(machine: SimulatedMachine, work: () => Promise<void>): Promise<void> {
@@ -195,7 +226,9 @@ export class Nemesis {
     const [image] = index === -1 ? [] : machine.images.splice(index, 1);
     // A primary that nobody can tell what it has lost would write other operations at the same positions:
     // no design with two nodes can help that. Scenarios show where it can be noticed.
-    const isWatched = this.#world.machines.every((each) => each === machine || each.node?.status().state === 'following');
+    const isWatched = this.#world.machines.every(
+      (each) => each === machine || each.node?.status().state === 'following',
+    );
     if (image === undefined || (machine.node?.role === 'primary' && !isWatched)) return;
     await this.#whileDown(machine, async () => {
       await this.#world.sleep(100);
@@ -212,7 +245,9 @@ export class Nemesis {
       await this.#world.sleep(100);
       const directory = machine.walDirectories().at(-1);
       if (directory === undefined) return;
-      const files = [...machine.disk.contents(directory)].filter(([name, content]) => name.endsWith('.wal') && content.length > 200);
+      const files = [...machine.disk.contents(directory)].filter(
+        ([name, content]) => name.endsWith('.wal') && content.length > 200,
+      );
       if (files.length === 0) return;
       this.#world.loseDisk(machine);
       machine.archive.noteLogs(machine.disk);
@@ -224,13 +259,21 @@ export class Nemesis {
       machine.archive.noteRot(name, offset, content[offset]!);
       content[offset]! ^= 1 << this.#random.below(8);
       machine.disk.place(`${directory}/${name}`, content);
-      this.#world.trace.event('nemesis', `a bit of ${machine.name} ${directory.slice(DATA_DIRECTORY.length + 1)}/${name} flips at ${offset}`);
+      this.#world.trace.event(
+        'nemesis',
+        `a bit of ${machine.name} ${directory.slice(DATA_DIRECTORY.length + 1)}/${name} flips at ${offset}`,
+      );
     });
   }
 
   #exchangeFault(exchange: ExchangeInfo): Fault | undefined {
-    const fault = this.#badness > 0 && this.#exchangeRandom.chance(0.35) ? this.#drawExchangeFault(exchange) : undefined;
-    this.#world.trace.event(exchange.from.slice(7), `${exchange.method} ${exchange.to.slice(7)}${exchange.target.split('?')[0]}${fault === undefined ? '' : ` ${JSON.stringify(fault)}`}`);
+    const fault =
+      this.#badness > 0 && this.#exchangeRandom.chance(0.35) ? this.#drawExchangeFault(exchange) : undefined;
+    this.#world.trace.event(
+      exchange.from.slice(7),
+      `${exchange.method} ` +
+        `${exchange.to.slice(7)}${exchange.target.split('?')[0]}${fault === undefined ? '' : ` ${JSON.stringify(fault)}`}`,
+    );
     return fault;
   }
 
@@ -238,7 +281,9 @@ export class Nemesis {
     const random = this.#exchangeRandom;
     const { flippedLogs } = this.#world.plan;
     // Asked only where it is wanted: otherwise all seeds would draw something else.
-    if (flippedLogs > 0 && exchange.target.startsWith('/wal') && random.chance(flippedLogs)) return { responseBody: { flipByte: 300 + random.below(1_500) } };
+    if (flippedLogs > 0 && exchange.target.startsWith('/wal') && random.chance(flippedLogs)) {
+      return { responseBody: { flipByte: 300 + random.below(1_500) } };
+    }
     const isWrite = ['/set/', '/del/', '/batch?'].some((route) => exchange.target.startsWith(route));
     const offset = random.below(random.pick([50, 500, 5_000]));
     // A bit that flips in a client's own value is nothing that a node could notice.
@@ -256,9 +301,17 @@ export class Nemesis {
       case 5:
         return { responseBody: { flipByte: offset } };
       case 6:
-        return { requestBody: random.pick([{ flipByte: offset }, { cutAfterBytes: offset }, { stallAfterBytes: offset }]) };
+        return {
+          requestBody: random.pick([
+            { flipByte: offset },
+            { cutAfterBytes: offset },
+            { stallAfterBytes: offset },
+          ]),
+        };
       default:
-        return exchange.target.startsWith('/peer/') ? { repeatAfterMs: random.below(5_000) } : { responseBody: { pieceBytes: 1 + random.below(100) } };
+        return exchange.target.startsWith('/peer/')
+          ? { repeatAfterMs: random.below(5_000) }
+          : { responseBody: { pieceBytes: 1 + random.below(100) } };
     }
   }
 }

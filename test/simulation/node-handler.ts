@@ -16,9 +16,19 @@ export function nodeHandler(node: Node): TransportHandler {
     const path = request.target.split('?')[0]!;
     if (path === '/wal') return await node.serveLog(request);
     if (path === '/snapshot') return await serveSnapshotOf(node, request);
-    if (path === '/peer/writes' && request.method === 'POST') return node.serveWrites(request, carryOutBy((write) => dataCall(node, write), () => refuseUnlessPrimary(node)));
+    if (path === '/peer/writes' && request.method === 'POST') {
+      return node.serveWrites(
+        request,
+        carryOutBy(
+          (write) => dataCall(node, write),
+          () => refuseUnlessPrimary(node),
+        ),
+      );
+    }
     if (path.startsWith('/peer/')) return await node.servePeer(request);
-    if (path === '/status') return { status: 200, headers: {}, body: once(Buffer.from(JSON.stringify(node.status()))) };
+    if (path === '/status') {
+      return { status: 200, headers: {}, body: once(Buffer.from(JSON.stringify(node.status()))) };
+    }
     return await dataCall(node, request);
   };
 }
@@ -60,21 +70,45 @@ async function forwardedWrite(node: Node, request: TransportRequest): Promise<Tr
 async function forwardedIncrement(node: Node, request: TransportRequest): Promise<TransportResponse> {
   await refuseUnlessPrimary(node);
   const key = decodeURIComponent(new URL(request.target, 'http://node').pathname.slice('/incr/'.length));
-  const { position, count } = await incrementHere(node, key, request.headers['idempotency-key'], durabilityOf(request).ack === 1 ? 1 : 'local');
-  return { status: 200, headers: { 'shiplog-position': formatPosition(position) }, body: once(Buffer.from(`${count} ${count}`)) };
+  const { position, count } = await incrementHere(
+    node,
+    key,
+    request.headers['idempotency-key'],
+    durabilityOf(request).ack === 1 ? 1 : 'local',
+  );
+  return {
+    status: 200,
+    headers: { 'shiplog-position': formatPosition(position) },
+    body: once(Buffer.from(`${count} ${count}`)),
+  };
 }
 
 async function forwardedBatch(node: Node, request: TransportRequest): Promise<TransportResponse> {
   await refuseUnlessPrimary(node);
   const result = await node.writeBatch(batchIn(request.body as Uint8Array), durabilityOf(request));
   const visible = node.visiblePosition();
-  if (result.outcome === 'precondition-failed') return { status: 412, headers: { 'shiplog-position': formatPosition(visible) }, body: once(Buffer.from('precondition-failed')) };
-  return { status: 200, headers: { 'shiplog-position': formatPosition(positionAfterWrite(result, visible)), 'shiplog-ack': String(result.ack) }, body: once(resultBody(result)) };
+  if (result.outcome === 'precondition-failed') {
+    return {
+      status: 412,
+      headers: { 'shiplog-position': formatPosition(visible) },
+      body: once(Buffer.from('precondition-failed')),
+    };
+  }
+  return {
+    status: 200,
+    headers: {
+      'shiplog-position': formatPosition(positionAfterWrite(result, visible)),
+      'shiplog-ack': String(result.ack),
+    },
+    body: once(resultBody(result)),
+  };
 }
 
 async function refuseUnlessPrimary(node: Node): Promise<void> {
   const route = await node.writeRoute();
-  if (route.kind !== 'local') throw new ShiplogError('not-primary', 'this write was forwarded here, but this node is not the primary');
+  if (route.kind !== 'local') {
+    throw new ShiplogError('not-primary', 'this write was forwarded here, but this node is not the primary');
+  }
 }
 
 function durabilityOf({ target }: TransportRequest): WriteDurability {

@@ -1,4 +1,7 @@
-/** People and their scripts: they switch over, promote, force, forget and allow, at good moments and at bad ones. */
+/**
+ * People and their scripts: they switch over, promote, force, forget and allow, at good moments and at bad
+ * ones.
+ */
 import { isShiplogError, messageOf } from '../../lib/base/errors.ts';
 import type { PromoteEvent, PromoteOptions } from '../../lib/base/promotion-document.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
@@ -54,7 +57,11 @@ export class Operators {
         await this.#promoteOrBetter(machine, PLAIN);
         return;
       case 'force': {
-        await this.promote(machine, { ...PLAIN, force: true, acceptLoss: this.#random.pick([0, 3, 20, 'unknown'] as const) });
+        await this.promote(machine, {
+          ...PLAIN,
+          force: true,
+          acceptLoss: this.#random.pick([0, 3, 20, 'unknown'] as const),
+        });
         return;
       }
       case 'forget': {
@@ -81,7 +88,10 @@ export class Operators {
     if (better !== undefined && this.#random.chance(0.7)) await this.promote(better, options);
   }
 
-  /** As `bin/promote` does. @returns how it ended, undefined where nobody learned it. */
+  /**
+   * As `bin/promote` does.
+   * @returns how it ended, undefined where nobody learned it.
+   */
   async promote(machine: SimulatedMachine, options: PromoteOptions): Promise<PromotionEnd | undefined> {
     this.#promotions += 1;
     try {
@@ -93,7 +103,10 @@ export class Operators {
 
   async #promoteAt(machine: SimulatedMachine, options: PromoteOptions): Promise<PromotionEnd | undefined> {
     const { trace, counters } = this.#world;
-    trace.event('operator', `promote ${machine.name}${options.force ? ` --force --accept-loss ${options.acceptLoss}` : ''}`);
+    trace.event(
+      'operator',
+      `promote ${machine.name}${options.force ? ` --force --accept-loss ${options.acceptLoss}` : ''}`,
+    );
     // The command may die at any moment.
     const patienceMs = this.#random.chance(0.1) ? this.#random.below(2_000) : PATIENCE_MS;
     const outcome = await this.#connection.call(
@@ -101,7 +114,19 @@ export class Operators {
       async (node) => {
         let end: PromotionEnd | undefined;
         for await (const event of node.promote(options)) {
-          if (event.type === 'plan') trace.note('operator', () => `plan of ${machine.name}: ${event.plan.kind}, ${event.plan.members.map(({ nodeId, name, state, position }) => `${name}/${nodeId.slice(0, 4)} ${state ?? 'silent'} ${position ?? ''}`).join(', ')}`);
+          if (event.type === 'plan') {
+            trace.note(
+              'operator',
+              () =>
+                `plan of ${machine.name}: ${event.plan.kind}, ` +
+                event.plan.members
+                  .map(
+                    ({ nodeId, name, state, position }) =>
+                      `${name}/${nodeId.slice(0, 4)} ${state ?? 'silent'} ${position ?? ''}`,
+                  )
+                  .join(', '),
+            );
+          }
           if (event.type === 'promoted' || event.type === 'refused') end = event;
         }
         return end;
@@ -109,8 +134,13 @@ export class Operators {
       patienceMs,
     );
     if (outcome.kind !== 'answered') {
-      trace.event('operator', `promote ${machine.name}: ${outcome.kind === 'refused' ? messageOf(outcome.error) : outcome.kind}`);
-      if (outcome.kind === 'refused' && !isShiplogError(outcome.error)) this.#world.violate('program-error', `promote on ${machine.name}: ${(outcome.error as Error).stack}`);
+      trace.event(
+        'operator',
+        `promote ${machine.name}: ${outcome.kind === 'refused' ? messageOf(outcome.error) : outcome.kind}`,
+      );
+      if (outcome.kind === 'refused' && !isShiplogError(outcome.error)) {
+        this.#world.violate('program-error', `promote on ${machine.name}: ${(outcome.error as Error).stack}`);
+      }
       return undefined;
     }
     const end = outcome.value;
@@ -139,5 +169,7 @@ export const PLAIN: PromoteOptions = { force: false, acceptLoss: null, isDryRun:
 
 function describeEnd(end: PromotionEnd | undefined): string {
   if (end === undefined) return 'ended without a word';
-  return end.type === 'promoted' ? `${end.kind} to epoch ${end.epoch.number} at ${end.position}` : `refused, ${end.code}: ${end.message}`;
+  return end.type === 'promoted'
+    ? `${end.kind} to epoch ${end.epoch.number} at ${end.position}`
+    : `refused, ${end.code}: ${end.message}`;
 }

@@ -19,7 +19,9 @@ describe('replicas in step, in the simulation', () => {
       const { violations, counters } = await runSimulation({ seed, plan: { ...IN_STEP, operations: 600 } });
       expect(violations.map(({ code, message }) => `${code}: ${message}`)).to.deep.equal([]);
       expect(counters.calmOperations, 'reads of nodes in step').to.be.greaterThan(500);
-      for (const name of ['doubtfulReads', 'heldReads', 'heldWrites'] as const) expect(counters[name], name).to.be.greaterThan(0);
+      for (const name of ['doubtfulReads', 'heldReads', 'heldWrites'] as const) {
+        expect(counters[name], name).to.be.greaterThan(0);
+      }
     });
   }
 });
@@ -37,10 +39,14 @@ describe('pages of keys, in the simulation', () => {
 describe('watchers, in the simulation', () => {
   it('get each change once and in order on whatever nodes, or hear why not', async () => {
     const seen = noCounts();
-    const isAllSeen = (): boolean => seen.watchedBatches > 1_000 && seen.compactedWatches > 0 && seen.lostWatches > 0 && seen.promotions > 0;
+    const isAllSeen = (): boolean =>
+      seen.watchedBatches > 1_000 && seen.compactedWatches > 0 && seen.lostWatches > 0 && seen.promotions > 0;
     for (let seed = 1; seed <= 20 && !isAllSeen(); seed += 1) {
       const { violations, counters } = await runSimulation({ seed, plan: WATCHED_KEYS });
-      expect(violations.map(({ code, message }) => `${code}: ${message}`), `seed ${seed}`).to.deep.equal([]);
+      expect(
+        violations.map(({ code, message }) => `${code}: ${message}`),
+        `seed ${seed}`,
+      ).to.deep.equal([]);
       addCounts(seen, counters);
     }
     expect(isAllSeen(), JSON.stringify(seen)).to.equal(true);

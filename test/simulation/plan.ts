@@ -1,4 +1,7 @@
-/** What a seed decides before anything happens: how large the cluster is, how it is configured, and what befalls it. */
+/**
+ * What a seed decides before anything happens: how large the cluster is, how it is configured, and what
+ * befalls it.
+ */
 import type { AckLevel } from '../../lib/base/ack-level.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 
@@ -34,7 +37,10 @@ export type ActionName = (typeof ACTIONS)[number];
 export interface SimulationPlan {
   readonly nodeCount: number;
   readonly clientCount: number;
-  /** Clients whose keys expire, that list or watch theirs, or that rely on replicas in step, with judges of their own: they have a world to themselves. */
+  /**
+   * Clients whose keys expire, that list or watch theirs, or that rely on replicas in step, with judges of
+   * their own: they have a world to themselves.
+   */
   readonly only?: 'expiring' | 'listing' | 'stepping' | 'watching';
   /** Client operations while faults happen. */
   readonly operations: number;
@@ -46,19 +52,30 @@ export interface SimulationPlan {
   readonly valueBytes: number;
   /** Of all operations. Writes are half of them, reads the rest. */
   readonly deleteShare: number;
-  /** Of writes and deletes: so many are the first operation of a batch. Drawn from a stream of its own: at 0 all else is as if there were no batches. */
+  /**
+   * Of writes and deletes: so many are the first operation of a batch. Drawn from a stream of its own: at 0
+   * all else is as if there were no batches.
+   */
   readonly batchShare: number;
   readonly acks: readonly (readonly [AckLevel, number])[];
   readonly segmentBytes: number;
   readonly checkpointOperations: number;
   readonly checkpointIntervalMs: number;
-  readonly retention: { readonly bytesMin: number; readonly msMin: number; readonly bytesMax: number; readonly msMax: number };
+  readonly retention: {
+    readonly bytesMin: number;
+    readonly msMin: number;
+    readonly bytesMax: number;
+    readonly msMax: number;
+  };
   readonly networkMs: number;
   readonly diskMs: number;
   readonly shortWrites: number;
   /** From the third node on they follow the second one, which feeds them. */
   readonly hasCascade: boolean;
-  /** Nodes that join one after the other while all this happens. They have a stream of chance of their own, too. */
+  /**
+   * Nodes that join one after the other while all this happens. They have a stream of chance of their own,
+   * too.
+   */
   readonly newcomers: number;
   /** So often a machine comes back at another address, and nobody is at the old one any more. */
   readonly moves?: number;
@@ -72,7 +89,10 @@ export interface SimulationPlan {
   readonly countingClients?: number;
   /** Share by which clocks run faster or slower than true time. */
   readonly drift?: number;
-  /** Probability that a bit of a log flips on its way while the network is bad, beside all else that happens then. */
+  /**
+   * Probability that a bit of a log flips on its way while the network is bad, beside all else that happens
+   * then.
+   */
   readonly flippedLogs: number;
   /** Mean time between two faults. */
   readonly faultMs: number;
@@ -87,18 +107,18 @@ export interface SimulationPlan {
 export type ProfileName = 'default' | 'swarm' | 'calm';
 
 const FAULT_WEIGHTS: Readonly<Record<FaultName, number>> = {
-  'kill': 8,
+  kill: 8,
   'power-cut': 8,
   'crash-at-disk-call': 12,
   'long-outage': 6,
   'clean-restart': 3,
-  'isolate': 6,
-  'partition': 5,
+  isolate: 6,
+  partition: 5,
   'one-way': 4,
-  'cut': 5,
+  cut: 5,
   'slow-network': 3,
   'bad-network': 5,
-  'freeze': 6,
+  freeze: 6,
   'wall-jump': 2,
   'disk-full': 3,
   'write-error': 2,
@@ -110,18 +130,22 @@ const FAULT_WEIGHTS: Readonly<Record<FaultName, number>> = {
 };
 
 const ACTION_WEIGHTS: Readonly<Record<ActionName, number>> = {
-  'promote': 6,
+  promote: 6,
   'promote-two': 2,
   'promote-when-dead': 8,
-  'force': 2,
-  'forget': 1,
-  'rejoin': 3,
+  force: 2,
+  forget: 1,
+  rejoin: 3,
 };
 
 export function drawPlan(random: SeededRandom, profile: ProfileName, operations: number): SimulationPlan {
   const isTight = random.chance(0.4);
   const plan: SimulationPlan = {
-    nodeCount: pickWeighted(random, [[2, 3], [3, 5], [4, 1]]),
+    nodeCount: pickWeighted(random, [
+      [2, 3],
+      [3, 5],
+      [4, 1],
+    ]),
     clientCount: 4 + random.below(5),
     operations,
     calmOperations: 20,
@@ -130,11 +154,19 @@ export function drawPlan(random: SeededRandom, profile: ProfileName, operations:
     valueBytes: random.pick([8, 40, 300]),
     deleteShare: 0.1,
     batchShare: 0.2,
-    acks: [['local', 10], [1, 4], ['all', 3], ['memory', 1], [2, 1]],
+    acks: [
+      ['local', 10],
+      [1, 4],
+      ['all', 3],
+      ['memory', 1],
+      [2, 1],
+    ],
     segmentBytes: random.pick([1024, 2048, 4096, 1 << 20]),
     checkpointOperations: 5 + random.below(60),
     checkpointIntervalMs: 200 + random.below(3000),
-    retention: isTight ? { bytesMin: 1024, msMin: 0, bytesMax: 2048 + random.below(8192), msMax: 3_600_000 } : { bytesMin: 1 << 24, msMin: 0, bytesMax: 1 << 30, msMax: 3_600_000 },
+    retention: isTight
+      ? { bytesMin: 1024, msMin: 0, bytesMax: 2048 + random.below(8192), msMax: 3_600_000 }
+      : { bytesMin: 1 << 24, msMin: 0, bytesMax: 1 << 30, msMax: 3_600_000 },
     networkMs: random.pick([0.2, 1, 5]),
     diskMs: random.pick([0.1, 1, 4]),
     shortWrites: random.pick([0, 0, 0.1]),
@@ -157,16 +189,31 @@ export function drawPlan(random: SeededRandom, profile: ProfileName, operations:
   }
 }
 
-/** Bugs hide where some faults are missing and others abound: each seed takes a subset, with rates of its own. */
+/**
+ * Bugs hide where some faults are missing and others abound: each seed takes a subset, with rates of its own.
+ */
 function swarmed(plan: SimulationPlan, random: SeededRandom): SimulationPlan {
-  const some = <Name extends string>(weights: readonly (readonly [Name, number])[]): (readonly [Name, number])[] => {
-    const chosen = weights.filter(() => random.chance(0.4)).map(([name, weight]) => [name, weight * random.pick([0.3, 1, 5])] as const);
+  const some = <Name extends string>(
+    weights: readonly (readonly [Name, number])[],
+  ): (readonly [Name, number])[] => {
+    const chosen = weights
+      .filter(() => random.chance(0.4))
+      .map(([name, weight]) => [name, weight * random.pick([0.3, 1, 5])] as const);
     return chosen.length > 0 ? chosen : [random.pick(weights)];
   };
-  return { ...plan, faults: some(plan.faults), actions: some(plan.actions), faultMs: plan.faultMs * random.pick([0.3, 1, 2]), actionMs: plan.actionMs * random.pick([0.3, 1, 2]) };
+  return {
+    ...plan,
+    faults: some(plan.faults),
+    actions: some(plan.actions),
+    faultMs: plan.faultMs * random.pick([0.3, 1, 2]),
+    actionMs: plan.actionMs * random.pick([0.3, 1, 2]),
+  };
 }
 
-export function pickWeighted<Choice>(random: SeededRandom, choices: readonly (readonly [Choice, number])[]): Choice {
+export function pickWeighted<Choice>(
+  random: SeededRandom,
+  choices: readonly (readonly [Choice, number])[],
+): Choice {
   let rest = random.uniform() * choices.reduce((sum, [, weight]) => sum + weight, 0);
   for (const [choice, weight] of choices) {
     rest -= weight;

@@ -14,7 +14,10 @@ export interface Reign {
 interface OpenedEpoch extends Reign {
   /** LSN and content of the record. */
   readonly record: string;
-  /** Frames with which it was written: after a crash that lost it, its opener writes it again, at another time. */
+  /**
+   * Frames with which it was written: after a crash that lost it, its opener writes it again, at another
+   * time.
+   */
   readonly frames: Set<string>;
 }
 
@@ -37,13 +40,19 @@ export class Reigns {
     return this.#byEpochId.get(epochId);
   }
 
-  /** Takes what a node hands to its log. @returns the epochs in it that were minted before, by somebody else or elsewhere. */
+  /**
+   * Takes what a node hands to its log.
+   * @returns the epochs in it that were minted before, by somebody else or elsewhere.
+   */
   note(nodeId: string, data: Buffer, onOpened: (epoch: EpochRef) => number): readonly MintedTwice[] {
     return epochRecordsIn(data).flatMap(({ epoch, record, frame }) => {
       const known = this.#byEpochId.get(epoch.id);
-      if (known === undefined) this.#byEpochId.set(epoch.id, { nodeId, record, frames: new Set([frame]), atEvent: onOpened(epoch) });
-      else if (known.nodeId === nodeId && known.record === record) known.frames.add(frame);
-      return known === undefined || known.frames.has(frame) ? [] : [{ epochId: epoch.id, opener: known.nodeId }];
+      if (known === undefined) {
+        this.#byEpochId.set(epoch.id, { nodeId, record, frames: new Set([frame]), atEvent: onOpened(epoch) });
+      } else if (known.nodeId === nodeId && known.record === record) known.frames.add(frame);
+      return known === undefined || known.frames.has(frame)
+        ? []
+        : [{ epochId: epoch.id, opener: known.nodeId }];
     });
   }
 }
@@ -60,9 +69,19 @@ function epochRecordsIn(data: Buffer): readonly EpochRecord[] {
   const found: EpochRecord[] = [];
   for (let at = data.indexOf('FRAM'); at !== -1; at = data.indexOf('FRAM', at + 1)) {
     const payload = data.subarray(at + FRAME_HEADER_BYTES, at + FRAME_HEADER_BYTES + EPOCH_BEGIN_BYTES);
-    if (payload.length < EPOCH_BEGIN_BYTES || data.readUInt32LE(at + 4) !== EPOCH_BEGIN_BYTES || payload[0] !== EPOCH_BEGIN_KIND) continue;
+    if (
+      payload.length < EPOCH_BEGIN_BYTES ||
+      data.readUInt32LE(at + 4) !== EPOCH_BEGIN_BYTES ||
+      payload[0] !== EPOCH_BEGIN_KIND
+    ) {
+      continue;
+    }
     const content = payload.toString('hex');
-    found.push({ epoch: { number: payload.readUInt32LE(16), id: payload.toString('hex', 24, 40) }, record: `${data.toString('hex', at + 8, at + 16)} ${content}`, frame: `${data.toString('hex', at, at + CHAINED_BYTES)} ${content}` });
+    found.push({
+      epoch: { number: payload.readUInt32LE(16), id: payload.toString('hex', 24, 40) },
+      record: `${data.toString('hex', at + 8, at + 16)} ${content}`,
+      frame: `${data.toString('hex', at, at + CHAINED_BYTES)} ${content}`,
+    });
   }
   return found;
 }

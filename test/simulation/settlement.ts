@@ -37,9 +37,15 @@ export class Settlement {
       world.judgeClusters();
       const primary = this.#primaryOfAll();
       // One that began before may be forced, and leave somebody behind who then waits for an operator.
-      if (primary !== undefined && !this.#operators.isPromoting && (await this.#goesOn(primary))) return primary;
+      if (primary !== undefined && !this.#operators.isPromoting && (await this.#goesOn(primary))) {
+        return primary;
+      }
       if (world.clock.monotonicMs() > endMs) {
-        world.violate('no-rest', `the cluster did not come to rest within ${PATIENCE_MS / 1000} s after everything had healed:\n${this.#world.describe()}`);
+        world.violate(
+          'no-rest',
+          `the cluster did not come to rest within ${PATIENCE_MS / 1000} s after everything had ` +
+            `healed:\n${this.#world.describe()}`,
+        );
         return undefined;
       }
       await this.#tend();
@@ -57,8 +63,15 @@ export class Settlement {
     const statuses = machines.map((machine) => machine.node?.status());
     const primary = machines.find((_, index) => statuses[index]?.state === 'primary');
     const epochId = primary?.node?.status().epoch?.id;
-    const isAtRest = statuses.every((status) => status !== undefined && status.epoch?.id === epochId && (status.state === 'primary' || (status.state === 'following' && status.upstream?.connected === true)));
-    return isAtRest && statuses.filter((status) => status?.state === 'primary').length === 1 ? primary : undefined;
+    const isAtRest = statuses.every(
+      (status) =>
+        status !== undefined &&
+        status.epoch?.id === epochId &&
+        (status.state === 'primary' || (status.state === 'following' && status.upstream?.connected === true)),
+    );
+    return isAtRest && statuses.filter((status) => status?.state === 'primary').length === 1
+      ? primary
+      : undefined;
   }
 
   /** A write that everybody confirms, and then everybody holds the same. */
@@ -69,7 +82,9 @@ export class Settlement {
     for (let tries = 0; tries < 20; tries += 1) {
       const ends = world.machines.map(({ node }) => {
         const status = node?.status();
-        return status?.positions.applied === status?.positions.durable ? status?.positions.durable : undefined;
+        return status?.positions.applied === status?.positions.durable
+          ? status?.positions.durable
+          : undefined;
       });
       if (ends.every((end) => end !== undefined && end === ends[0])) return true;
       await world.sleep(LOOK_MS);
@@ -100,22 +115,36 @@ export class Settlement {
     if (world.machines.some(({ formerUrls }) => formerUrls.length > 0)) await this.#reunite(primaries, nowMs);
     if (hasPrimary) await this.#forgetStrangers(primaries[0]!);
     if (hasPrimary) await this.#freeStuck(primaries[0]!, nowMs);
-    if (this.#withoutPrimarySinceMs !== undefined && nowMs - this.#withoutPrimarySinceMs > HESITATION_MS) await this.#promoteSomebody();
+    if (this.#withoutPrimarySinceMs !== undefined && nowMs - this.#withoutPrimarySinceMs > HESITATION_MS) {
+      await this.#promoteSomebody();
+    }
   }
 
   /**
-   * Machines have moved, and some know nobody's address by now, nor does anybody know theirs: somebody corrects their files and
-   * starts them again. Where one knows the other, they have to find each other by themselves.
+   * Machines have moved, and some know nobody's address by now, nor does anybody know theirs: somebody
+   * corrects their files and starts them again. Where one knows the other, they have to find each other by
+   * themselves.
    */
   async #reunite(primaries: readonly SimulatedMachine[], nowMs: number): Promise<void> {
     const { machines, trace } = this.#world;
     const reached = new Set([primaries[0] ?? machines[0]!]);
     // A node without data believes nobody but whom its configuration names.
-    const listens = ({ node }: SimulatedMachine): boolean => node !== undefined && node.status().clusterId !== null;
+    const listens = ({ node }: SimulatedMachine): boolean =>
+      node !== undefined && node.status().clusterId !== null;
     // Of two primaries that only know the same replica, neither hears of the other.
-    const mayTell = (machine: SimulatedMachine, found: SimulatedMachine): boolean => !primaries.includes(machine) || primaries.includes(found);
+    const mayTell = (machine: SimulatedMachine, found: SimulatedMachine): boolean =>
+      !primaries.includes(machine) || primaries.includes(found);
     // Whoever is found may know more of them.
-    for (const found of reached) for (const machine of machines) if ((listens(machine) && knows(found, machine)) || (mayTell(machine, found) && knows(machine, found))) reached.add(machine);
+    for (const found of reached) {
+      for (const machine of machines) {
+        if (
+          (listens(machine) && knows(found, machine)) ||
+          (mayTell(machine, found) && knows(machine, found))
+        ) {
+          reached.add(machine);
+        }
+      }
+    }
     if (reached.size === machines.length) this.#partedSinceMs = undefined;
     else this.#partedSinceMs ??= nowMs;
     // An upstream is left when it has been silent for 10 s: who is started again sooner never gets there.
@@ -124,7 +153,10 @@ export class Settlement {
     for (const machine of machines) {
       if (reached.has(machine)) continue;
       const others = machines.filter((each) => each !== machine).map(({ url }) => url);
-      machine.config = { follow: machine.config.follow === undefined ? undefined : (primaries[0]?.url ?? others[0]), peers: others };
+      machine.config = {
+        follow: machine.config.follow === undefined ? undefined : (primaries[0]?.url ?? others[0]),
+        peers: others,
+      };
       trace.event('operator', `tells ${machine.name} where the others are`);
       await machine.stop();
     }
@@ -150,7 +182,8 @@ export class Settlement {
 
   /**
    * Nodes that take no part though there is a primary. A promise whose target is gone for good is settled by
-   * another promotion; a log that can't be read can't be set aside, and says so: then the machine begins anew.
+   * another promotion; a log that can't be read can't be set aside, and says so: then the machine begins
+   * anew.
    */
   async #freeStuck(primary: SimulatedMachine, nowMs: number): Promise<void> {
     for (const machine of this.#world.machines) {
@@ -160,7 +193,9 @@ export class Settlement {
       else if (!this.#stuckSinceMs.has(machine)) this.#stuckSinceMs.set(machine, nowMs);
       if (!isStuck || nowMs - this.#stuckSinceMs.get(machine)! < 3 * HESITATION_MS) continue;
       this.#stuckSinceMs.delete(machine);
-      const other = this.#world.machines.find((each) => each !== primary && each.node?.status().state === 'following');
+      const other = this.#world.machines.find(
+        (each) => each !== primary && each.node?.status().state === 'following',
+      );
       if (state === 'promised') {
         this.#judgePromise(machine);
         await this.#operators.promote(other ?? primary, PLAIN);
@@ -171,16 +206,26 @@ export class Settlement {
   /** A target that lives, and promotes itself no longer, has to give its promise up by itself. */
   #judgePromise(machine: SimulatedMachine): void {
     const promise = machine.node?.status().promise;
-    const target = this.#world.machines.find((each) => each.node !== undefined && each.node.nodeId === promise?.targetNodeId);
+    const target = this.#world.machines.find(
+      (each) => each.node !== undefined && each.node.nodeId === promise?.targetNodeId,
+    );
     if (promise == null || target === undefined) return;
-    this.#world.violate('orphaned-promise', `${machine.name} is still promised to epoch ${promise.epoch.number} of ${target.name}, which is ${target.node!.status().state} and promotes itself no longer`);
+    this.#world.violate(
+      'orphaned-promise',
+      `${machine.name} is still promised to epoch ${promise.epoch.number} of ${target.name}, ` +
+        `which is ${target.node!.status().state} and promotes itself no longer`,
+    );
   }
 
   async #promoteSomebody(): Promise<void> {
     const candidates = this.#world.machines
       .filter((machine) => machine.node !== undefined)
       .map((machine) => ({ machine, status: machine.node!.status() }))
-      .sort((a, b) => (b.status.epoch?.number ?? 0) - (a.status.epoch?.number ?? 0) || lsnOf(b.status.positions.durable) - lsnOf(a.status.positions.durable));
+      .sort(
+        (a, b) =>
+          (b.status.epoch?.number ?? 0) - (a.status.epoch?.number ?? 0) ||
+          lsnOf(b.status.positions.durable) - lsnOf(a.status.positions.durable),
+      );
     let [candidate] = candidates;
     if (candidate === undefined) return;
     const end = await this.#operators.promote(candidate.machine, PLAIN);
@@ -192,7 +237,13 @@ export class Settlement {
       return;
     }
     // Patience first: a promise may be withdrawn, a node may come back.
-    if (this.#refusals > 3) await this.#operators.promote(candidates[(this.#refusals - 4) % candidates.length]!.machine, { ...PLAIN, force: true, acceptLoss: 'unknown' });
+    if (this.#refusals > 3) {
+      await this.#operators.promote(candidates[(this.#refusals - 4) % candidates.length]!.machine, {
+        ...PLAIN,
+        force: true,
+        acceptLoss: 'unknown',
+      });
+    }
   }
 }
 

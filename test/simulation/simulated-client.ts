@@ -1,4 +1,7 @@
-/** One session: writes, deletes, batches of them, and reads, one at a time, at nodes of its choice, written down as it saw them. */
+/**
+ * One session: writes, deletes, batches of them, and reads, one at a time, at nodes of its choice, written
+ * down as it saw them.
+ */
 import { type AckLevel, parseAckLevel } from '../../lib/base/ack-level.ts';
 import { ShiplogError, isShiplogError, unreachable } from '../../lib/base/errors.ts';
 import type { DataOperation } from '../../lib/base/operation.ts';
@@ -80,7 +83,9 @@ export class SimulatedClient {
     const { thinkMs } = this.#world.plan;
     while (mayGoOn()) {
       const isFine = await this.#once();
-      await this.#world.sleep(thinkMs * (isFine ? 0.2 + 1.6 * this.#random.uniform() : 1 + 2 * this.#random.uniform()));
+      await this.#world.sleep(
+        thinkMs * (isFine ? 0.2 + 1.6 * this.#random.uniform() : 1 + 2 * this.#random.uniform()),
+      );
     }
   }
 
@@ -90,7 +95,12 @@ export class SimulatedClient {
     const machine = this.#machine();
     const key = `k${this.#random.below(world.plan.keyCount)}`;
     const dice = this.#random.uniform();
-    const isFine = dice < 0.5 ? await this.#mutate(machine, key, 'write') : dice < 0.5 + world.plan.deleteShare ? await this.#mutate(machine, key, 'delete') : await this.#read(machine, key);
+    const isFine =
+      dice < 0.5
+        ? await this.#mutate(machine, key, 'write')
+        : dice < 0.5 + world.plan.deleteShare
+          ? await this.#mutate(machine, key, 'delete')
+          : await this.#read(machine, key);
     world.counters.operations += 1;
     world.judgeMemory();
     if (wasCalm && world.isCalm) {
@@ -118,37 +128,86 @@ export class SimulatedClient {
     const first = this.#sentWrite(this.#random, key, kind);
     const ack = pickWeighted(this.#random, plan.acks);
     const durability = { ack, timeoutMs: this.#random.pick([300, 1_500, 5_000]) };
-    return this.#batchRandom.chance(plan.batchShare) ? await this.#writeBatch(machine, [first, ...this.#moreOf(first)], durability) : await this.#write(machine, first, durability);
+    return this.#batchRandom.chance(plan.batchShare)
+      ? await this.#writeBatch(machine, [first, ...this.#moreOf(first)], durability)
+      : await this.#write(machine, first, durability);
   }
 
   async #write(machine: SimulatedMachine, sent: SentWrite, durability: Durability): Promise<boolean> {
     const { world } = this;
     const { id, operation, condition } = sent;
-    const invokedAt = world.trace.event(this.#clientId, `${textOf(sent)} ack=${durability.ack}${describeCondition(condition)} at ${machine.name}`);
+    const invokedAt = world.trace.event(
+      this.#clientId,
+      `${textOf(sent)} ack=${durability.ack}${describeCondition(condition)} at ${machine.name}`,
+    );
     const nodeId = nodeIdOf(machine);
-    const outcome = await this.#connection.call(machine, (node) => write(node, operation, condition, durability), this.#patienceMs);
+    const outcome = await this.#connection.call(
+      machine,
+      (node) => write(node, operation, condition, durability),
+      this.#patienceMs,
+    );
     const answer = writeAnswerOf(outcome, isPlain(sent));
-    const endedAt = world.trace.event(this.#clientId, `${kindOf(operation)} #${id} ${describeAnswer(answer)}${reasonOf(outcome)}`);
+    const endedAt = world.trace.event(
+      this.#clientId,
+      `${kindOf(operation)} #${id} ${describeAnswer(answer)}${reasonOf(outcome)}`,
+    );
     world.noteAnswer(errorOf(outcome));
-    world.records.push(this.#recordOf({ sent, nodeId, invokedAt, endedAt, ackAsked: durability.ack }, answer, outcome));
+    world.records.push(
+      this.#recordOf({ sent, nodeId, invokedAt, endedAt, ackAsked: durability.ack }, answer, outcome),
+    );
     this.#learn([sent], [answer]);
-    return answer.outcome === 'ok' || answer.outcome === 'not-found' || (outcome.kind === 'answered' && answer.outcome === 'failed');
+    return (
+      answer.outcome === 'ok' ||
+      answer.outcome === 'not-found' ||
+      (outcome.kind === 'answered' && answer.outcome === 'failed')
+    );
   }
 
-  async #writeBatch(machine: SimulatedMachine, batch: readonly SentWrite[], durability: Durability): Promise<boolean> {
+  async #writeBatch(
+    machine: SimulatedMachine,
+    batch: readonly SentWrite[],
+    durability: Durability,
+  ): Promise<boolean> {
     const { world } = this;
     const [{ id }] = batch as readonly [SentWrite];
     const name = (index: number): string => `batch #${id} (${index + 1} of ${batch.length})`;
-    // Each operation has a beginning and an end of its own, as if all were sent and answered one behind the other.
-    const begins = batch.map((sent, index) => world.trace.event(this.#clientId, `${name(index)} ${textOf(sent)} ack=${durability.ack}${describeCondition(sent.condition)} at ${machine.name}`));
+    // Each operation has a beginning and an end of its own, as if all were sent and answered one behind the
+    // other.
+    const begins = batch.map((sent, index) =>
+      world.trace.event(
+        this.#clientId,
+        `${name(index)} ${textOf(sent)} ack=${durability.ack}${describeCondition(sent.condition)} at ` +
+          machine.name,
+      ),
+    );
     const nodeId = nodeIdOf(machine);
-    const outcome = await this.#connection.call(machine, (node) => sendBatch(node, batch, durability), this.#patienceMs);
+    const outcome = await this.#connection.call(
+      machine,
+      (node) => sendBatch(node, batch, durability),
+      this.#patienceMs,
+    );
     const answers = batchAnswersOf(outcome, batch.length, batch.every(isPlain));
     world.noteAnswer(errorOf(outcome));
     for (const [index, sent] of batch.entries()) {
       const answer = answers[index]!;
-      const endedAt = world.trace.event(this.#clientId, `${name(index)} ${kindOf(sent.operation)} #${sent.id} ${describeAnswer(answer)}${reasonOf(outcome)}`);
-      world.records.push(this.#recordOf({ sent, nodeId, invokedAt: begins[index]!, endedAt, ackAsked: durability.ack, batch: { id, index } }, answer, outcome));
+      const endedAt = world.trace.event(
+        this.#clientId,
+        `${name(index)} ${kindOf(sent.operation)} #${sent.id} ${describeAnswer(answer)}${reasonOf(outcome)}`,
+      );
+      world.records.push(
+        this.#recordOf(
+          {
+            sent,
+            nodeId,
+            invokedAt: begins[index]!,
+            endedAt,
+            ackAsked: durability.ack,
+            batch: { id, index },
+          },
+          answer,
+          outcome,
+        ),
+      );
     }
     this.#learn(batch, answers);
     this.#countBatch(outcome, answers);
@@ -164,7 +223,11 @@ export class SimulatedClient {
     else counters.batchesAcknowledged += 1;
   }
 
-  #recordOf({ sent: { id, operation, condition }, ...more }: NotedWrite, answer: WriteAnswer, outcome: Outcome<unknown>): MutationRecord {
+  #recordOf(
+    { sent: { id, operation, condition }, ...more }: NotedWrite,
+    answer: WriteAnswer,
+    outcome: Outcome<unknown>,
+  ): MutationRecord {
     const onlyIf = onlyIfOf(condition);
     return {
       ...more,
@@ -192,7 +255,10 @@ export class SimulatedClient {
 
   #sentWrite(random: SeededRandom, key: string, kind: 'write' | 'delete'): SentWrite {
     const id = this.#world.nextRecordId();
-    const operation: DataOperation = kind === 'write' ? { kind: 'put', key, value: `${id}`.padEnd(this.#world.plan.valueBytes, '.') } : { kind: 'delete', key };
+    const operation: DataOperation =
+      kind === 'write'
+        ? { kind: 'put', key, value: `${id}`.padEnd(this.#world.plan.valueBytes, '.') }
+        : { kind: 'delete', key };
     return { id, operation, condition: this.#condition(random, key, kind) };
   }
 
@@ -224,12 +290,23 @@ export class SimulatedClient {
     const id = world.nextRecordId();
     const min = this.#random.chance(0.7) ? this.#position : null;
     const waitMs = this.#random.pick([100, 1_000, 3_000]);
-    const invokedAt = world.trace.event(this.#clientId, `read #${id} ${key}${min === null ? '' : ` min=${formatPosition(min)}`} at ${machine.name}`);
+    const invokedAt = world.trace.event(
+      this.#clientId,
+      `read #${id} ${key}${min === null ? '' : ` min=${formatPosition(min)}`} at ${machine.name}`,
+    );
     const nodeId = nodeIdOf(machine);
-    const outcome = await this.#connection.call(machine, (node) => read(node, key, min, waitMs), this.#patienceMs);
+    const outcome = await this.#connection.call(
+      machine,
+      (node) => read(node, key, min, waitMs),
+      this.#patienceMs,
+    );
     const value = outcome.kind === 'answered' ? outcome.value : null;
     const readOutcome = readOutcomeOf(outcome);
-    const endedAt = world.trace.event(this.#clientId, `read #${id} ${readOutcome}${value === null ? '' : ` ${value.value?.replace(/\.+$/, '') ?? 'nothing'} at ${formatPosition(value.position)} as ${value.role}`}${reasonOf(outcome)}`);
+    const endedAt = world.trace.event(
+      this.#clientId,
+      `read #${id} ` +
+        `${readOutcome}${value === null ? '' : ` ${value.value?.replace(/\.+$/, '') ?? 'nothing'} at ${formatPosition(value.position)} as ${value.role}`}${reasonOf(outcome)}`,
+    );
     world.noteAnswer(errorOf(outcome));
     const record: ReadRecord = {
       id,
@@ -257,7 +334,13 @@ export class SimulatedClient {
   #saw(position: Position | null): void {
     const known = this.#position;
     if (position === null || position.lsn === 0) return;
-    if (known === null || position.epochNumber > known.epochNumber || (position.epochNumber === known.epochNumber && position.lsn > known.lsn)) this.#position = position;
+    if (
+      known === null ||
+      position.epochNumber > known.epochNumber ||
+      (position.epochNumber === known.epochNumber && position.lsn > known.lsn)
+    ) {
+      this.#position = position;
+    }
   }
 
   /** Its position is in no surviving history: it forgets it, and has seen nothing. */
@@ -270,7 +353,12 @@ export class SimulatedClient {
 
 // ——— what http/ does ———
 
-async function write(node: Node, operation: DataOperation, condition: WriteCondition, durability: Durability): Promise<WriteAnswer> {
+async function write(
+  node: Node,
+  operation: DataOperation,
+  condition: WriteCondition,
+  durability: Durability,
+): Promise<WriteAnswer> {
   const route = await node.writeRoute();
   switch (route.kind) {
     case 'local':
@@ -284,7 +372,12 @@ async function write(node: Node, operation: DataOperation, condition: WriteCondi
   }
 }
 
-async function writeHere(node: Node, operation: DataOperation, condition: WriteCondition, durability: Durability): Promise<WriteAnswer> {
+async function writeHere(
+  node: Node,
+  operation: DataOperation,
+  condition: WriteCondition,
+  durability: Durability,
+): Promise<WriteAnswer> {
   const result = await node.write(operation, condition, durability);
   switch (result.outcome) {
     case 'written':
@@ -298,7 +391,13 @@ async function writeHere(node: Node, operation: DataOperation, condition: WriteC
   }
 }
 
-async function passOn(node: Node, primaryUrl: string, operation: DataOperation, condition: WriteCondition, durability: Durability): Promise<WriteAnswer> {
+async function passOn(
+  node: Node,
+  primaryUrl: string,
+  operation: DataOperation,
+  condition: WriteCondition,
+  durability: Durability,
+): Promise<WriteAnswer> {
   const { kind, key } = operation;
   const response = await forwardBy(node, primaryUrl, {
     method: kind === 'put' ? 'POST' : 'DELETE',
@@ -315,7 +414,11 @@ async function passOn(node: Node, primaryUrl: string, operation: DataOperation, 
     case 200: {
       const ack = response.headers['shiplog-ack'];
       const level = ack === undefined ? 'local' : parseAckLevel(ack);
-      return { outcome: 'ok', ackReached: level === undefined || level === 'all' || level === 'step' ? null : level, position: parsePosition((response.headers['etag'] ?? '').replaceAll('"', '')) ?? null };
+      return {
+        outcome: 'ok',
+        ackReached: level === undefined || level === 'all' || level === 'step' ? null : level,
+        position: parsePosition((response.headers['etag'] ?? '').replaceAll('"', '')) ?? null,
+      };
     }
     case 404:
       return { outcome: 'not-found', ackReached: null, position: shown };
@@ -365,7 +468,9 @@ function errorOf(outcome: Outcome<unknown>): ShiplogError | undefined {
 }
 
 function reasonOf(outcome: Outcome<unknown>): string {
-  if (outcome.kind === 'refused') return `, ${isShiplogError(outcome.error) ? `${outcome.error.code}: ${outcome.error.message}` : String(outcome.error)}`;
+  if (outcome.kind === 'refused') {
+    return `, ${isShiplogError(outcome.error) ? `${outcome.error.code}: ${outcome.error.message}` : String(outcome.error)}`;
+  }
   return outcome.kind === 'answered' ? '' : `, ${outcome.kind}`;
 }
 

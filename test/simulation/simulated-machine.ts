@@ -113,7 +113,10 @@ export class SimulatedMachine {
   #haltAs: CrashKind = 'kill';
   /** What it last called durable, on this disk. */
   #durable: Position | undefined;
-  /** LSN after which nothing of that is in any surviving history: set aside to be replaced, which a crash may interrupt at any point. */
+  /**
+   * LSN after which nothing of that is in any surviving history: set aside to be replaced, which a crash may
+   * interrupt at any point.
+   */
   #setAsideAfterLsn = Infinity;
   #released = Promise.withResolvers<void>();
   #restartNow = new AbortController();
@@ -174,7 +177,10 @@ export class SimulatedMachine {
     this.wallOffsetMs += byMs;
   }
 
-  /** Nobody can tell a clock that is set while no process runs, or right before it ends, from the time that passes: where keys expire, that is left out. */
+  /**
+   * Nobody can tell a clock that is set while no process runs, or right before it ends, from the time that
+   * passes: where keys expire, that is left out.
+   */
   #putClockRight(): void {
     if (this.#world.plan.only !== 'expiring' || this.#clockSetMs < this.#endedMs - CLOCK_NOTICED_MS) return;
     const identity = this.disk.contents(DATA_DIRECTORY).get('node.json')?.toString('utf8') ?? '';
@@ -190,7 +196,11 @@ export class SimulatedMachine {
       this.#world.network.lighten(this.url);
       await this.#runOnce();
       this.#restartNow = new AbortController();
-      await sleep(this.#world.clock, 100 + this.#random.below(this.startErrors.length > 0 ? 2_500 : 900), this.#restartNow.signal).catch(() => {});
+      await sleep(
+        this.#world.clock,
+        100 + this.#random.below(this.startErrors.length > 0 ? 2_500 : 900),
+        this.#restartNow.signal,
+      ).catch(() => {});
     }
   }
 
@@ -205,7 +215,15 @@ export class SimulatedMachine {
   async #runOnce(): Promise<void> {
     const { clock, network, trace } = this.#world;
     this.#putClockRight();
-    const process = new Incarnation(new ProcessClock(clock, () => trace.event(this.name, 'timer'), () => this.wallOffsetMs, this.#clockRate), network.transportOf(this.url));
+    const process = new Incarnation(
+      new ProcessClock(
+        clock,
+        () => trace.event(this.name, 'timer'),
+        () => this.wallOffsetMs,
+        this.#clockRate,
+      ),
+      network.transportOf(this.url),
+    );
     this.#incarnation = process;
     trace.event(this.name, 'starts');
     const halted = this.disk.halted.then(() => {
@@ -224,7 +242,12 @@ export class SimulatedMachine {
   async #live(process: Incarnation): Promise<void> {
     const node = await Node.start(this.#nodeOptions(process));
     if (process.isOver) return;
-    if (this.#durable !== undefined) this.#world.judgeStart(this, node.status(), { ...this.#durable, lsn: Math.min(this.#durable.lsn, this.#setAsideAfterLsn) });
+    if (this.#durable !== undefined) {
+      this.#world.judgeStart(this, node.status(), {
+        ...this.#durable,
+        lsn: Math.min(this.#durable.lsn, this.#setAsideAfterLsn),
+      });
+    }
     this.#world.network.listen(this.url, nodeHandler(node));
     this.node = node;
     await node.takeUpRole();
@@ -237,7 +260,11 @@ export class SimulatedMachine {
 
   #nodeOptions(process: Incarnation): NodeOptions {
     const { plan, mutation } = this.#world;
-    const isNewCluster = this.#isFirstStart && this.config.follow === undefined && this.config.peers.length > 0 && this.name === 'n1';
+    const isNewCluster =
+      this.#isFirstStart &&
+      this.config.follow === undefined &&
+      this.config.peers.length > 0 &&
+      this.name === 'n1';
     this.#isFirstStart = false;
     const options: NodeOptions = {
       environment: {
@@ -263,18 +290,34 @@ export class SimulatedMachine {
       checkpointIntervalMs: plan.checkpointIntervalMs,
       scrubIntervalMs: 30_000,
       retention: plan.retention,
-      live: { readyLagMs: 5_000, forwardTimeoutMs: 5_000, queueBytesMax: 1 << 26, ackDefault: plan.only === 'stepping' ? 'step' : 'local', ackMinimum: 'local' },
+      live: {
+        readyLagMs: 5_000,
+        forwardTimeoutMs: 5_000,
+        queueBytesMax: 1 << 26,
+        ackDefault: plan.only === 'stepping' ? 'step' : 'local',
+        ackMinimum: 'local',
+      },
     };
     return mutation.nodeOptions?.(options) ?? options;
   }
 
   #loggerOf(process: Incarnation): Logger {
-    const log = (level: string) => (message: string, fields: LogFields = {}): void => {
-      if (process.isOver) return;
-      this.#world.noteLog(message, fields);
-      if (message.startsWith('operations that are in no surviving history')) this.#setAsideAfterLsn = Number(fields['afterLsn']);
-      this.#world.trace.note(this.name, () => `${level}: ${message}${Object.entries(fields).map(([name, value]) => ` ${name}=${String(value)}`).join('')}`);
-    };
+    const log =
+      (level: string) =>
+      (message: string, fields: LogFields = {}): void => {
+        if (process.isOver) return;
+        this.#world.noteLog(message, fields);
+        if (message.startsWith('operations that are in no surviving history')) {
+          this.#setAsideAfterLsn = Number(fields['afterLsn']);
+        }
+        this.#world.trace.note(
+          this.name,
+          () =>
+            `${level}: ${message}${Object.entries(fields)
+              .map(([name, value]) => ` ${name}=${String(value)}`)
+              .join('')}`,
+        );
+      };
     return { debug: () => {}, info: log('info'), warn: log('warn'), error: log('error') };
   }
 
@@ -316,17 +359,24 @@ export class SimulatedMachine {
     this.#world.network.unlisten(this.url);
     this.node = undefined;
     const isClean = await Promise.race([
-      node.stop().then(() => true, (error: unknown) => this.#world.noteFailure(this, error)),
+      node.stop().then(
+        () => true,
+        (error: unknown) => this.#world.noteFailure(this, error),
+      ),
       sleep(this.#world.clock, 10_000),
       process.ended,
     ]);
     if (process.isOver) return;
     if (isClean !== true) return this.crash('kill');
     // A read that a slow disk still holds up closes its file when it has come back.
-    for (let polls = 0; polls < 50 && this.disk.openFiles.length > 0; polls += 1) await Promise.race([sleep(this.#world.clock, 100), process.ended]);
+    for (let polls = 0; polls < 50 && this.disk.openFiles.length > 0; polls += 1) {
+      await Promise.race([sleep(this.#world.clock, 100), process.ended]);
+    }
     if (process.isOver) return;
     const { openFiles } = this.disk;
-    if (openFiles.length > 0) this.#world.violate('left-open', `${this.name} has stopped, and has ${openFiles.join(', ')} open`);
+    if (openFiles.length > 0) {
+      this.#world.violate('left-open', `${this.name} has stopped, and has ${openFiles.join(', ')} open`);
+    }
     this.#world.trace.event(this.name, 'stopped');
     this.#end(process);
     this.disk = this.disk.kill(this.#diskOptions());
@@ -375,7 +425,10 @@ export class SimulatedMachine {
   copyOf(image: DiskImage): DiskImage {
     const stores = this.#newStores();
     stores.copyFrom(image.stores);
-    return { disk: image.disk.kill({ ...this.#diskOptions(), fileMark: `copied at ${this.#world.trace.count}` }), stores };
+    return {
+      disk: image.disk.kill({ ...this.#diskOptions(), fileMark: `copied at ${this.#world.trace.count}` }),
+      stores,
+    };
   }
 
   /** From its next start on it is at another address. Only while it is down. */
@@ -426,8 +479,14 @@ export class SimulatedMachine {
   }
 
   #onDiskCall(call: DiskCall): DiskFault | undefined {
-    const path = call.path.startsWith(DATA_DIRECTORY) ? call.path.slice(DATA_DIRECTORY.length + 1) : call.path;
-    this.#world.trace.event(this.name, `${call.name} ${path}${call.offset === undefined ? '' : ` at ${call.offset}`}${call.bytes === undefined ? '' : ` ${call.bytes} bytes`}`);
+    const path = call.path.startsWith(DATA_DIRECTORY)
+      ? call.path.slice(DATA_DIRECTORY.length + 1)
+      : call.path;
+    this.#world.trace.event(
+      this.name,
+      `${call.name} ` +
+        `${path}${call.offset === undefined ? '' : ` at ${call.offset}`}${call.bytes === undefined ? '' : ` ${call.bytes} bytes`}`,
+    );
     if (call.data !== undefined && path.includes('/wal/')) this.#world.noteEpochs(this, call.data);
     // Logs that a node no longer needs are still part of what happened.
     if (call.name === 'remove') this.archive.noteRemoval(this.disk, call.path);
@@ -455,16 +514,33 @@ export class SimulatedMachine {
 
   /** One line on what it is doing. */
   describe(): string {
-    if (this.#incarnation === undefined) return `${this.name} is down${this.isHeldDown ? ' (held)' : ''}${this.startErrors.length > 0 ? `, last start: ${this.startErrors.at(-1)}` : ''}`;
+    if (this.#incarnation === undefined) {
+      return (
+        `${this.name} is ` +
+        `down${this.isHeldDown ? ' (held)' : ''}${this.startErrors.length > 0 ? `, last start: ${this.startErrors.at(-1)}` : ''}`
+      );
+    }
     if (this.node === undefined) return `${this.name} starts or stops`;
     const status = this.node.status();
-    return `${this.name} is ${status.state} (role ${status.role}), at ${status.positions.durable}, epoch ${status.epoch?.number ?? '-'}, follows ${status.upstream?.url ?? '-'}${status.upstream?.connected === false ? ' (no stream)' : ''}, promise ${status.promise?.epoch.number ?? '-'}, fence ${status.fence?.kind ?? '-'}, members ${status.members.map((member) => member.name).join(',')}`;
+    return (
+      `${this.name} is ${status.state} (role ${status.role}), at ${status.positions.durable}, ` +
+      `epoch ${status.epoch?.number ?? '-'}, follows ` +
+      `${status.upstream?.url ?? '-'}${status.upstream?.connected === false ? ' (no stream)' : ''}, ` +
+      `promise ${status.promise?.epoch.number ?? '-'}, fence ${status.fence?.kind ?? '-'}, ` +
+      `members ${status.members.map((member) => member.name).join(',')}`
+    );
   }
 }
 
 /** True for what can only be a mistake in the program. */
 export function isProgramError(error: unknown): boolean {
-  return error instanceof AssertionError || error instanceof TypeError || error instanceof RangeError || error instanceof ReferenceError || (isShiplogError(error, 'internal') && error.cause !== undefined && isProgramError(error.cause));
+  return (
+    error instanceof AssertionError ||
+    error instanceof TypeError ||
+    error instanceof RangeError ||
+    error instanceof ReferenceError ||
+    (isShiplogError(error, 'internal') && error.cause !== undefined && isProgramError(error.cause))
+  );
 }
 
 const DONE = Promise.resolve();

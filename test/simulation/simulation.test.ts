@@ -10,7 +10,9 @@ interface Scenario {
   readonly seed: number;
   readonly profile: ProfileName;
   readonly steps: number;
-  /** In place of what the seed draws: those that are older than batches are what they were only without them. */
+  /**
+   * In place of what the seed draws: those that are older than batches are what they were only without them.
+   */
   readonly plan?: Partial<SimulationPlan>;
   readonly story: string;
 }
@@ -30,21 +32,38 @@ describe('the simulation', () => {
   it('is the same run in another process, after other runs', async () => {
     const { traceHash } = await runSimulation({ seed: 11, steps: 100 });
     const reports: SeedReport[] = [];
-    await runCampaign({ fromSeed: 10, seeds: 2, steps: 100, profile: 'default', budgetMs: 60_000, workers: 1, onSeed: (report) => reports.push(report) });
+    await runCampaign({
+      fromSeed: 10,
+      seeds: 2,
+      steps: 100,
+      profile: 'default',
+      budgetMs: 60_000,
+      workers: 1,
+      onSeed: (report) => reports.push(report),
+    });
     expect(reports.map(({ seed }) => seed)).to.deep.equal([10, 11]);
     expect(reports[1]!.traceHash).to.equal(traceHash);
   });
 
   it('runs the class that serve starts, and replaces clock, disk, transport, random and store, nothing else', () => {
-    const sources = readdirSync(import.meta.dirname).filter((name) => name.endsWith('.ts') && !name.endsWith('.test.ts')).map((name) => ({ name, text: readFileSync(join(import.meta.dirname, name), 'utf8') }));
+    const sources = readdirSync(import.meta.dirname)
+      .filter((name) => name.endsWith('.ts') && !name.endsWith('.test.ts'))
+      .map((name) => ({ name, text: readFileSync(join(import.meta.dirname, name), 'utf8') }));
     const startsNodes = sources.filter(({ text }) => text.includes('Node.start(')).map(({ name }) => name);
     expect(startsNodes).to.deep.equal(['simulated-machine.ts']);
     const served = readFileSync(join(import.meta.dirname, '../../lib/cli/start-served-node.ts'), 'utf8');
     expect(served).to.match(/import \{[^}]*\bNode\b[^}]*\} from '\.\.\/node\/node\.ts'/);
-    for (const { name, text } of sources) expect(text, name).not.to.match(/\.prototype\b|sinon|registerHooks|module\.register|extends Node\b/);
+    for (const { name, text } of sources) {
+      expect(text, name).not.to.match(/\.prototype\b|sinon|registerHooks|module\.register|extends Node\b/);
+    }
     const { text } = sources.find(({ name }) => name === 'simulated-machine.ts')!;
     const environment = /environment: \{([^}]*)\}/.exec(text)![1]!;
-    expect([...environment.matchAll(/^\s*(\w+):/gm)].map((match) => match[1])).to.deep.equal(['clock', 'disk', 'random', 'transport']);
+    expect([...environment.matchAll(/^\s*(\w+):/gm)].map((match) => match[1])).to.deep.equal([
+      'clock',
+      'disk',
+      'random',
+      'transport',
+    ]);
     expect(text).to.include('stores: this.stores');
   });
 
@@ -57,7 +76,14 @@ describe('the simulation', () => {
   it('judges: a cluster whose disks report syncs that they did not make is caught', async () => {
     const verdicts: string[] = [];
     for (let seed = 1; seed <= 40 && !verdicts.includes('failed'); seed += 1) {
-      const result = await runSimulation({ seed, mutation: { name: 'syncs that lie', diskFault: (call) => (call.name === 'sync' && call.path.includes('/wal/') ? { kind: 'lie' } : undefined) } });
+      const result = await runSimulation({
+        seed,
+        mutation: {
+          name: 'syncs that lie',
+          diskFault: (call) =>
+            call.name === 'sync' && call.path.includes('/wal/') ? { kind: 'lie' } : undefined,
+        },
+      });
       verdicts.push(result.verdict);
     }
     expect(verdicts.at(-1)).to.equal('failed');

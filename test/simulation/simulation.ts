@@ -66,18 +66,46 @@ export async function runSimulation(options: SimulationOptions): Promise<Simulat
   const random = new SeededRandom(options.seed);
   const clock = new FakeClock();
   const trace = new Trace({ nowMs: () => clock.monotonicMs(), onLine: options.onLine });
-  const plan = { ...drawPlan(random.fork(), options.profile ?? 'default', options.steps ?? STEPS_DEFAULT), ...options.plan };
-  const world = new World({ clock, random, batchRandom: new SeededRandom(~options.seed), growthRandom: new SeededRandom(options.seed ^ 0x6e65_7773), upheavalRandom: new SeededRandom(options.seed ^ 0x6d6f_7665), countRandom: new SeededRandom(options.seed ^ 0x6e75_6d73), plan, mutation: options.mutation ?? NO_MUTATION, trace });
-  trace.event('world', JSON.stringify({ ...plan, faults: plan.faults.map(([name]) => name), actions: plan.actions.map(([name]) => name) }));
+  const plan = {
+    ...drawPlan(random.fork(), options.profile ?? 'default', options.steps ?? STEPS_DEFAULT),
+    ...options.plan,
+  };
+  const world = new World({
+    clock,
+    random,
+    batchRandom: new SeededRandom(~options.seed),
+    growthRandom: new SeededRandom(options.seed ^ 0x6e65_7773),
+    upheavalRandom: new SeededRandom(options.seed ^ 0x6d6f_7665),
+    countRandom: new SeededRandom(options.seed ^ 0x6e75_6d73),
+    plan,
+    mutation: options.mutation ?? NO_MUTATION,
+    trace,
+  });
+  trace.event(
+    'world',
+    JSON.stringify({
+      ...plan,
+      faults: plan.faults.map(([name]) => name),
+      actions: plan.actions.map(([name]) => name),
+    }),
+  );
 
   // A promise that nobody waits for is a mistake of the product, or of the simulation.
-  const onRejection = (reason: unknown): void => world.violate('program-error', `nobody took care of a rejection: ${reason instanceof Error ? (reason.stack ?? reason.message) : String(reason)}`);
+  const onRejection = (reason: unknown): void =>
+    world.violate(
+      'program-error',
+      'nobody took care of a rejection: ' +
+        (reason instanceof Error ? (reason.stack ?? reason.message) : String(reason)),
+    );
   process.on('unhandledRejection', onRejection);
   const abandoned = new AbandonedSignals();
   try {
     await clock.until(new Run(world).run(), SIMULATED_MS_MAX);
   } catch (error) {
-    world.violate('unfinished', `the run did not come to its end: ${(error as Error).stack}\n${world.describe()}`);
+    world.violate(
+      'unfinished',
+      `the run did not come to its end: ${(error as Error).stack}\n${world.describe()}`,
+    );
   } finally {
     await clock.settle();
     process.off('unhandledRejection', onRejection);
@@ -107,9 +135,20 @@ class Run {
     this.#nemesis = new Nemesis(world);
     this.#operators = new Operators(world);
     const { clientCount, only } = world.plan;
-    const Client = only === undefined ? SimulatedClient : { expiring: ExpiringClient, listing: ListingClient, stepping: StepClient, watching: WatchingClient }[only];
+    const Client =
+      only === undefined
+        ? SimulatedClient
+        : {
+            expiring: ExpiringClient,
+            listing: ListingClient,
+            stepping: StepClient,
+            watching: WatchingClient,
+          }[only];
     this.#clients = Array.from({ length: clientCount }, (_, index) => new Client(world, `c${index + 1}`));
-    this.#countingClients = Array.from({ length: world.plan.countingClients ?? 0 }, (_, index) => new CountingClient(world, `c${index + 1}`));
+    this.#countingClients = Array.from(
+      { length: world.plan.countingClients ?? 0 },
+      (_, index) => new CountingClient(world, `c${index + 1}`),
+    );
   }
 
   #addMachines(): void {
@@ -117,7 +156,10 @@ class Run {
     const urls = Array.from({ length: nodeCount }, (_, index) => `http://n${index + 1}`);
     for (const [index, url] of urls.entries()) {
       const upstream = hasCascade && index >= 2 ? urls[1] : urls[0];
-      const config = index === 0 ? { follow: undefined, peers: urls.filter((each) => each !== url) } : { follow: upstream, peers: [] };
+      const config =
+        index === 0
+          ? { follow: undefined, peers: urls.filter((each) => each !== url) }
+          : { follow: upstream, peers: [] };
       this.#world.addMachine(`n${index + 1}`, config);
     }
   }
@@ -130,7 +172,12 @@ class Run {
     let isOver = false;
     const mayGoOn = (): boolean => !isOver;
     const counting = Promise.all(this.#countingClients.map((client) => client.run(mayGoOn)));
-    const troubles = Promise.all([this.#nemesis.run(mayGoOn), this.#operators.run(mayGoOn), this.#grow(mayGoOn), new Upheavals(this.#world, this.#operators).run(mayGoOn)]);
+    const troubles = Promise.all([
+      this.#nemesis.run(mayGoOn),
+      this.#operators.run(mayGoOn),
+      this.#grow(mayGoOn),
+      new Upheavals(this.#world, this.#operators).run(mayGoOn),
+    ]);
     await this.#work(plan.operations);
     isOver = true;
     await troubles;
@@ -156,7 +203,9 @@ class Run {
     }
     // Those who follow a replica are not members: the primary hears nothing of them.
     const members = this.#world.plan.hasCascade ? 2 : machines.length;
-    await this.#until('all know each other', () => machines.every((machine) => machine.node?.status().members.length === members));
+    await this.#until('all know each other', () =>
+      machines.every((machine) => machine.node?.status().members.length === members),
+    );
   }
 
   /** Somebody adds machines, each told to follow who is the primary just then. */
@@ -198,18 +247,28 @@ class Run {
    * a disk: then the file holds what survives as well. Nothing is lost by that.
    */
   #isDoneTwice(code: string): boolean {
-    return code === 'wrong-salvage' && (this.#world.ruins.size > 0 || this.#world.promotions.some(({ kind }) => kind === 'forced'));
+    return (
+      code === 'wrong-salvage' &&
+      (this.#world.ruins.size > 0 || this.#world.promotions.some(({ kind }) => kind === 'forced'))
+    );
   }
 
-  /** What a primary had taken may be gone with its disk, whoever takes over and however, unless a replica had confirmed it and kept its disk. */
+  /**
+   * What a primary had taken may be gone with its disk, whoever takes over and however, unless a replica had
+   * confirmed it and kept its disk.
+   */
   #isExcused(code: string, recordIds: readonly number[], truth: HistoryTruth): boolean {
     if (code !== 'lost') return false;
     return recordIds.every((id) => {
       const record = this.#world.records.find((each) => each.id === id);
       const position = record?.position;
-      const opened = truth.epochs.find(({ epoch }) => epoch.number === position?.epochNumber && epochTagOf(epoch.id) === position.epochTag);
+      const opened = truth.epochs.find(
+        ({ epoch }) => epoch.number === position?.epochNumber && epochTagOf(epoch.id) === position.epochTag,
+      );
       if (record === undefined || opened === undefined || !this.#world.ruins.has(opened.nodeId)) return false;
-      const ruined = truth.ruins.filter(({ nodeId, at }) => nodeId !== opened.nodeId && at > (record.endedAt ?? record.invokedAt));
+      const ruined = truth.ruins.filter(
+        ({ nodeId, at }) => nodeId !== opened.nodeId && at > (record.endedAt ?? record.invokedAt),
+      );
       return record.kind === 'read' || confirmations(record) <= ruined.length;
     });
   }
@@ -219,10 +278,17 @@ class Run {
     if (world.plan.only === 'expiring') await world.sleep(ALL_EXPIRED_MS);
     await this.#until('all hold the same', () => {
       const ends = world.machines.map(({ node }) => node?.status().positions);
-      return ends.every((end) => end !== undefined && end.applied === ends[0]!.durable && end.durable === ends[0]!.durable);
+      return ends.every(
+        (end) => end !== undefined && end.applied === ends[0]!.durable && end.durable === ends[0]!.durable,
+      );
     });
     const truth = await new TruthFinder(world).find(primary);
-    world.violations.push(...checkCounts(this.#countingClients.flatMap(({ records }) => records), truth));
+    world.violations.push(
+      ...checkCounts(
+        this.#countingClients.flatMap(({ records }) => records),
+        truth,
+      ),
+    );
     if (world.plan.only !== undefined) {
       world.violations.push(...checkEndState([], new Lineages(truth)).violations);
       for (const { nodeId, table } of truth.nodes) {
@@ -231,6 +297,13 @@ class Run {
       }
       return;
     }
-    world.violations.push(...judgeHistory(world.records, truth, { successShareMin: 0, mayBeEmpty: world.plan.batchShare === 0 ? ['batches'] : [] }).filter((each) => !this.#isDoneTwice(each.code) && !this.#isExcused(each.code, each.recordIds, truth)));
+    world.violations.push(
+      ...judgeHistory(world.records, truth, {
+        successShareMin: 0,
+        mayBeEmpty: world.plan.batchShare === 0 ? ['batches'] : [],
+      }).filter(
+        (each) => !this.#isDoneTwice(each.code) && !this.#isExcused(each.code, each.recordIds, truth),
+      ),
+    );
   }
 }

@@ -33,7 +33,15 @@ interface HttpAnswer extends Omit<StampedAnswer, 'value'> {
 }
 
 export const WRITE_CALLS = ['set', 'batch', 'import'] as const;
-export const READ_CALLS = ['get', 'getInStep', 'mget', 'list', 'export', 'watch', 'refusedIncrement'] as const;
+export const READ_CALLS = [
+  'get',
+  'getInStep',
+  'mget',
+  'list',
+  'export',
+  'watch',
+  'refusedIncrement',
+] as const;
 
 const OPEN_ACCESS = new AccessGuard(undefined);
 const CLIENT: Client = { isGone: false, onGone: () => () => {}, access: () => OPEN_ACCESS };
@@ -126,11 +134,16 @@ export class StampedCalls {
     await untilShown(request, node, request.head.reading);
     const leaving = new AbortController();
     try {
-      const watch = await node.watch({ prefixes: [], keys: [key], start: 'initial', hasValues: true }, leaving.signal);
-      for (let value = 0; ; ) {
+      const watch = await node.watch(
+        { prefixes: [], keys: [key], start: 'initial', hasValues: true },
+        leaving.signal,
+      );
+      for (let value = 0; ;) {
         for (const event of await watch.next(20)) {
           if (event.key === key) value = Number(String(event.value));
-          if (event.position) return { value, position: event.position, stamp: stepStamp(request, node.step) };
+          if (event.position) {
+            return { value, position: event.position, stamp: stepStamp(request, node.step) };
+          }
         }
       }
     } finally {
@@ -157,7 +170,13 @@ export class StampedCalls {
   }
 
   /** @throws Error if the status is not among those expected. */
-  async #call(method: string, target: string, expected: number[], body = '', accept = 'text/plain'): Promise<HttpAnswer> {
+  async #call(
+    method: string,
+    target: string,
+    expected: number[],
+    body = '',
+    accept = 'text/plain',
+  ): Promise<HttpAnswer> {
     const { route, rawKey = '', search } = parseRequestTarget(target);
     const call = DATA_CALLS.find((each) => each.route === route)!;
     const head = new RequestHead(method, call, search, { accept, 'content-length': String(body.length) });
@@ -169,7 +188,9 @@ export class StampedCalls {
         resolve({ status, position, stamp: headers[STEP_HEADER], body: textOf(body) });
       };
       const keyEnd = rawKey.length;
-      this.#calls.carryOut(new DataRequest(call, head, { ...CLIENT, onAnswer }, bytes, 0, keyEnd, keyEnd, bytes.length));
+      this.#calls.carryOut(
+        new DataRequest(call, head, { ...CLIENT, onAnswer }, bytes, 0, keyEnd, keyEnd, bytes.length),
+      );
     });
     if (!expected.includes(answer.status)) throw new Error(`${method} ${target}: ${answer.body}`);
     return answer;

@@ -65,7 +65,10 @@ export class StepClient {
       if (clock.monotonicMs() - startMs > LEASE_MS / 2) counters.heldWrites += 1;
       return written;
     });
-    trace.event(this.#key, `${name} ${value} at ${machine.name}: ${answer ? (answer.stamp ?? 'sure') : 'failed'}`);
+    trace.event(
+      this.#key,
+      `${name} ${value} at ${machine.name}: ${answer ? (answer.stamp ?? 'sure') : 'failed'}`,
+    );
     if (answer && answer.stamp === undefined) this.#known = Math.max(this.#known, value);
     return answer;
   }
@@ -92,7 +95,10 @@ export class StepClient {
     }
     world.counters.calmOperations += 1;
     if (answer.value < known) {
-      world.violate('stale-in-step', `${what} shows ${answer.value} without a stamp, after ${known} was known`);
+      world.violate(
+        'stale-in-step',
+        `${what} shows ${answer.value} without a stamp, after ${known} was known`,
+      );
     }
     this.#known = Math.max(this.#known, answer.value);
     return judged;
@@ -120,7 +126,10 @@ export class StepClient {
       }
     }
     if (toDelete !== undefined) {
-      const isSafe = await this.#call(this.#pickPrimary(), async (calls) => (await calls.deleteKeys(toDelete)) === undefined);
+      const isSafe = await this.#call(
+        this.#pickPrimary(),
+        async (calls) => (await calls.deleteKeys(toDelete)) === undefined,
+      );
       if (isSafe === true) this.#deletedKey = toDelete;
     }
     const next = `deleted-${this.#key}-${this.#writeCount}.`;
@@ -135,9 +144,16 @@ export class StepClient {
   }
 
   /** Returns undefined if the call was refused or got no answer. */
-  async #call<Value>(machine: SimulatedMachine, work: (calls: StampedCalls) => Promise<Value>): Promise<Value | undefined> {
+  async #call<Value>(
+    machine: SimulatedMachine,
+    work: (calls: StampedCalls) => Promise<Value>,
+  ): Promise<Value | undefined> {
     const { clock } = this.#world;
-    const outcome = await this.#connection.call(machine, (node) => work(new StampedCalls(node, clock)), TIMEOUT_MS);
+    const outcome = await this.#connection.call(
+      machine,
+      (node) => work(new StampedCalls(node, clock)),
+      TIMEOUT_MS,
+    );
     return outcome.kind === 'answered' ? outcome.value : undefined;
   }
 }

@@ -53,6 +53,9 @@ export class Trace {
   }
 
   #readable(who: string, what: string): string {
-    return `${String(this.#count).padStart(6)} ${(this.#options.nowMs() / 1000).toFixed(4).padStart(9)} ${who.padEnd(10)} ${what}`;
+    return (
+      `${String(this.#count).padStart(6)} ${(this.#options.nowMs() / 1000).toFixed(4).padStart(9)} ` +
+      `${who.padEnd(10)} ${what}`
+    );
   }
 }

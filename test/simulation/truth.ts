@@ -10,7 +10,14 @@ import { type Position, epochTagOf, parsePosition } from '../../lib/base/positio
 import type { TransportResponse } from '../../lib/env/transport.ts';
 import type { Node } from '../../lib/node/node.ts';
 import { type DecodedFrame, type DecodedOperation, decodeFiles } from '../support/second-decoder.ts';
-import type { HistoryTruth, LoggedOperation, NodeEnd, OpenedEpoch, Ruin, SalvageFile } from './history-record.ts';
+import type {
+  HistoryTruth,
+  LoggedOperation,
+  NodeEnd,
+  OpenedEpoch,
+  Ruin,
+  SalvageFile,
+} from './history-record.ts';
 import { DATA_DIRECTORY, type SimulatedMachine } from './simulated-machine.ts';
 import type { World } from './world.ts';
 
@@ -34,13 +41,19 @@ export class TruthFinder {
   async find(primary: SimulatedMachine): Promise<HistoryTruth> {
     for (const machine of this.#world.machines) {
       for (const files of machine.archive.logs) this.#learn(files, machine);
-      for (const directory of machine.walDirectories()) this.#learn(machine.disk.contents(directory), machine);
+      for (const directory of machine.walDirectories()) {
+        this.#learn(machine.disk.contents(directory), machine);
+      }
       this.#readSalvage(machine);
     }
     const end = await digestOf(primary.node!);
     const frames = this.#walkBack(end.lsn, end.chain);
     const surviving = new Set(frames.map(({ chain, lastLsn }) => keyOf(lastLsn, chain)));
-    const forks = [...this.#frames].filter(([key, { frame, chainBefore }]) => !surviving.has(key) && (frame.firstLsn === 1 || surviving.has(keyOf(frame.firstLsn - 1, chainBefore))));
+    const forks = [...this.#frames].filter(
+      ([key, { frame, chainBefore }]) =>
+        !surviving.has(key) &&
+        (frame.firstLsn === 1 || surviving.has(keyOf(frame.firstLsn - 1, chainBefore))),
+    );
     this.#world.counters.forks += forks.length;
     const log = loggedOf(frames);
     this.#addLostWithDisks(surviving);
@@ -71,7 +84,11 @@ export class TruthFinder {
     let [lsn, chain] = [endLsn, endChain];
     while (lsn > 0) {
       const known = this.#frames.get(keyOf(lsn, chain));
-      if (known === undefined) throw new Error(`no disk holds the frame of the surviving history that ends at LSN ${lsn} with chain ${chain}`);
+      if (known === undefined) {
+        throw new Error(
+          `no disk holds the frame of the surviving history that ends at LSN ${lsn} with chain ${chain}`,
+        );
+      }
       frames.push(known.frame);
       lsn = known.frame.firstLsn - 1;
       chain = known.chainBefore;
@@ -86,7 +103,9 @@ export class TruthFinder {
   #addLostWithDisks(surviving: ReadonlySet<string>): void {
     for (const machine of this.#world.machines) {
       for (const disk of machine.archive.disks) {
-        for (const directory of disk.directories('/').filter((path) => path.endsWith('/wal'))) this.#addFork(lastFrameOf(disk.contents(directory)), surviving);
+        for (const directory of disk.directories('/').filter((path) => path.endsWith('/wal'))) {
+          this.#addFork(lastFrameOf(disk.contents(directory)), surviving);
+        }
       }
     }
   }
@@ -95,13 +114,31 @@ export class TruthFinder {
     if (tip === undefined || surviving.has(keyOf(tip.lastLsn, tip.chain))) return;
     const frames = this.#walkBack(tip.lastLsn, tip.chain);
     const logged = loggedOf(frames);
-    const forkLsn = frames.findLast(({ lastLsn, chain }) => surviving.has(keyOf(lastLsn, chain)))?.lastLsn ?? 0;
+    const forkLsn =
+      frames.findLast(({ lastLsn, chain }) => surviving.has(keyOf(lastLsn, chain)))?.lastLsn ?? 0;
     const numbers = new Map(frames.map((frame) => [frame.firstLsn, frame.epoch]));
     let number = 0;
-    const positions = logged.map(({ lsn, epochId }) => ({ epochNumber: (number = numbers.get(lsn) ?? number), epochTag: epochTagOf(epochId), lsn }));
-    const operations = logged.slice(forkLsn).flatMap(({ operation, lsn }) => (operation.kind === 'put' || operation.kind === 'delete' ? [{ position: positions[lsn - 1]!, operation }] : []));
+    const positions = logged.map(({ lsn, epochId }) => ({
+      epochNumber: (number = numbers.get(lsn) ?? number),
+      epochTag: epochTagOf(epochId),
+      lsn,
+    }));
+    const operations = logged
+      .slice(forkLsn)
+      .flatMap(({ operation, lsn }) =>
+        operation.kind === 'put' || operation.kind === 'delete'
+          ? [{ position: positions[lsn - 1]!, operation }]
+          : [],
+      );
     const name = `lost with a disk: ${tip.lastLsn} ${tip.chain}`;
-    this.#salvage.set(name, { nodeId: 'a disk that was lost', name, isComplete: true, forkLsn, throughPosition: positions.at(-1)!, operations });
+    this.#salvage.set(name, {
+      nodeId: 'a disk that was lost',
+      name,
+      isComplete: true,
+      forkLsn,
+      throughPosition: positions.at(-1)!,
+      operations,
+    });
   }
 
   #ruins(): readonly Ruin[] {
@@ -141,11 +178,19 @@ export class TruthFinder {
     for (const disk of disks) {
       for (const [name, content] of disk.contents(`${DATA_DIRECTORY}/salvage`)) {
         if (!name.endsWith('.ndjson')) continue;
-        const lines = content.toString('utf8').trimEnd().split('\n').map((line) => JSON.parse(line) as Record<string, unknown>);
+        const lines = content
+          .toString('utf8')
+          .trimEnd()
+          .split('\n')
+          .map((line) => JSON.parse(line) as Record<string, unknown>);
         const [header, ...rest] = lines;
         const footer = rest.pop();
-        if (header === undefined || footer?.['footer'] !== true) throw new Error(`${machine.name} has a salvage file ${name} that does not end with a footer`);
-        const operations = rest.filter((line) => line['kind'] === 'put' || line['kind'] === 'delete').map((line) => ({ position: positionIn(line['position']), operation: dataOperationOf(line) }));
+        if (header === undefined || footer?.['footer'] !== true) {
+          throw new Error(`${machine.name} has a salvage file ${name} that does not end with a footer`);
+        }
+        const operations = rest
+          .filter((line) => line['kind'] === 'put' || line['kind'] === 'delete')
+          .map((line) => ({ position: positionIn(line['position']), operation: dataOperationOf(line) }));
         const nodeId = String(header['nodeId']);
         this.#salvage.set(`${nodeId}/${name}`, {
           nodeId,
@@ -165,7 +210,10 @@ export class TruthFinder {
     const directory = machine.walDirectories().findLast((path) => path.includes(currentGeneration(machine)))!;
     const frames = soundEnd(machine.disk.contents(directory), this.#world.ruins.has(node.nodeId));
     const table = new Map<string, { readonly value: string; readonly lsn: number }>();
-    for (const key of new Set([...keysOf(log), ...Array.from({ length: this.#world.plan.keyCount }, (_, index) => `k${index}`)])) {
+    for (const key of new Set([
+      ...keysOf(log),
+      ...Array.from({ length: this.#world.plan.keyCount }, (_, index) => `k${index}`),
+    ])) {
       const found = node.read(key);
       if (found !== undefined) table.set(key, { value: found.value, lsn: found.position.lsn });
     }
@@ -174,7 +222,9 @@ export class TruthFinder {
 }
 
 function lastFrameOf(files: ReadonlyMap<string, Uint8Array>): DecodedFrame | undefined {
-  return [...files].map(([name, content]) => decodeFiles(new Map([[name, content]])).frames.at(-1)).findLast((frame) => frame !== undefined);
+  return [...files]
+    .map(([name, content]) => decodeFiles(new Map([[name, content]])).frames.at(-1))
+    .findLast((frame) => frame !== undefined);
 }
 
 /** The frames of a log; where a bit has rotted in a segment that nobody reads any more, those behind it. */
@@ -187,10 +237,16 @@ function soundEnd(files: ReadonlyMap<string, Uint8Array>, mayHaveRotted: boolean
 
 /** As the digest route tells it. */
 async function digestOf(node: Node): Promise<NodeEnd['digest']> {
-  const response: TransportResponse = await node.servePeer({ method: 'GET', target: '/peer/digest?at=0', headers: {} });
+  const response: TransportResponse = await node.servePeer({
+    method: 'GET',
+    target: '/peer/digest?at=0',
+    headers: {},
+  });
   const chunks: Uint8Array[] = [];
   for await (const chunk of response.body) chunks.push(chunk);
-  const { lsn, chain, rowCount, sha256 } = JSON.parse(Buffer.concat(chunks).toString('utf8')) as NodeEnd['digest'];
+  const { lsn, chain, rowCount, sha256 } = JSON.parse(
+    Buffer.concat(chunks).toString('utf8'),
+  ) as NodeEnd['digest'];
   return { lsn, chain, rowCount, sha256 };
 }
 
@@ -208,7 +264,10 @@ function keysOf(log: readonly LoggedOperation[]): readonly string[] {
 }
 
 /** A log that begins later says by number in which epoch; the id is that of the whole history. */
-function loggedOf(frames: readonly DecodedFrame[], whole: readonly LoggedOperation[] = []): readonly LoggedOperation[] {
+function loggedOf(
+  frames: readonly DecodedFrame[],
+  whole: readonly LoggedOperation[] = [],
+): readonly LoggedOperation[] {
   let epochId = '';
   return frames.flatMap((frame) =>
     frame.operations.map((operation, index) => {
@@ -227,7 +286,11 @@ function operationOf(decoded: DecodedOperation): Operation {
     case 'answer':
       return decoded;
     case 'epoch-end':
-      return { kind: 'epoch-end', targetNodeId: decoded.targetNodeId, nextEpoch: { number: decoded.nextNumber, id: decoded.nextId } };
+      return {
+        kind: 'epoch-end',
+        targetNodeId: decoded.targetNodeId,
+        nextEpoch: { number: decoded.nextNumber, id: decoded.nextId },
+      };
     case 'epoch-begin':
       return {
         kind: 'epoch-begin',
@@ -242,7 +305,9 @@ function operationOf(decoded: DecodedOperation): Operation {
 
 function dataOperationOf(line: Record<string, unknown>): DataOperation {
   const key = String(line['key']);
-  return line['kind'] === 'put' ? { kind: 'put', key, value: String(line['value']) } : { kind: 'delete', key };
+  return line['kind'] === 'put'
+    ? { kind: 'put', key, value: String(line['value']) }
+    : { kind: 'delete', key };
 }
 
 function positionIn(text: unknown): Position {

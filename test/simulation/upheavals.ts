@@ -1,7 +1,8 @@
 /**
- * What people do to machines on purpose, beside all faults: a machine comes back at another address, a replica is told to follow
- * another node, a replica is emptied and its old disk comes back later, or is seeded with a copy of another node's files. Each kind has a stream of chance of its own: where a plan
- * asks for none of it, all else is drawn as if this did not exist.
+ * What people do to machines on purpose, beside all faults: a machine comes back at another address, a
+ * replica is told to follow another node, a replica is emptied and its old disk comes back later, or is
+ * seeded with a copy of another node's files. Each kind has a stream of chance of its own: where a plan asks
+ * for none of it, all else is drawn as if this did not exist.
  */
 import type { SeededRandom } from '../support/seeded-random.ts';
 import type { Operators } from './operators.ts';
@@ -10,7 +11,10 @@ import type { World } from './world.ts';
 
 /** At most, before the next of its kind. */
 const PAUSE_MS = 5_000;
-/** So long, at most, until somebody forgets the node that a machine was before it was emptied, and again until its old disk comes back. */
+/**
+ * So long, at most, until somebody forgets the node that a machine was before it was emptied, and again until
+ * its old disk comes back.
+ */
 const ABSENCE_MS = 3_000;
 
 export class Upheavals {
@@ -41,7 +45,12 @@ export class Upheavals {
     ]);
   }
 
-  async #repeat(times: number, random: SeededRandom, mayGoOn: () => boolean, work: () => Promise<void>): Promise<void> {
+  async #repeat(
+    times: number,
+    random: SeededRandom,
+    mayGoOn: () => boolean,
+    work: () => Promise<void>,
+  ): Promise<void> {
     for (let done = 0; done < times; done += 1) {
       await this.#world.sleep(random.below(PAUSE_MS));
       if (!mayGoOn()) return;
@@ -83,7 +92,9 @@ export class Upheavals {
   async #empty(): Promise<void> {
     const world = this.#world;
     const random = this.#emptyRandom;
-    const replicas = world.machines.filter((machine) => machine.node?.role === 'replica' && world.mayLoseDisk(machine));
+    const replicas = world.machines.filter(
+      (machine) => machine.node?.role === 'replica' && world.mayLoseDisk(machine),
+    );
     if (replicas.length === 0) return;
     const machine = random.pick(replicas);
     if (!world.claimDisk(machine)) return;
@@ -97,7 +108,9 @@ export class Upheavals {
     if (own === undefined) return;
     await world.sleep(random.below(ABSENCE_MS));
     const primary = world.machines.find((each) => each.node?.status().state === 'primary');
-    if (primary !== undefined && formerId !== undefined && random.chance(0.4)) await this.#operators.forget(primary, formerId);
+    if (primary !== undefined && formerId !== undefined && random.chance(0.4)) {
+      await this.#operators.forget(primary, formerId);
+    }
     await world.sleep(random.below(ABSENCE_MS));
     if (formerId === undefined || world.forgotten.has(formerId) || !world.claimDisk(machine)) return;
     await this.#whileDown(machine, random, async () => {
@@ -113,7 +126,9 @@ export class Upheavals {
     const world = this.#world;
     const random = this.#copyRandom;
     const primary = world.machines.find((each) => each.node?.status().state === 'primary');
-    const replicas = world.machines.filter((machine) => machine.node?.role === 'replica' && world.mayLoseDisk(machine));
+    const replicas = world.machines.filter(
+      (machine) => machine.node?.role === 'replica' && world.mayLoseDisk(machine),
+    );
     if (primary === undefined || replicas.length === 0) return;
     const machine = random.pick(replicas);
     const originals = world.machines.filter((each) => each !== machine && each.images.length > 0);
@@ -123,11 +138,18 @@ export class Upheavals {
       world.loseDisk(machine);
       machine.config = { ...machine.config, follow: primary.url };
       machine.replaceDisk(machine.copyOf(original.images.shift()!));
-      world.trace.event('operator', `seeds ${machine.name} with the files of ${original.name}, and tells it to follow ${primary.name}`);
+      world.trace.event(
+        'operator',
+        `seeds ${machine.name} with the files of ${original.name}, and tells it to follow ${primary.name}`,
+      );
     });
   }
 
-  async #whileDown(machine: SimulatedMachine, random: SeededRandom, work: () => Promise<void>): Promise<void> {
+  async #whileDown(
+    machine: SimulatedMachine,
+    random: SeededRandom,
+    work: () => Promise<void>,
+  ): Promise<void> {
     if (machine.isHeldDown) return;
     machine.isHeldDown = true;
     if (random.chance(0.5)) await machine.stop();

@@ -1,7 +1,7 @@
 /**
- * A client that adds 1 to two keys of its own in one batch, again and again, and watches them, each time on any node. Whichever of its writes
- * survive, every history has the changes x=1 y=1 x=2 y=2 …, so a change that is missing, doubled or out of order shows. Runs in worlds
- * without other clients.
+ * A client that adds 1 to two keys of its own in one batch, again and again, and watches them, each time on
+ * any node. Whichever of its writes survive, every history has the changes x=1 y=1 x=2 y=2 …, so a change
+ * that is missing, doubled or out of order shows. Runs in worlds without other clients.
  */
 import { isShiplogError } from '../../lib/base/errors.ts';
 import type { Position } from '../../lib/base/position.ts';
@@ -41,10 +41,19 @@ export class WatchingClient {
   }
 
   async #write(count: number): Promise<void> {
-    const writes = ['x', 'y'].map((name) => ({ operation: { kind: 'increment', key: this.#prefix + name, by: 1n } as const, condition: {} }));
+    const writes = ['x', 'y'].map((name) => ({
+      operation: { kind: 'increment', key: this.#prefix + name, by: 1n } as const,
+      condition: {},
+    }));
     for (let left = count; left > 0; left -= 1) {
       const primaries = this.#world.machines.filter(({ node }) => node?.status().state === 'primary');
-      if (primaries.length > 0) await this.#connection.call(this.#random.pick(primaries), (node) => node.writeBatch(writes), PATIENCE_MS);
+      if (primaries.length > 0) {
+        await this.#connection.call(
+          this.#random.pick(primaries),
+          (node) => node.writeBatch(writes),
+          PATIENCE_MS,
+        );
+      }
     }
   }
 
@@ -55,9 +64,13 @@ export class WatchingClient {
     const outcome = await this.#connection.call(machine, (node) => this.#watchAt(node, start), PATIENCE_MS);
     trace.event(this.#prefix, `watches at ${machine.name}: ${outcome.kind}`);
     // A connection may break after any line.
-    if (outcome.kind === 'answered') return this.#judge(this.#random.chance(0.2) ? outcome.value.slice(0, -1) : outcome.value);
+    if (outcome.kind === 'answered') {
+      return this.#judge(this.#random.chance(0.2) ? outcome.value.slice(0, -1) : outcome.value);
+    }
     if (outcome.kind !== 'refused') return;
-    if (!isShiplogError(outcome.error)) return this.#world.violate('program-error', `a watch failed: ${String(outcome.error)}`);
+    if (!isShiplogError(outcome.error)) {
+      return this.#world.violate('program-error', `a watch failed: ${String(outcome.error)}`);
+    }
     if (outcome.error.status !== 410) return;
     counters[outcome.error.code === 'position-lost' ? 'lostWatches' : 'compactedWatches'] += 1;
     this.#place = undefined;
@@ -67,7 +80,10 @@ export class WatchingClient {
     const leaving = new AbortController();
     const events: WatchEvent[] = [];
     try {
-      const watch = await node.watch({ prefixes: [], keys: [`${this.#prefix}x`, `${this.#prefix}y`], start, hasValues: true }, leaving.signal);
+      const watch = await node.watch(
+        { prefixes: [], keys: [`${this.#prefix}x`, `${this.#prefix}y`], start, hasValues: true },
+        leaving.signal,
+      );
       for (let left = 3 + this.#random.below(4); left > 0; left -= 1) {
         events.push(...(await watch.next(20)));
         if (this.#random.chance(0.3)) await this.#world.sleep(this.#random.below(30));
@@ -84,12 +100,19 @@ export class WatchingClient {
     for (const { key, value, position } of events) {
       if (key !== undefined) {
         const name = key.at(-1) as 'x' | 'y';
-        const [got, expected] = [`${name}=${String(value)}`, `${counts.x === counts.y ? 'x' : 'y'}=${counts.y + 1}`];
-        if (this.#place !== undefined && got !== expected) return world.violate('wrong-change', `${this.#prefix}: got ${got}, expected ${expected}`);
+        const [got, expected] = [
+          `${name}=${String(value)}`,
+          `${counts.x === counts.y ? 'x' : 'y'}=${counts.y + 1}`,
+        ];
+        if (this.#place !== undefined && got !== expected) {
+          return world.violate('wrong-change', `${this.#prefix}: got ${got}, expected ${expected}`);
+        }
         counts[name] = Number(String(value));
       }
       if (position === undefined) continue;
-      if (counts.x !== counts.y) return world.violate('torn-batch', `${this.#prefix}: a position at x=${counts.x} y=${counts.y}`);
+      if (counts.x !== counts.y) {
+        return world.violate('torn-batch', `${this.#prefix}: a position at x=${counts.x} y=${counts.y}`);
+      }
       if (key !== undefined) world.counters.watchedBatches += 1;
       this.#place = { position, count: counts.x };
     }

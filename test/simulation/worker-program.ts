@@ -1,6 +1,7 @@
 /**
- * The program of a worker as one file, which starts in a third of the time that its modules take. A mutant's edits are made on the way: one
- * that does not fit exactly once is an error, since a mutant must not become harmless unnoticed.
+ * The program of a worker as one file, which starts in a third of the time that its modules take. A mutant's
+ * edits are made on the way: one that does not fit exactly once is an error, since a mutant must not become
+ * harmless unnoticed.
  */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,12 +12,16 @@ import type { Edit, Mutant } from './mutants/mutant.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 /** Bundled packages ask for Node's modules by `require`, which a module does not have. */
-const REQUIRE = "import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);";
+const REQUIRE =
+  "import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);";
 
 let directory: string | undefined;
 let unchanged: Promise<string> | undefined;
 
-/** @returns the path of the program, which is there until this process ends. @throws Error where the mutant does not fit. */
+/**
+ * @returns the path of the program, which is there until this process ends.
+ * @throws Error where the mutant does not fit.
+ */
 export function workerProgram(mutant?: Mutant): Promise<string> {
   return mutant === undefined ? (unchanged ??= bundle('worker')) : bundle(mutant.name, mutant.edits);
 }
@@ -52,7 +57,12 @@ function mutation(mutant: string, edits: readonly Edit[]): Plugin {
     setup: ({ onLoad }) => {
       onLoad({ filter: /\.ts$/ }, ({ path }) => {
         const own = editsOf.get(path);
-        return own && { contents: own.reduce((text, edit) => applyEdit(text, edit, mutant), readFileSync(path, 'utf8')), loader: 'ts' };
+        return (
+          own && {
+            contents: own.reduce((text, edit) => applyEdit(text, edit, mutant), readFileSync(path, 'utf8')),
+            loader: 'ts',
+          }
+        );
       });
     },
   };

@@ -1,4 +1,7 @@
-/** Everything that the actors of one run share: time, network, chance, machines, and the record of what happened. */
+/**
+ * Everything that the actors of one run share: time, network, chance, machines, and the record of what
+ * happened.
+ */
 import { type ErrorCode, type ShiplogError, isShiplogError, messageOf } from '../../lib/base/errors.ts';
 import { MIB } from '../../lib/base/limits.ts';
 import { type Position, formatPosition, parsePosition } from '../../lib/base/position.ts';
@@ -24,7 +27,10 @@ export interface PromotionRecord {
   readonly epochId: string;
   readonly kind: string;
   readonly announcedLsn: number;
-  /** The lowest `ack` that it called safe though not everybody could be asked; null where it warned of nothing. */
+  /**
+   * The lowest `ack` that it called safe though not everybody could be asked; null where it warned of
+   * nothing.
+   */
   readonly safeAck: number | null;
 }
 
@@ -37,7 +43,9 @@ export interface SimulationViolation {
 
 /** Far beyond what four nodes take here, beside what clients have written. */
 const BUFFERS_BYTES_MAX = 200 * MIB;
-/** Disks are memory here: so often they, their older images and archived logs hold what a client has written. */
+/**
+ * Disks are memory here: so often they, their older images and archived logs hold what a client has written.
+ */
 const DISK_COPIES_MAX = 64;
 
 /** Calm begins so long after the last fault is over: silent peers are dropped after 10 s. */
@@ -86,7 +94,17 @@ export class World {
   /** The one machine of this run whose disk may be lost. */
   #victim: SimulatedMachine | undefined;
 
-  constructor(options: { clock: FakeClock; random: SeededRandom; batchRandom: SeededRandom; growthRandom: SeededRandom; upheavalRandom: SeededRandom; countRandom: SeededRandom; plan: SimulationPlan; mutation: SimulationMutation; trace: Trace }) {
+  constructor(options: {
+    clock: FakeClock;
+    random: SeededRandom;
+    batchRandom: SeededRandom;
+    growthRandom: SeededRandom;
+    upheavalRandom: SeededRandom;
+    countRandom: SeededRandom;
+    plan: SimulationPlan;
+    mutation: SimulationMutation;
+    trace: Trace;
+  }) {
     this.clock = options.clock;
     this.random = options.random;
     this.batchRandom = options.batchRandom;
@@ -109,7 +127,11 @@ export class World {
 
   /** Everybody who sends something. */
   get addresses(): readonly string[] {
-    return [...this.machines.map((machine) => machine.url), ...Array.from({ length: this.plan.clientCount }, (_, index) => `http://c${index + 1}`), 'http://operator'];
+    return [
+      ...this.machines.map((machine) => machine.url),
+      ...Array.from({ length: this.plan.clientCount }, (_, index) => `http://c${index + 1}`),
+      'http://operator',
+    ];
   }
 
   sleep(ms: number): Promise<void> {
@@ -137,7 +159,10 @@ export class World {
 
   /** No fault, and none for a while. */
   get isCalm(): boolean {
-    return this.#disturbances === 0 && (this.#lastDisturbedMs === 0 || this.clock.monotonicMs() - this.#lastDisturbedMs > CALM_AFTER_MS);
+    return (
+      this.#disturbances === 0 &&
+      (this.#lastDisturbedMs === 0 || this.clock.monotonicMs() - this.#lastDisturbedMs > CALM_AFTER_MS)
+    );
   }
 
   addMachine(name: string, config: MachineConfig): void {
@@ -147,7 +172,9 @@ export class World {
   /** Only one machine of a run loses its disk, and only while another one has what counts. */
   mayLoseDisk(machine: SimulatedMachine): boolean {
     if (machine.isHeldDown || (this.#victim ?? machine) !== machine) return false;
-    return this.machines.some((each) => each !== machine && each.node?.health().ok === true && !each.isHeldDown);
+    return this.machines.some(
+      (each) => each !== machine && each.node?.health().ok === true && !each.isHeldDown,
+    );
   }
 
   /** @returns true where this machine may lose its disk: from now on no other one may. */
@@ -159,10 +186,14 @@ export class World {
 
   /** Configurations name machines where they are now. It counts at the next start. */
   correctAddresses(): void {
-    const current = (url: string): string => this.machines.find((machine) => machine.formerUrls.includes(url))?.url ?? url;
+    const current = (url: string): string =>
+      this.machines.find((machine) => machine.formerUrls.includes(url))?.url ?? url;
     for (const machine of this.machines) {
       const { follow, peers } = machine.config;
-      machine.config = { follow: follow === undefined ? undefined : current(follow), peers: peers.map(current) };
+      machine.config = {
+        follow: follow === undefined ? undefined : current(follow),
+        peers: peers.map(current),
+      };
     }
   }
 
@@ -181,7 +212,10 @@ export class World {
 
   /** As after the loss of a machine: a new one of the same name, with an empty disk. */
   async replaceMachine(machine: SimulatedMachine): Promise<void> {
-    this.trace.event('operator', `replaces ${machine.name}, which does not start: ${machine.startErrors.at(-1)}`);
+    this.trace.event(
+      'operator',
+      `replaces ${machine.name}, which does not start: ${machine.startErrors.at(-1)}`,
+    );
     this.loseDisk(machine);
     machine.isHeldDown = true;
     machine.crash('kill');
@@ -204,8 +238,9 @@ export class World {
   }
 
   /**
-   * Does a write that everybody confirms succeed? A replica behind another one confirms to that one: such a chain is
-   * given by an operator, or remains where a full disk kept a replica from noting that it follows the primary.
+   * Does a write that everybody confirms succeed? A replica behind another one confirms to that one: such a
+   * chain is given by an operator, or remains where a full disk kept a replica from noting that it follows
+   * the primary.
    */
   async writeAtAll(primary: SimulatedMachine): Promise<boolean> {
     const id = this.nextRecordId();
@@ -216,9 +251,17 @@ export class World {
     const ack = direct.length === this.machines.length - 1 ? 'all' : direct.length;
     const invokedAt = this.trace.event(client, `write #${id} ${key} ack=${ack} at ${primary.name}`);
     const nodeId = primary.node?.nodeId ?? primary.name;
-    const outcome = await new Connection(this, 'http://operator').call(primary, (node) => node.write({ kind: 'put', key, value }, {}, { ack, timeoutMs: 5_000 }), 10_000);
-    const result = outcome.kind === 'answered' && outcome.value.outcome === 'written' ? outcome.value : undefined;
-    const endedAt = this.trace.event(client, `write #${id} ${outcome.kind}${outcome.kind === 'refused' ? ` ${messageOf(outcome.error)}` : ''}`);
+    const outcome = await new Connection(this, 'http://operator').call(
+      primary,
+      (node) => node.write({ kind: 'put', key, value }, {}, { ack, timeoutMs: 5_000 }),
+      10_000,
+    );
+    const result =
+      outcome.kind === 'answered' && outcome.value.outcome === 'written' ? outcome.value : undefined;
+    const endedAt = this.trace.event(
+      client,
+      `write #${id} ${outcome.kind}${outcome.kind === 'refused' ? ` ${messageOf(outcome.error)}` : ''}`,
+    );
     this.records.push({
       id,
       clientId: client,
@@ -253,21 +296,35 @@ export class World {
   noteAnswer(error: ShiplogError | undefined): void {
     if (error?.status === 410) this.counters.answers410 += 1;
     if (error?.status === 504) this.counters.answers504 += 1;
-    if (error !== undefined && isProgramError(error)) this.violate('program-error', `a client was answered: ${error.stack}`);
+    if (error !== undefined && isProgramError(error)) {
+      this.violate('program-error', `a client was answered: ${error.stack}`);
+    }
   }
 
   /** Whatever peers send, nobody takes a multiple of the largest frame for it. */
   judgeMemory(): void {
     if (this.#isFound('memory-unbounded')) return;
-    const bytesMax = BUFFERS_BYTES_MAX + DISK_COPIES_MAX * Math.max(this.plan.operations, this.#recordCount) * this.plan.valueBytes;
+    const bytesMax =
+      BUFFERS_BYTES_MAX +
+      DISK_COPIES_MAX * Math.max(this.plan.operations, this.#recordCount) * this.plan.valueBytes;
     const bytes = heldBuffersBytes(bytesMax);
-    if (bytes >= bytesMax) this.violate('memory-unbounded', `the nodes of this run hold ${(bytes / MIB).toFixed(0)} MiB of buffers`);
+    if (bytes >= bytesMax) {
+      this.violate(
+        'memory-unbounded',
+        `the nodes of this run hold ${(bytes / MIB).toFixed(0)} MiB of buffers`,
+      );
+    }
   }
 
   /** Whatever befell them, they are nodes of one cluster. */
   judgeClusters(): void {
     const clusterIds = new Set(this.machines.flatMap(({ node }) => node?.status().clusterId ?? []));
-    if (clusterIds.size > 1 && !this.#isFound('two-clusters')) this.violate('two-clusters', `there are ${clusterIds.size} clusters where one was founded:\n${this.describe()}`);
+    if (clusterIds.size > 1 && !this.#isFound('two-clusters')) {
+      this.violate(
+        'two-clusters',
+        `there are ${clusterIds.size} clusters where one was founded:\n${this.describe()}`,
+      );
+    }
   }
 
   #isFound(code: string): boolean {
@@ -276,15 +333,26 @@ export class World {
 
   /** Where something was damaged meanwhile a node may refuse to start, but not forget. */
   judgeStart(machine: SimulatedMachine, { history, positions }: NodeStatus, before: Position): void {
-    if (hasForgotten(before, { history, durable: parsePosition(positions.durable)! })) this.violate('forgot-durable', `${machine.name} has started at ${positions.durable}, and had called ${formatPosition(before)} durable before`);
+    if (hasForgotten(before, { history, durable: parsePosition(positions.durable)! })) {
+      this.violate(
+        'forgot-durable',
+        `${machine.name} has started at ${positions.durable}, ` +
+          `and had called ${formatPosition(before)} durable before`,
+      );
+    }
   }
 
   noteStartFailure(machine: SimulatedMachine, error: unknown): void {
-    this.trace.event(machine.name, `does not start: ${isShiplogError(error) ? error.code : ''} ${messageOf(error)}`);
+    this.trace.event(
+      machine.name,
+      `does not start: ${isShiplogError(error) ? error.code : ''} ${messageOf(error)}`,
+    );
     if (isShiplogError(error, 'log-damaged')) {
       this.counters.damageRefusals += 1;
       // Crashes and power cuts tear a log's tail; only what the nemesis does to a disk damages one.
-      if (!this.ruins.has(machine.nodeId ?? '')) this.violate('unexpected-damage', `${machine.name} refuses its own log: ${error.message}`);
+      if (!this.ruins.has(machine.nodeId ?? '')) {
+        this.violate('unexpected-damage', `${machine.name} refuses its own log: ${error.message}`);
+      }
     }
     this.#judgeError(machine, error, REASONS_NOT_TO_START);
   }
@@ -295,8 +363,11 @@ export class World {
   }
 
   #judgeError(machine: SimulatedMachine, error: unknown, expected: ReadonlySet<ErrorCode>): void {
-    if (isProgramError(error)) this.violate('program-error', `${machine.name}: ${(error as Error).stack ?? messageOf(error)}`);
-    else if (isShiplogError(error) && !expected.has(error.code)) this.violate('unexpected-failure', `${machine.name}: ${error.code}: ${error.message}`);
+    if (isProgramError(error)) {
+      this.violate('program-error', `${machine.name}: ${(error as Error).stack ?? messageOf(error)}`);
+    } else if (isShiplogError(error) && !expected.has(error.code)) {
+      this.violate('unexpected-failure', `${machine.name}: ${error.code}: ${error.message}`);
+    }
   }
 
   noteLog(message: string, fields: LogFields): void {
@@ -316,7 +387,10 @@ export class World {
       this.replaced.add(String(fields['formerNodeId']));
     } else if (message === "this node's table is damaged") {
       // Nothing here damages a table.
-      this.violate('false-alarm', `a node says that its table is damaged since ${fields['position']}: ${fields['reason']}`);
+      this.violate(
+        'false-alarm',
+        `a node says that its table is damaged since ${fields['position']}: ${fields['reason']}`,
+      );
     } else if (message.startsWith("the upstream no longer has this node's position")) {
       counters.answers410 += 1;
       this.#judgeResync();
@@ -327,12 +401,23 @@ export class World {
   #judgeResync(): void {
     const nowMs = this.clock.monotonicMs();
     this.#goneMs = [...this.#goneMs.filter((ms) => nowMs - ms < RESYNC_MS), nowMs];
-    if (this.#goneMs.length > RESYNCS_MAX && !this.#isFound('endless-resync')) this.violate('endless-resync', `nodes took ${this.#goneMs.length} snapshots within ${RESYNC_MS} ms from which they could not go on:\n${this.describe()}`);
+    if (this.#goneMs.length > RESYNCS_MAX && !this.#isFound('endless-resync')) {
+      this.violate(
+        'endless-resync',
+        `nodes took ${this.#goneMs.length} snapshots within ${RESYNC_MS} ms from which they could not ` +
+          `go on:\n${this.describe()}`,
+      );
+    }
   }
 
   #notePromotion(fields: LogFields): void {
     const unsafe = /writes at ack > (\d+) are safe/.exec(String(fields['warnings']))?.[1];
-    this.#promotions.push({ epochId: String(fields['epochId']), kind: String(fields['kind']), announcedLsn: Number(fields['announcedLsn']), safeAck: unsafe === undefined ? null : Number(unsafe) + 1 });
+    this.#promotions.push({
+      epochId: String(fields['epochId']),
+      kind: String(fields['kind']),
+      announcedLsn: Number(fields['announcedLsn']),
+      safeAck: unsafe === undefined ? null : Number(unsafe) + 1,
+    });
   }
 
   /** Those that did open their epoch. */
@@ -342,11 +427,31 @@ export class World {
 
   noteEpochs(machine: SimulatedMachine, data: Buffer): void {
     const nodeId = machine.nodeId ?? machine.name;
-    for (const { epochId, opener } of this.reigns.note(nodeId, data, (epoch) => this.trace.event(machine.name, `opens epoch ${epoch.number}.${epoch.id.slice(0, 4)}`))) {
-      this.violate('epoch-minted-twice', `${machine.name} writes another record that opens epoch ${epochId} than the one that ${opener} has opened it with`);
+    for (const { epochId, opener } of this.reigns.note(nodeId, data, (epoch) =>
+      this.trace.event(machine.name, `opens epoch ${epoch.number}.${epoch.id.slice(0, 4)}`),
+    )) {
+      this.violate(
+        'epoch-minted-twice',
+        `${machine.name} writes another record that opens epoch ${epochId} than the one that ` +
+          `${opener} has opened it with`,
+      );
     }
   }
 }
 
-const REASONS_NOT_TO_START: ReadonlySet<ErrorCode> = new Set(['log-damaged', 'data-directory-invalid', 'no-primary', 'log-poisoned', 'store-failed', 'disk-full', 'stopping']);
-const REASONS_TO_FAIL: ReadonlySet<ErrorCode> = new Set(['log-poisoned', 'log-damaged', 'store-failed', 'disk-full', 'data-directory-invalid']);
+const REASONS_NOT_TO_START: ReadonlySet<ErrorCode> = new Set([
+  'log-damaged',
+  'data-directory-invalid',
+  'no-primary',
+  'log-poisoned',
+  'store-failed',
+  'disk-full',
+  'stopping',
+]);
+const REASONS_TO_FAIL: ReadonlySet<ErrorCode> = new Set([
+  'log-poisoned',
+  'log-damaged',
+  'store-failed',
+  'disk-full',
+  'data-directory-invalid',
+]);

@@ -20,17 +20,30 @@ export function writeAnswerOf(outcome: Outcome<WriteAnswer>, isPlain: boolean): 
  * One for each operation of a batch.
  * @param isPlain as above, of all of them.
  */
-export function batchAnswersOf(outcome: Outcome<readonly WriteAnswer[]>, count: number, isPlain: boolean): readonly WriteAnswer[] {
+export function batchAnswersOf(
+  outcome: Outcome<readonly WriteAnswer[]>,
+  count: number,
+  isPlain: boolean,
+): readonly WriteAnswer[] {
   if (outcome.kind === 'answered') return outcome.value;
   const answer = withoutAnswer(outcome, isPlain);
-  // Of a batch that was passed on, it tells what the primary showed then, which may be more than the batch's own end.
-  if (answer.outcome === 'position-lost') return Array.from({ length: count }, () => ({ outcome: 'unknown', ackReached: null, position: null }));
+  // Of a batch that was passed on, it tells what the primary showed then, which may be more than the batch's
+  // own end.
+  if (answer.outcome === 'position-lost') {
+    return Array.from({ length: count }, () => ({ outcome: 'unknown', ackReached: null, position: null }));
+  }
   // Errors tell the position of the last operation, where there is one.
   const { position } = answer;
-  return Array.from({ length: count }, (_, index) => ({ ...answer, position: position === null || !isPlain ? null : { ...position, lsn: position.lsn - (count - 1 - index) } }));
+  return Array.from({ length: count }, (_, index) => ({
+    ...answer,
+    position: position === null || !isPlain ? null : { ...position, lsn: position.lsn - (count - 1 - index) },
+  }));
 }
 
-function withoutAnswer(outcome: Exclude<Outcome<unknown>, { readonly kind: 'answered' }>, isPlain: boolean): WriteAnswer {
+function withoutAnswer(
+  outcome: Exclude<Outcome<unknown>, { readonly kind: 'answered' }>,
+  isPlain: boolean,
+): WriteAnswer {
   switch (outcome.kind) {
     case 'not-sent':
       return { outcome: 'failed', ackReached: null, position: null };
@@ -53,10 +66,17 @@ function refusedWrite(error: unknown, isPlain: boolean): WriteAnswer {
       return { outcome: position === null ? 'unknown' : 'position-lost', ackReached: null, position };
     // `not-shown-yet` tells a position of the primary, not the write's own.
     case 'ack-timeout':
-      // A delete or a condition may also have waited for the write that its refusal rests on; the answer does not say.
-      return position === null || !isPlain ? { outcome: 'unknown', ackReached: null, position: null } : { outcome: 'ack-timeout', ackReached: null, position };
+      // A delete or a condition may also have waited for the write that its refusal rests on; the answer does
+      // not say.
+      return position === null || !isPlain
+        ? { outcome: 'unknown', ackReached: null, position: null }
+        : { outcome: 'ack-timeout', ackReached: null, position };
     default:
-      return { outcome: NOT_CARRIED_OUT.has(error.code) ? 'failed' : 'unknown', ackReached: null, position: null };
+      return {
+        outcome: NOT_CARRIED_OUT.has(error.code) ? 'failed' : 'unknown',
+        ackReached: null,
+        position: null,
+      };
   }
 }
 

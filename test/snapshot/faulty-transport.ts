@@ -1,6 +1,12 @@
 import { ShiplogError } from '../../lib/base/errors.ts';
 import { problemText } from '../../lib/base/problem.ts';
-import { type Transport, TransportError, type TransportHandler, type TransportRequest, type TransportResponse } from '../../lib/env/transport.ts';
+import {
+  type Transport,
+  TransportError,
+  type TransportHandler,
+  type TransportRequest,
+  type TransportResponse,
+} from '../../lib/env/transport.ts';
 
 /** What happens to one exchange. */
 export interface Fault {
@@ -43,7 +49,11 @@ export class FaultyTransport implements Transport {
     } catch (error) {
       if (!(error instanceof ShiplogError)) throw error;
       const content = Buffer.from(problemText(error));
-      return { status: error.status, headers: { 'content-type': 'application/problem+json' }, body: pieces([content]) };
+      return {
+        status: error.status,
+        headers: { 'content-type': 'application/problem+json' },
+        body: pieces([content]),
+      };
     }
   }
 }
@@ -52,7 +62,11 @@ export async function* pieces(contents: readonly Uint8Array[]): AsyncGenerator<U
   yield* contents;
 }
 
-async function* broken(body: AsyncIterable<Uint8Array>, fault: Fault, signal: AbortSignal | undefined): AsyncGenerator<Uint8Array> {
+async function* broken(
+  body: AsyncIterable<Uint8Array>,
+  fault: Fault,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<Uint8Array> {
   const endByte = Math.min(fault.cutAfterBytes ?? Infinity, fault.silentAfterBytes ?? Infinity);
   let offset = 0;
   for await (const chunk of body) {

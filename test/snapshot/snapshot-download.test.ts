@@ -30,7 +30,10 @@ describe('SnapshotDownload', () => {
 
   afterEach(() => fixture.dispose());
 
-  function download(transport: FaultyTransport, options: Partial<SnapshotDownloadOptions> = {}): SnapshotDownload {
+  function download(
+    transport: FaultyTransport,
+    options: Partial<SnapshotDownloadOptions> = {},
+  ): SnapshotDownload {
     return new SnapshotDownload({
       transport,
       disk: fixture.disk,
@@ -58,12 +61,13 @@ describe('SnapshotDownload', () => {
     return (request: TransportRequest): Promise<TransportResponse> => {
       const from = Number(/^bytes=(\d+)-$/.exec(request.headers['range'] ?? '')?.[1] ?? '0');
       const rest = content.subarray(from);
-      const range = from === 0 ? {} : { 'content-range': `bytes ${from}-${content.length - 1}/${content.length}` };
+      const range =
+        from === 0 ? {} : { 'content-range': `bytes ${from}-${content.length - 1}/${content.length}` };
       return Promise.resolve({
         status: from === 0 ? 200 : 206,
         headers: {
           'content-length': String(rest.length),
-          'etag': `"sha256-${createHash('sha256').update(content).digest('hex')}"`,
+          etag: `"sha256-${createHash('sha256').update(content).digest('hex')}"`,
           'shiplog-position': '1.0001-42',
           'shiplog-cluster': TEST_CLUSTER_ID,
           'shiplog-epoch': `1.${testEpoch(1).id}`,
@@ -79,7 +83,12 @@ describe('SnapshotDownload', () => {
   it('ends with a file that is what was announced', async () => {
     const running = download(faulty());
     const description = await fixture.clock.advanceUntil(running.run());
-    expect(description).to.deep.include({ lsn: 1001, chain: fixture.log.chain, clusterId: TEST_CLUSTER_ID, epoch: testEpoch(1) });
+    expect(description).to.deep.include({
+      lsn: 1001,
+      chain: fixture.log.chain,
+      clusterId: TEST_CLUSTER_ID,
+      epoch: testEpoch(1),
+    });
     expect([{ ...begun[0]!, sha256: description.sha256 }]).to.deep.equal([description]);
     expect(begun).to.have.length(1);
     const content = readFileSync(path);
@@ -110,7 +119,9 @@ describe('SnapshotDownload', () => {
   it('goes on after a cut at every single offset of a small file', async () => {
     const content = Buffer.from('a file of forty bytes, give or take some');
     for (let offset = 0; offset <= content.length; offset += 1) {
-      const transport = new FaultyTransport(peerOf(content), (index) => (index === 0 ? { cutAfterBytes: offset } : {}));
+      const transport = new FaultyTransport(peerOf(content), (index) =>
+        index === 0 ? { cutAfterBytes: offset } : {},
+      );
       await fixture.clock.advanceUntil(download(transport).run());
       expect(readFileSync(path).equals(content), `cut after ${offset}`).to.equal(true);
     }
@@ -180,7 +191,10 @@ describe('SnapshotDownload', () => {
       finishDigest = resolve;
       service = fixture.newServiceWithLateDigests(promise);
       // Here already: the test's clock, which runs ahead, would end the wait for it.
-      await readBody((await service.serve({ method: 'GET', target: '/snapshot', headers: { prefer: 'undigested' } })).body, 1e8);
+      await readBody(
+        (await service.serve({ method: 'GET', target: '/snapshot', headers: { prefer: 'undigested' } })).body,
+        1e8,
+      );
     });
 
     afterEach(async () => {
@@ -189,7 +203,10 @@ describe('SnapshotDownload', () => {
     });
 
     /** The digest is there after so many requests. */
-    function late(requestCount: number, faultOf: (requestIndex: number) => Fault = () => ({})): FaultyTransport {
+    function late(
+      requestCount: number,
+      faultOf: (requestIndex: number) => Fault = () => ({}),
+    ): FaultyTransport {
       const transport = new FaultyTransport((request) => {
         if (transport.requests.length > requestCount) finishDigest();
         return service.serve(request);
@@ -198,7 +215,11 @@ describe('SnapshotDownload', () => {
     }
 
     function summaryOf({ requests }: FaultyTransport): readonly string[] {
-      return requests.map(({ method, headers }) => [method, ...['range', 'if-range', 'if-match'].filter((name) => headers[name] !== undefined)].join(' '));
+      return requests.map(({ method, headers }) =>
+        [method, ...['range', 'if-range', 'if-match'].filter((name) => headers[name] !== undefined)].join(
+          ' ',
+        ),
+      );
     }
 
     it('fetches it meanwhile, and asks for the digest before it believes it', async () => {
@@ -210,7 +231,11 @@ describe('SnapshotDownload', () => {
     });
 
     it('refuses it where a byte arrived damaged', async () => {
-      const error = await fixture.clock.advanceUntil(download(late(1, () => ({ flipByte: 100_000 }))).run().catch((reason: unknown) => reason));
+      const error = await fixture.clock.advanceUntil(
+        download(late(1, () => ({ flipByte: 100_000 })))
+          .run()
+          .catch((reason: unknown) => reason),
+      );
       expect(isShiplogError(error, 'peer-protocol')).to.equal(true);
       expect((error as Error).message).to.contain('arrived damaged');
       expect(existsSync(path)).to.equal(false);
@@ -245,9 +270,15 @@ describe('SnapshotDownload', () => {
 
   it('refuses a file with a damaged byte and leaves nothing behind', async () => {
     for (const flipByte of [0, 100, 65_536, 150_000]) {
-      const error = await fixture.clock.advanceUntil(download(faulty(() => ({ flipByte }))).run().catch((reason: unknown) => reason));
+      const error = await fixture.clock.advanceUntil(
+        download(faulty(() => ({ flipByte })))
+          .run()
+          .catch((reason: unknown) => reason),
+      );
       expect(isShiplogError(error, 'peer-protocol'), `flipped ${flipByte}`).to.equal(true);
-      expect((error as Error).message).to.match(/arrived damaged: its SHA-256 is [0-9a-f]{64}, announced [0-9a-f]{64}/);
+      expect((error as Error).message).to.match(
+        /arrived damaged: its SHA-256 is [0-9a-f]{64}, announced [0-9a-f]{64}/,
+      );
       expect(existsSync(path)).to.equal(false);
       expect(existsSync(`${path}.part`)).to.equal(false);
     }
@@ -255,7 +286,9 @@ describe('SnapshotDownload', () => {
 
   it('gives up after the agreed number of attempts that bring nothing', async () => {
     const transport = faulty(() => ({ refuse: true }));
-    const message = await fixture.clock.advanceUntil(rejection(download(transport, { attemptsWithoutProgressMax: 4 }).run()));
+    const message = await fixture.clock.advanceUntil(
+      rejection(download(transport, { attemptsWithoutProgressMax: 4 }).run()),
+    );
     expect(message).to.match(/4 attempts in a row brought nothing, the last: connection refused/);
     expect(transport.requests).to.have.length(4);
   });
@@ -271,11 +304,15 @@ describe('SnapshotDownload', () => {
     expect(transport.responses[0]!.status).to.equal(503);
 
     const full = { freeBytes: () => Promise.resolve(0) };
-    const refusing = fixture.newService({ disk: Object.setPrototypeOf(full, fixture.disk) as typeof fixture.disk });
+    const refusing = fixture.newService({
+      disk: Object.setPrototypeOf(full, fixture.disk) as typeof fixture.disk,
+    });
     fixture.clock.advance(10_000);
     await fixture.write(1);
     const error = await fixture.clock.advanceUntil(
-      download(new FaultyTransport((request) => refusing.serve(request))).run().catch((reason: unknown) => reason),
+      download(new FaultyTransport((request) => refusing.serve(request)))
+        .run()
+        .catch((reason: unknown) => reason),
     );
     expect(isShiplogError(error, 'disk-full')).to.equal(true);
     await service.close();
@@ -283,19 +320,31 @@ describe('SnapshotDownload', () => {
 
   it('refuses headers that do not describe a snapshot', async () => {
     const content = Buffer.from('something');
-    for (const [name, value] of [['etag', '"abc"'], ['shiplog-cluster', 'x'], ['shiplog-epoch', '1'], ['shiplog-chain', '-1'], ['content-length', 'many']] as const) {
-      const message = await fixture.clock.advanceUntil(rejection(download(new FaultyTransport(peerOf(content, { [name]: value }))).run()));
+    for (const [name, value] of [
+      ['etag', '"abc"'],
+      ['shiplog-cluster', 'x'],
+      ['shiplog-epoch', '1'],
+      ['shiplog-chain', '-1'],
+      ['content-length', 'many'],
+    ] as const) {
+      const message = await fixture.clock.advanceUntil(
+        rejection(download(new FaultyTransport(peerOf(content, { [name]: value }))).run()),
+      );
       expect(message).to.contain(`the snapshot's ${name} header is ${value}, expected`);
     }
   });
 
   it('refuses more bytes than were announced', async () => {
     const transport = new FaultyTransport(peerOf(Buffer.from('too much'), { 'content-length': '4' }));
-    expect(await fixture.clock.advanceUntil(rejection(download(transport).run()))).to.equal('the peer sends more than the 4 bytes it announced');
+    expect(await fixture.clock.advanceUntil(rejection(download(transport).run()))).to.equal(
+      'the peer sends more than the 4 bytes it announced',
+    );
   });
 
   it('refuses a file that the disk has no room for before it stores any of it', async () => {
-    const transport = new FaultyTransport(peerOf(Buffer.from('the first of very many'), { 'content-length': '900000000000000' }));
+    const transport = new FaultyTransport(
+      peerOf(Buffer.from('the first of very many'), { 'content-length': '900000000000000' }),
+    );
     const message = await fixture.clock.advanceUntil(rejection(download(transport).run()));
     expect(message).to.match(/the snapshot has 900000000000000 bytes, only \d+ are free/);
     expect(begun).to.deep.equal([]);
@@ -306,13 +355,18 @@ describe('SnapshotDownload', () => {
     const refuse = (): never => {
       throw new Error('of another cluster');
     };
-    expect(await fixture.clock.advanceUntil(rejection(download(faulty(), { onBegin: refuse }).run()))).to.equal('of another cluster');
+    expect(
+      await fixture.clock.advanceUntil(rejection(download(faulty(), { onBegin: refuse }).run())),
+    ).to.equal('of another cluster');
     expect(existsSync(`${path}.part`)).to.equal(false);
   });
 
   it('ends when the caller aborts it, whatever the peer does', async () => {
     const stopping = new AbortController();
-    const running = download(faulty(() => ({ silentAfterBytes: 10 })), { signal: stopping.signal }).run();
+    const running = download(
+      faulty(() => ({ silentAfterBytes: 10 })),
+      { signal: stopping.signal },
+    ).run();
     await new Promise((resolve) => setTimeout(resolve, 50));
     stopping.abort(new Error('stopping'));
     expect(await rejection(running)).to.equal('stopping');
@@ -323,11 +377,17 @@ describe('SnapshotDownload', () => {
     const disk = Object.setPrototypeOf(
       {
         open: async (...args: Parameters<typeof fixture.disk.open>) =>
-          Object.assign(await fixture.disk.open(...args), { writeAt: () => Promise.reject(new DiskFullError('full')) }),
+          Object.assign(await fixture.disk.open(...args), {
+            writeAt: () => Promise.reject(new DiskFullError('full')),
+          }),
       },
       fixture.disk,
     ) as typeof fixture.disk;
-    const error = await fixture.clock.advanceUntil(download(faulty(), { disk }).run().catch((reason: unknown) => reason));
+    const error = await fixture.clock.advanceUntil(
+      download(faulty(), { disk })
+        .run()
+        .catch((reason: unknown) => reason),
+    );
     expect(error).to.be.instanceOf(DiskFullError);
   });
 
@@ -339,14 +399,18 @@ describe('SnapshotDownload', () => {
           const file = await fixture.disk.open(...args);
           const sync = (): Promise<void> => {
             syncCount += 1;
-            return syncCount === 2 ? Promise.reject(new Error('the disk did not take it')) : Promise.resolve();
+            return syncCount === 2
+              ? Promise.reject(new Error('the disk did not take it'))
+              : Promise.resolve();
           };
           return Object.assign(file, { sync });
         },
       },
       fixture.disk,
     ) as typeof fixture.disk;
-    expect(await fixture.clock.advanceUntil(rejection(download(faulty(), { disk, syncBytes: 100_000 }).run()))).to.equal('the disk did not take it');
+    expect(
+      await fixture.clock.advanceUntil(rejection(download(faulty(), { disk, syncBytes: 100_000 }).run())),
+    ).to.equal('the disk did not take it');
     expect(existsSync(path)).to.equal(false);
   });
 
@@ -363,7 +427,7 @@ describe('SnapshotDownload', () => {
     const transport = faulty();
     await fixture.clock.advanceUntil(download(transport, { headers: { 'x-extra': '1' } }).run());
     expect(transport.requests[0]).to.deep.include({ method: 'GET', target: '/snapshot' });
-    expect(transport.requests[0]!.headers).to.deep.equal({ 'x-extra': '1', 'prefer': 'wait=5, undigested' });
+    expect(transport.requests[0]!.headers).to.deep.equal({ 'x-extra': '1', prefer: 'wait=5, undigested' });
     const response = await fixture.service.serve({ method: 'GET', target: '/snapshot', headers: {} });
     expect(await readBody(response.body, 1e8)).to.have.length(begun[0]!.sizeBytes);
   });

@@ -74,7 +74,11 @@ export class SnapshotFixture {
   }
 
   async write(count: number): Promise<void> {
-    await this.store.apply([this.log.write(...range(count).map((index) => put(`key ${(this.log.lsn + index) % 1000}`, `at ${this.log.lsn}`)))]);
+    await this.store.apply([
+      this.log.write(
+        ...range(count).map((index) => put(`key ${(this.log.lsn + index) % 1000}`, `at ${this.log.lsn}`)),
+      ),
+    ]);
   }
 
   async dispose(): Promise<void> {

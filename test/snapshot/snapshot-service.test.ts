@@ -23,8 +23,16 @@ describe('SnapshotService', () => {
 
   afterEach(() => fixture.dispose());
 
-  function get(headers: Readonly<Record<string, string>> = {}, signal?: AbortSignal): Promise<TransportResponse> {
-    return fixture.service.serve({ method: 'GET', target: '/snapshot', headers, ...(signal === undefined ? {} : { signal }) });
+  function get(
+    headers: Readonly<Record<string, string>> = {},
+    signal?: AbortSignal,
+  ): Promise<TransportResponse> {
+    return fixture.service.serve({
+      method: 'GET',
+      target: '/snapshot',
+      headers,
+      ...(signal === undefined ? {} : { signal }),
+    });
   }
 
   it('serves a plain SQLite file with its size, its digest and its position', async () => {
@@ -38,7 +46,7 @@ describe('SnapshotService', () => {
       'content-length': String(body.length),
       'cache-control': 'no-cache, no-transform',
       'accept-ranges': 'bytes',
-      'etag': `"sha256-${createHash('sha256').update(body).digest('hex')}"`,
+      etag: `"sha256-${createHash('sha256').update(body).digest('hex')}"`,
       'shiplog-position': '1.0001-1001',
       'shiplog-cluster': TEST_CLUSTER_ID,
       'shiplog-epoch': `1.${testEpoch(1).id}`,
@@ -50,17 +58,22 @@ describe('SnapshotService', () => {
   it('gives a file that has no digest yet to those who prefer it, and makes all others wait for its SHA-256', async () => {
     const { promise, resolve } = Promise.withResolvers<void>();
     const service = fixture.newServiceWithLateDigests(promise);
-    const ask = (method: string, headers: Readonly<Record<string, string>>): Promise<TransportResponse> => service.serve({ method, target: '/snapshot', headers });
+    const ask = (method: string, headers: Readonly<Record<string, string>>): Promise<TransportResponse> =>
+      service.serve({ method, target: '/snapshot', headers });
 
     const early = await ask('GET', { prefer: 'wait=5, undigested' });
     const body = await readBody(early.body, BYTES_MAX);
     expect(early.headers['etag']).to.match(/^"interim-[\d-]+"$/);
     const others = [ask('GET', {}), ask('HEAD', { 'if-match': early.headers['etag']! })];
-    expect(await Promise.race([...others, new Promise((resolve) => setTimeout(() => resolve('waiting'), 50))])).to.equal('waiting');
+    expect(
+      await Promise.race([...others, new Promise((resolve) => setTimeout(() => resolve('waiting'), 50))]),
+    ).to.equal('waiting');
 
     resolve();
     for (const response of await Promise.all(others)) {
-      expect(response.headers['etag']).to.equal(`"sha256-${createHash('sha256').update(body).digest('hex')}"`);
+      expect(response.headers['etag']).to.equal(
+        `"sha256-${createHash('sha256').update(body).digest('hex')}"`,
+      );
       await readBody(response.body, BYTES_MAX);
     }
     expect((await ask('HEAD', { prefer: 'undigested' })).headers['etag']).to.match(/^"sha256-/);
@@ -72,7 +85,10 @@ describe('SnapshotService', () => {
     const service = fixture.newServiceWithLateDigests(promise);
     const asked = rejection(service.serve({ method: 'GET', target: '/snapshot', headers: {} }));
     // Not before anybody waits for it.
-    await readBody((await service.serve({ method: 'GET', target: '/snapshot', headers: { prefer: 'undigested' } })).body, BYTES_MAX);
+    await readBody(
+      (await service.serve({ method: 'GET', target: '/snapshot', headers: { prefer: 'undigested' } })).body,
+      BYTES_MAX,
+    );
     reject(new Error('the disk can not read it'));
     expect(await asked).to.contain('the disk can not read it');
     await new Promise((resolve) => setTimeout(resolve, 50));
@@ -136,14 +152,20 @@ describe('SnapshotService', () => {
     const forOthers = get();
     while (fixture.service.tasks.every(({ name }) => name !== 'make snapshot')) await Promise.resolve();
     await fixture.write(1);
-    const last = await fixture.service.serve({ method: 'GET', target: '/snapshot', headers: {} }, fixture.log.lsn);
+    const last = await fixture.service.serve(
+      { method: 'GET', target: '/snapshot', headers: {} },
+      fixture.log.lsn,
+    );
     expect(last.headers['shiplog-position']).to.equal(`1.0001-${fixture.log.lsn}`);
     for (const { body } of [first, recent, wanted, await forOthers, last]) await readBody(body, BYTES_MAX);
   });
 
   it('makes a new file where the log no longer continues the one that has all that is wanted', async () => {
     let logStartLsn = 0;
-    const service = fixture.newService({ logStartLsn: () => logStartLsn, directory: join(fixture.directory, 'others') });
+    const service = fixture.newService({
+      logStartLsn: () => logStartLsn,
+      directory: join(fixture.directory, 'others'),
+    });
     await service.start();
     const { lsn } = fixture.log;
     const first = await service.serve({ method: 'GET', target: '/snapshot', headers: {} }, lsn);
@@ -165,7 +187,9 @@ describe('SnapshotService', () => {
     fixture.clock.advance(6_000);
     await fixture.write(1);
     const third = await get();
-    expect(third.headers['etag'], 'both are being read: the newest has to do').to.equal(second.headers['etag']);
+    expect(third.headers['etag'], 'both are being read: the newest has to do').to.equal(
+      second.headers['etag'],
+    );
     expect(readdirSync(fixture.snapshotDirectory)).to.have.length(2);
     await readBody(first.body, BYTES_MAX);
     const fourth = await get();
@@ -175,7 +199,10 @@ describe('SnapshotService', () => {
   });
 
   it('keeps a third where the log goes on from neither, and refuses more: slow readers must not fill the disk', async () => {
-    const service = fixture.newService({ logStartLsn: () => fixture.log.lsn + 1, directory: join(fixture.directory, 'others') });
+    const service = fixture.newService({
+      logStartLsn: () => fixture.log.lsn + 1,
+      directory: join(fixture.directory, 'others'),
+    });
     await service.start();
     const next = async () => {
       fixture.clock.advance(6_000);
@@ -184,12 +211,19 @@ describe('SnapshotService', () => {
     };
     const read = [await next(), await next(), await next()];
     expect(new Set(read.map(({ headers }) => headers['etag']))).to.have.lengthOf(3);
-    expect(await rejectionOf(service.serve({ method: 'GET', target: '/snapshot', headers: {} }, fixture.log.lsn + 1))).to.include({ code: 'overloaded' });
+    expect(
+      await rejectionOf(
+        service.serve({ method: 'GET', target: '/snapshot', headers: {} }, fixture.log.lsn + 1),
+      ),
+    ).to.include({ code: 'overloaded' });
     read.push(await next());
     expect(await rejectionOf(next()), 'a node that joins has one more').to.include({ code: 'overloaded' });
     for (const { body } of read) await readBody(body, BYTES_MAX);
     await readBody((await next()).body, BYTES_MAX);
-    expect(readdirSync(join(fixture.directory, 'others')), 'of those that nobody reads, one is kept').to.have.length(2);
+    expect(
+      readdirSync(join(fixture.directory, 'others')),
+      'of those that nobody reads, one is kept',
+    ).to.have.length(2);
     await service.close();
   });
 
@@ -216,22 +250,32 @@ describe('SnapshotService', () => {
     fixture.clock.advance(20_000);
     await fixture.write(1);
     for (const condition of ['if-range', 'if-match']) {
-      for (const [range, from, end] of [['bytes=0-0', 0, 1], ['bytes=70000-', 70_000, content.length], ['bytes=5-100000', 5, 100_001], ['bytes=-10', content.length - 10, content.length]] as const) {
+      for (const [range, from, end] of [
+        ['bytes=0-0', 0, 1],
+        ['bytes=70000-', 70_000, content.length],
+        ['bytes=5-100000', 5, 100_001],
+        ['bytes=-10', content.length - 10, content.length],
+      ] as const) {
         const response = await get({ range, [condition]: etag });
         expect(response.status, range).to.equal(206);
         expect(response.headers['content-range']).to.equal(`bytes ${from}-${end - 1}/${content.length}`);
         expect(response.headers['content-length']).to.equal(String(end - from));
-        expect((await readBody(response.body, BYTES_MAX)).equals(content.subarray(from, end)), range).to.equal(true);
+        expect(
+          (await readBody(response.body, BYTES_MAX)).equals(content.subarray(from, end)),
+          range,
+        ).to.equal(true);
       }
     }
   });
 
   it('answers a range of a file that is gone with a whole new one, and If-Match with 412', async () => {
     const other = `"sha256-${'0'.repeat(64)}"`;
-    const response = await get({ 'range': 'bytes=100-', 'if-range': other });
+    const response = await get({ range: 'bytes=100-', 'if-range': other });
     expect(response.status).to.equal(200);
-    expect((await readBody(response.body, BYTES_MAX)).length).to.equal(Number(response.headers['content-length']));
-    const error = await get({ 'range': 'bytes=100-', 'if-match': other }).catch((reason: unknown) => reason);
+    expect((await readBody(response.body, BYTES_MAX)).length).to.equal(
+      Number(response.headers['content-length']),
+    );
+    const error = await get({ range: 'bytes=100-', 'if-match': other }).catch((reason: unknown) => reason);
     expect(isShiplogError(error, 'precondition-failed')).to.equal(true);
   });
 
@@ -244,10 +288,13 @@ describe('SnapshotService', () => {
   it('answers a range outside the file with 416 and the size', async () => {
     const whole = await get();
     const size = (await readBody(whole.body, BYTES_MAX)).length;
-    const response = await get({ 'range': `bytes=${size}-`, 'if-range': whole.headers['etag']! });
+    const response = await get({ range: `bytes=${size}-`, 'if-range': whole.headers['etag']! });
     expect(response.status).to.equal(416);
     expect(response.headers['content-range']).to.equal(`bytes */${size}`);
-    expect(JSON.parse((await readBody(response.body, BYTES_MAX)).toString())).to.include({ code: 'range-not-satisfiable', status: 416 });
+    expect(JSON.parse((await readBody(response.body, BYTES_MAX)).toString())).to.include({
+      code: 'range-not-satisfiable',
+      status: 416,
+    });
   });
 
   it('answers 304 to one who has the same table already, also after its file was removed', async () => {
@@ -255,11 +302,15 @@ describe('SnapshotService', () => {
     await readBody(first.body, BYTES_MAX);
     const etag = first.headers['etag']!;
     fixture.clock.advance(11 * 60_000);
-    while (readdirSync(fixture.snapshotDirectory).length > 0) await new Promise((resolve) => setTimeout(resolve, 5));
+    while (readdirSync(fixture.snapshotDirectory).length > 0) {
+      await new Promise((resolve) => setTimeout(resolve, 5));
+    }
     for (const held of [etag, `"other", W/${etag}`, etag.replace(/"$/, '-gzip"'), '*']) {
       const response = await get({ 'if-none-match': held });
       expect(response.status, held).to.equal(304);
-      expect(response.headers).to.include({ etag, 'shiplog-position': '1.0001-1001' }).and.not.have.any.keys('content-type', 'content-length');
+      expect(response.headers)
+        .to.include({ etag, 'shiplog-position': '1.0001-1001' })
+        .and.not.have.any.keys('content-type', 'content-length');
       expect(await readBody(response.body, BYTES_MAX)).to.have.length(0);
     }
     fixture.clock.advance(6_000);
@@ -301,7 +352,9 @@ describe('SnapshotService', () => {
     const response = await get({}, leaving.signal);
     const pieces = response.body[Symbol.asyncIterator]();
     expect((await pieces.next()).value).to.have.length(64 * 1024);
-    expect(fixture.service.tasks.map(({ name, doneBytes }) => [name, doneBytes])).to.deep.equal([['send snapshot', 64 * 1024]]);
+    expect(fixture.service.tasks.map(({ name, doneBytes }) => [name, doneBytes])).to.deep.equal([
+      ['send snapshot', 64 * 1024],
+    ]);
     leaving.abort(new Error('gone'));
     expect((await pieces.next()).done).to.equal(true);
     expect(fixture.service.tasks).to.deep.equal([]);
@@ -324,7 +377,9 @@ describe('SnapshotService', () => {
     fixture.clock.advance(2 * 60_000);
     await fixture.clock.advanceUntil(
       (async () => {
-        while (readdirSync(fixture.snapshotDirectory).length > 0) await new Promise((resolve) => setTimeout(resolve, 1));
+        while (readdirSync(fixture.snapshotDirectory).length > 0) {
+          await new Promise((resolve) => setTimeout(resolve, 1));
+        }
       })(),
     );
   });
@@ -336,16 +391,24 @@ describe('SnapshotService', () => {
   });
 
   it('refuses with disk-full while there is too little space', async () => {
-    const disk = Object.assign(Object.create(fixture.disk) as typeof fixture.disk, { freeBytes: () => Promise.resolve(1_000_000) });
-    const error = await fixture.newService({ disk }).serve({ method: 'GET', target: '/snapshot', headers: {} }).catch((reason: unknown) => reason);
+    const disk = Object.assign(Object.create(fixture.disk) as typeof fixture.disk, {
+      freeBytes: () => Promise.resolve(1_000_000),
+    });
+    const error = await fixture
+      .newService({ disk })
+      .serve({ method: 'GET', target: '/snapshot', headers: {} })
+      .catch((reason: unknown) => reason);
     expect(isShiplogError(error, 'disk-full')).to.equal(true);
     expect((error as Error).message).to.match(/needs \d+ free bytes in .*, there are 1000000/);
   });
 
   it('removes a file that nobody has read for ten seconds where there is too little space for a new one', async () => {
-    const disk = Object.assign(Object.create(fixture.disk) as typeof fixture.disk, { freeBytes: () => Promise.resolve(readdirSync(fixture.snapshotDirectory).length === 0 ? 1e9 : 1_000_000) });
+    const disk = Object.assign(Object.create(fixture.disk) as typeof fixture.disk, {
+      freeBytes: () => Promise.resolve(readdirSync(fixture.snapshotDirectory).length === 0 ? 1e9 : 1_000_000),
+    });
     const service = fixture.newService({ disk });
-    const ask = (): Promise<TransportResponse> => service.serve({ method: 'GET', target: '/snapshot', headers: {} });
+    const ask = (): Promise<TransportResponse> =>
+      service.serve({ method: 'GET', target: '/snapshot', headers: {} });
     const first = await ask();
     fixture.clock.advance(6_000);
     await fixture.write(1);
@@ -359,7 +422,10 @@ describe('SnapshotService', () => {
   });
 
   it('refuses with not-ready while there is no store', async () => {
-    const error = await fixture.newService({ store: () => undefined }).serve({ method: 'GET', target: '/snapshot', headers: {} }).catch((reason: unknown) => reason);
+    const error = await fixture
+      .newService({ store: () => undefined })
+      .serve({ method: 'GET', target: '/snapshot', headers: {} })
+      .catch((reason: unknown) => reason);
     expect(isShiplogError(error, 'not-ready')).to.equal(true);
   });
 
@@ -370,13 +436,20 @@ describe('SnapshotService', () => {
     await fixture.store.exportSnapshot(path);
     const other = await SqliteStore.open({ path });
     let current: SqliteStore = fixture.store;
-    const service = fixture.newService({ store: () => current, directory: join(fixture.directory, 'others') });
+    const service = fixture.newService({
+      store: () => current,
+      directory: join(fixture.directory, 'others'),
+    });
     await service.start();
     const before = await service.serve({ method: 'GET', target: '/snapshot', headers: {} });
     await readBody(before.body, BYTES_MAX);
     current = other;
     await other.apply([fixture.log.beginEpoch(2)]);
-    const after = await service.serve({ method: 'GET', target: '/snapshot', headers: { 'range': 'bytes=9-', 'if-range': before.headers['etag']! } });
+    const after = await service.serve({
+      method: 'GET',
+      target: '/snapshot',
+      headers: { range: 'bytes=9-', 'if-range': before.headers['etag']! },
+    });
     expect(after.status).to.equal(200);
     expect(after.headers['shiplog-epoch']).to.equal(`2.${testEpoch(2).id}`);
     await readBody(after.body, BYTES_MAX);

@@ -7,7 +7,8 @@ import { AnswerFilter } from '../../lib/table/answer-filter.ts';
 import { TEST_CLUSTER_ID } from './store-suite.ts';
 
 const idOf = (number: number): Buffer => hash('md5', String(number), 'buffer');
-const numbers = (from: number, count: number): number[] => Array.from({ length: count }, (_, index) => from + index);
+const numbers = (from: number, count: number): number[] =>
+  Array.from({ length: count }, (_, index) => from + index);
 
 describe('the table of first answers', () => {
   let database: Database;
@@ -21,7 +22,17 @@ describe('the table of first answers', () => {
   });
   afterEach(() => database.close());
 
-  const write = (ids: readonly number[]): void => table.write(ids.map((id) => ({ lsn: (lsn += 1), requestId: idOf(id), fingerprint: Buffer.alloc(8), outcome: '{}' })), 1, { count: () => {} });
+  const write = (ids: readonly number[]): void =>
+    table.write(
+      ids.map((id) => ({
+        lsn: (lsn += 1),
+        requestId: idOf(id),
+        fingerprint: Buffer.alloc(8),
+        outcome: '{}',
+      })),
+      1,
+      { count: () => {} },
+    );
   const lsns = (): unknown[] => database.prepare('SELECT lsn FROM answers ORDER BY lsn').pluck().all();
 
   it('replaces an answer that the primary has forgotten sooner', () => {

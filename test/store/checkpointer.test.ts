@@ -9,12 +9,21 @@ import { rejectionOf } from '../env/rejection.ts';
 import { FakeClock } from '../support/fake-clock.ts';
 import { noMetrics } from '../support/no-metrics.ts';
 
-function checkpointerUnderTest(checkpoint?: () => Promise<LogPoint | undefined>, begin = { appliedLsn: 0, checkpointedLsn: 0, uncheckpointedBytes: 0 }) {
+function checkpointerUnderTest(
+  checkpoint?: () => Promise<LogPoint | undefined>,
+  begin = { appliedLsn: 0, checkpointedLsn: 0, uncheckpointedBytes: 0 },
+) {
   const clock = new FakeClock();
   const points: number[] = [];
   const failures: unknown[] = [];
   const warnings: string[] = [];
-  const state = { lsn: begin.appliedLsn, calls: 0, endedDigests: 0, uncheckpointedBytes: begin.uncheckpointedBytes, freeBytes: Infinity };
+  const state = {
+    lsn: begin.appliedLsn,
+    calls: 0,
+    endedDigests: 0,
+    uncheckpointedBytes: begin.uncheckpointedBytes,
+    freeBytes: Infinity,
+  };
   const store = {
     get applied() {
       return { lsn: state.lsn, chain: state.lsn };
@@ -84,7 +93,9 @@ describe('Checkpointer', () => {
 
   it('lets writes go on while a copy of the table is in its way, up to a bound', async () => {
     let isCopying = true;
-    const { clock, checkpointer, state, apply } = checkpointerUnderTest(async () => (isCopying ? undefined : { lsn: 100, chain: 100 }));
+    const { clock, checkpointer, state, apply } = checkpointerUnderTest(async () =>
+      isCopying ? undefined : { lsn: 100, chain: 100 },
+    );
     state.uncheckpointedBytes = LIMITS.uncheckpointedBytesMax + 1;
     await apply(100);
     await clock.until(checkpointer.room());
@@ -168,7 +179,11 @@ describe('Checkpointer', () => {
       return { lsn: 500, chain: 500 };
     };
     // Everything is applied, but nothing was checkpointed: the next start would need the whole log again.
-    const { points, checkpointer, clock, state } = checkpointerUnderTest(checkpoint, { appliedLsn: 500, checkpointedLsn: 0, uncheckpointedBytes: LIMITS.uncheckpointedBytesMax + 1 });
+    const { points, checkpointer, clock, state } = checkpointerUnderTest(checkpoint, {
+      appliedLsn: 500,
+      checkpointedLsn: 0,
+      uncheckpointedBytes: LIMITS.uncheckpointedBytesMax + 1,
+    });
     expect(await rejectionOf(checkpointer.room())).to.include({ code: 'disk-full', status: 507 });
     isFull = false;
     await clock.until(checkpointer.room());
@@ -199,7 +214,9 @@ describe('Checkpointer', () => {
 
   it('runs one at a time', async () => {
     let finish!: (point: LogPoint) => void;
-    const { points, state, apply, clock } = checkpointerUnderTest(() => new Promise((resolve) => (finish = resolve)));
+    const { points, state, apply, clock } = checkpointerUnderTest(
+      () => new Promise((resolve) => (finish = resolve)),
+    );
     await apply(100);
     await apply(300);
     expect(state.calls).to.equal(1);
@@ -212,7 +229,9 @@ describe('Checkpointer', () => {
 
   it('asks again soon where a reader was in the way', async () => {
     let isBlocked = true;
-    const { clock, points, apply, state } = checkpointerUnderTest(() => Promise.resolve(isBlocked ? undefined : { lsn: 100, chain: 100 }));
+    const { clock, points, apply, state } = checkpointerUnderTest(() =>
+      Promise.resolve(isBlocked ? undefined : { lsn: 100, chain: 100 }),
+    );
     await apply(100);
     await clock.advance(1_000);
     expect(points).to.deep.equal([]);
@@ -230,7 +249,9 @@ describe('Checkpointer', () => {
 
   it('waits at its stop for the one that is running, and sets no timer any more', async () => {
     let finish!: (point: LogPoint) => void;
-    const { clock, checkpointer, apply } = checkpointerUnderTest(() => new Promise((resolve) => (finish = resolve)));
+    const { clock, checkpointer, apply } = checkpointerUnderTest(
+      () => new Promise((resolve) => (finish = resolve)),
+    );
     await apply(100);
     let isStopped = false;
     void checkpointer.stop().then(() => {

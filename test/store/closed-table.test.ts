@@ -36,7 +36,9 @@ describe('the mark of a closed table', () => {
     const environment = createRealEnvironment();
     await restoreDirectory(backup, restored, { environment, logger: SILENT_LOGGER });
     const { generation } = (await readCurrent(environment.disk, restored))!;
-    const { closedTable } = JSON.parse(readFileSync(join(restored, 'node.json'), 'utf8').replace(/crc32:.*/, '')) as { closedTable: string };
+    const { closedTable } = JSON.parse(
+      readFileSync(join(restored, 'node.json'), 'utf8').replace(/crc32:.*/, ''),
+    ) as { closedTable: string };
     expect(isAsClosed(generation.databasePath, closedTable)).to.equal(true);
     await environment.transport.close();
   });

@@ -16,7 +16,10 @@ storeSuite('MemoryStore', async () => {
   let store: MemoryStore | undefined;
   return {
     open: async () => {
-      store = store === undefined ? MemoryStore.create({ ...environment, clusterId: TEST_CLUSTER_ID }) : store.crash(store.transactionsAtRisk);
+      store =
+        store === undefined
+          ? MemoryStore.create({ ...environment, clusterId: TEST_CLUSTER_ID })
+          : store.crash(store.transactionsAtRisk);
       return store;
     },
     openSnapshot: (path) => MemoryStore.fromSnapshot(environment, path),

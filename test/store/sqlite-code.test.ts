@@ -26,9 +26,28 @@ describe('a table that can not be written', () => {
   afterEach(() => rm(directory, { recursive: true, force: true }));
 
   /** Lets writes to these files fail while `work` runs; and those to what is made to find out why. */
-  async function whileFailing<Result>(error: 'EDQUOT' | 'EIO', files: readonly string[], work: () => Promise<Result>): Promise<Result> {
+  async function whileFailing<Result>(
+    error: 'EDQUOT' | 'EIO',
+    files: readonly string[],
+    work: () => Promise<Result>,
+  ): Promise<Result> {
     const paths = [...files, join(directory, 'space-probe')].flatMap((file) => ['-P', file]);
-    const tracer = spawn('strace', ['-f', '-p', String(process.pid), '-o', '/dev/null', '-e', 'trace=pwrite64', '-e', `inject=pwrite64:error=${error}`, ...paths], { stdio: ['ignore', 'ignore', 'pipe'] });
+    const tracer = spawn(
+      'strace',
+      [
+        '-f',
+        '-p',
+        String(process.pid),
+        '-o',
+        '/dev/null',
+        '-e',
+        'trace=pwrite64',
+        '-e',
+        `inject=pwrite64:error=${error}`,
+        ...paths,
+      ],
+      { stdio: ['ignore', 'ignore', 'pipe'] },
+    );
     await attached(tracer);
     try {
       return await work();
@@ -41,7 +60,9 @@ describe('a table that can not be written', () => {
     const store = await SqliteStore.open({ path });
     await store.apply([log.beginEpoch(1)]);
     const batch = log.write(put('a', '1'));
-    const error = await whileFailing('EDQUOT', [`${path}-wal`], () => store.apply([batch]).catch((reason: unknown) => reason));
+    const error = await whileFailing('EDQUOT', [`${path}-wal`], () =>
+      store.apply([batch]).catch((reason: unknown) => reason),
+    );
     expect(error).to.be.instanceOf(DiskFullError);
     await store.apply([batch]);
     expect(store.get('a')).to.deep.equal(row('1', 2));
@@ -51,8 +72,13 @@ describe('a table that can not be written', () => {
   it('has failed where its disk is broken', async () => {
     const store = await SqliteStore.open({ path });
     const batch = log.beginEpoch(1);
-    const error = await whileFailing('EIO', [`${path}-wal`], () => store.apply([batch]).catch((reason: unknown) => reason));
-    expect(error).to.include({ code: 'store-failed' }).with.property('message').that.includes('SQLITE_IOERR_WRITE');
+    const error = await whileFailing('EIO', [`${path}-wal`], () =>
+      store.apply([batch]).catch((reason: unknown) => reason),
+    );
+    expect(error)
+      .to.include({ code: 'store-failed' })
+      .with.property('message')
+      .that.includes('SQLITE_IOERR_WRITE');
     await store.close();
   });
 

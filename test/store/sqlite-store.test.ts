@@ -78,7 +78,10 @@ describe('SqliteStore', () => {
     expect(status, stderr.toString()).to.equal(0);
   }
 
-  /** 12 MB of ext4, for the caller to unmount. @returns where it is. */
+  /**
+   * 12 MB of ext4, for the caller to unmount.
+   * @returns where it is.
+   */
   function mountSmallDisk(): string {
     const image = join(directory, 'image');
     const mountPoint = join(directory, 'mount');
@@ -96,7 +99,9 @@ describe('SqliteStore', () => {
     // The checkpointer starts with the second one.
     for (let round = 0; round < 2; round += 1) expect(await store.checkpoint()).to.include({ lsn: 0 });
     const opened = [...nicenessOfThreads()].filter(([thread]) => !before.has(thread));
-    const ofStore = opened.filter(([, { name }]) => name.startsWith('store ')).map(([, { niceness }]) => niceness);
+    const ofStore = opened
+      .filter(([, { name }]) => name.startsWith('store '))
+      .map(([, { niceness }]) => niceness);
     const { niceness: ofMain } = before.get(String(process.pid))!;
     expect(ofStore).to.deep.equal([ofMain + 10, ofMain + 10]);
     expect(nicenessOfThreads().get(String(process.pid))).to.include({ niceness: ofMain });
@@ -148,7 +153,10 @@ describe('SqliteStore', () => {
   it('says by how much the next checkpoint makes its file longer', async () => {
     createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
     const store = await openStore();
-    await store.apply([log.beginEpoch(1), log.write(...range(1000).map((index) => put(`key ${index}`, 'x'.repeat(5_000))))]);
+    await store.apply([
+      log.beginEpoch(1),
+      log.write(...range(1000).map((index) => put(`key ${index}`, 'x'.repeat(5_000)))),
+    ]);
     const expectedBytes = statSync(path).size + store.growthBytes();
     await store.checkpoint();
     expect([statSync(path).size, store.growthBytes()]).to.deep.equal([expectedBytes, 0]);
@@ -157,7 +165,10 @@ describe('SqliteStore', () => {
   it('gives up a digest where that is wanted, which lets a checkpoint pass, and makes the next one', async () => {
     createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
     const store = await openStore();
-    await store.apply([log.beginEpoch(1), log.write(...range(20_000).map((index) => put(`key ${index}`, 'first')))]);
+    await store.apply([
+      log.beginEpoch(1),
+      log.write(...range(20_000).map((index) => put(`key ${index}`, 'first'))),
+    ]);
     await store.checkpoint();
     const { begun, digest } = store.beginDigest();
     const ended = rejectionOf(digest);
@@ -172,7 +183,10 @@ describe('SqliteStore', () => {
   it('makes no process that ends wait for a digest', async () => {
     createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
     const store = await openStore();
-    await store.apply([log.beginEpoch(1), log.write(...range(20_000).map((index) => put(`key ${index}`, 'first')))]);
+    await store.apply([
+      log.beginEpoch(1),
+      log.write(...range(20_000).map((index) => put(`key ${index}`, 'first'))),
+    ]);
     const { begun, digest } = store.beginDigest();
     const ended = rejectionOf(digest);
     await begun;
@@ -187,7 +201,13 @@ describe('SqliteStore', () => {
     const load = { stopped: false };
     const writing = (async () => {
       while (!load.stopped) {
-        await store.apply([log.write(...range(200).map((index) => put(`key ${(log.lsn + index * 7) % 5000}`, `${log.lsn} `.repeat(20))))]);
+        await store.apply([
+          log.write(
+            ...range(200).map((index) =>
+              put(`key ${(log.lsn + index * 7) % 5000}`, `${log.lsn} `.repeat(20)),
+            ),
+          ),
+        ]);
       }
     })();
 
@@ -239,7 +259,9 @@ describe('SqliteStore', () => {
     const value = 'x'.repeat(1000);
     const writing = (async () => {
       while (!load.stopped) {
-        await store.apply([log.write(...range(400).map((index) => put(`key ${(index * 7919 + log.lsn) % 20_000}`, value)))]);
+        await store.apply([
+          log.write(...range(400).map((index) => put(`key ${(index * 7919 + log.lsn) % 20_000}`, value))),
+        ]);
         load.transactions += 1;
       }
     })();
@@ -277,7 +299,9 @@ describe('SqliteStore', () => {
 
   it('refuses what is no Shiplog database', async () => {
     new SqliteDatabase(path).exec('CREATE TABLE other(x)').close();
-    expect((await refusal(path)).message).to.match(/is no Shiplog database: its application id is 0x00000000, expected 0x53686970/);
+    expect((await refusal(path)).message).to.match(
+      /is no Shiplog database: its application id is 0x00000000, expected 0x53686970/,
+    );
   });
 
   it('refuses a file that is not SQLite', async () => {
@@ -287,21 +311,33 @@ describe('SqliteStore', () => {
 
   it('names the file and says what to do where a damaged page is met, and fails nobody but who has asked', async () => {
     createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
-    await (await openStore()).apply([log.beginEpoch(1), ...range(400).map((index) => log.write(put(`key ${index}`, 'v'.repeat(200))))]);
+    await (
+      await openStore()
+    ).apply([
+      log.beginEpoch(1),
+      ...range(400).map((index) => log.write(put(`key ${index}`, 'v'.repeat(200)))),
+    ]);
     await opened.pop()!.close();
     const content = readFileSync(path);
     // All pages but those of the schema and of the position, which are read when the store is opened.
-    for (let page = 6; page < content.length / 4096; page += 1) content.fill(0xff, page * 4096, page * 4096 + 16);
+    for (let page = 6; page < content.length / 4096; page += 1) {
+      content.fill(0xff, page * 4096, page * 4096 + 16);
+    }
     writeFileSync(path, content);
     const store = await openStore();
-    expect(() => range(400).map((index) => store.get(`key ${index}`))).to.throw(`can't read from ${path}: database disk image is malformed (SQLITE_CORRUPT); where this is the primary, promote a replica first`);
+    expect(() => range(400).map((index) => store.get(`key ${index}`))).to.throw(
+      `can't read from ${path}: database disk image is malformed (SQLITE_CORRUPT); ` +
+        'where this is the primary, promote a replica first',
+    );
     // The end of the turn is the end of its transaction, and that fails once more.
     await new Promise((resolve) => setImmediate(resolve));
     const { begun, digest } = store.beginDigest();
     await begun;
     expect(await rejectionOf(digest)).to.include({ code: 'store-failed' });
     const writing = store.apply(range(400).map((index) => log.write(put(`key ${index}`, 'w'.repeat(200)))));
-    expect((await rejectionOf(writing)).message).to.contain(`can't write to ${path}: `).and.to.contain('; where this is the primary, promote');
+    expect((await rejectionOf(writing)).message)
+      .to.contain(`can't write to ${path}: `)
+      .and.to.contain('; where this is the primary, promote');
   });
 
   it('refuses a missing file instead of creating one', async () => {
@@ -316,7 +352,9 @@ describe('SqliteStore', () => {
     database.close();
     const error = await refusal(path);
     expect(isShiplogError(error, 'data-directory-invalid')).to.equal(true);
-    expect(error.message).to.match(/has format 4, this version of Shiplog reads up to 3: run the newer Shiplog/);
+    expect(error.message).to.match(
+      /has format 4, this version of Shiplog reads up to 3: run the newer Shiplog/,
+    );
   });
 
   it('has a format that earlier releases refuse from its first deadline or answer on, and not before', async () => {
@@ -327,7 +365,9 @@ describe('SqliteStore', () => {
     for (const operation of [put('a', '1'), put('a', '1', 5), del('a'), answer('a'), put('a', '1', 5)]) {
       const store = await SqliteStore.open({ path });
       await store.apply(log.lsn === 0 ? [log.beginEpoch(1), log.write(operation)] : [log.write(operation)]);
-      await (await store.exportSnapshot(copy)).sha256;
+      await (
+        await store.exportSnapshot(copy)
+      ).sha256;
       await store.close();
       for (const file of [path, copy]) {
         const database = new SqliteDatabase(file);
@@ -342,13 +382,20 @@ describe('SqliteStore', () => {
   it('forgets answers that are too old or too many, the oldest first and a few at a time', async () => {
     createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
     const log = new LogWriter();
-    const answersOf = (batch: Batch): number[] => operationsOf(batch).map((_, index) => batch.firstLsn + index);
+    const answersOf = (batch: Batch): number[] =>
+      operationsOf(batch).map((_, index) => batch.firstLsn + index);
     const apply = async (count: number, wallMs: number): Promise<number[]> => {
-      const batch = log.write(...Array.from({ length: count }, (_, index) => ({ ...answer('a'), requestId: (log.lsn + index + 1).toString(16).padStart(32, '0') })));
+      const batch = log.write(
+        ...Array.from({ length: count }, (_, index) => ({
+          ...answer('a'),
+          requestId: (log.lsn + index + 1).toString(16).padStart(32, '0'),
+        })),
+      );
       await store.apply([{ ...batch, wallMs }]);
       return answersOf(batch);
     };
-    const isKept = (lsn: number): boolean => store.answerTo(Buffer.from(lsn.toString(16).padStart(32, '0'), 'hex')) !== undefined;
+    const isKept = (lsn: number): boolean =>
+      store.answerTo(Buffer.from(lsn.toString(16).padStart(32, '0'), 'hex')) !== undefined;
     let store = await SqliteStore.open({ path, answerBounds: { keptMs: 1_000, countMax: 500 } });
     await store.apply([log.beginEpoch(1)]);
     const first = await apply(300, 10_000);
@@ -357,7 +404,9 @@ describe('SqliteStore', () => {
     expect(first.findIndex(isKept), 'the oldest went').to.equal(50);
     await store.close();
     store = await SqliteStore.open({ path, answerBounds: { keptMs: 1_000, countMax: 500 } });
-    for (let round = 0; round < 3; round += 1) await store.apply([{ ...log.write(put('a', '1')), wallMs: 11_200 }]);
+    for (let round = 0; round < 3; round += 1) {
+      await store.apply([{ ...log.write(put('a', '1')), wallMs: 11_200 }]);
+    }
     expect([first.filter(isKept).length, second.filter(isKept).length], 'too old').to.deep.equal([0, 250]);
     await store.close();
   });
@@ -410,14 +459,20 @@ describe('SqliteStore', () => {
       const small = join(mountPoint, 'table.sqlite');
       createSqliteDatabase(small, { clusterId: TEST_CLUSTER_ID });
       const filling = await SqliteStore.open({ path: small });
-      await filling.apply([log.beginEpoch(1), log.write(...range(4).map((index) => put(`large ${index}`, 'x'.repeat(1_000_000))))]);
+      await filling.apply([
+        log.beginEpoch(1),
+        log.write(...range(4).map((index) => put(`large ${index}`, 'x'.repeat(1_000_000)))),
+      ]);
       run('sh', ['-c', `! cat /dev/zero > ${mountPoint}/filler`]);
       await filling.close();
       const store = await SqliteStore.open({ path: small });
       try {
         expect(await store.checkpoint()).to.deep.equal({ lsn: 5, chain: log.chain });
         await store.apply([log.write(put('a', '1'))]).catch(() => {});
-        expect(await store.checkpoint().catch((reason: unknown) => reason), 'where a later one finds no room').to.be.instanceOf(DiskFullError);
+        expect(
+          await store.checkpoint().catch((reason: unknown) => reason),
+          'where a later one finds no room',
+        ).to.be.instanceOf(DiskFullError);
       } finally {
         await store.close();
       }
@@ -450,7 +505,11 @@ describe('SqliteStore', () => {
     await store.apply([log.beginEpoch(1)]);
     await withoutDescriptors(async () => {
       for (let round = 0; round < 5; round += 1) {
-        await store.apply([log.write(...range(4_000).map((index) => put(`key ${(index * 7_919) % 20_000}`, 'x'.repeat(200 + round))))]);
+        await store.apply([
+          log.write(
+            ...range(4_000).map((index) => put(`key ${(index * 7_919) % 20_000}`, 'x'.repeat(200 + round))),
+          ),
+        ]);
         expect(await store.checkpoint()).to.include({ lsn: store.applied.lsn });
       }
     });
@@ -461,8 +520,15 @@ describe('SqliteStore', () => {
     createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
     const store = await openStore();
     new SqliteDatabase(path).exec('DROP TABLE kv').close();
-    const error = await store.apply([log.beginEpoch(1), log.write(put('a', '1'))]).catch((reason: unknown) => reason);
-    expect(error).to.be.instanceOf(ShiplogError).and.include({ code: 'store-failed', message: `can't write to ${path}: no such table: kv (SQLITE_ERROR)` });
+    const error = await store
+      .apply([log.beginEpoch(1), log.write(put('a', '1'))])
+      .catch((reason: unknown) => reason);
+    expect(error)
+      .to.be.instanceOf(ShiplogError)
+      .and.include({
+        code: 'store-failed',
+        message: `can't write to ${path}: no such table: kv (SQLITE_ERROR)`,
+      });
   });
 
   it('refuses in its writer what does not follow the position in the file, and changes nothing', async () => {
@@ -471,10 +537,20 @@ describe('SqliteStore', () => {
     try {
       await writer.call('open', { path, mode: 'write' });
       const end = { lsn: 1, chain: 80 };
-      const request = { end, payload: Uint8Array.from(encodeOperations([put('a', '1')])), wallMs: 1, epochs: null };
-      for (const after of [{ lsn: 7, chain: 0 }, { lsn: 0, chain: 1 }]) {
+      const request = {
+        end,
+        payload: Uint8Array.from(encodeOperations([put('a', '1')])),
+        wallMs: 1,
+        epochs: null,
+      };
+      for (const after of [
+        { lsn: 7, chain: 0 },
+        { lsn: 0, chain: 1 },
+      ]) {
         const error = await writer.call('apply', { ...request, after }).catch((reason: unknown) => reason);
-        expect((error as Error).message).to.match(/the database holds LSN 0 with chain 0, the batch follows [07] with [01]/);
+        expect((error as Error).message).to.match(
+          /the database holds LSN 0 with chain 0, the batch follows [07] with [01]/,
+        );
       }
       await writer.call('apply', { ...request, after: { lsn: 0, chain: 0 } });
     } finally {
@@ -486,22 +562,36 @@ describe('SqliteStore', () => {
 
   for (const [what, sql] of [
     ['a value was changed', "UPDATE kv SET value = 'forged' WHERE key = 'key 700'"],
-    ['two values were swapped', "UPDATE kv SET value = CASE key WHEN 'key 1' THEN '2' ELSE '1' END WHERE key IN ('key 1', 'key 2')"],
+    [
+      'two values were swapped',
+      "UPDATE kv SET value = CASE key WHEN 'key 1' THEN '2' ELSE '1' END WHERE key IN ('key 1', 'key 2')",
+    ],
     ['a row was deleted', "DELETE FROM kv WHERE key = 'key 999'"],
     ['a row was added', "INSERT INTO kv(key, value, lsn) VALUES ('foreign', 'x', 3)"],
   ] as const) {
     it(`finds that ${what} behind its back, and what is written later is right`, async () => {
       createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
       const store = await openStore();
-      await store.apply([log.beginEpoch(1), log.write(...range(1000).map((index) => put(`key ${index}`, `${index}`)))]);
+      await store.apply([
+        log.beginEpoch(1),
+        log.write(...range(1000).map((index) => put(`key ${index}`, `${index}`))),
+      ]);
       expect((await checked(store)).isSound).to.equal(null);
       expect((await checked(store)).isSound).to.equal(true);
       const foreign = new SqliteDatabase(path);
       expect(foreign.prepare(sql).run().changes).to.be.greaterThan(0);
       foreign.close();
       expect(await checked(store)).to.include({ isSound: false, digest: rollingDigestOf(log.fold()) });
-      await store.apply([log.write(...range(1000).map((index) => put(`key ${index}`, 'again')), put('new', '1'), del('foreign'))]);
-      for (const key of ['key 999', 'key 1', 'new']) expect(store.get(key)).to.deep.equal(log.fold().get(key));
+      await store.apply([
+        log.write(
+          ...range(1000).map((index) => put(`key ${index}`, 'again')),
+          put('new', '1'),
+          del('foreign'),
+        ),
+      ]);
+      for (const key of ['key 999', 'key 1', 'new']) {
+        expect(store.get(key)).to.deep.equal(log.fold().get(key));
+      }
     });
   }
 
@@ -511,7 +601,10 @@ describe('SqliteStore', () => {
     await store.apply([log.beginEpoch(1), log.write(put('a', '1'), put('b', '2'))]);
     await checked(store);
     const foreign = new SqliteDatabase(path);
-    foreign.exec("CREATE TRIGGER refusal BEFORE INSERT ON kv WHEN new.key = 'c' BEGIN SELECT RAISE(ABORT, 'refused'); END");
+    foreign.exec(
+      "CREATE TRIGGER refusal BEFORE INSERT ON kv WHEN new.key = 'c' BEGIN SELECT RAISE(ABORT, " +
+        "'refused'); END",
+    );
     const batch = log.write(put('a', '2'), del('b'), put('c', '3'));
     expect(await store.apply([batch]).catch((error: unknown) => error)).to.match(/refused/);
     foreign.exec('DROP TRIGGER refusal');
@@ -530,7 +623,9 @@ describe('SqliteStore', () => {
       await thread.call('open', { path, mode: 'read' });
       expect(await thread.call('pin', undefined)).to.deep.equal({ lsn: 2, chain: log.chain });
       await store.apply([log.write(put('a', '2'))]);
-      expect(await thread.call('digest', { currentRound: new Int32Array(1), round: 0 })).to.deep.equal(digestOf(log.fold(2)));
+      expect(await thread.call('digest', { currentRound: new Int32Array(1), round: 0 })).to.deep.equal(
+        digestOf(log.fold(2)),
+      );
     } finally {
       await thread.close();
     }
@@ -554,7 +649,9 @@ describe('SqliteStore', () => {
     const thread = new StoreThread('export');
     const error = await thread.call('countRows', undefined).catch((reason: unknown) => reason);
     await thread.close();
-    expect((error as Error).message).to.equal("the store's export thread crashed: Cannot find package 'better-sqlite3'");
+    expect((error as Error).message).to.equal(
+      "the store's export thread crashed: Cannot find package 'better-sqlite3'",
+    );
   });
 
   it('compares versions of SQLite by number', () => {

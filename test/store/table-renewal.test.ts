@@ -1,4 +1,12 @@
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, statSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmdirSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -50,7 +58,9 @@ describe('a table that an earlier release made', () => {
   async function write(indexes: readonly number[], value: string): Promise<void> {
     const before = log.lsn;
     await store.apply([log.write(...indexes.map((index) => put(`key ${index}`, value, deadlineOf(index))))]);
-    for (const [place, index] of indexes.entries()) rows.set(`key ${index}`, row(value, before + 1 + place, deadlineOf(index)));
+    for (const [place, index] of indexes.entries()) {
+      rows.set(`key ${index}`, row(value, before + 1 + place, deadlineOf(index)));
+    }
   }
 
   async function remove(indexes: readonly number[]): Promise<void> {
@@ -59,7 +69,9 @@ describe('a table that an earlier release made', () => {
   }
 
   async function expectAllRows(): Promise<void> {
-    for (const index of range(KEYS + 10)) expect(store.get(`key ${index}`), `key ${index}`).to.deep.equal(rows.get(`key ${index}`));
+    for (const index of range(KEYS + 10)) {
+      expect(store.get(`key ${index}`), `key ${index}`).to.deep.equal(rows.get(`key ${index}`));
+    }
     const { begun, digest } = store.beginDigest();
     await begun;
     expect(await digest).to.include(digestOf(rows));
@@ -79,8 +91,15 @@ describe('a table that an earlier release made', () => {
       await store.checkpoint();
     }
     expect(rounds).to.be.within(5, 50);
-    expect([store.givesSpaceBack, store.unusedBytes(), statSync(path).size < sizeBefore - unusedBytes / 2]).to.deep.equal([true, 0, true]);
-    expect(await checked(store), 'its rows come to the sum that was kept before').to.include({ isSound: true, rowCount: rows.size });
+    expect([
+      store.givesSpaceBack,
+      store.unusedBytes(),
+      statSync(path).size < sizeBefore - unusedBytes / 2,
+    ]).to.deep.equal([true, 0, true]);
+    expect(await checked(store), 'its rows come to the sum that was kept before').to.include({
+      isSound: true,
+      rowCount: rows.size,
+    });
     await write([1, 2, KEYS + 2], 'after');
     await expectAllRows();
     await store.checkpoint();
@@ -93,14 +112,17 @@ describe('a table that an earlier release made', () => {
 
   it('takes the answers to requests along', async () => {
     const ids = range(3_000).map((index) => index.toString(16).padStart(32, '0'));
-    const write = async (some: readonly string[]): Promise<void> => store.apply([log.write(...some.map((requestId) => ({ ...answer('a'), requestId })))]);
+    const write = async (some: readonly string[]): Promise<void> =>
+      store.apply([log.write(...some.map((requestId) => ({ ...answer('a'), requestId })))]);
     await write(ids.slice(0, 2_900));
     const firstLsn = log.lsn - 2_900 + 1;
     await store.renew();
     await write(ids.slice(2_900));
     while (await store.renew());
     expect(store.givesSpaceBack).to.equal(true);
-    expect(ids.map((id) => store.answerTo(Buffer.from(id, 'hex'))?.lsn)).to.deep.equal(ids.map((_, index) => firstLsn + index));
+    expect(ids.map((id) => store.answerTo(Buffer.from(id, 'hex'))?.lsn)).to.deep.equal(
+      ids.map((_, index) => firstLsn + index),
+    );
     await expectAllRows();
   });
 

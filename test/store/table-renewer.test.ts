@@ -5,10 +5,23 @@ import { TableRenewer } from '../../lib/store/table-renewer.ts';
 import { FakeClock } from '../support/fake-clock.ts';
 
 /** A table that needs three steps to move. */
-function renewerUnderTest({ usedBytes = GIB, unusedBytes = GIB, freeBytes = 100 * GIB, givesSpaceBack = false } = {}) {
+function renewerUnderTest({
+  usedBytes = GIB,
+  unusedBytes = GIB,
+  freeBytes = 100 * GIB,
+  givesSpaceBack = false,
+} = {}) {
   const clock = new FakeClock();
   const warnings: string[] = [];
-  const state = { usedBytes, unusedBytes, freeBytes, givesSpaceBack, steps: 0, moves: 0, failure: undefined as Error | undefined };
+  const state = {
+    usedBytes,
+    unusedBytes,
+    freeBytes,
+    givesSpaceBack,
+    steps: 0,
+    moves: 0,
+    failure: undefined as Error | undefined,
+  };
   const renewer = new TableRenewer({
     store: {
       get givesSpaceBack() {

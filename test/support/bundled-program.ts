@@ -1,6 +1,7 @@
 /**
- * `shiplog` for a run of many tests: a checkout whose `lib/` is bundled into two files, with what V8 has compiled of them. A node starts from
- * it in less than half of the processor time, which is most of what tests with real nodes take.
+ * `shiplog` for a run of many tests: a checkout whose `lib/` is bundled into two files, with what V8 has
+ * compiled of them. A node starts from it in less than half of the processor time, which is most of what
+ * tests with real nodes take.
  */
 import { cpSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -13,15 +14,24 @@ const ROOT = join(import.meta.dirname, '../..');
 /** The worker of the store is looked for beside the file that starts it. */
 const ENTRIES = { main: 'lib/cli/main.ts', 'sqlite-worker': 'lib/store/sqlite-worker.ts' } as const;
 /** A script has none of its own. */
-const IMPORT_META = { 'import.meta.filename': '__filename', 'import.meta.dirname': '__dirname', 'import.meta.url': '__fileUrl' } as const;
+const IMPORT_META = {
+  'import.meta.filename': '__filename',
+  'import.meta.dirname': '__dirname',
+  'import.meta.url': '__fileUrl',
+} as const;
 /** Modules are strict. */
 const HEAD = "'use strict'; const __fileUrl = require('node:url').pathToFileURL(__filename).href;";
 
-/** It is there until this process ends. @returns the environment variables by which tests find it. */
+/**
+ * It is there until this process ends.
+ * @returns the environment variables by which tests find it.
+ */
 export async function bundleProgram(): Promise<Readonly<Record<string, string>>> {
   const directory = mkdtempSync(join(tmpdir(), 'shiplog-program-'));
   process.once('exit', () => rmSync(directory, { recursive: true, force: true }));
-  for (const name of ['bin', 'package.json']) cpSync(join(ROOT, name), join(directory, name), { recursive: true });
+  for (const name of ['bin', 'package.json']) {
+    cpSync(join(ROOT, name), join(directory, name), { recursive: true });
+  }
   symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'));
   const outdir = join(directory, 'lib/cli');
   await build({
@@ -38,13 +48,23 @@ export async function bundleProgram(): Promise<Readonly<Record<string, string>>>
     define: { ...IMPORT_META },
     banner: { js: HEAD },
   });
-  for (const name of Object.keys(ENTRIES)) cpSync(join(import.meta.dirname, 'cached-script.ts'), join(outdir, `${name}.ts`));
+  for (const name of Object.keys(ENTRIES)) {
+    cpSync(join(import.meta.dirname, 'cached-script.ts'), join(outdir, `${name}.ts`));
+  }
   // Nodes serve the console from its sources.
-  for (const folder of ['lib/console', 'lib/connect', 'lib/base']) symlinkSync(join(ROOT, folder), join(directory, folder));
+  for (const folder of ['lib/console', 'lib/connect', 'lib/base']) {
+    symlinkSync(join(ROOT, folder), join(directory, folder));
+  }
 
   const variables = { [PROGRAM_VARIABLE]: directory, NODE_COMPILE_CACHE: join(directory, 'cache') };
   // What is compiled is kept when a process ends by itself, which nodes in tests seldom do.
-  const first = await ServeProcess.start({ program: join(directory, 'bin/shiplog'), dataDirectory: join(directory, 'first-start'), variables });
-  if ((await first.stop()) !== 0) throw new Error(`the bundled program does not stop as it should: ${first.output}`);
+  const first = await ServeProcess.start({
+    program: join(directory, 'bin/shiplog'),
+    dataDirectory: join(directory, 'first-start'),
+    variables,
+  });
+  if ((await first.stop()) !== 0) {
+    throw new Error(`the bundled program does not stop as it should: ${first.output}`);
+  }
   return variables;
 }

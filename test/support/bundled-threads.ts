@@ -1,4 +1,7 @@
-/** For nodes and stores within a test: the threads of a store, too, start from the bundle (bundled-program.ts), in two thirds of the processor time. */
+/**
+ * For nodes and stores within a test: the threads of a store, too, start from the bundle
+ * (bundled-program.ts), in two thirds of the processor time.
+ */
 import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import workerThreads, { type WorkerOptions } from 'node:worker_threads';

@@ -1,6 +1,7 @@
 /**
- * Runs the script that lies beside it, with what V8 has compiled of it. `bundled-program.ts` copies this file to where the program begins: Node's
- * own cache has only what is compiled while a module loads, and no function that is called later.
+ * Runs the script that lies beside it, with what V8 has compiled of it. `bundled-program.ts` copies this file
+ * to where the program begins: Node's own cache has only what is compiled while a module loads, and no
+ * function that is called later.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -10,7 +11,14 @@ const here = import.meta.filename;
 const filename = here.replace(/\.ts$/, '.cjs');
 const cacheFile = `${filename}.cache`;
 const cachedData = existsSync(cacheFile) ? readFileSync(cacheFile) : undefined;
-const script = new Script(`(function (require, __filename, __dirname) {${readFileSync(filename, 'utf8')}\n})`, { filename, ...(cachedData !== undefined && { cachedData }) });
-(script.runInThisContext() as (...modules: readonly unknown[]) => void)(createRequire(here), here, import.meta.dirname);
+const script = new Script(
+  `(function (require, __filename, __dirname) {${readFileSync(filename, 'utf8')}\n})`,
+  { filename, ...(cachedData !== undefined && { cachedData }) },
+);
+(script.runInThisContext() as (...modules: readonly unknown[]) => void)(
+  createRequire(here),
+  here,
+  import.meta.dirname,
+);
 // The first one has called most of what the others will.
 if (cachedData === undefined) process.once('exit', () => writeFileSync(cacheFile, script.createCachedData()));

@@ -3,18 +3,35 @@ import { textOf } from '../../lib/base/operation-codec.ts';
 import { parsePosition } from '../../lib/base/position.ts';
 import { problemText } from '../../lib/base/problem.ts';
 import { type TransportHandler, readBody } from '../../lib/env/transport.ts';
-import type { CarryOutWrite, ForwardedResponse, PassedWriteSender, ReceivedWrite } from '../../lib/node/node-api.ts';
+import type {
+  CarryOutWrite,
+  ForwardedResponse,
+  PassedWriteSender,
+  ReceivedWrite,
+} from '../../lib/node/node-api.ts';
 
 /** Answers writes that come over a replica's lasting connection as `handler` answers a request with each. */
-export function carryOutBy(handler: TransportHandler, isReady: () => Promise<void> = () => Promise.resolve()): CarryOutWrite {
-  const answerTo = async ({ method, target, headers, body }: ReceivedWrite, sender: PassedWriteSender): Promise<ForwardedResponse> => {
+export function carryOutBy(
+  handler: TransportHandler,
+  isReady: () => Promise<void> = () => Promise.resolve(),
+): CarryOutWrite {
+  const answerTo = async (
+    { method, target, headers, body }: ReceivedWrite,
+    sender: PassedWriteSender,
+  ): Promise<ForwardedResponse> => {
     try {
       await isReady();
       if (!sender.isAwaited) throw new ShiplogError('timeout', 'nobody waits for this write any more');
-      const response = await handler({ method, target: textOf(target), headers, body: body.bytes.subarray(body.start, body.end) });
+      const response = await handler({
+        method,
+        target: textOf(target),
+        headers,
+        body: body.bytes.subarray(body.start, body.end),
+      });
       return { ...response, body: await readBody(response.body, 1 << 20) };
     } catch (error) {
-      const known = error instanceof ShiplogError ? error : new ShiplogError('internal', String(error), { cause: error });
+      const known =
+        error instanceof ShiplogError ? error : new ShiplogError('internal', String(error), { cause: error });
       return { status: known.status, headers: {}, body: Buffer.from(problemText(known)) };
     }
   };

@@ -54,13 +54,16 @@ export class TestCluster {
 
   /** Resolves when all nodes are in step. */
   async inStep(): Promise<void> {
-    for (const node of this.nodes) await eventually(async () => (await node.request('GET', '/readyz?step')).status === 200);
+    for (const node of this.nodes) {
+      await eventually(async () => (await node.request('GET', '/readyz?step')).status === 200);
+    }
   }
 
   /** A node whose process was started, and no more. */
   async spawn(name: string, flags: Flags = {}, program = LAUNCHER): Promise<NodeProcess> {
     const options = { keepAlive: true, maxSockets: 64 };
-    const agent = 'cert-file' in flags ? new https.Agent({ ...options, ...this.tls }) : new http.Agent(options);
+    const agent =
+      'cert-file' in flags ? new https.Agent({ ...options, ...this.tls }) : new http.Agent(options);
     this.#agents.push(agent);
     const node = new NodeProcess(name, join(this.directory, name), await freePort(), flags, agent);
     node.program = program;
@@ -105,11 +108,25 @@ export class NodeProcess {
   }
 
   launch(more: Flags = {}): void {
-    const flags: Flags = { 'name': this.name, 'data-dir': this.dataDirectory, 'port': this.port, 'log-format': 'json', ...this.#flags, ...more };
-    const args = Object.entries(flags).flatMap(([name, value]) => (value === true ? [`--${name}`] : [`--${name}`, String(value)]));
-    const variables = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('SHIPLOG_')));
+    const flags: Flags = {
+      name: this.name,
+      'data-dir': this.dataDirectory,
+      port: this.port,
+      'log-format': 'json',
+      ...this.#flags,
+      ...more,
+    };
+    const args = Object.entries(flags).flatMap(([name, value]) =>
+      value === true ? [`--${name}`] : [`--${name}`, String(value)],
+    );
+    const variables = Object.fromEntries(
+      Object.entries(process.env).filter(([name]) => !name.startsWith('SHIPLOG_')),
+    );
     this.stderr = '';
-    const child = spawn(this.program, ['serve', ...args], { env: variables, stdio: ['ignore', 'ignore', 'pipe'] });
+    const child = spawn(this.program, ['serve', ...args], {
+      env: variables,
+      stdio: ['ignore', 'ignore', 'pipe'],
+    });
     child.stderr.setEncoding('utf8').on('data', (text: string) => {
       this.stderr += text;
     });
@@ -126,7 +143,10 @@ export class NodeProcess {
     return this.#exited!;
   }
 
-  /** Resolves when `/healthz` says 200. @throws Error where the process ends first. */
+  /**
+   * Resolves when `/healthz` says 200.
+   * @throws Error where the process ends first.
+   */
   async healthy(): Promise<void> {
     let code: number | null | undefined;
     void this.exited.then((exitCode) => {
@@ -147,7 +167,10 @@ export class NodeProcess {
     this.#child!.kill(signal);
   }
 
-  /** SIGTERM. @returns the exit code. */
+  /**
+   * SIGTERM.
+   * @returns the exit code.
+   */
   async stop(): Promise<number | null> {
     this.signal('SIGTERM');
     return await this.exited;
@@ -159,19 +182,37 @@ export class NodeProcess {
     await this.#exited;
   }
 
-  request(method: string, path: string, options: { headers?: Record<string, string>; body?: string } = {}): Promise<Answer> {
+  request(
+    method: string,
+    path: string,
+    options: { headers?: Record<string, string>; body?: string } = {},
+  ): Promise<Answer> {
     const shown = this.accessToken === undefined ? {} : { authorization: `Bearer ${this.accessToken}` };
     return new Promise((resolve, reject) => {
       const { request: open } = this.url.startsWith('https') ? https : http;
-      const request = open(`${this.url}${path}`, { method, agent: this.#agent, headers: { ...shown, ...options.headers, ...(options.body === undefined ? {} : { 'content-length': Buffer.byteLength(options.body) }) } }, (response) => {
-        let body = '';
-        response.setEncoding('utf8');
-        response.on('data', (text: string) => {
-          body += text;
-        });
-        response.on('end', () => resolve({ status: response.statusCode!, headers: response.headers, body }));
-        response.on('error', reject);
-      });
+      const request = open(
+        `${this.url}${path}`,
+        {
+          method,
+          agent: this.#agent,
+          headers: {
+            ...shown,
+            ...options.headers,
+            ...(options.body === undefined ? {} : { 'content-length': Buffer.byteLength(options.body) }),
+          },
+        },
+        (response) => {
+          let body = '';
+          response.setEncoding('utf8');
+          response.on('data', (text: string) => {
+            body += text;
+          });
+          response.on('end', () =>
+            resolve({ status: response.statusCode!, headers: response.headers, body }),
+          );
+          response.on('error', reject);
+        },
+      );
       request.on('error', reject);
       request.end(options.body);
     });
@@ -179,11 +220,19 @@ export class NodeProcess {
 
   /** @throws Error for every answer but 200. */
   async set(key: string, value: string): Promise<void> {
-    const answer = await this.request('POST', `/set/${key}`, { headers: { 'content-type': 'text/plain' }, body: value });
-    if (answer.status !== 200 || answer.body !== 'OK') throw new Error(`set ${key} on ${this.name}: ${answer.status} ${answer.body}`);
+    const answer = await this.request('POST', `/set/${key}`, {
+      headers: { 'content-type': 'text/plain' },
+      body: value,
+    });
+    if (answer.status !== 200 || answer.body !== 'OK') {
+      throw new Error(`set ${key} on ${this.name}: ${answer.status} ${answer.body}`);
+    }
   }
 
-  /** The value, or undefined for 404. @throws Error for every other answer. */
+  /**
+   * The value, or undefined for 404.
+   * @throws Error for every other answer.
+   */
   async get(key: string): Promise<string | undefined> {
     const answer = await this.request('GET', `/get/${key}`);
     if (answer.status === 404) return undefined;
@@ -192,7 +241,10 @@ export class NodeProcess {
   }
 
   /** Writes `count` keys, 64 at a time. */
-  async fill(count: number, options: { prefix?: string; value?: (index: number) => string } = {}): Promise<void> {
+  async fill(
+    count: number,
+    options: { prefix?: string; value?: (index: number) => string } = {},
+  ): Promise<void> {
     const { prefix = 'key', value = String } = options;
     let next = 0;
     await Promise.all(
@@ -206,7 +258,10 @@ export class NodeProcess {
     );
   }
 
-  /** Makes it the primary. @returns false where that is refused. */
+  /**
+   * Makes it the primary.
+   * @returns false where that is refused.
+   */
   async promote(): Promise<boolean> {
     return (await this.request('POST', '/promote', { body: '{}' })).body.includes('"type":"promoted"');
   }
@@ -247,11 +302,19 @@ export function lsnOf(position: string): number {
   return Number(position.split('-')[1]);
 }
 
-/** Asks again and again. @throws Error after `withinMs`; what the condition throws ends it at once. */
-export async function eventually(condition: () => Promise<boolean> | boolean, withinMs = 30_000): Promise<void> {
+/**
+ * Asks again and again.
+ * @throws Error after `withinMs`; what the condition throws ends it at once.
+ */
+export async function eventually(
+  condition: () => Promise<boolean> | boolean,
+  withinMs = 30_000,
+): Promise<void> {
   const endMs = performance.now() + withinMs;
   while (!(await condition())) {
-    if (performance.now() > endMs) throw new Error(`did not become true within ${withinMs} ms: ${condition.toString()}`);
+    if (performance.now() > endMs) {
+      throw new Error(`did not become true within ${withinMs} ms: ${condition.toString()}`);
+    }
     await pause(20);
   }
 }

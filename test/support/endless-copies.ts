@@ -1,4 +1,7 @@
-/** To be loaded into a process with `--import`: a copy of the table never comes to its end there, as that of a large one on a slow disk. */
+/**
+ * To be loaded into a process with `--import`: a copy of the table never comes to its end there, as that of a
+ * large one on a slow disk.
+ */
 import SqliteDatabase, { type Database, type Statement } from 'better-sqlite3';
 
 const { prototype } = SqliteDatabase;

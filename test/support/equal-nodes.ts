@@ -6,8 +6,14 @@ import type { Machine } from './memory-cluster.ts';
 export function areAllEqual(machines: readonly Machine[]): boolean {
   if (!machines.every(({ isRunning }) => isRunning)) return false;
   const statuses = machines.map(({ node }) => node.status());
-  const isQuiet = statuses.every(({ state, promise }) => (state === 'primary' || state === 'following') && promise === null);
-  return isQuiet && new Set(statuses.map(({ positions }) => positions.visible)).size === 1 && statuses.filter(({ state }) => state === 'primary').length === 1;
+  const isQuiet = statuses.every(
+    ({ state, promise }) => (state === 'primary' || state === 'following') && promise === null,
+  );
+  return (
+    isQuiet &&
+    new Set(statuses.map(({ positions }) => positions.visible)).size === 1 &&
+    statuses.filter(({ state }) => state === 'primary').length === 1
+  );
 }
 
 /** Of log and table, as `shiplog verify URL URL` compares them. */

@@ -35,7 +35,12 @@ export class FakeClock implements Clock {
 
   setTimer(delayMs: number, callback: () => void): Timer {
     this.#order += 1;
-    const timer = { atMs: this.#nowMs + Math.max(0, delayMs), order: this.#order, callback, isCancelled: false };
+    const timer = {
+      atMs: this.#nowMs + Math.max(0, delayMs),
+      order: this.#order,
+      callback,
+      isCancelled: false,
+    };
     this.#timers.add(timer);
     return { cancel: () => this.#timers.cancel(timer) };
   }
@@ -107,12 +112,16 @@ export class FakeClock implements Clock {
     const endMs = this.#nowMs + limitMs;
     await this.settle();
     while (!condition()) {
-      if (this.#nowMs >= endMs) throw new Error(`did not become true within ${limitMs} ms: ${condition.toString()}`);
+      if (this.#nowMs >= endMs) {
+        throw new Error(`did not become true within ${limitMs} ms: ${condition.toString()}`);
+      }
       await this.until(sleep(this, 10));
     }
   }
 
-  /** The same time for one process: after `end`, none of its callbacks is called any more, as after a crash. */
+  /**
+   * The same time for one process: after `end`, none of its callbacks is called any more, as after a crash.
+   */
   incarnation(): Clock & { readonly end: () => void } {
     let isOver = false;
     const whileAlive = (callback: () => void) => (): void => {
@@ -155,7 +164,7 @@ class TimerHeap {
   add(timer: PendingTimer): void {
     const heap = this.#heap;
     let index = heap.length;
-    for (; index > 0; ) {
+    for (; index > 0;) {
       const parent = (index - 1) >> 1;
       if (!isBefore(timer, heap[parent]!)) break;
       heap[index] = heap[parent]!;
@@ -205,8 +214,8 @@ const waiting: (() => void)[] = [];
 let immediateCount = 0;
 
 /**
- * Node runs all promises before the next callback of `setImmediate`, also within one turn of the event loop. A turn takes longer than what
- * happens between most timers, so one turn serves several calls.
+ * Node runs all promises before the next callback of `setImmediate`, also within one turn of the event loop.
+ * A turn takes longer than what happens between most timers, so one turn serves several calls.
  */
 function emptyPromiseQueue(): Promise<void> {
   return new Promise((resolve) => {

@@ -1,15 +1,28 @@
 import { formatPosition } from '../../lib/base/position.ts';
-import type { ForwardListener, ForwardedResponse, NodeApi, PassedWrite, WriteDurability } from '../../lib/node/node-api.ts';
+import type {
+  ForwardListener,
+  ForwardedResponse,
+  NodeApi,
+  PassedWrite,
+  WriteDurability,
+} from '../../lib/node/node-api.ts';
 
 export type Forwarded = ForwardedResponse | 'local';
 
-/** What becomes of a write that is passed on, as a promise. Of a put, what the primary would have said at length. */
+/**
+ * What becomes of a write that is passed on, as a promise. Of a put, what the primary would have said at
+ * length.
+ */
 export function told(begin: (listener: ForwardListener) => void): Promise<Forwarded> {
   return new Promise((resolve, reject) =>
     begin({
       onPut: (position) => {
         const text = formatPosition(position);
-        resolve({ status: 200, headers: { 'shiplog-position': text, 'etag': `"${text}"`, 'shiplog-ack': 'local' }, body: Buffer.from('OK') });
+        resolve({
+          status: 200,
+          headers: { 'shiplog-position': text, etag: `"${text}"`, 'shiplog-ack': 'local' },
+          body: Buffer.from('OK'),
+        });
       },
       onAnswer: resolve,
       onFailed: reject,
@@ -17,6 +30,11 @@ export function told(begin: (listener: ForwardListener) => void): Promise<Forwar
   );
 }
 
-export function forwardBy(node: Pick<NodeApi, 'forward'>, primaryUrl: string, write: PassedWrite, durability?: WriteDurability): Promise<Forwarded> {
+export function forwardBy(
+  node: Pick<NodeApi, 'forward'>,
+  primaryUrl: string,
+  write: PassedWrite,
+  durability?: WriteDurability,
+): Promise<Forwarded> {
   return told((listener) => node.forward(primaryUrl, write, listener, durability));
 }

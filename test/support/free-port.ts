@@ -4,7 +4,10 @@ import { createServer } from 'node:net';
 /** Of a local cluster's three nodes, from its first one's port. */
 export const CLUSTER_PORTS: readonly number[] = [0, 11, 22];
 
-/** Below the range from which the system takes ports for outgoing connections: one of those could take it before a node does, or between two of its lives. Above 10080, which `fetch` refuses. */
+/**
+ * Below the range from which the system takes ports for outgoing connections: one of those could take it
+ * before a node does, or between two of its lives. Above 10080, which `fetch` refuses.
+ */
 const PORT_MIN = 10_100;
 const PORT_COUNT = 22_000;
 /** Others in this process have them, though nobody may listen there yet. */
@@ -15,7 +18,9 @@ export async function freePort(offsets: readonly number[] = [0]): Promise<number
   for (;;) {
     const first = PORT_MIN + Math.floor(Math.random() * PORT_COUNT);
     const ports = offsets.map((offset) => first + offset);
-    if (ports.some((port) => given.has(port)) || !(await Promise.all(ports.map(isFree))).every(Boolean)) continue;
+    if (ports.some((port) => given.has(port)) || !(await Promise.all(ports.map(isFree))).every(Boolean)) {
+      continue;
+    }
     for (const port of ports) given.add(port);
     return first;
   }

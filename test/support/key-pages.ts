@@ -5,7 +5,10 @@ import type { KeyPageRequest, ListedKey, ListedRange } from '../../lib/table/sto
 
 export type Listable = Pick<StoredRow, 'value' | 'lsn'> & Partial<Pick<StoredRow, 'expiresAtMs'>>;
 
-export function keyPageOf(rows: ReadonlyMap<string, Listable>, request: KeyPageRequest): { readonly entries: readonly ListedKey[]; readonly isLast: boolean } {
+export function keyPageOf(
+  rows: ReadonlyMap<string, Listable>,
+  request: KeyPageRequest,
+): { readonly entries: readonly ListedKey[]; readonly isLast: boolean } {
   const { isReverse, limit, detail, bytesMax, prefix, delimiter } = request;
   const inOrder = keysWithin(rows, request);
   const entries: ListedKey[] = [];
@@ -15,13 +18,22 @@ export function keyPageOf(rows: ReadonlyMap<string, Listable>, request: KeyPageR
     if (folded !== undefined && entries.at(-1)?.key === folded) continue;
     const { value, lsn, expiresAtMs = null } = rows.get(key)!;
     if (folded === undefined && detail === 'value') bytes += Buffer.byteLength(value);
-    if (entries.length >= limit || (entries.length > 0 && bytes > bytesMax)) return { entries, isLast: false };
-    entries.push(folded === undefined ? { key, ...(detail !== 'key' && { lsn, expiresAtMs }), ...(detail === 'value' && { value }) } : { key: folded, isFolded: true });
+    if (entries.length >= limit || (entries.length > 0 && bytes > bytesMax)) {
+      return { entries, isLast: false };
+    }
+    entries.push(
+      folded === undefined
+        ? { key, ...(detail !== 'key' && { lsn, expiresAtMs }), ...(detail === 'value' && { value }) }
+        : { key: folded, isFolded: true },
+    );
   }
   return { entries, isLast: true };
 }
 
-export function keysWithin(rows: ReadonlyMap<string, Listable>, { bounds: { low, high }, nowMs = -Infinity, throughLsn = Infinity }: ListedRange): string[] {
+export function keysWithin(
+  rows: ReadonlyMap<string, Listable>,
+  { bounds: { low, high }, nowMs = -Infinity, throughLsn = Infinity }: ListedRange,
+): string[] {
   return [...rows]
     .filter(([, { expiresAtMs, lsn }]) => (expiresAtMs ?? Infinity) > nowMs && lsn <= throughLsn)
     .map(([key]) => Buffer.from(key))

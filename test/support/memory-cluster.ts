@@ -4,7 +4,12 @@
  */
 import { ShiplogError } from '../../lib/base/errors.ts';
 import { formatPosition } from '../../lib/base/position.ts';
-import type { Transport, TransportHandler, TransportRequest, TransportResponse } from '../../lib/env/transport.ts';
+import type {
+  Transport,
+  TransportHandler,
+  TransportRequest,
+  TransportResponse,
+} from '../../lib/env/transport.ts';
 import { SILENT_LOGGER, type Logger } from '../../lib/observe/logger.ts';
 import type { NodeOptions } from '../../lib/node/node-options.ts';
 import { Node } from '../../lib/node/node.ts';
@@ -32,13 +37,20 @@ export class MemoryCluster {
 
   /** A machine with an empty disk. */
   machine(name: string, options: Partial<NodeOptions> = {}, disk: Partial<MemoryDiskOptions> = {}): Machine {
-    const machine = new Machine(this, name, options, new MemoryDisk({ seed: this.random.below(1_000_000), ...disk }));
+    const machine = new Machine(
+      this,
+      name,
+      options,
+      new MemoryDisk({ seed: this.random.below(1_000_000), ...disk }),
+    );
     this.machines.push(machine);
     return machine;
   }
 
   /** A primary and a replica that follows it, both ready. */
-  static async pair(options: Partial<NodeOptions> = {}): Promise<{ cluster: MemoryCluster; primary: Machine; replica: Machine }> {
+  static async pair(
+    options: Partial<NodeOptions> = {},
+  ): Promise<{ cluster: MemoryCluster; primary: Machine; replica: Machine }> {
     const cluster = new MemoryCluster();
     const primary = cluster.machine('primary', options);
     await primary.start();
@@ -128,7 +140,13 @@ export class Machine {
       checkpointIntervalMs: 1_000,
       scrubIntervalMs: 60_000,
       retention: { bytesMin: 1 << 20, msMin: 0, bytesMax: 1 << 30, msMax: 3_600_000 },
-      live: { readyLagMs: 5_000, forwardTimeoutMs: 5_000, queueBytesMax: 1 << 26, ackDefault: 'local', ackMinimum: 'local' },
+      live: {
+        readyLagMs: 5_000,
+        forwardTimeoutMs: 5_000,
+        queueBytesMax: 1 << 26,
+        ackDefault: 'local',
+        ackMinimum: 'local',
+      },
       ...this.#options,
       ...more,
     });
@@ -155,13 +173,20 @@ export class Machine {
    * The power goes: the node's promises never settle, the disk keeps what was synced and some of the
    * rest, the table as many of its transactions since the last checkpoint as `keepTransactions` says.
    */
-  crash(options: CrashOptions = {}, next: Partial<MemoryDiskOptions> = {}, keepTransactions = (atRisk: number): number => this.#random.below(atRisk + 1)): void {
+  crash(
+    options: CrashOptions = {},
+    next: Partial<MemoryDiskOptions> = {},
+    keepTransactions = (atRisk: number): number => this.#random.below(atRisk + 1),
+  ): void {
     this.#endProcess();
     this.disk = this.disk.crash(options, next);
     this.stores.crash(keepTransactions);
   }
 
-  /** As `crash`, with everything unsynced lost, and nobody is told: its connections fall silent until it starts again. */
+  /**
+   * As `crash`, with everything unsynced lost, and nobody is told: its connections fall silent until it
+   * starts again.
+   */
   losePower(next: Partial<MemoryDiskOptions> = {}): void {
     this.#cluster.network.darken(this.url);
     this.#endProcess();
@@ -209,7 +234,9 @@ export class Machine {
   /** Writes `count` keys, some at a time, and returns when all are durable. */
   async fill(count: number, prefix = 'key', valueBytes = 20): Promise<void> {
     for (let index = 0; index < count; index += 50) {
-      const writes = Array.from({ length: Math.min(50, count - index) }, (_, i) => this.put(`${prefix}${index + i}`, `${index + i} `.padEnd(valueBytes, 'v')));
+      const writes = Array.from({ length: Math.min(50, count - index) }, (_, i) =>
+        this.put(`${prefix}${index + i}`, `${index + i} `.padEnd(valueBytes, 'v')),
+      );
       await this.#cluster.clock.until(Promise.all(writes));
     }
   }
@@ -219,16 +246,24 @@ export class Machine {
 export function handlerOf(node: Node): (request: TransportRequest) => Promise<TransportResponse> {
   const handler: TransportHandler = async (request) => {
     const path = request.target.split('?')[0]!;
-    if (path === '/peer/writes' && request.method === 'POST') return node.serveWrites(request, carryOutBy(handler));
+    if (path === '/peer/writes' && request.method === 'POST') {
+      return node.serveWrites(request, carryOutBy(handler));
+    }
     if (path === '/wal') return await node.serveLog(request);
     if (path === '/snapshot') return await serveSnapshotOf(node, request);
     if (path.startsWith('/peer/')) return await node.servePeer(request);
-    if (path === '/status') return { status: 200, headers: {}, body: once(Buffer.from(JSON.stringify(node.status()))) };
+    if (path === '/status') {
+      return { status: 200, headers: {}, body: once(Buffer.from(JSON.stringify(node.status()))) };
+    }
     if (path.startsWith('/set/') && request.method === 'POST') {
       const value = Buffer.from(request.body as Uint8Array).toString('utf8');
       const result = await node.write({ kind: 'put', key: path.slice('/set/'.length), value }, {});
       if (result.outcome !== 'written') throw new ShiplogError('internal', result.outcome);
-      return { status: 200, headers: { 'shiplog-position': formatPosition(result.position!) }, body: once(Buffer.from('OK')) };
+      return {
+        status: 200,
+        headers: { 'shiplog-position': formatPosition(result.position!) },
+        body: once(Buffer.from('OK')),
+      };
     }
     throw new ShiplogError('no-such-route', path);
   };

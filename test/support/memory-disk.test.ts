@@ -25,7 +25,8 @@ describe('the memory disk in a crash', () => {
   it('keeps what was synced, and the synced name of it, whatever the seed', async () => {
     const disk = await diskWithSyncedName();
     for (const seed of seeds) {
-      expect((await readWhole(disk.crash({ seed }), '/d/f')).equals(Buffer.alloc(4 * SECTOR_BYTES, 'a'))).to.be.true;
+      expect((await readWhole(disk.crash({ seed }), '/d/f')).equals(Buffer.alloc(4 * SECTOR_BYTES, 'a'))).to
+        .be.true;
     }
   });
 
@@ -36,8 +37,14 @@ describe('the memory disk in a crash', () => {
     const outcomes = new Set<string>();
     for (const seed of seeds) {
       const content = await readWhole(disk.crash({ seed }), '/d/f');
-      const sectors = [0, 1, 2, 3].map((index) => content.toString('latin1', index * SECTOR_BYTES, (index + 1) * SECTOR_BYTES));
-      for (const sector of sectors) expect(['a', 'b']).to.deep.include(sector[0]).and.satisfy(() => new Set(sector).size === 1);
+      const sectors = [0, 1, 2, 3].map((index) =>
+        content.toString('latin1', index * SECTOR_BYTES, (index + 1) * SECTOR_BYTES),
+      );
+      for (const sector of sectors) {
+        expect(['a', 'b'])
+          .to.deep.include(sector[0])
+          .and.satisfy(() => new Set(sector).size === 1);
+      }
       outcomes.add(sectors.map((sector) => sector[0]).join(''));
     }
     expect(outcomes.size).to.equal(16);
@@ -89,7 +96,10 @@ describe('the memory disk in a crash', () => {
     const survivorsOf = async (fault: DiskFault): Promise<readonly string[]> => {
       const survivors = new Set<string>();
       for (const seed of seeds) {
-        const disk = new MemoryDisk({ seed, intercept: (call) => (call.name === 'sync' ? fault : undefined) });
+        const disk = new MemoryDisk({
+          seed,
+          intercept: (call) => (call.name === 'sync' ? fault : undefined),
+        });
         await disk.makeDirectory('/d');
         await disk.syncDirectory('/');
         const file = await disk.open('/d/f', { mode: 'create', dataSync: true });
@@ -110,7 +120,9 @@ describe('the memory disk in a crash', () => {
     const restarted = disk.crash();
     const late = disk.list('/d').then(() => 'settled');
     await restarted.list('/d');
-    expect(await Promise.race([pending, late, new Promise((resolve) => setImmediate(resolve, 'silent'))])).to.equal('silent');
+    expect(
+      await Promise.race([pending, late, new Promise((resolve) => setImmediate(resolve, 'silent'))]),
+    ).to.equal('silent');
   });
 
   it('shows a killed process the cache, which the next power cut still takes', async () => {
@@ -119,14 +131,20 @@ describe('the memory disk in a crash', () => {
     await file.writeAt(0, [Buffer.from('unsynced')]);
     const restarted = disk.kill();
     expect((await readWhole(restarted, '/d/f')).toString('latin1', 0, 8)).to.equal('unsynced');
-    expect((await readWhole(restarted.crash({ survives: 'nothing' }), '/d/f')).toString('latin1', 0, 8)).to.equal('aaaaaaaa');
+    expect(
+      (await readWhole(restarted.crash({ survives: 'nothing' }), '/d/f')).toString('latin1', 0, 8),
+    ).to.equal('aaaaaaaa');
   });
 
   it('calls pages clean after a failed sync: the next sync succeeds and saves nothing', async () => {
     const lost = new Set<boolean>();
     for (const seed of seeds.slice(0, 20)) {
       let syncs = 0;
-      const disk = new MemoryDisk({ seed, intercept: (call) => (call.name === 'sync' && ++syncs === 2 ? { kind: 'error', code: 'EIO' } : undefined) });
+      const disk = new MemoryDisk({
+        seed,
+        intercept: (call) =>
+          call.name === 'sync' && ++syncs === 2 ? { kind: 'error', code: 'EIO' } : undefined,
+      });
       await disk.makeDirectory('/d');
       await disk.syncDirectory('/');
       await writeFile(disk, '/d/f', Buffer.from('old'));
@@ -148,7 +166,9 @@ describe('the memory disk in a crash', () => {
       const file = await disk.open('/d/f', { mode: 'create' });
       await writeFully(file, 0, Buffer.alloc(20 * SECTOR_BYTES, 'x'));
       const restarted = disk.crash({ garble: 0.3 });
-      return [...restarted.contents('/d')].map(([name, content]) => `${name}:${content.toString('hex')}`).join();
+      return [...restarted.contents('/d')]
+        .map(([name, content]) => `${name}:${content.toString('hex')}`)
+        .join();
     };
     expect(await outcome()).to.equal(await outcome());
   });

@@ -15,7 +15,14 @@
  */
 import { dirname } from 'node:path';
 import { ShiplogError, assert } from '../../lib/base/errors.ts';
-import { type Disk, type DiskFile, DiskFullError, type DiskLock, type OpenOptions, readWhole } from '../../lib/env/disk.ts';
+import {
+  type Disk,
+  type DiskFile,
+  DiskFullError,
+  type DiskLock,
+  type OpenOptions,
+  readWhole,
+} from '../../lib/env/disk.ts';
 import { SeededRandom } from './seeded-random.ts';
 
 export const SECTOR_BYTES = 512;
@@ -31,7 +38,9 @@ export interface MemoryDiskOptions {
   readonly intercept?: (call: DiskCall) => DiskFault | undefined;
   /** How long a call takes: in a simulation, by its clock. One turn of the promise queue where not given. */
   readonly delay?: (call: DiskCall) => Promise<void>;
-  /** See `DiskLock`. A disk that holds copied files has another one; that of a machine's image has the same. */
+  /**
+   * See `DiskLock`. A disk that holds copied files has another one; that of a machine's image has the same.
+   */
   readonly fileMark?: string;
 }
 
@@ -39,8 +48,21 @@ export interface DiskCall {
   /** 1, 2, 3 … within this incarnation. */
   readonly index: number;
   readonly name:
-    | 'open' | 'list' | 'exists' | 'makeDirectory' | 'remove' | 'rename' | 'syncDirectory' | 'freeBytes' | 'lock'
-    | 'writeAt' | 'readAt' | 'size' | 'truncate' | 'sync' | 'close';
+    | 'open'
+    | 'list'
+    | 'exists'
+    | 'makeDirectory'
+    | 'remove'
+    | 'rename'
+    | 'syncDirectory'
+    | 'freeBytes'
+    | 'lock'
+    | 'writeAt'
+    | 'readAt'
+    | 'size'
+    | 'truncate'
+    | 'sync'
+    | 'close';
   readonly path: string;
   /** Where a rename leads. */
   readonly to?: string;
@@ -108,7 +130,10 @@ export class MemoryDisk implements Disk {
   crash(options: CrashOptions = {}, next: Partial<MemoryDiskOptions> = {}): MemoryDisk {
     this.#halt();
     const seed = options.seed ?? this.#random.below(0x1_0000_0000);
-    return new MemoryDisk(this.#nextOptions(seed, next), this.#root.afterCrash('', new Chance(seed, options)));
+    return new MemoryDisk(
+      this.#nextOptions(seed, next),
+      this.#root.afterCrash('', new Chance(seed, options)),
+    );
   }
 
   /** Ends the process: nothing is lost but what only the process knew. */
@@ -144,7 +169,12 @@ export class MemoryDisk implements Disk {
   directories(path: string): string[] {
     const node = this.#find(path);
     if (!(node instanceof Directory)) return [];
-    return [path, ...[...node.entries].flatMap(([name, entry]) => (entry instanceof Directory ? this.directories(`${path}/${name}`) : []))];
+    return [
+      path,
+      ...[...node.entries].flatMap(([name, entry]) =>
+        entry instanceof Directory ? this.directories(`${path}/${name}`) : [],
+      ),
+    ];
   }
 
   /** Puts a file there, synced: a test's way to damage or copy files. Undefined takes it away. */
@@ -152,7 +182,7 @@ export class MemoryDisk implements Disk {
     const directory = this.#makePath(dirname(path));
     if (content === undefined) directory.entries.delete(baseName(path));
     else directory.entries.set(baseName(path), Inode.synced(content));
-    for (let parent = path; parent !== '/' && parent !== '.'; ) {
+    for (let parent = path; parent !== '/' && parent !== '.';) {
       parent = dirname(parent);
       this.#directory(parent).settle();
     }
@@ -246,8 +276,10 @@ export class MemoryDisk implements Disk {
       const directory = this.#find(dirname(path));
       return {
         fileMark: this.#options.fileMark ?? ORIGINAL,
-        // No call that can fail or take its time: nodes look every second, and not only where something happens.
-        isInPlace: () => (this.#isHalted ? never() : Promise.resolve(this.#find(dirname(path)) === directory)),
+        // No call that can fail or take its time: nodes look every second, and not only where something
+        // happens.
+        isInPlace: () =>
+          this.#isHalted ? never() : Promise.resolve(this.#find(dirname(path)) === directory),
         release: () => {
           this.#locks.delete(path);
           return Promise.resolve();
@@ -260,7 +292,11 @@ export class MemoryDisk implements Disk {
 
   #handle(inode: Inode, path: string, options: OpenOptions): DiskFile {
     let isClosed = false;
-    const call = <T>(call: Omit<DiskCall, 'index' | 'path'>, effect: (fault?: DiskFault) => T, begin?: () => void): Promise<T> => {
+    const call = <T>(
+      call: Omit<DiskCall, 'index' | 'path'>,
+      effect: (fault?: DiskFault) => T,
+      begin?: () => void,
+    ): Promise<T> => {
       assert(!isClosed, `${call.name} on ${path} after it was closed`);
       return this.#call({ ...call, path }, effect, begin);
     };
@@ -291,7 +327,8 @@ export class MemoryDisk implements Disk {
         },
       );
     };
-    // As in the kernel: a data-synchronous write is a write and then a sync, and can fail, or be cut off, in both.
+    // As in the kernel: a data-synchronous write is a write and then a sync, and can fail, or be cut off, in
+    // both.
     const writeAndSync: DiskFile['writeAt'] = async (offset, buffers) => {
       const taken = await write(offset, buffers);
       await sync();
@@ -299,7 +336,8 @@ export class MemoryDisk implements Disk {
     };
     return {
       writeAt: options.dataSync === true ? writeAndSync : write,
-      readAt: (offset, into) => call({ name: 'readAt', offset, bytes: into.length }, () => inode.read(offset, into)),
+      readAt: (offset, into) =>
+        call({ name: 'readAt', offset, bytes: into.length }, () => inode.read(offset, into)),
       size: () => call({ name: 'size' }, () => inode.size),
       truncate: (sizeBytes) =>
         call({ name: 'truncate', bytes: sizeBytes }, () => {
@@ -315,7 +353,11 @@ export class MemoryDisk implements Disk {
     };
   }
 
-  async #call<T>(head: Omit<DiskCall, 'index'>, effect: (fault?: DiskFault) => T, begin?: () => void): Promise<T> {
+  async #call<T>(
+    head: Omit<DiskCall, 'index'>,
+    effect: (fault?: DiskFault) => T,
+    begin?: () => void,
+  ): Promise<T> {
     if (this.#isHalted) return await never();
     this.#callCount += 1;
     const call: DiskCall = { ...head, index: this.#callCount };
@@ -334,8 +376,13 @@ export class MemoryDisk implements Disk {
     if (fault?.kind === 'error') {
       // A sync that fails still does something.
       if (call.name === 'sync') effect(fault);
-      if (fault.code === 'ENOSPC' || fault.code === 'EDQUOT') throw new DiskFullError(`${fault.code}: ${call.name} '${call.path}'`);
-      throw Object.assign(systemError(fault.code, call.name, call.path), fault.errno !== undefined && { errno: fault.errno });
+      if (fault.code === 'ENOSPC' || fault.code === 'EDQUOT') {
+        throw new DiskFullError(`${fault.code}: ${call.name} '${call.path}'`);
+      }
+      throw Object.assign(
+        systemError(fault.code, call.name, call.path),
+        fault.errno !== undefined && { errno: fault.errno },
+      );
     }
     const isLie = fault?.kind === 'lie' && (call.name === 'sync' || call.name === 'syncDirectory');
     const result = isLie ? (undefined as T) : effect(fault);
@@ -352,14 +399,18 @@ export class MemoryDisk implements Disk {
   #bytesTaken(inode: Inode, offset: number, length: number, fault: DiskFault | undefined): number {
     let taken = length;
     if (fault?.kind === 'short') taken = Math.min(taken, fault.bytes);
-    else if (length > 1 && this.#random.chance(this.#options.shortWrites ?? 0)) taken = 1 + this.#random.below(length - 1);
+    else if (length > 1 && this.#random.chance(this.#options.shortWrites ?? 0)) {
+      taken = 1 + this.#random.below(length - 1);
+    }
     const growth = offset + taken - inode.size;
     const free = this.#freeBytes();
     return growth > free ? Math.max(0, taken - (growth - Math.max(0, free))) : taken;
   }
 
   #freeBytes(): number {
-    return this.#capacityBytes === Number.POSITIVE_INFINITY ? Number.MAX_SAFE_INTEGER : this.#capacityBytes - this.#root.usedBytes();
+    return this.#capacityBytes === Number.POSITIVE_INFINITY
+      ? Number.MAX_SAFE_INTEGER
+      : this.#capacityBytes - this.#root.usedBytes();
   }
 
   #find(path: string): Node | undefined {
@@ -370,7 +421,9 @@ export class MemoryDisk implements Disk {
 
   #directory(path: string): Directory {
     const node = this.#find(path);
-    if (!(node instanceof Directory)) throw systemError(node === undefined ? 'ENOENT' : 'ENOTDIR', 'open', path);
+    if (!(node instanceof Directory)) {
+      throw systemError(node === undefined ? 'ENOENT' : 'ENOTDIR', 'open', path);
+    }
     return node;
   }
 
@@ -390,7 +443,12 @@ export class MemoryDisk implements Disk {
 
   #nextOptions(seed: number, next: Partial<MemoryDiskOptions>): MemoryDiskOptions {
     // Faults belong to one incarnation; the disk and its size do not.
-    return { capacityBytes: this.#capacityBytes, fileMark: this.#options.fileMark ?? ORIGINAL, ...next, seed };
+    return {
+      capacityBytes: this.#capacityBytes,
+      fileMark: this.#options.fileMark ?? ORIGINAL,
+      ...next,
+      seed,
+    };
   }
 }
 
@@ -451,7 +509,9 @@ class Directory {
     const next = new Directory();
     for (const [name, node] of this.entries) next.entries.set(name, copyOf(node));
     next.#synced = new Map([...this.#synced].map(([name, node]) => [name, copyOf(node)]));
-    next.#changes = this.#changes.map((change) => ('node' in change ? { ...change, node: copyOf(change.node) } : change));
+    next.#changes = this.#changes.map((change) =>
+      'node' in change ? { ...change, node: copyOf(change.node) } : change,
+    );
     return next;
   }
 
@@ -581,11 +641,17 @@ class Inode {
 
   afterCrash(path: string, chance: Chance): Inode {
     const next = new Inode();
-    const size = chance.size(this.#platterSize, this.#sizes.map((each) => each.value));
+    const size = chance.size(
+      this.#platterSize,
+      this.#sizes.map((each) => each.value),
+    );
     next.#setPlatterSize(Math.max(size, this.#platter.length));
     next.#platter.set(this.#platter);
     for (const [index, versions] of this.#sectors) {
-      const choice = chance.sector({ path, index, versionCount: versions.length }, index * SECTOR_BYTES >= this.#platterSize);
+      const choice = chance.sector(
+        { path, index, versionCount: versions.length },
+        index * SECTOR_BYTES >= this.#platterSize,
+      );
       if (Buffer.isBuffer(choice)) next.#setPlatterSector(index, choice);
       else if (choice > 0) next.#setPlatterSector(index, versions[choice - 1]!.value);
     }
@@ -630,12 +696,19 @@ class Chance {
   }
 
   /** The version to be found, or foreign bytes. */
-  sector(sector: { path: string; index: number; versionCount: number }, isBehindPlatterEnd: boolean): number | Buffer {
+  sector(
+    sector: { path: string; index: number; versionCount: number },
+    isBehindPlatterEnd: boolean,
+  ): number | Buffer {
     if (this.#options.chooseVersion !== undefined) return this.#options.chooseVersion(sector);
-    if (isBehindPlatterEnd && this.#random.chance(this.#options.garble ?? 0)) return this.#random.bytes(SECTOR_BYTES);
+    if (isBehindPlatterEnd && this.#random.chance(this.#options.garble ?? 0)) {
+      return this.#random.bytes(SECTOR_BYTES);
+    }
     if (!this.#random.chance(this.#bytes)) return 0;
     // Mostly the newest, sometimes one in between.
-    return this.#random.chance(0.8) || this.#bytes === 1 ? sector.versionCount : 1 + this.#random.below(sector.versionCount);
+    return this.#random.chance(0.8) || this.#bytes === 1
+      ? sector.versionCount
+      : 1 + this.#random.below(sector.versionCount);
   }
 
   size(synced: number, unsynced: readonly number[]): number {

@@ -14,7 +14,18 @@ import { FIRST_WRITE_LEVEL, WRITE_KINDS } from '../../lib/base/write-level.ts';
 import { type Clock, nextTurn } from '../../lib/env/clock.ts';
 import { type Disk, readWhole, writeFully } from '../../lib/env/disk.ts';
 import { addDigests, formatDigest } from '../../lib/table/rolling-digest.ts';
-import type { AppliedState, DueKey, KeyPage, KeyPageRequest, ListedRange, RowsCheck, SnapshotFile, Store, TableCopy, TableDigest } from '../../lib/table/store.ts';
+import type {
+  AppliedState,
+  DueKey,
+  KeyPage,
+  KeyPageRequest,
+  ListedRange,
+  RowsCheck,
+  SnapshotFile,
+  Store,
+  TableCopy,
+  TableDigest,
+} from '../../lib/table/store.ts';
 import { TableDigester } from '../../lib/table/table-digest.ts';
 import { keyPageOf, keysWithin } from './key-pages.ts';
 import { storedOf } from './log-writer.ts';
@@ -61,7 +72,9 @@ export class MemoryStore implements Store {
 
   static create(options: MemoryStoreOptions & { readonly clusterId: string }): MemoryStore {
     const applied = { clusterId: options.clusterId, lsn: 0, chain: 0, history: EpochHistory.EMPTY };
-    return new MemoryStore(options, [{ applied, rows: new Map(), digestChange: 0, answers: new Map(), writeLevel: FIRST_WRITE_LEVEL }]);
+    return new MemoryStore(options, [
+      { applied, rows: new Map(), digestChange: 0, answers: new Map(), writeLevel: FIRST_WRITE_LEVEL },
+    ]);
   }
 
   /** Opens a file that `exportSnapshot` wrote. */
@@ -91,7 +104,10 @@ export class MemoryStore implements Store {
 
   get rollingDigest(): DigestPoint | undefined {
     if (this.#digestBase === undefined) return undefined;
-    return { lsn: this.applied.lsn, digest: formatDigest(addDigests(this.#digestBase, this.#newest.digestChange)) };
+    return {
+      lsn: this.applied.lsn,
+      digest: formatDigest(addDigests(this.#digestBase, this.#newest.digestChange)),
+    };
   }
 
   get writeLevel(): number {
@@ -108,7 +124,10 @@ export class MemoryStore implements Store {
    * after it. This store is dead from then on.
    */
   crash(kept: number): MemoryStore {
-    assert(kept >= 0 && kept <= this.transactionsAtRisk, `can't keep ${kept} of ${this.transactionsAtRisk} transactions`);
+    assert(
+      kept >= 0 && kept <= this.transactionsAtRisk,
+      `can't keep ${kept} of ${this.transactionsAtRisk} transactions`,
+    );
     this.#closed = true;
     return new MemoryStore(this.#options, [this.#states[kept]!]);
   }
@@ -131,9 +150,15 @@ export class MemoryStore implements Store {
 
   dueKeys(untilMs: number, after: DueKey | undefined, countMax: number): readonly DueKey[] {
     this.#assertOpen();
-    const due = [...this.#newest.rows].flatMap(([key, { expiresAtMs }]) => (expiresAtMs !== null && expiresAtMs <= untilMs ? [{ key, expiresAtMs }] : []));
-    const compare = (one: DueKey, other: DueKey): number => one.expiresAtMs - other.expiresAtMs || Buffer.compare(Buffer.from(one.key), Buffer.from(other.key));
-    return due.filter((each) => after === undefined || compare(each, after) > 0).toSorted(compare).slice(0, countMax);
+    const due = [...this.#newest.rows].flatMap(([key, { expiresAtMs }]) =>
+      expiresAtMs !== null && expiresAtMs <= untilMs ? [{ key, expiresAtMs }] : [],
+    );
+    const compare = (one: DueKey, other: DueKey): number =>
+      one.expiresAtMs - other.expiresAtMs || Buffer.compare(Buffer.from(one.key), Buffer.from(other.key));
+    return due
+      .filter((each) => after === undefined || compare(each, after) > 0)
+      .toSorted(compare)
+      .slice(0, countMax);
   }
 
   answerTo(requestId: Buffer): FirstAnswer | undefined {
@@ -164,7 +189,8 @@ export class MemoryStore implements Store {
     this.#assertOpen();
     const { rows, digestChange } = this.#newest;
     const sum = sumOf(rows);
-    const isSound = this.#digestBase === undefined ? null : sum === addDigests(this.#digestBase, digestChange);
+    const isSound =
+      this.#digestBase === undefined ? null : sum === addDigests(this.#digestBase, digestChange);
     this.#digestBase ??= addDigests(sum, -digestChange);
     return { ...this.rollingDigest!, rowCount: rows.size, isSound };
   }
@@ -329,25 +355,44 @@ export class MemoryStore implements Store {
         if (operation.kind === 'put' || operation.kind === 'delete') {
           const before = rows.get(operation.key);
           const added = operation.kind === 'put' ? digestOfRow(rowOf(operation, operationLsn)) : 0;
-          digestChange = addDigests(digestChange, added - (before === undefined ? 0 : digestOfRow({ key: operation.key, ...before })));
+          digestChange = addDigests(
+            digestChange,
+            added - (before === undefined ? 0 : digestOfRow({ key: operation.key, ...before })),
+          );
         }
-        if (operation.kind === 'put' && !isLost) rows.set(operation.key, storedOf(rowOf(operation, operationLsn)));
-        else if (operation.kind === 'put' || operation.kind === 'delete') rows.delete(operation.key);
-        if (operation.kind === 'put' && operation.expiresAtMs !== undefined) writeLevel = Math.max(writeLevel, WRITE_KINDS.expiry.level);
+        if (operation.kind === 'put' && !isLost) {
+          rows.set(operation.key, storedOf(rowOf(operation, operationLsn)));
+        } else if (operation.kind === 'put' || operation.kind === 'delete') rows.delete(operation.key);
+        if (operation.kind === 'put' && operation.expiresAtMs !== undefined) {
+          writeLevel = Math.max(writeLevel, WRITE_KINDS.expiry.level);
+        }
         if (operation.kind === 'answer') {
           answers ??= new Map(this.#newest.answers);
-          answers.set(operation.requestId, { lsn: operationLsn, fingerprint: operation.fingerprint, outcome: operation.outcome });
+          answers.set(operation.requestId, {
+            lsn: operationLsn,
+            fingerprint: operation.fingerprint,
+            outcome: operation.outcome,
+          });
           writeLevel = Math.max(writeLevel, WRITE_KINDS.answers.level);
         }
         if (operation.kind === 'epoch-begin') {
-          assert(operation.parentEnd.lsn === lsn && operation.parentEnd.chain === chain, 'the epoch begins elsewhere');
+          assert(
+            operation.parentEnd.lsn === lsn && operation.parentEnd.chain === chain,
+            'the epoch begins elsewhere',
+          );
           history = history.opened(operation.epoch, operation.parentEnd);
         }
       }
       lsn = batch.lastLsn;
       chain = batch.chain;
     }
-    return { applied: { clusterId, lsn, chain, history }, rows, digestChange, answers: answers ?? this.#newest.answers, writeLevel };
+    return {
+      applied: { clusterId, lsn, chain, history },
+      rows,
+      digestChange,
+      answers: answers ?? this.#newest.answers,
+      writeLevel,
+    };
   }
 
   #assertOpen(): void {
@@ -356,7 +401,10 @@ export class MemoryStore implements Store {
 }
 
 /** As SQLite orders and digests them. */
-export function digestOf(rows: ReadonlyMap<string, StoredRow>): { readonly rowCount: number; readonly sha256: string } {
+export function digestOf(rows: ReadonlyMap<string, StoredRow>): {
+  readonly rowCount: number;
+  readonly sha256: string;
+} {
   const sorted = [...rows]
     .map(([key, row]) => ({ key: Buffer.from(key), row }))
     .sort((a, b) => Buffer.compare(a.key, b.key));

@@ -37,7 +37,9 @@ export class MemoryStores implements StoreProvider {
   }
 
   async open(path: string): Promise<Store> {
-    const fileDigest = createHash('sha256').update(await readWhole(this.#disk(), path)).digest('hex');
+    const fileDigest = createHash('sha256')
+      .update(await readWhole(this.#disk(), path))
+      .digest('hex');
     const known = this.#tables.get(path);
     // Another file at the same path is another table.
     const store =
@@ -68,10 +70,22 @@ export class MemoryStores implements StoreProvider {
     return Promise.resolve(this.copyDamage);
   }
 
-  async #verify(path: string, expected: { readonly clusterId: string; readonly lsn: number; readonly chain: number }): Promise<AppliedState> {
+  async #verify(
+    path: string,
+    expected: { readonly clusterId: string; readonly lsn: number; readonly chain: number },
+  ): Promise<AppliedState> {
     const { applied } = await MemoryStore.fromSnapshot({ disk: this.#disk(), clock: this.#clock }, path);
-    if (applied.clusterId === expected.clusterId && applied.lsn === expected.lsn && applied.chain === expected.chain) return applied;
-    throw new ShiplogError('data-directory-invalid', `${path} holds LSN ${applied.lsn}, expected ${expected.lsn}`);
+    if (
+      applied.clusterId === expected.clusterId &&
+      applied.lsn === expected.lsn &&
+      applied.chain === expected.chain
+    ) {
+      return applied;
+    }
+    throw new ShiplogError(
+      'data-directory-invalid',
+      `${path} holds LSN ${applied.lsn}, expected ${expected.lsn}`,
+    );
   }
 
   /** As if the data directory had been copied: with the disk's files goes what was applied to them. */
@@ -83,6 +97,8 @@ export class MemoryStores implements StoreProvider {
 
   /** Power cut: of the transactions since its last checkpoint, each table keeps as many as `choose` says. */
   crash(choose: (atRisk: number) => number): void {
-    for (const table of this.#tables.values()) table.store = table.store.crash(choose(table.store.transactionsAtRisk));
+    for (const table of this.#tables.values()) {
+      table.store = table.store.crash(choose(table.store.transactionsAtRisk));
+    }
   }
 }

@@ -9,7 +9,13 @@
 import { ShiplogError, assert } from '../../lib/base/errors.ts';
 import { problemText } from '../../lib/base/problem.ts';
 import { type Clock, nextTurn, sleep } from '../../lib/env/clock.ts';
-import { type Transport, TransportError, type TransportHandler, type TransportRequest, type TransportResponse } from '../../lib/env/transport.ts';
+import {
+  type Transport,
+  TransportError,
+  type TransportHandler,
+  type TransportRequest,
+  type TransportResponse,
+} from '../../lib/env/transport.ts';
 
 /** What happens to the bytes of one direction of one exchange. Offsets count bytes of the body. */
 export interface FlowFault {
@@ -33,7 +39,10 @@ export interface Fault {
   readonly requestBody?: FlowFault;
   readonly responseBody?: FlowFault;
   readonly delayMs?: number;
-  /** The handler gets a request whose body is all there once more, so much later: an echo of something that is long over. */
+  /**
+   * The handler gets a request whose body is all there once more, so much later: an echo of something that is
+   * long over.
+   */
   readonly repeatAfterMs?: number;
 }
 
@@ -82,7 +91,10 @@ export class MemoryNetwork {
     this.cut((exchange) => exchange.from === url || exchange.to === url);
   }
 
-  /** From the machine at `from`, `url` leads to `to`: through a tunnel, or since the name means another machine there. */
+  /**
+   * From the machine at `from`, `url` leads to `to`: through a tunnel, or since the name means another
+   * machine there.
+   */
   lead(from: string, url: string, to: string): void {
     this.#leading.set(linkOf(from, url), to);
   }
@@ -91,7 +103,14 @@ export class MemoryNetwork {
   transportOf(url: string): Transport & { readonly end: () => void } {
     let isOver = false;
     return {
-      request: (baseUrl, request) => (isOver ? new Promise(() => {}) : this.#request(url, this.#leading.get(linkOf(url, baseUrl)) ?? baseUrl.replace(/\/$/, ''), request)),
+      request: (baseUrl, request) =>
+        isOver
+          ? new Promise(() => {})
+          : this.#request(
+              url,
+              this.#leading.get(linkOf(url, baseUrl)) ?? baseUrl.replace(/\/$/, ''),
+              request,
+            ),
       close: () => {
         this.cut((exchange) => exchange.from === url);
         return Promise.resolve();
@@ -107,7 +126,10 @@ export class MemoryNetwork {
     return [...this.#live].map((exchange) => exchange.info);
   }
 
-  /** Breaks connections that are under way: both sides notice. @returns how many. */
+  /**
+   * Breaks connections that are under way: both sides notice.
+   * @returns how many.
+   */
   cut(which: (exchange: ExchangeInfo) => boolean = () => true): number {
     const chosen = [...this.#live].filter((exchange) => which(exchange.info));
     for (const exchange of chosen) exchange.breakOff(new Error('connection reset'));
@@ -152,7 +174,9 @@ export class MemoryNetwork {
   darken(url: string): void {
     this.#dark.add(url);
     this.#handlers.delete(url);
-    for (const exchange of this.#live) if (exchange.info.from === url || exchange.info.to === url) exchange.fallSilent();
+    for (const exchange of this.#live) {
+      if (exchange.info.from === url || exchange.info.to === url) exchange.fallSilent();
+    }
   }
 
   isDark(url: string): boolean {
@@ -172,7 +196,13 @@ export class MemoryNetwork {
   }
 
   async #request(from: string, to: string, request: TransportRequest): Promise<TransportResponse> {
-    const info: ExchangeInfo = { index: this.#count, from, to, method: request.method, target: request.target };
+    const info: ExchangeInfo = {
+      index: this.#count,
+      from,
+      to,
+      method: request.method,
+      target: request.target,
+    };
     this.#count += 1;
     const fault = this.faultOf(info) ?? {};
     const exchange = new Exchange(info, fault, {
@@ -189,7 +219,10 @@ export class MemoryNetwork {
       await exchange.whileWhole(this.#connect(fault, from, to));
     } catch (error) {
       exchange.breakOff(error);
-      throw new TransportError(`${request.method} ${to}${request.target.split('?', 1)[0]}: ${(error as Error).message}`, { cause: error, mayHaveArrived: false });
+      throw new TransportError(
+        `${request.method} ${to}${request.target.split('?', 1)[0]}: ${(error as Error).message}`,
+        { cause: error, mayHaveArrived: false },
+      );
     }
     const handler = this.#handlers.get(to)!;
     if (fault.repeatAfterMs !== undefined) this.#repeat(to, request, fault.repeatAfterMs);
@@ -203,7 +236,9 @@ export class MemoryNetwork {
       const handler = this.#handlers.get(to);
       if (handler === undefined || this.#frozen.has(to)) return;
       // Nobody reads the answer, as nobody does whose connection has broken.
-      void answer(handler, { ...rest, signal: new AbortController().signal }).then((response) => response.body[Symbol.asyncIterator]().return?.());
+      void answer(handler, { ...rest, signal: new AbortController().signal }).then((response) =>
+        response.body[Symbol.asyncIterator]().return?.(),
+      );
     });
   }
 
@@ -225,7 +260,9 @@ export class MemoryNetwork {
 
   /** Resolves when a byte of `from` would reach `to`. */
   async open(from: string, to: string): Promise<void> {
-    while (this.#blocked.has(linkOf(from, to)) || this.#frozen.has(from) || this.#frozen.has(to)) await this.#changed.promise;
+    while (this.#blocked.has(linkOf(from, to)) || this.#frozen.has(from) || this.#frozen.has(to)) {
+      await this.#changed.promise;
+    }
   }
 }
 
@@ -234,9 +271,14 @@ async function answer(handler: TransportHandler, request: TransportRequest): Pro
   try {
     return await handler(request);
   } catch (error) {
-    const known = error instanceof ShiplogError ? error : new ShiplogError('internal', String(error), { cause: error });
+    const known =
+      error instanceof ShiplogError ? error : new ShiplogError('internal', String(error), { cause: error });
     const content = Buffer.from(`${problemText(known)}\n`);
-    return { status: known.status, headers: { 'content-type': 'application/problem+json' }, body: once(content) };
+    return {
+      status: known.status,
+      headers: { 'content-type': 'application/problem+json' },
+      body: once(content),
+    };
   }
 }
 
@@ -282,7 +324,10 @@ class Exchange {
     this.#serverNotices(reason);
   }
 
-  /** One side drops the connection. The other side notices when that reaches it: over a dead link, not before it heals. */
+  /**
+   * One side drops the connection. The other side notices when that reaches it: over a dead link, not before
+   * it heals.
+   */
   leave(side: 'client' | 'server', reason: unknown): void {
     const [here, there] = [(): void => this.#clientNotices(reason), (): void => this.#serverNotices(reason)];
     const isClient = side === 'client';
@@ -321,7 +366,14 @@ class Exchange {
       target: request.target,
       headers: request.headers,
       signal: this.#server.signal,
-      ...(body === undefined ? {} : { body: body instanceof Uint8Array && this.#fault.requestBody === undefined ? body : this.#flow(true, body instanceof Uint8Array ? once(body) : body, this.#fault.requestBody) }),
+      ...(body === undefined
+        ? {}
+        : {
+            body:
+              body instanceof Uint8Array && this.#fault.requestBody === undefined
+                ? body
+                : this.#flow(true, body instanceof Uint8Array ? once(body) : body, this.#fault.requestBody),
+          }),
     };
     const answered = answer(handler, received);
     try {
@@ -333,10 +385,16 @@ class Exchange {
       if (abort?.aborted === true) onAbort();
       abort?.addEventListener('abort', onAbort, { once: true });
       void this.ended.then(() => abort?.removeEventListener('abort', onAbort));
-      return { status: response.status, headers: response.headers, body: this.#flow(false, response.body, this.#fault.responseBody, () => this.#finish()) };
+      return {
+        status: response.status,
+        headers: response.headers,
+        body: this.#flow(false, response.body, this.#fault.responseBody, () => this.#finish()),
+      };
     } catch (error) {
       // The client is gone, maybe while the head was on its way: nobody will ever pull this body.
-      void answered.then((late) => this.#serverEnd.promise.then(() => late.body[Symbol.asyncIterator]().return?.()));
+      void answered.then((late) =>
+        this.#serverEnd.promise.then(() => late.body[Symbol.asyncIterator]().return?.()),
+      );
       throw this.#describe(error);
     }
   }
@@ -348,10 +406,18 @@ class Exchange {
 
   #describe(error: unknown): TransportError {
     const { method, to, target } = this.info;
-    return new TransportError(`${method} ${to}${target.split('?', 1)[0]}: ${(error as Error).message}`, { cause: error, mayHaveArrived: true });
+    return new TransportError(`${method} ${to}${target.split('?', 1)[0]}: ${(error as Error).message}`, {
+      cause: error,
+      mayHaveArrived: true,
+    });
   }
 
-  #flow(isRequest: boolean, source: AsyncIterable<Uint8Array>, fault: FlowFault = {}, onEnd: () => void = () => {}): AsyncIterable<Uint8Array> {
+  #flow(
+    isRequest: boolean,
+    source: AsyncIterable<Uint8Array>,
+    fault: FlowFault = {},
+    onEnd: () => void = () => {},
+  ): AsyncIterable<Uint8Array> {
     const chunks = source[Symbol.asyncIterator]();
     const endByte = Math.min(fault.cutAfterBytes ?? Infinity, fault.stallAfterBytes ?? Infinity);
     let rest: Buffer = Buffer.alloc(0);
@@ -381,7 +447,9 @@ class Exchange {
         return { done: false, value: Buffer.from(piece) };
       }
       isRepeated = false;
-      if (fault.flipByte !== undefined && fault.flipByte >= offset && fault.flipByte < offset + count) piece[fault.flipByte - offset]! ^= 0x10;
+      if (fault.flipByte !== undefined && fault.flipByte >= offset && fault.flipByte < offset + count) {
+        piece[fault.flipByte - offset]! ^= 0x10;
+      }
       rest = rest.subarray(count);
       offset += count;
       return { done: false, value: piece };
@@ -390,7 +458,9 @@ class Exchange {
       [Symbol.asyncIterator]: () => ({
         next: async () => {
           try {
-            return await (isRequest ? Promise.race([next(), this.#serverBroken.promise]) : this.whileWhole(next()));
+            return await (isRequest
+              ? Promise.race([next(), this.#serverBroken.promise])
+              : this.whileWhole(next()));
           } catch (error) {
             this.breakOff(error);
             throw this.#describe(error);
@@ -405,7 +475,9 @@ class Exchange {
   }
 
   async #stopHere(fault: FlowFault): Promise<never> {
-    if ((fault.cutAfterBytes ?? Infinity) <= (fault.stallAfterBytes ?? Infinity)) throw new Error('connection reset');
+    if ((fault.cutAfterBytes ?? Infinity) <= (fault.stallAfterBytes ?? Infinity)) {
+      throw new Error('connection reset');
+    }
     return await new Promise<never>(() => {});
   }
 }

@@ -12,7 +12,9 @@ export interface Release {
 
 /** That CHANGELOG.md names with their commits, since clones may lack tags; the newest first. */
 export function releases(): readonly Release[] {
-  const headings = readFileSync(join(ROOT, 'CHANGELOG.md'), 'utf8').matchAll(/^## (\d+\.\d+\.\d+) .*\(commit ([0-9a-f]{7,40})\)$/gm);
+  const headings = readFileSync(join(ROOT, 'CHANGELOG.md'), 'utf8').matchAll(
+    /^## (\d+\.\d+\.\d+) .*\(commit ([0-9a-f]{7,40})\)$/gm,
+  );
   return Array.from(headings, ([, version, commit]) => ({ version: version!, commit: commit! }));
 }
 
@@ -26,10 +28,18 @@ export function isInHistory({ commit }: Release): boolean {
   }
 }
 
-/** Lays its sources out in a directory, with the dependencies of this checkout, of which zod is there for releases before 0.5 alone. @returns the path of its `bin/shiplog`. */
+/**
+ * Lays its sources out in a directory, with the dependencies of this checkout, of which zod is there for
+ * releases before 0.5 alone.
+ * @returns the path of its `bin/shiplog`.
+ */
 export function checkOut({ commit }: Release, directory: string): string {
   mkdirSync(directory, { recursive: true });
-  const archive = execFileSync('git', ['-C', ROOT, 'archive', commit, 'bin', 'lib', 'config', 'package.json'], { maxBuffer: 1 << 28 });
+  const archive = execFileSync(
+    'git',
+    ['-C', ROOT, 'archive', commit, 'bin', 'lib', 'config', 'package.json'],
+    { maxBuffer: 1 << 28 },
+  );
   execFileSync('tar', ['-x', '-C', directory], { input: archive });
   symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'));
   return join(directory, 'bin/shiplog');

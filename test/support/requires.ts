@@ -57,7 +57,10 @@ export function requires(context: Mocha.Context, ...requirements: readonly Requi
   skipNaming(context, reason);
 }
 
-/** Skips the tests, and their titles say why. For what no package brings, so that it is no failure under CI either. */
+/**
+ * Skips the tests, and their titles say why. For what no package brings, so that it is no failure under CI
+ * either.
+ */
 export function skipNaming(context: Mocha.Context, reason: string): never {
   for (const test of testsUnder(context)) test.title = `${test.title} (skipped: ${reason})`;
   return context.skip();

@@ -21,9 +21,20 @@ export interface DecodedSegment {
 }
 
 export type DecodedOperation =
-  | { readonly kind: 'put'; readonly key: string; readonly value: string; readonly expiresAtMs?: number; readonly requestId?: string }
+  | {
+      readonly kind: 'put';
+      readonly key: string;
+      readonly value: string;
+      readonly expiresAtMs?: number;
+      readonly requestId?: string;
+    }
   | { readonly kind: 'delete'; readonly key: string; readonly requestId?: string }
-  | { readonly kind: 'answer'; readonly requestId: string; readonly fingerprint: string; readonly outcome: string }
+  | {
+      readonly kind: 'answer';
+      readonly requestId: string;
+      readonly fingerprint: string;
+      readonly outcome: string;
+    }
   | {
       readonly kind: 'epoch-begin';
       readonly begin: 'first' | 'switchover' | 'failover' | 'forced';
@@ -37,7 +48,12 @@ export type DecodedOperation =
       /** Null where it is unknown. */
       readonly acceptedLoss: number | null;
     }
-  | { readonly kind: 'epoch-end'; readonly targetNodeId: string; readonly nextNumber: number; readonly nextId: string };
+  | {
+      readonly kind: 'epoch-end';
+      readonly targetNodeId: string;
+      readonly nextNumber: number;
+      readonly nextId: string;
+    };
 
 export interface DecodedFrame {
   readonly firstLsn: number;
@@ -76,7 +92,10 @@ export interface DecodedLog {
   readonly frames: readonly DecodedFrame[];
   readonly marks: readonly DecodedMark[];
   readonly end: DecodedEnd;
-  /** The last LSN of a log that recovery must accept with exactly these frames; undefined where it must refuse. */
+  /**
+   * The last LSN of a log that recovery must accept with exactly these frames; undefined where it must
+   * refuse.
+   */
   readonly expectedLastLsn: number | undefined;
 }
 
@@ -98,16 +117,23 @@ export function decodeLog(directory: string, options: DecodeOptions = {}): Decod
 /** The same for files that are in memory already, by name. */
 export function decodeFiles(files: ReadonlyMap<string, Uint8Array>, options: DecodeOptions = {}): DecodedLog {
   const names = [...files.keys()].filter((name) => SEGMENT_NAME.test(name)).sort();
-  const start = options.fromLsn === undefined ? 0 : names.findLastIndex((name) => Number.parseInt(name, 10) <= options.fromLsn!);
+  const start =
+    options.fromLsn === undefined
+      ? 0
+      : names.findLastIndex((name) => Number.parseInt(name, 10) <= options.fromLsn!);
   return new LogDecoding(files, names.slice(Math.max(start, 0)), options.appliedLsn ?? 0).run();
 }
 
-/** What a table holds once these frames are applied in order: the value of each key and the LSN that wrote it. */
+/**
+ * What a table holds once these frames are applied in order: the value of each key and the LSN that wrote it.
+ */
 export function foldLog(frames: readonly DecodedFrame[]): Map<string, { value: string; lsn: number }> {
   const table = new Map<string, { value: string; lsn: number }>();
   for (const frame of frames) {
     for (const [index, operation] of frame.operations.entries()) {
-      if (operation.kind === 'put') table.set(operation.key, { value: operation.value, lsn: frame.lsns[index]! });
+      if (operation.kind === 'put') {
+        table.set(operation.key, { value: operation.value, lsn: frame.lsns[index]! });
+      }
       if (operation.kind === 'delete') table.delete(operation.key);
     }
   }
@@ -121,7 +147,9 @@ const MARK_SIZE = 40;
 const MIB = 2 ** 20;
 const NO_ID = '0'.repeat(32);
 
-/** Bytes that are no valid record. Whether that is a torn tail or damage is decided later, by the whole file. */
+/**
+ * Bytes that are no valid record. Whether that is a torn tail or damage is decided later, by the whole file.
+ */
 class BadBytes extends Error {
   /** True where every checksum holds: not torn, but written by something that this format does not know. */
   readonly foreign: boolean;
@@ -171,7 +199,12 @@ class LogDecoding {
     const last = this.#names.at(-1) ?? '';
     const size = this.#endOfRecords;
     if (this.#lsn < this.#appliedLsn) {
-      return this.#result('damaged', last, size, `the store has applied ${this.#appliedLsn}, the log ends at ${this.#lsn}`);
+      return this.#result(
+        'damaged',
+        last,
+        size,
+        `the store has applied ${this.#appliedLsn}, the log ends at ${this.#lsn}`,
+      );
     }
     return this.#result('clean', last, size, 'every byte was read');
   }
@@ -187,7 +220,9 @@ class LogDecoding {
         if (magic === 'MARK') {
           const mark = readMark(bytes, offset, segment);
           if (mark.lsn !== this.#lsn || mark.chain !== this.#chain) {
-            throw new BadBytes(`a mark of LSN ${mark.lsn} and chain ${mark.chain}, expected ${this.#lsn} and ${this.#chain}`);
+            throw new BadBytes(
+              `a mark of LSN ${mark.lsn} and chain ${mark.chain}, expected ${this.#lsn} and ${this.#chain}`,
+            );
           }
           this.#marks.push(mark);
           sealed = mark.kind === 'seal';
@@ -203,15 +238,25 @@ class LogDecoding {
         return this.#endAt(segment, bytes, offset, isLast, error);
       }
     }
-    if (!isLast && !sealed) return this.#result('damaged', segment.file, offset, 'no seal, but another segment follows');
+    if (!isLast && !sealed) {
+      return this.#result('damaged', segment.file, offset, 'no seal, but another segment follows');
+    }
     this.#endOfRecords = offset;
     return undefined;
   }
 
-  #endAt(segment: DecodedSegment, bytes: Buffer, offset: number, isLast: boolean, error: unknown): DecodedLog {
+  #endAt(
+    segment: DecodedSegment,
+    bytes: Buffer,
+    offset: number,
+    isLast: boolean,
+    error: unknown,
+  ): DecodedLog {
     const reason = messageOfBadBytes(error);
     if ((error as BadBytes).foreign) return this.#result('damaged', segment.file, offset, reason);
-    if (!isLast) return this.#result('damaged', segment.file, offset, `${reason}, and another segment follows`);
+    if (!isLast) {
+      return this.#result('damaged', segment.file, offset, `${reason}, and another segment follows`);
+    }
     for (let at = offset; at + MARK_SIZE <= bytes.length; at += 1) {
       if (bytes.toString('latin1', at, at + 4) !== 'MARK') continue;
       let mark: DecodedMark;
@@ -222,11 +267,21 @@ class LogDecoding {
         continue;
       }
       if (mark.lsn > this.#lsn) {
-        return this.#result('damaged', segment.file, offset, `${reason}, but the mark at ${at} says that ${mark.lsn} was durable`);
+        return this.#result(
+          'damaged',
+          segment.file,
+          offset,
+          `${reason}, but the mark at ${at} says that ${mark.lsn} was durable`,
+        );
       }
     }
     if (this.#lsn < this.#appliedLsn) {
-      return this.#result('damaged', segment.file, offset, `${reason}, but the store has applied ${this.#appliedLsn}`);
+      return this.#result(
+        'damaged',
+        segment.file,
+        offset,
+        `${reason}, but the store has applied ${this.#appliedLsn}`,
+      );
     }
     return this.#result('torn', segment.file, offset, reason);
   }
@@ -278,7 +333,11 @@ class LogDecoding {
   #readFrame(bytes: Buffer, offset: number, segment: DecodedSegment): DecodedFrame {
     if (offset + FRAME_HEADER_SIZE > bytes.length) throw new BadBytes('the file ends within a frame header');
     const header = bytes.subarray(offset, offset + FRAME_HEADER_SIZE);
-    expectEqual('frame header checksum', header.readUInt32LE(44), crc32(header.subarray(0, 44), crc32(segment.frameSalt)));
+    expectEqual(
+      'frame header checksum',
+      header.readUInt32LE(44),
+      crc32(header.subarray(0, 44), crc32(segment.frameSalt)),
+    );
     const payloadLength = header.readUInt32LE(4);
     const firstLsn = readU64(header, 8);
     const count = header.readUInt32LE(16);
@@ -315,7 +374,12 @@ class LogDecoding {
     };
   }
 
-  #followEpoch(epoch: number, operations: readonly DecodedOperation[], firstLsn: number, segment: DecodedSegment): void {
+  #followEpoch(
+    epoch: number,
+    operations: readonly DecodedOperation[],
+    firstLsn: number,
+    segment: DecodedSegment,
+  ): void {
     const begin = operations.find((operation) => operation.kind === 'epoch-begin');
     if (begin !== undefined) {
       const orphan = begin.begin === 'first';
@@ -327,18 +391,24 @@ class LogDecoding {
         orphan === (begin.parentNumber === 0) &&
         orphan === (begin.parentId === NO_ID) &&
         begin.epochNumber > begin.parentNumber &&
-        (this.#epoch === undefined || (begin.parentNumber === this.#epoch.number && begin.parentId === (this.#epoch.id ?? begin.parentId)));
+        (this.#epoch === undefined ||
+          (begin.parentNumber === this.#epoch.number &&
+            begin.parentId === (this.#epoch.id ?? begin.parentId)));
       if (!fits) throw new BadBytes(`an epoch-begin that does not fit: ${JSON.stringify(begin)}`, true);
       this.#epoch = { number: begin.epochNumber, id: begin.epochId };
     } else {
       if (this.#handedOver) throw new BadBytes('a frame behind the end of its epoch', true);
       // Where the log was shortened, its first frame says in which epoch it begins.
       this.#epoch ??= { number: epoch, id: epoch === segment.epochNumber ? segment.epochId : undefined };
-      if (epoch !== this.#epoch.number) throw new BadBytes(`epoch ${epoch}, expected ${this.#epoch.number}`, true);
+      if (epoch !== this.#epoch.number) {
+        throw new BadBytes(`epoch ${epoch}, expected ${this.#epoch.number}`, true);
+      }
     }
     const endIndex = operations.findIndex((operation) => operation.kind === 'epoch-end');
     this.#handedOver = endIndex !== -1;
-    if (endIndex !== -1 && endIndex !== operations.length - 1) throw new BadBytes('an operation behind the end of its epoch', true);
+    if (endIndex !== -1 && endIndex !== operations.length - 1) {
+      throw new BadBytes('an operation behind the end of its epoch', true);
+    }
   }
 }
 
@@ -379,16 +449,33 @@ function readOperation(bytes: Buffer): [DecodedOperation, number] {
     return bytes.subarray(at - length, at);
   };
   const head = take(8);
-  const [kind, flags, keyLength, valueLength] = [head[0]!, head[1]!, head.readUInt16LE(2), head.readUInt32LE(4)];
+  const [kind, flags, keyLength, valueLength] = [
+    head[0]!,
+    head[1]!,
+    head.readUInt16LE(2),
+    head.readUInt32LE(4),
+  ];
   const isData = kind === 1 || kind === 2;
   if (kind === 3) {
-    if (flags !== 0 || keyLength !== 16 || valueLength < 8 || valueLength > 8 + 256 * 1024) throw new BadBytes(`an answer of ${valueLength} bytes`);
-    return [{ kind: 'answer', requestId: take(16).toString('hex'), fingerprint: take(8).toString('hex'), outcome: readText(take(valueLength - 8)) }, at];
+    if (flags !== 0 || keyLength !== 16 || valueLength < 8 || valueLength > 8 + 256 * 1024) {
+      throw new BadBytes(`an answer of ${valueLength} bytes`);
+    }
+    return [
+      {
+        kind: 'answer',
+        requestId: take(16).toString('hex'),
+        fingerprint: take(8).toString('hex'),
+        outcome: readText(take(valueLength - 8)),
+      },
+      at,
+    ];
   }
   if (!isData && kind !== 16 && kind !== 17) throw new BadBytes(`kind ${kind}`);
   const flagsAllowed = kind === 1 ? 3 : kind === 2 ? 2 : 0;
   if ((flags & ~flagsAllowed) !== 0) throw new BadBytes(`flags ${flags} of kind ${kind}`);
-  if (isData ? keyLength < 1 || keyLength > 1024 : keyLength !== 0) throw new BadBytes(`key length ${keyLength} of kind ${kind}`);
+  if (isData ? keyLength < 1 || keyLength > 1024 : keyLength !== 0) {
+    throw new BadBytes(`key length ${keyLength} of kind ${kind}`);
+  }
   const valueLengthFits =
     kind === 1 ? valueLength <= 16 * MIB : valueLength === (kind === 16 ? 80 : kind === 17 ? 40 : 0);
   if (!valueLengthFits) throw new BadBytes(`value length ${valueLength} of kind ${kind}`);
@@ -401,7 +488,15 @@ function readOperation(bytes: Buffer): [DecodedOperation, number] {
   if (kind === 1) return [{ kind: 'put', key, value: readText(body), ...optional }, at];
   if (kind === 2) return [{ kind: 'delete', key, ...optional }, at];
   if (kind === 17) {
-    return [{ kind: 'epoch-end', targetNodeId: body.toString('hex', 0, 16), nextNumber: readU64(body, 16), nextId: body.toString('hex', 24, 40) }, at];
+    return [
+      {
+        kind: 'epoch-end',
+        targetNodeId: body.toString('hex', 0, 16),
+        nextNumber: readU64(body, 16),
+        nextId: body.toString('hex', 24, 40),
+      },
+      at,
+    ];
   }
   const begin = ([undefined, 'first', 'switchover', 'failover', 'forced'] as const)[body[0]!];
   if (begin === undefined) throw new BadBytes(`epoch-begin of kind ${body[0]}`);
@@ -445,7 +540,9 @@ function expectEqual(what: string, got: string | number, expected: string | numb
 }
 
 function expectZero(bytes: Buffer, offset: number, length: number): void {
-  if (bytes.subarray(offset, offset + length).some((byte) => byte !== 0)) throw new BadBytes(`bytes at ${offset} are not zero`);
+  if (bytes.subarray(offset, offset + length).some((byte) => byte !== 0)) {
+    throw new BadBytes(`bytes at ${offset} are not zero`);
+  }
 }
 
 function messageOfBadBytes(error: unknown): string {
@@ -455,7 +552,9 @@ function messageOfBadBytes(error: unknown): string {
 
 const CRC_TABLE = Uint32Array.from({ length: 256 }, (_, index) => {
   let remainder = index;
-  for (let bit = 0; bit < 8; bit += 1) remainder = (remainder & 1) === 1 ? 0xedb88320 ^ (remainder >>> 1) : remainder >>> 1;
+  for (let bit = 0; bit < 8; bit += 1) {
+    remainder = (remainder & 1) === 1 ? 0xedb88320 ^ (remainder >>> 1) : remainder >>> 1;
+  }
   return remainder;
 });
 

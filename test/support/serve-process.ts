@@ -26,13 +26,24 @@ export class ServeProcess {
     this.url = url;
     this.#process = process;
     this.#exited = new Promise((done) => process.once('exit', (code) => done(code)));
-    for (const stream of [process.stdout!, process.stderr!]) stream.on('data', (data: Buffer) => (this.#output += data.toString()));
+    for (const stream of [process.stdout!, process.stderr!]) {
+      stream.on('data', (data: Buffer) => (this.#output += data.toString()));
+    }
   }
 
   /** Resolves when `/healthz` is 200. */
-  static async start({ dataDirectory, program = LAUNCHER, flags = [], port: wantedPort, variables }: ServeProcessOptions): Promise<ServeProcess> {
+  static async start({
+    dataDirectory,
+    program = LAUNCHER,
+    flags = [],
+    port: wantedPort,
+    variables,
+  }: ServeProcessOptions): Promise<ServeProcess> {
     const port = wantedPort ?? (await freePort());
-    const child = spawn(program, ['serve', '--data-dir', dataDirectory, '--port', String(port), ...flags], { env: { ...process.env, ...variables }, stdio: ['ignore', 'pipe', 'pipe'] });
+    const child = spawn(program, ['serve', '--data-dir', dataDirectory, '--port', String(port), ...flags], {
+      env: { ...process.env, ...variables },
+      stdio: ['ignore', 'pipe', 'pipe'],
+    });
     const node = new ServeProcess(`http://127.0.0.1:${port}`, child);
     const deadline = Date.now() + READY_WITHIN_MS;
     while (!(await node.#isHealthy())) {
@@ -50,7 +61,10 @@ export class ServeProcess {
   }
 
   async #isHealthy(): Promise<boolean> {
-    return fetch(`${this.url}/healthz`).then(async (response) => (await response.text()) !== '' && response.ok, () => false);
+    return fetch(`${this.url}/healthz`).then(
+      async (response) => (await response.text()) !== '' && response.ok,
+      () => false,
+    );
   }
 
   /** Undefined where there is no such key. */
@@ -64,7 +78,11 @@ export class ServeProcess {
 
   /** `ack`: how many replicas must have it, as in the query of a write. */
   async put(key: string, value: string, ack?: string): Promise<void> {
-    await this.#change('POST', `/set/${encodeURIComponent(key)}${ack === undefined ? '' : `?ack=${ack}&timeout=20s`}`, value);
+    await this.#change(
+      'POST',
+      `/set/${encodeURIComponent(key)}${ack === undefined ? '' : `?ack=${ack}&timeout=20s`}`,
+      value,
+    );
   }
 
   async delete(key: string): Promise<void> {
@@ -77,7 +95,10 @@ export class ServeProcess {
     if (response.status !== 200) throw new Error(`${response.status}: ${text}`);
   }
 
-  /** A clean stop. @returns the exit code. */
+  /**
+   * A clean stop.
+   * @returns the exit code.
+   */
   stop(): Promise<number | null> {
     this.#process.kill('SIGTERM');
     return this.#exited;

@@ -14,7 +14,8 @@ export default class SummaryReporter extends Mocha.reporters.Spec {
   constructor(runner: Mocha.Runner, options?: Mocha.MochaOptions) {
     super(runner, options);
 
-    // mocha passes over them where nobody else listens. They end a node, so they fail the test in which they come.
+    // mocha passes over them where nobody else listens. They end a node, so they fail the test in which they
+    // come.
     process.on('unhandledRejection', (reason) => {
       throw reason;
     });

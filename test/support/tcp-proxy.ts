@@ -1,4 +1,7 @@
-/** A TCP proxy on the loopback that breaks what passes: cuts at a byte, flips a bit, on the way back to the client. */
+/**
+ * A TCP proxy on the loopback that breaks what passes: cuts at a byte, flips a bit, on the way back to the
+ * client.
+ */
 import { once } from 'node:events';
 import { type AddressInfo, type Socket, connect, createServer, type Server } from 'node:net';
 

@@ -28,7 +28,19 @@ export class TestCa {
     this.#directory = directory;
     this.certFile = join(directory, `${name}.pem`);
     this.#keyFile = join(directory, `${name}.key`);
-    openssl('req', '-x509', ...NEW_KEY, '-days', '30', '-subj', `/CN=${name}`, '-keyout', this.#keyFile, '-out', this.certFile);
+    openssl(
+      'req',
+      '-x509',
+      ...NEW_KEY,
+      '-days',
+      '30',
+      '-subj',
+      `/CN=${name}`,
+      '-keyout',
+      this.#keyFile,
+      '-out',
+      this.certFile,
+    );
   }
 
   get certificate(): string {
@@ -37,11 +49,42 @@ export class TestCa {
 
   /** Below the same name again, it replaces what was there. */
   issue(name: string, { altNames = LOOPBACK, days = 30 }: IssueOptions = {}): IssuedCertificate {
-    const issued = { certFile: join(this.#directory, `${name}.pem`), keyFile: join(this.#directory, `${name}.key`) };
-    const extensions = ['basicConstraints=critical,CA:FALSE', `subjectAltName=${altNames}`].flatMap((extension) => ['-addext', extension]);
+    const issued = {
+      certFile: join(this.#directory, `${name}.pem`),
+      keyFile: join(this.#directory, `${name}.key`),
+    };
+    const extensions = ['basicConstraints=critical,CA:FALSE', `subjectAltName=${altNames}`].flatMap(
+      (extension) => ['-addext', extension],
+    );
     const requestFile = join(this.#directory, `${name}.csr`);
-    openssl('req', '-new', ...NEW_KEY, '-subj', `/CN=${name}`, ...extensions, '-keyout', issued.keyFile, '-out', requestFile);
-    openssl('x509', '-req', '-in', requestFile, '-copy_extensions', 'copy', '-CA', this.certFile, '-CAkey', this.#keyFile, '-days', String(days), '-out', issued.certFile);
+    openssl(
+      'req',
+      '-new',
+      ...NEW_KEY,
+      '-subj',
+      `/CN=${name}`,
+      ...extensions,
+      '-keyout',
+      issued.keyFile,
+      '-out',
+      requestFile,
+    );
+    openssl(
+      'x509',
+      '-req',
+      '-in',
+      requestFile,
+      '-copy_extensions',
+      'copy',
+      '-CA',
+      this.certFile,
+      '-CAkey',
+      this.#keyFile,
+      '-days',
+      String(days),
+      '-out',
+      issued.certFile,
+    );
     return issued;
   }
 }

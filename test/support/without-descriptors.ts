@@ -7,7 +7,8 @@ import { closeSync, openSync, readFileSync, readdirSync } from 'node:fs';
  */
 export async function withoutDescriptors(use: (takeAll: () => void) => Promise<void>): Promise<void> {
   const usual = /Max open files +(\d+)/.exec(readFileSync('/proc/self/limits', 'utf8'))![1]!;
-  const limitTo = (count: number | string): unknown => execFileSync('prlimit', ['--pid', String(process.pid), `--nofile=${count}:`]);
+  const limitTo = (count: number | string): unknown =>
+    execFileSync('prlimit', ['--pid', String(process.pid), `--nofile=${count}:`]);
   const taken: number[] = [];
   const takeAll = (): void => {
     try {

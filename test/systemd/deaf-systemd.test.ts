@@ -39,9 +39,20 @@ describe('a node under a systemd that reads no messages for a while', function (
     children.push(deaf);
     await once(deaf.stdout, 'data');
     const port = await freePort();
-    const node = spawn(join(import.meta.dirname, '../../bin/shiplog'), ['serve', '--data-dir', join(directory, 'data'), '--port', String(port)], { env: { ...process.env, NOTIFY_SOCKET: socket }, stdio: 'ignore' });
+    const node = spawn(
+      join(import.meta.dirname, '../../bin/shiplog'),
+      ['serve', '--data-dir', join(directory, 'data'), '--port', String(port)],
+      { env: { ...process.env, NOTIFY_SOCKET: socket }, stdio: 'ignore' },
+    );
     children.push(node);
-    await eventually(async () => fetch(`http://127.0.0.1:${port}/healthz`).then((answer) => answer.ok, () => false), 15_000);
+    await eventually(
+      async () =>
+        fetch(`http://127.0.0.1:${port}/healthz`).then(
+          (answer) => answer.ok,
+          () => false,
+        ),
+      15_000,
+    );
     await new Promise((resolve) => setTimeout(resolve, 300));
     const patience = setTimeout(() => node.kill('SIGKILL'), 15_000);
     node.kill('SIGTERM');

@@ -1,4 +1,7 @@
-/** What a node tells systemd, and when: on a datagram socket like systemd's own, which knows what process each message is from. */
+/**
+ * What a node tells systemd, and when: on a datagram socket like systemd's own, which knows what process each
+ * message is from.
+ */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -20,7 +23,10 @@ interface Message {
   readonly health: number;
 }
 
-/** What systemd does for `OpenFile=/run/systemd/notify:notify`, then the program that is named, with the first argument as PATH. */
+/**
+ * What systemd does for `OpenFile=/run/systemd/notify:notify`, then the program that is named, with the first
+ * argument as PATH.
+ */
 const OPEN_FILE = `
 import os, socket, sys
 notify = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
@@ -49,8 +55,14 @@ describe('a node under systemd', () => {
     socket = join(directory, 'notify');
     port = await freePort();
     messages = [];
-    systemd = spawn('python3', [join(import.meta.dirname, 'notify-socket.py'), socket, `http://127.0.0.1:${port}/healthz`], { stdio: ['ignore', 'pipe', 'inherit'] });
-    createInterface({ input: systemd.stdout! }).on('line', (line) => messages.push(JSON.parse(line) as Message));
+    systemd = spawn(
+      'python3',
+      [join(import.meta.dirname, 'notify-socket.py'), socket, `http://127.0.0.1:${port}/healthz`],
+      { stdio: ['ignore', 'pipe', 'inherit'] },
+    );
+    createInterface({ input: systemd.stdout! }).on('line', (line) =>
+      messages.push(JSON.parse(line) as Message),
+    );
     await until(() => existsSync(socket));
   });
   afterEach(async () => {
@@ -70,7 +82,11 @@ describe('a node under systemd', () => {
     await until(() => sent('STOPPING=1').length > 0);
     expect(await exited).to.equal(EXIT_CODES.ok.code);
 
-    expect(messages[0]).to.deep.equal({ assignments: ['READY=1', `STATUS=primary at http://127.0.0.1:${port}`], pid: child!.pid, health: 200 });
+    expect(messages[0]).to.deep.equal({
+      assignments: ['READY=1', `STATUS=primary at http://127.0.0.1:${port}`],
+      pid: child!.pid,
+      health: 200,
+    });
     expect(messages.at(-1)!.assignments).to.deep.equal(['STOPPING=1']);
     expect(sent('READY=1')).to.have.length(1);
     expect(sent('STOPPING=1')).to.have.length(1);
@@ -80,16 +96,27 @@ describe('a node under systemd', () => {
   });
 
   it('takes the connection that OpenFile= makes, without Perl', async () => {
-    child = spawn('python3', ['-c', OPEN_FILE, pathWithoutPerl(), LAUNCHER, 'serve', '--port', String(port)], { env: { ...process.env, ...variables() }, stdio: 'ignore' });
+    child = spawn(
+      'python3',
+      ['-c', OPEN_FILE, pathWithoutPerl(), LAUNCHER, 'serve', '--port', String(port)],
+      { env: { ...process.env, ...variables() }, stdio: 'ignore' },
+    );
     await until(() => sent('WATCHDOG=1').length > 0);
-    expect(messages[0]).to.deep.include({ pid: child.pid, health: 200 }).and.to.have.property('assignments').that.includes('READY=1');
+    expect(messages[0])
+      .to.deep.include({ pid: child.pid, health: 200 })
+      .and.to.have.property('assignments')
+      .that.includes('READY=1');
     expect(await stop()).to.equal(EXIT_CODES.ok.code);
   });
 
   it('is ready again after a kill only when recovery is over', async () => {
     start();
     await until(() => sent('READY=1').length === 1);
-    const answer = await fetch(`http://127.0.0.1:${port}/set/key`, { method: 'POST', body: 'value', headers: { 'content-type': 'text/plain' } });
+    const answer = await fetch(`http://127.0.0.1:${port}/set/key`, {
+      method: 'POST',
+      body: 'value',
+      headers: { 'content-type': 'text/plain' },
+    });
     expect(await answer.text()).to.equal('OK');
     child!.kill('SIGKILL');
     await once(child!, 'exit');
@@ -106,7 +133,9 @@ describe('a node under systemd', () => {
     const [code] = (await once(child!, 'exit')) as [number];
     expect(code).to.equal(EXIT_CODES.badConfig.code);
     // What it had said would have come before this.
-    execFileSync('python3', ['-c', OPEN_FILE.replace(/os\.execve.*/, "notify.send(b'END=1')")], { env: { ...process.env, ...variables() } });
+    execFileSync('python3', ['-c', OPEN_FILE.replace(/os\.execve.*/, "notify.send(b'END=1')")], {
+      env: { ...process.env, ...variables() },
+    });
     await until(() => messages.length > 0);
     expect(messages.map(({ assignments }) => assignments)).to.deep.equal([['END=1']]);
   });
@@ -171,7 +200,11 @@ describe('a node under systemd', () => {
   }
 
   function variables(): Readonly<Record<string, string>> {
-    return { SHIPLOG_DATA_DIR: join(directory, 'data'), NOTIFY_SOCKET: socket, WATCHDOG_USEC: String(WATCHDOG_MS * 1_000) };
+    return {
+      SHIPLOG_DATA_DIR: join(directory, 'data'),
+      NOTIFY_SOCKET: socket,
+      WATCHDOG_USEC: String(WATCHDOG_MS * 1_000),
+    };
   }
 
   async function stop(): Promise<number | null> {
@@ -190,7 +223,12 @@ describe('a node under systemd', () => {
     const programs = join(directory, 'programs');
     mkdirSync(programs);
     for (const name of ['dirname', 'readlink', 'sh']) {
-      writeFileSync(join(programs, name), `#!/bin/sh\nexec ${['/usr/bin', '/bin'].map((folder) => join(folder, name)).find((path) => existsSync(path))} "$@"\n`);
+      writeFileSync(
+        join(programs, name),
+        `#!/bin/sh\nexec ` +
+          `${['/usr/bin', '/bin'].map((folder) => join(folder, name)).find((path) => existsSync(path))} ` +
+          `"$@"\n`,
+      );
       chmodSync(join(programs, name), 0o755);
     }
     return programs;
@@ -198,6 +236,7 @@ describe('a node under systemd', () => {
 });
 
 function run(program: string, ...args: readonly string[]): void {
-  execFileSync(program, args, { env: { ...process.env, PATH: `${process.env['PATH'] ?? ''}:/usr/sbin:/sbin` } });
+  execFileSync(program, args, {
+    env: { ...process.env, PATH: `${process.env['PATH'] ?? ''}:/usr/sbin:/sbin` },
+  });
 }
-

@@ -15,7 +15,9 @@ export function settingsNamed(name: string): readonly string[] {
 /** @throws Error unless the unit has exactly one. */
 export function settingNamed(name: string): string {
   const [value, ...others] = settingsNamed(name);
-  if (value === undefined || others.length > 0) throw new Error(`${UNIT_PATH} has ${value === undefined ? 'no' : 'more than one'} ${name}=`);
+  if (value === undefined || others.length > 0) {
+    throw new Error(`${UNIT_PATH} has ${value === undefined ? 'no' : 'more than one'} ${name}=`);
+  }
   return value;
 }
 

@@ -30,7 +30,12 @@ describe('config/systemd/shiplog@.service', () => {
 
     it('is a valid unit, as a template and as an instance', () => {
       for (const name of ['shiplog@.service', 'shiplog@primary.service']) {
-        const { status, stdout, stderr } = analyze('verify', '--recursive-errors=no', '--man=no', join(directory, name));
+        const { status, stdout, stderr } = analyze(
+          'verify',
+          '--recursive-errors=no',
+          '--man=no',
+          join(directory, name),
+        );
         expect({ name, status, said: stdout + stderr }).to.deep.equal({ name, status: 0, said: '' });
       }
     });
@@ -38,7 +43,9 @@ describe('config/systemd/shiplog@.service', () => {
     it('would be found out if it named a setting that does not exist', () => {
       const broken = join(directory, 'broken.service');
       writeFileSync(broken, readFileSync(copy, 'utf8').replace('NoNewPrivileges=', 'NoNewPrivilege='));
-      expect(analyze('verify', '--recursive-errors=no', '--man=no', broken).stderr).to.contain('NoNewPrivilege');
+      expect(analyze('verify', '--recursive-errors=no', '--man=no', broken).stderr).to.contain(
+        'NoNewPrivilege',
+      );
     });
 
     it('takes the access tokens as a credential with credentials.conf beside it', () => {
@@ -47,22 +54,45 @@ describe('config/systemd/shiplog@.service', () => {
       mkdirSync(dropIn);
       try {
         writeFileSync(join(dropIn, 'credentials.conf'), content);
-        const { status, stdout, stderr } = analyze('verify', '--recursive-errors=no', '--man=no', join(directory, 'shiplog@primary.service'));
+        const { status, stdout, stderr } = analyze(
+          'verify',
+          '--recursive-errors=no',
+          '--man=no',
+          join(directory, 'shiplog@primary.service'),
+        );
         expect({ status, said: stdout + stderr }).to.deep.equal({ status: 0, said: '' });
-        writeFileSync(join(dropIn, 'credentials.conf'), content.replace('LoadCredential=tokens:', 'LoadCredential=no/name:'));
-        expect(analyze('verify', '--recursive-errors=no', '--man=no', join(directory, 'shiplog@primary.service')).stderr).to.contain('credentials.conf');
+        writeFileSync(
+          join(dropIn, 'credentials.conf'),
+          content.replace('LoadCredential=tokens:', 'LoadCredential=no/name:'),
+        );
+        expect(
+          analyze('verify', '--recursive-errors=no', '--man=no', join(directory, 'shiplog@primary.service'))
+            .stderr,
+        ).to.contain('credentials.conf');
       } finally {
         rmSync(dropIn, { recursive: true });
       }
     });
 
     it(`leaves an exposure of at most ${EXPOSURE_MAX}, and says why of everything that it leaves open`, () => {
-      const { status, stdout, stderr } = analyze('security', '--offline=yes', `--threshold=${EXPOSURE_MAX * 10}`, copy);
+      const { status, stdout, stderr } = analyze(
+        'security',
+        '--offline=yes',
+        `--threshold=${EXPOSURE_MAX * 10}`,
+        copy,
+      );
       expect(status, stdout + stderr).to.equal(0);
       expect(exposureIn(stdout)).to.be.within(0, EXPOSURE_MAX);
-      const findings = JSON.parse(analyze('security', '--offline=yes', '--json=short', copy).stdout) as { name: string; exposure: string | null }[];
-      const open = findings.filter(({ exposure }) => exposure !== null).map(({ name }) => `${name.split('=')[0]!}=`);
-      const explained = [...readFileSync(UNIT_PATH, 'utf8').matchAll(/^#   (\w+=) {2,}\S/gm)].map(([, name]) => name!);
+      const findings = JSON.parse(analyze('security', '--offline=yes', '--json=short', copy).stdout) as {
+        name: string;
+        exposure: string | null;
+      }[];
+      const open = findings
+        .filter(({ exposure }) => exposure !== null)
+        .map(({ name }) => `${name.split('=')[0]!}=`);
+      const explained = [...readFileSync(UNIT_PATH, 'utf8').matchAll(/^#   (\w+=) {2,}\S/gm)].map(
+        ([, name]) => name!,
+      );
       expect(new Set(open)).to.deep.equal(new Set(explained));
     });
 
@@ -72,7 +102,12 @@ describe('config/systemd/shiplog@.service', () => {
       mkdirSync(dropIn);
       try {
         writeFileSync(join(dropIn, 'addresses.conf'), content);
-        const { status, stdout, stderr } = analyze('verify', '--recursive-errors=no', '--man=no', join(directory, 'shiplog@primary.service'));
+        const { status, stdout, stderr } = analyze(
+          'verify',
+          '--recursive-errors=no',
+          '--man=no',
+          join(directory, 'shiplog@primary.service'),
+        );
         expect({ status, said: stdout + stderr }).to.deep.equal({ status: 0, said: '' });
         expect(exposureIn(analyze('security', '--offline=yes', copy).stdout)).to.equal(EXPOSURE_MAX);
         // It is less only where localhost is all that is left, so nothing of what the unit itself allows.
@@ -157,5 +192,8 @@ function exposureIn(report: string): number {
 }
 
 function analyze(...args: readonly string[]): { status: number | null; stdout: string; stderr: string } {
-  return spawnSync('systemd-analyze', ['--no-pager', ...args], { encoding: 'utf8', env: { ...process.env, LC_ALL: 'C.UTF-8', SYSTEMD_COLORS: '0' } });
+  return spawnSync('systemd-analyze', ['--no-pager', ...args], {
+    encoding: 'utf8',
+    env: { ...process.env, LC_ALL: 'C.UTF-8', SYSTEMD_COLORS: '0' },
+  });
 }

@@ -126,7 +126,12 @@ describe('the time of the cluster', () => {
   });
 
   it('never goes back once it is known, whatever clocks, roles and the network do', async () => {
-    const step = fc.record({ passMs: fc.integer({ min: 0, max: 20_000 }), jumpMs: fc.integer({ min: -HOUR_MS, max: HOUR_MS }), delayMs: fc.integer({ min: 0, max: 9_000 }), leads: fc.boolean() });
+    const step = fc.record({
+      passMs: fc.integer({ min: 0, max: 20_000 }),
+      jumpMs: fc.integer({ min: -HOUR_MS, max: HOUR_MS }),
+      delayMs: fc.integer({ min: 0, max: 9_000 }),
+      leads: fc.boolean(),
+    });
     await fc.assert(
       fc.asyncProperty(fc.array(step, { maxLength: 40 }), async (steps) => {
         const { clock, state, time } = timeOf('replica');

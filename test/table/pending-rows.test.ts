@@ -19,7 +19,12 @@ describe('PendingRows', () => {
   it('has of each key its last operation, null where that deletes it, and knows nothing of others', () => {
     const log = new LogWriter();
     const rows = new PendingRows();
-    for (const batch of [log.write(put('a', '1'), put('b', '1')), log.write(del('b'), put('a', 'žluť 🐎', 7))]) rows.add(batch, ignore);
+    for (const batch of [
+      log.write(put('a', '1'), put('b', '1')),
+      log.write(del('b'), put('a', 'žluť 🐎', 7)),
+    ]) {
+      rows.add(batch, ignore);
+    }
     expect(find(rows, 'a')).to.deep.equal(row('žluť 🐎', 4, 7));
     expect(find(rows, 'b')).to.equal(null);
     expect(find(rows, 'c')).to.equal(undefined);
@@ -31,8 +36,15 @@ describe('PendingRows', () => {
     // 16 bytes that are text, too.
     const key = 'request id as is';
     const requestId = Buffer.from(key).toString('hex');
-    rows.add(log.write(put(key, '1'), { ...answer('a', '{"absent":true}'), requestId }, put('b', '2')), ignore);
-    expect(rows.answerTo(Buffer.from(key))).to.deep.equal({ lsn: 2, fingerprint: '0'.repeat(16), outcome: '{"absent":true}' });
+    rows.add(
+      log.write(put(key, '1'), { ...answer('a', '{"absent":true}'), requestId }, put('b', '2')),
+      ignore,
+    );
+    expect(rows.answerTo(Buffer.from(key))).to.deep.equal({
+      lsn: 2,
+      fingerprint: '0'.repeat(16),
+      outcome: '{"absent":true}',
+    });
     expect(find(rows, key)).to.deep.equal(row('1', 1));
     expect(rows.answerTo(Buffer.from('0'.repeat(16)))).to.equal(undefined);
     rows.add(log.write(del(key)), ignore);
@@ -48,12 +60,24 @@ describe('PendingRows', () => {
         for (const operations of batches) {
           rows.add(log.write(...operations), (bytes, { isPut, keyStart, valueStart, end }) => {
             const key = bytes.toString('utf8', keyStart, valueStart);
-            heard.push(isPut ? { kind: 'put', key, value: bytes.toString('utf8', valueStart, end) } : { kind: 'delete', key });
+            heard.push(
+              isPut
+                ? { kind: 'put', key, value: bytes.toString('utf8', valueStart, end) }
+                : { kind: 'delete', key },
+            );
           });
         }
         expect(rows.unapplied).to.deep.equal(log.batches);
         expect(rows.unapplied.flatMap(operationsOf)).to.deep.equal(batches.flat());
-        expect(heard).to.deep.equal(batches.flat().map((operation) => (operation.kind === 'put' ? { kind: 'put', key: operation.key, value: operation.value } : { kind: 'delete', key: operation.key })));
+        expect(heard).to.deep.equal(
+          batches
+            .flat()
+            .map((operation) =>
+              operation.kind === 'put'
+                ? { kind: 'put', key: operation.key, value: operation.value }
+                : { kind: 'delete', key: operation.key },
+            ),
+        );
       }),
       { numRuns: 50 },
     );
@@ -65,7 +89,14 @@ describe('PendingRows', () => {
     for (const round of [1, 2]) {
       const firstLsn = log.lsn + 1;
       for (let index = 0; index < 20_000; index += 100) {
-        rows.add(log.write(...Array.from({ length: 100 }, (_, offset) => put(`key ${(index + offset) % 15_000}`, `${round}.${index + offset}`))), ignore);
+        rows.add(
+          log.write(
+            ...Array.from({ length: 100 }, (_, offset) =>
+              put(`key ${(index + offset) % 15_000}`, `${round}.${index + offset}`),
+            ),
+          ),
+          ignore,
+        );
       }
       expect([rows.operationCount, rows.unapplied.length]).to.deep.equal([20_000, 200]);
       for (let index = 5_000; index < 20_000; index += 1) {

@@ -9,7 +9,9 @@ function digestOf(key: string, value: string, lsn: number): number {
 describe('RollingDigest', () => {
   it('has no two equal sums among all pairs of neighbouring rows', () => {
     const sums = new Set<number>();
-    for (let lsn = 1; lsn <= 10_000; lsn += 1) sums.add(digestOf('key', 'value', lsn) + digestOf('key', 'value', lsn + 1));
+    for (let lsn = 1; lsn <= 10_000; lsn += 1) {
+      sums.add(digestOf('key', 'value', lsn) + digestOf('key', 'value', lsn + 1));
+    }
     expect(sums.size).to.be.at.least(9_999);
   });
 

@@ -6,7 +6,11 @@ import type { StoredRow } from '../../lib/base/row.ts';
 import { hashOfKey } from '../../lib/table/key-hash.ts';
 import { RowCache } from '../../lib/table/row-cache.ts';
 
-const row = (value: string, lsn = 1, expiresAtMs: number | null = null): StoredRow => ({ value, lsn, expiresAtMs });
+const row = (value: string, lsn = 1, expiresAtMs: number | null = null): StoredRow => ({
+  value,
+  lsn,
+  expiresAtMs,
+});
 
 /** The cache, asked in texts. */
 class TextCache {
@@ -32,7 +36,13 @@ class TextCache {
     const source = Buffer.from(`GET /get/${key} HTTP/1.1`);
     const cache = this.#cache;
     const place = cache.find(source, 9, source.length - 9);
-    return place === undefined ? undefined : { value: cache.bytes.toString('utf8', cache.valueStartAt(place), cache.valueEndAt(place)), lsn: cache.lsnAt(place), expiresAtMs: cache.expiresAtMsAt(place) };
+    return place === undefined
+      ? undefined
+      : {
+          value: cache.bytes.toString('utf8', cache.valueStartAt(place), cache.valueEndAt(place)),
+          lsn: cache.lsnAt(place),
+          expiresAtMs: cache.expiresAtMsAt(place),
+        };
   }
 
   renew(key: string, { value, lsn, expiresAtMs }: StoredRow): void {
@@ -80,33 +90,56 @@ describe('RowCache', () => {
   });
 
   it('has of every key the row that was kept last, or none', () => {
-    const key = fc.constantFrom('a', 'b', 'c', 'ab', 'ba', 'abc', 'acb', 'a/b', 'k'.repeat(200), 'k'.repeat(1_000), 'café', '🐎');
-    const step = fc.record({ key, does: fc.constantFrom('keep', 'keep', 'keep', 'renew', 'renew', 'drop', 'get', 'find'), value: fc.oneof(fc.string({ unit: 'grapheme', maxLength: 40 }), fc.constant('x'.repeat(900))), lsn: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }), expiresAtMs: fc.option(fc.maxSafeNat()) });
+    const key = fc.constantFrom(
+      'a',
+      'b',
+      'c',
+      'ab',
+      'ba',
+      'abc',
+      'acb',
+      'a/b',
+      'k'.repeat(200),
+      'k'.repeat(1_000),
+      'café',
+      '🐎',
+    );
+    const step = fc.record({
+      key,
+      does: fc.constantFrom('keep', 'keep', 'keep', 'renew', 'renew', 'drop', 'get', 'find'),
+      value: fc.oneof(fc.string({ unit: 'grapheme', maxLength: 40 }), fc.constant('x'.repeat(900))),
+      lsn: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
+      expiresAtMs: fc.option(fc.maxSafeNat()),
+    });
     let hits = 0;
     let bytesFound = 0;
     fc.assert(
-      fc.property(fc.constantFrom(1_024, 3_000, 20_000), fc.array(step, { minLength: 50, maxLength: 300, size: 'max' }), (bytesMax, steps) => {
-        const cache = new TextCache(bytesMax);
-        const truth = new Map<string, StoredRow>();
-        for (const { key, does, value, lsn, expiresAtMs } of steps) {
-          if (does === 'keep') {
-            cache.keep(key, { value, lsn, expiresAtMs });
-            truth.set(key, { value, lsn, expiresAtMs });
-          } else if (does === 'renew') {
-            cache.renew(key, { value, lsn, expiresAtMs });
-            truth.set(key, { value, lsn, expiresAtMs });
-          } else if (does === 'drop') {
-            cache.drop(key);
-            truth.delete(key);
-          } else {
-            const found = does === 'get' ? cache.get(key) : cache.find(key);
-            if (found === undefined) continue;
-            hits += 1;
-            if (does === 'find') bytesFound += 1;
-            expect(found).to.deep.equal(truth.get(key));
+      fc.property(
+        fc.constantFrom(1_024, 3_000, 20_000),
+        fc.array(step, { minLength: 50, maxLength: 300, size: 'max' }),
+        (bytesMax, steps) => {
+          const cache = new TextCache(bytesMax);
+          const truth = new Map<string, StoredRow>();
+          for (const { key, does, value, lsn, expiresAtMs } of steps) {
+            if (does === 'keep') {
+              cache.keep(key, { value, lsn, expiresAtMs });
+              truth.set(key, { value, lsn, expiresAtMs });
+            } else if (does === 'renew') {
+              cache.renew(key, { value, lsn, expiresAtMs });
+              truth.set(key, { value, lsn, expiresAtMs });
+            } else if (does === 'drop') {
+              cache.drop(key);
+              truth.delete(key);
+            } else {
+              const found = does === 'get' ? cache.get(key) : cache.find(key);
+              if (found === undefined) continue;
+              hits += 1;
+              if (does === 'find') bytesFound += 1;
+              expect(found).to.deep.equal(truth.get(key));
+            }
           }
-        }
-      }),
+        },
+      ),
       { numRuns: 300 },
     );
     expect(hits).to.be.greaterThan(1_000);
@@ -118,11 +151,15 @@ describe('RowCache', () => {
       const cache = new RowCache(bytesMax, () => 0);
       const keys = Buffer.from('abcdefghijklmnopqrstuvwxyz');
       const ends = Uint32Array.from({ length: keys.length + 1 }, (_, index) => index);
-      for (let index = 0; index < keys.length; index += 2) cache.keep(keys, index, index + 1, hashOfKey(keys, index, index + 1), row('v'.repeat(index)));
+      for (let index = 0; index < keys.length; index += 2) {
+        cache.keep(keys, index, index + 1, hashOfKey(keys, index, index + 1), row('v'.repeat(index)));
+      }
       const memory = Buffer.from(cache.bytes);
       cache.prefetch(keys, ends, keys.length);
       expect([cache.readCount, cache.bytes.equals(memory)]).to.deep.equal([0, true]);
-      expect(cache.get(keys, 24, 25, hashOfKey(keys, 24, 25))).to.deep.equal(bytesMax === 0 ? undefined : row('v'.repeat(24)));
+      expect(cache.get(keys, 24, 25, hashOfKey(keys, 24, 25))).to.deep.equal(
+        bytesMax === 0 ? undefined : row('v'.repeat(24)),
+      );
     }
   });
 

@@ -66,10 +66,18 @@ describe('VisibleTable', () => {
     await test.clock.until(test.table.appliedThrough(test.table.visible.lsn));
     const appliedLsn = test.table.applied.lsn;
     await test.clock.until(test.put('pending', 'b'));
-    const changedSince = (foundAtLsn: number, keys: readonly string[]): readonly string[] => keys.filter((key) => test.table.hasChanged(key, foundAtLsn));
-    expect(changedSince(lsn, ['same', 'changed', 'gone', 'pending'])).to.deep.equal(['changed', 'gone', 'pending']);
+    const changedSince = (foundAtLsn: number, keys: readonly string[]): readonly string[] =>
+      keys.filter((key) => test.table.hasChanged(key, foundAtLsn));
+    expect(changedSince(lsn, ['same', 'changed', 'gone', 'pending'])).to.deep.equal([
+      'changed',
+      'gone',
+      'pending',
+    ]);
     expect(changedSince(lsn + 1, ['changed']), 'written up to there').to.deep.equal([]);
-    expect(changedSince(appliedLsn, ['same', 'changed', 'pending']), 'read from the store after that').to.deep.equal(['pending']);
+    expect(
+      changedSince(appliedLsn, ['same', 'changed', 'pending']),
+      'read from the store after that',
+    ).to.deep.equal(['pending']);
   });
 
   it('keeps the later write of a key in memory when an earlier one is applied', async () => {
@@ -90,7 +98,10 @@ describe('VisibleTable', () => {
   });
 
   it('always shows the newest durable write of every key, whenever transactions come and go', async () => {
-    const steps = fc.array(fc.record({ key: fc.constantFrom('a', 'b', 'c'), kind: fc.constantFrom('put', 'delete', 'apply') }), { maxLength: 40 });
+    const steps = fc.array(
+      fc.record({ key: fc.constantFrom('a', 'b', 'c'), kind: fc.constantFrom('put', 'delete', 'apply') }),
+      { maxLength: 40 },
+    );
     await fc.assert(
       fc.asyncProperty(steps, async (steps) => {
         const test = await CommitUnderTest.create();
@@ -102,7 +113,9 @@ describe('VisibleTable', () => {
             await test.clock.until(test.put(key, `${index}`));
             model.set(key, `${index}`);
           } else if (kind === 'delete') {
-            expect((await test.clock.until(test.delete(key))).outcome).to.equal(model.delete(key) ? 'written' : 'absent');
+            expect((await test.clock.until(test.delete(key))).outcome).to.equal(
+              model.delete(key) ? 'written' : 'absent',
+            );
           } else {
             applies.shift()?.();
             await test.clock.settle();
@@ -147,7 +160,8 @@ describe('VisibleTable', () => {
   it('tells writers that the disk is full, once the store is too far behind, and can be stopped meanwhile', async () => {
     const test = await CommitUnderTest.create();
     let isFull = true;
-    test.gate.beforeApply = () => (isFull ? Promise.reject(new DiskFullError('SQLite found no space')) : Promise.resolve());
+    test.gate.beforeApply = () =>
+      isFull ? Promise.reject(new DiskFullError('SQLite found no space')) : Promise.resolve();
     await fillToBound(test);
     expect(await rejectionOf(test.clock.until(test.put('more', 'x')))).to.include({ code: 'disk-full' });
     isFull = false;
@@ -176,7 +190,8 @@ describe('VisibleTable', () => {
   it('reports a store that failed, once, and keeps nobody waiting for it', async () => {
     const applies = new Gate();
     const test = await CommitUnderTest.create();
-    test.gate.beforeApply = () => applies.pass().then(() => Promise.reject(new ShiplogError('store-failed', 'disk I/O error')));
+    test.gate.beforeApply = () =>
+      applies.pass().then(() => Promise.reject(new ShiplogError('store-failed', 'disk I/O error')));
     await fillToBound(test);
     const waiting = watch(test.put('more', 'x'));
     await test.clock.settle();
@@ -212,12 +227,16 @@ describe('VisibleTable', () => {
       const test = await CommitUnderTest.create();
       test.gate.beforeApply = () => applies.pass();
       // One batch holds LSNs 2 … 4, the next 5 … 7.
-      for (const round of [1, 2]) await test.clock.until(Promise.all(['a', 'b', 'c'].map((key) => test.put(key, `${round}`))));
+      for (const round of [1, 2]) {
+        await test.clock.until(Promise.all(['a', 'b', 'c'].map((key) => test.put(key, `${round}`))));
+      }
       const digest = test.table.digestAt(3);
       applies.open();
       const { lsn, rowCount, sha256 } = await test.clock.until(digest);
       expect({ lsn, rowCount }).to.deep.equal({ lsn: 4, rowCount: 3 });
-      expect(sha256).to.equal(digestOf(new Map(['a', 'b', 'c'].map((key, index) => [key, row('1', 2 + index)]))).sha256);
+      expect(sha256).to.equal(
+        digestOf(new Map(['a', 'b', 'c'].map((key, index) => [key, row('1', 2 + index)]))).sha256,
+      );
     });
 
     it('gives it at once where the LSN is applied, and waits where it is still to come', async () => {
@@ -237,10 +256,14 @@ describe('VisibleTable', () => {
     it('forgets who gave up', async () => {
       const test = await CommitUnderTest.create();
       const giving = new AbortController();
-      const digests = Array.from({ length: 100 }, () => rejectionOf(test.table.digestAt(1_000, giving.signal)));
+      const digests = Array.from({ length: 100 }, () =>
+        rejectionOf(test.table.digestAt(1_000, giving.signal)),
+      );
       expect(test.table.waitingDigests).to.equal(100);
       giving.abort(new Error('no more time'));
-      for (const error of await Promise.all(digests)) expect(error).to.have.property('message', 'no more time');
+      for (const error of await Promise.all(digests)) {
+        expect(error).to.have.property('message', 'no more time');
+      }
       expect(test.table.waitingDigests).to.equal(0);
     });
   });

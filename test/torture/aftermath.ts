@@ -1,6 +1,6 @@
 /**
- * What a node makes of a disk that fails it. Two things are right: it ends by itself with an exit code that the
- * docs/reference.md gives for that and says why, or it goes on.
+ * What a node makes of a disk that fails it. Two things are right: it ends by itself with an exit code that
+ * the docs/reference.md gives for that and says why, or it goes on.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 
@@ -21,32 +21,54 @@ export interface ExpectedEnd {
   readonly reason: RegExp;
 }
 
-/** Of a node under load. @throws Error when it does neither. */
+/**
+ * Of a node under load.
+ * @throws Error when it does neither.
+ */
 export async function aftermathOf(node: NodeProcess, load: Load, expected: ExpectedEnd): Promise<Aftermath> {
   const enough = load.counts.acknowledged + ACKNOWLEDGED_MORE;
   return settled(node, expected, async () => load.counts.acknowledged >= enough && (await node.isHealthy()));
 }
 
-/** Of a node that can't go on. @throws Error when it does not end. */
+/**
+ * Of a node that can't go on.
+ * @throws Error when it does not end.
+ */
 export async function endOf(node: NodeProcess, expected: ExpectedEnd): Promise<Aftermath> {
   return settled(node, expected, async () => false);
 }
 
-/** Of a node that is starting. @throws Error when it does neither. */
+/**
+ * Of a node that is starting.
+ * @throws Error when it does neither.
+ */
 export async function startOf(node: NodeProcess, expected: ExpectedEnd): Promise<Aftermath> {
   return settled(node, expected, () => node.isHealthy());
 }
 
-async function settled(node: NodeProcess, { exitCodes, reason }: ExpectedEnd, goesOn: () => Promise<boolean>): Promise<Aftermath> {
+async function settled(
+  node: NodeProcess,
+  { exitCodes, reason }: ExpectedEnd,
+  goesOn: () => Promise<boolean>,
+): Promise<Aftermath> {
   const deadlineMs = performance.now() + TIMEOUT_MS;
   while (node.isRunning) {
     if (await goesOn()) return 'goes on';
-    if (performance.now() > deadlineMs) throw new Error(`the node neither ended nor went on within ${TIMEOUT_MS} ms; it said\n${node.log.slice(-LOG_SHOWN)}`);
+    if (performance.now() > deadlineMs) {
+      throw new Error(
+        `the node neither ended nor went on within ${TIMEOUT_MS} ms; it said\n${node.log.slice(-LOG_SHOWN)}`,
+      );
+    }
     await sleep(POLL_INTERVAL_MS);
   }
   const code = await node.ended(0);
-  if (typeof code === 'number' && exitCodes.includes(code) && reason.test(node.log)) return `exit code ${code}`;
-  throw new Error(`the node ended with ${code}, expected exit code ${exitCodes.join(' or ')} and ${reason} in its log; it said\n${node.log.slice(-LOG_SHOWN)}`);
+  if (typeof code === 'number' && exitCodes.includes(code) && reason.test(node.log)) {
+    return `exit code ${code}`;
+  }
+  throw new Error(
+    `the node ended with ${code}, expected exit code ${exitCodes.join(' or ')} and ${reason} in its ` +
+      `log; it said\n${node.log.slice(-LOG_SHOWN)}`,
+  );
 }
 
 /** How often each of them came about, for the notes of a row. */

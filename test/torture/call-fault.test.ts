@@ -24,7 +24,12 @@ describe('CallInjection', function () {
   it('lets the n-th call fail, and no other', async () => {
     const { child, results } = syncing([]);
     await results(3);
-    const injection = await CallInjection.attach(child.pid!, { calls: 'sync', effect: 'error', nth: 2 }, [], workbench);
+    const injection = await CallInjection.attach(
+      child.pid!,
+      { calls: 'sync', effect: 'error', nth: 2 },
+      [],
+      workbench,
+    );
     await injection.struck(10_000);
     const soFar = (await results(0)).length;
     const seen = await results(soFar + 5);
@@ -34,12 +39,26 @@ describe('CallInjection', function () {
   });
 
   it('strikes a process from its beginning, and only where the files count', async () => {
-    const other = CallInjection.prepare({ calls: 'sync', effect: 'error', nth: 1 }, [workbench.path('other')], workbench);
+    const other = CallInjection.prepare(
+      { calls: 'sync', effect: 'error', nth: 1 },
+      [workbench.path('other')],
+      workbench,
+    );
     expect((await syncing(other.launcher).results(5)).slice(0, 5)).to.deep.equal(Array(5).fill('done'));
     expect(other.injection.hits).to.deep.equal([]);
 
-    const { launcher, injection } = CallInjection.prepare({ calls: 'sync', effect: 'error', nth: 3 }, [workbench.path('file')], workbench);
-    expect((await syncing(launcher).results(5)).slice(0, 5)).to.deep.equal(['done', 'done', 'EIO', 'done', 'done']);
+    const { launcher, injection } = CallInjection.prepare(
+      { calls: 'sync', effect: 'error', nth: 3 },
+      [workbench.path('file')],
+      workbench,
+    );
+    expect((await syncing(launcher).results(5)).slice(0, 5)).to.deep.equal([
+      'done',
+      'done',
+      'EIO',
+      'done',
+      'done',
+    ]);
     expect(injection.hits).to.have.length(1);
   });
 

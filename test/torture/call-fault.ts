@@ -14,7 +14,13 @@ import type { Workbench } from './workbench.ts';
 /** The log syncs with each of its writes, which are `pwritev`; those of SQLite are `pwrite64`. */
 export const SYNC_CALLS = 'fdatasync,fsync,pwritev';
 /** Files are written with an offset, sockets and pipes never are. */
-const CALLS = { sync: SYNC_CALLS, write: 'pwrite64,pwritev,pwritev2', open: 'openat', rename: 'rename', read: 'pread64,preadv,preadv2' } as const;
+const CALLS = {
+  sync: SYNC_CALLS,
+  write: 'pwrite64,pwritev,pwritev2',
+  open: 'openat',
+  rename: 'rename',
+  read: 'pread64,preadv,preadv2',
+} as const;
 /** `stop` freezes the whole process as soon as the call has returned. */
 const EFFECTS = { error: 'error=EIO', delay: 'delay_enter=1500000', stop: 'signal=SIGSTOP' } as const;
 const POLL_INTERVAL_MS = 5;
@@ -38,9 +44,18 @@ export class CallInjection {
   }
 
   /** Of a running process, from now on. */
-  static async attach(pid: number, fault: CallFault, paths: readonly string[], workbench: Workbench): Promise<CallInjection> {
+  static async attach(
+    pid: number,
+    fault: CallFault,
+    paths: readonly string[],
+    workbench: Workbench,
+  ): Promise<CallInjection> {
     const file = newFile(workbench);
-    const tracer = spawn('strace', ['-f', '-p', String(pid), ...argumentsOf(fault, file), ...paths.flatMap((path) => ['-P', path])], { stdio: ['ignore', 'ignore', 'pipe'] });
+    const tracer = spawn(
+      'strace',
+      ['-f', '-p', String(pid), ...argumentsOf(fault, file), ...paths.flatMap((path) => ['-P', path])],
+      { stdio: ['ignore', 'ignore', 'pipe'] },
+    );
     workbench.addProcess(tracer);
     await attached(tracer);
     return new CallInjection(file, tracer);
@@ -50,21 +65,38 @@ export class CallInjection {
    * Of a process that is going to be started by `launcher`, from its beginning.
    * @param paths calls that concern none of these files are not counted.
    */
-  static prepare(fault: CallFault, paths: readonly string[], workbench: Workbench): { readonly launcher: readonly string[]; readonly injection: CallInjection } {
+  static prepare(
+    fault: CallFault,
+    paths: readonly string[],
+    workbench: Workbench,
+  ): { readonly launcher: readonly string[]; readonly injection: CallInjection } {
     const file = newFile(workbench);
-    // -D: the node is our own child, and strace the one that nobody sees. With a filter in the kernel it is fast, but then
-    // strace 6.1 sends no signals to a second thread.
-    const launcher = ['strace', '-f', '-D', ...(fault.effect === 'stop' ? [] : ['--seccomp-bpf']), '-q', ...argumentsOf(fault, file), ...paths.flatMap((path) => ['-P', path])];
+    // -D: the node is our own child, and strace the one that nobody sees. With a filter in the kernel it is
+    // fast, but then strace 6.1 sends no signals to a second thread.
+    const launcher = [
+      'strace',
+      '-f',
+      '-D',
+      ...(fault.effect === 'stop' ? [] : ['--seccomp-bpf']),
+      '-q',
+      ...argumentsOf(fault, file),
+      ...paths.flatMap((path) => ['-P', path]),
+    ];
     return { launcher, injection: new CallInjection(file, undefined) };
   }
 
   /** The calls that were struck, as strace shows them. */
   get hits(): readonly string[] {
     if (!existsSync(this.#file)) return [];
-    return readFileSync(this.#file, 'latin1').split('\n').filter((line) => /\((INJECTED|DELAYED)\)|--- SIGSTOP/.test(line));
+    return readFileSync(this.#file, 'latin1')
+      .split('\n')
+      .filter((line) => /\((INJECTED|DELAYED)\)|--- SIGSTOP/.test(line));
   }
 
-  /** Resolves when a call was struck. @throws Error when none is in that time. */
+  /**
+   * Resolves when a call was struck.
+   * @throws Error when none is in that time.
+   */
   async struck(timeoutMs: number): Promise<void> {
     const deadlineMs = performance.now() + timeoutMs;
     while (this.hits.length === 0) {
@@ -81,7 +113,9 @@ export class CallInjection {
 
 /** The files of SQLite: with them as `paths`, its threads are struck and not the log's. */
 export function databaseFilesOf(dataDirectory: string): readonly string[] {
-  return ['', '-wal', '-shm', '-journal'].map((ending) => join(dirname(logDirectoryOf(dataDirectory)), `store.sqlite${ending}`));
+  return ['', '-wal', '-shm', '-journal'].map((ending) =>
+    join(dirname(logDirectoryOf(dataDirectory)), `store.sqlite${ending}`),
+  );
 }
 
 function newFile(workbench: Workbench): string {
@@ -91,5 +125,15 @@ function newFile(workbench: Workbench): string {
 }
 
 function argumentsOf({ calls, effect, nth }: CallFault, file: string): readonly string[] {
-  return ['-yy', '-s', '0', '-o', file, '-e', `trace=${CALLS[calls]}`, '-e', `inject=${CALLS[calls]}:${EFFECTS[effect]}:when=${nth}`];
+  return [
+    '-yy',
+    '-s',
+    '0',
+    '-o',
+    file,
+    '-e',
+    `trace=${CALLS[calls]}`,
+    '-e',
+    `inject=${CALLS[calls]}:${EFFECTS[effect]}:when=${nth}`,
+  ];
 }

@@ -10,7 +10,14 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { type ClusterDirectories, type ClusterDisks, type ClusterPlaces, type ClusterPorts, TortureCluster, directoriesOf } from './cluster.ts';
+import {
+  type ClusterDirectories,
+  type ClusterDisks,
+  type ClusterPlaces,
+  type ClusterPorts,
+  TortureCluster,
+  directoriesOf,
+} from './cluster.ts';
 import { checkLogs, verifyNodes } from './final-check.ts';
 import { type Finding, type Reading, checkPositions, checkReading } from './history-check.ts';
 import { History, type WriteRecord } from './history.ts';
@@ -19,7 +26,9 @@ import type { RowContext, RowResult } from './row.ts';
 import { compareDigests, readTable } from './table-reader.ts';
 import { type Load, Workload } from './workload.ts';
 
-/** The strike falls at a random moment after this many: every round crosses a checkpoint and several segments. */
+/**
+ * The strike falls at a random moment after this many: every round crosses a checkpoint and several segments.
+ */
 const ACKNOWLEDGED_MIN = 500;
 const ACKNOWLEDGED_MORE_MAX = 250;
 const ACKNOWLEDGED_TIMEOUT_MS = 60_000;
@@ -34,13 +43,19 @@ const OLD_KEYS_SAMPLED = 200;
 export interface Fault {
   /** The way between the nodes, where something is to happen on it. */
   readonly makePlaces?: (ports: ClusterPorts) => Promise<ClusterPlaces>;
-  /** Breaks something, while `load` goes on. Resolves when it is broken, with the node (one of those) that was struck. */
+  /**
+   * Breaks something, while `load` goes on. Resolves when it is broken, with the node (one of those) that was
+   * struck.
+   */
   readonly strike: (cluster: TortureCluster, round: number, load: Load) => Promise<'primary' | 'replica'>;
   /** Resolves when both nodes run and answer again. */
   readonly repair: (cluster: TortureCluster, load: Load) => Promise<void>;
   /** Do writers write until both nodes run again, or stop before the repair? */
   readonly writersGoOn: boolean;
-  /** After which rounds are the tables judged as a whole, besides the last one? Default: all. What is wrong in a table stays wrong until it is replaced. */
+  /**
+   * After which rounds are the tables judged as a whole, besides the last one? Default: all. What is wrong in
+   * a table stays wrong until it is replaced.
+   */
   readonly areTablesDue?: (round: number) => boolean;
   readonly notes?: () => readonly string[];
   /** Of nodes that are to be started. */
@@ -49,8 +64,14 @@ export interface Fault {
   readonly close?: () => Promise<void>;
 }
 
-/** @param disks those of the nodes, where the fault needs some: else their data lies on that of the workbench. */
-export async function runCampaign(context: RowContext, fault: Fault, disks?: ClusterDisks): Promise<RowResult> {
+/**
+ * @param disks those of the nodes, where the fault needs some: else their data lies on that of the workbench.
+ */
+export async function runCampaign(
+  context: RowContext,
+  fault: Fault,
+  disks?: ClusterDisks,
+): Promise<RowResult> {
   try {
     return await new Campaign(context, fault, directoriesOf(context.workbench, disks)).run();
   } finally {
@@ -73,8 +94,17 @@ class Campaign {
   async run(): Promise<RowResult> {
     const { workbench, random, firstRound, rounds, nodeEnvironment } = this.#context;
     const environment = this.#fault.within?.(nodeEnvironment) ?? nodeEnvironment;
-    const cluster = await TortureCluster.start(workbench, this.#directories, environment, this.#fault.makePlaces);
-    const workload = new Workload({ primaryUrl: cluster.primary.url, replicaUrl: cluster.replica.url }, this.#history, random);
+    const cluster = await TortureCluster.start(
+      workbench,
+      this.#directories,
+      environment,
+      this.#fault.makePlaces,
+    );
+    const workload = new Workload(
+      { primaryUrl: cluster.primary.url, replicaUrl: cluster.replica.url },
+      this.#history,
+      random,
+    );
 
     for (let round = firstRound; round < firstRound + rounds; round += 1) {
       const findings = await this.#runRound(cluster, workload, round);
@@ -90,7 +120,10 @@ class Campaign {
     let strikeMs: number;
     let struck: 'primary' | 'replica';
     try {
-      await load.acknowledged(ACKNOWLEDGED_MIN + random.below(ACKNOWLEDGED_MORE_MAX), ACKNOWLEDGED_TIMEOUT_MS);
+      await load.acknowledged(
+        ACKNOWLEDGED_MIN + random.below(ACKNOWLEDGED_MORE_MAX),
+        ACKNOWLEDGED_TIMEOUT_MS,
+      );
       await sleep(random.uniform() * STRIKE_DELAY_MS_MAX);
       strikeMs = performance.now();
       struck = await this.#fault.strike(cluster, round, load);
@@ -107,17 +140,24 @@ class Campaign {
 
   /** A fault that strikes a cluster which is broken already proves nothing. */
   #requireLoad(round: number, load: Load, strikeMs: number): void {
-    const undisturbed = this.#history.records.filter((write) => write.round === round && write.endMs < strikeMs);
+    const undisturbed = this.#history.records.filter(
+      (write) => write.round === round && write.endMs < strikeMs,
+    );
     const succeeded = undisturbed.filter(({ outcome }) => outcome === 'acknowledged' || outcome === 'absent');
     if (succeeded.length < undisturbed.length * SUCCEEDED_SHARE_MIN) {
       throw new Error(
-        `round ${round}: ${succeeded.length} of ${undisturbed.length} writes succeeded before the fault, expected ${SUCCEEDED_SHARE_MIN * 100} %: ${JSON.stringify(load.counts)}`,
+        `round ${round}: ${succeeded.length} of ${undisturbed.length} writes succeeded before the ` +
+          `fault, expected ${SUCCEEDED_SHARE_MIN * 100} %: ${JSON.stringify(load.counts)}`,
       );
     }
   }
 
   /** First the primary, which decides what became of the unknown writes, then the replica. */
-  async #judge(cluster: TortureCluster, round: number, struck: 'primary' | 'replica'): Promise<readonly Finding[]> {
+  async #judge(
+    cluster: TortureCluster,
+    round: number,
+    struck: 'primary' | 'replica',
+  ): Promise<readonly Finding[]> {
     const { primary, replica } = cluster;
     const keys = this.#keysToRead(round);
     const lsn = await primary.visibleLsn();
@@ -130,8 +170,8 @@ class Campaign {
     const replicaFindings = onNode('replica', this.#judgeReadings(await readKeys(replica.url, keys)));
     if (replicaFindings.length > 0 || !this.#areTablesDue(round)) return replicaFindings;
 
-    // The digests first: for them a node brings its table up to date. A snapshot of an older one would be given to all who
-    // ask in the next five seconds.
+    // The digests first: for them a node brings its table up to date. A snapshot of an older one would be
+    // given to all who ask in the next five seconds.
     const different = await compareDigests(primary.url, replica.url, lsn);
     const table = await readTable(cluster[struck].url, lsn, this.#context.workbench);
     return [...different, ...onNode(struck, this.#judgeTable(table))];
@@ -159,7 +199,9 @@ class Campaign {
   /** Every key that was ever written, and whatever else the node holds. */
   #judgeTable(table: ReadonlyMap<string, Reading>): readonly Finding[] {
     const keys = new Set([...this.#history.keys, ...table.keys()]);
-    return this.#judgeReadings([...keys].map((key) => table.get(key) ?? { key, value: null, position: undefined }));
+    return this.#judgeReadings(
+      [...keys].map((key) => table.get(key) ?? { key, value: null, position: undefined }),
+    );
   }
 
   async #finish(cluster: TortureCluster): Promise<readonly Finding[]> {
@@ -174,7 +216,14 @@ class Campaign {
     // The replica first: it takes what the primary still has to send.
     await cluster.replica.stop();
     await cluster.primary.stop();
-    return [...findings, ...checkLogs({ primaryDirectory: this.#directories.primary, replicaDirectory: this.#directories.replica, readings })];
+    return [
+      ...findings,
+      ...checkLogs({
+        primaryDirectory: this.#directories.primary,
+        replicaDirectory: this.#directories.replica,
+        readings,
+      }),
+    ];
   }
 
   #reportRound(round: number): void {
@@ -192,7 +241,12 @@ function onNode(name: string, findings: readonly Finding[]): readonly Finding[] 
   return findings.map((finding) => ({ ...finding, detail: `on the ${name}: ${finding.detail}` }));
 }
 
-function countsOf(writes: readonly WriteRecord[]): { readonly acknowledged: number; readonly refused: number; readonly unknown: number } {
-  const count = (outcome: WriteRecord['outcome']): number => writes.filter((write) => write.outcome === outcome).length;
+function countsOf(writes: readonly WriteRecord[]): {
+  readonly acknowledged: number;
+  readonly refused: number;
+  readonly unknown: number;
+} {
+  const count = (outcome: WriteRecord['outcome']): number =>
+    writes.filter((write) => write.outcome === outcome).length;
   return { acknowledged: count('acknowledged'), refused: count('refused'), unknown: count('unknown') };
 }

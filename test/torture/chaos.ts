@@ -32,7 +32,9 @@ const ROUNDS_PER_PROMOTION = 20;
 
 export const chaos: Row = {
   name: 'chaos',
-  summary: 'promotions at random while links, disks, clocks and clients misbehave, and nodes freeze, die and lose their power, at ack=1',
+  summary:
+    'promotions at random while links, disks, clocks and clients misbehave, and nodes freeze, ' +
+    'die and lose their power, at ack=1',
   requirements: [...POWER_REQUIREMENTS, 'strace'],
   rounds: { full: 300, short: 2 },
   run: (context) => runChaos(context, { ack: '1' }),
@@ -43,13 +45,25 @@ export const chaosAckStep: Row = {
   summary: 'the same at ack=step, and each write that was answered is read from another node at once',
   requirements: chaos.requirements,
   rounds: { full: 100, short: 1 },
-  run: (context) => runChaos({ ...context, nodeEnvironment: { ...context.nodeEnvironment, SHIPLOG_ACK_DEFAULT: 'step' } }, { ack: 'step', reads: new SureReads(context.random.fork()) }),
+  run: (context) =>
+    runChaos(
+      { ...context, nodeEnvironment: { ...context.nodeEnvironment, SHIPLOG_ACK_DEFAULT: 'step' } },
+      { ack: 'step', reads: new SureReads(context.random.fork()) },
+    ),
 };
 
-async function runChaos(context: RowContext, { ack, reads }: { readonly ack: '1' | 'step'; readonly reads?: SureReads }): Promise<RowResult> {
+async function runChaos(
+  context: RowContext,
+  { ack, reads }: { readonly ack: '1' | 'step'; readonly reads?: SureReads },
+): Promise<RowResult> {
   const { workbench, random, nodeEnvironment } = context;
   const clocks = new WallClocks(workbench);
-  const trio = await TortureTrio.start({ workbench, nodeEnvironment: clocks.within(nodeEnvironment), hasLinks: true, hasDisks: true });
+  const trio = await TortureTrio.start({
+    workbench,
+    nodeEnvironment: clocks.within(nodeEnvironment),
+    hasLinks: true,
+    hasDisks: true,
+  });
   const faults = new SeatFaults({ random, workbench, clocks, trio });
   const chaos = new Chaos(random, trio, faults);
   try {
@@ -63,7 +77,11 @@ async function runChaos(context: RowContext, { ack, reads }: { readonly ack: '1'
         chaos.requirePromotion();
         return reads?.judge(round) ?? [];
       },
-      notes: ({ setAside }) => [`faults: ${faults.shown}`, `promotions under them: ${chaos.promotions.text}`, `${setAside} writes were found in salvage files, none of them acknowledged`],
+      notes: ({ setAside }) => [
+        `faults: ${faults.shown}`,
+        `promotions under them: ${chaos.promotions.text}`,
+        `${setAside} writes were found in salvage files, none of them acknowledged`,
+      ],
     });
   } finally {
     await trio.closeLinks();
@@ -95,12 +113,16 @@ class Chaos {
       }
       if (running.length === 0 || random.chance(SECOND_FAULT_SHARE)) {
         const seat = random.pick(this.#seats);
-        const fault = await (random.chance(0.5) ? this.#faults.breakNode(seat) : this.#faults.strikeNode(seat));
+        const fault = await (random.chance(0.5)
+          ? this.#faults.breakNode(seat)
+          : this.#faults.strikeNode(seat));
         running.push(fault);
         if (fault.isAway) away.add(seat);
       }
       await sleep(random.uniform() * HEAD_START_MS_MAX);
-      this.promotions.add(await endOfPromotion(random.pick(replicas.filter((seat) => !away.has(seat))).url, PROMOTE_TIMEOUT_MS));
+      this.promotions.add(
+        await endOfPromotion(random.pick(replicas.filter((seat) => !away.has(seat))).url, PROMOTE_TIMEOUT_MS),
+      );
       // In this order: what a replica has to write before its disk can fail it comes over the link.
       while (running.length > 0) {
         await running[0]!.seen();
@@ -115,6 +137,8 @@ class Chaos {
 
   /** @throws Error where faults and promotions never met. */
   requirePromotion(): void {
-    if (this.promotions.total >= ROUNDS_PER_PROMOTION && this.promotions.countOf('promoted') === 0) throw new Error(`no promotion came to its end under a fault: ${this.promotions.text}`);
+    if (this.promotions.total >= ROUNDS_PER_PROMOTION && this.promotions.countOf('promoted') === 0) {
+      throw new Error(`no promotion came to its end under a fault: ${this.promotions.text}`);
+    }
   }
 }

@@ -27,22 +27,34 @@ export class WallClocks {
 
   /** For nodes that are to be started. */
   within(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
-    return { ...environment, NODE_OPTIONS: `${environment['NODE_OPTIONS'] ?? ''} --import=${PRELOAD.href}`, TORTURE_CLOCK_FILE: this.#file };
+    return {
+      ...environment,
+      NODE_OPTIONS: `${environment['NODE_OPTIONS'] ?? ''} --import=${PRELOAD.href}`,
+      TORTURE_CLOCK_FILE: this.#file,
+    };
   }
 
-  /** Resolves when the node's answers bear that date. @throws Error when they don't. */
+  /**
+   * Resolves when the node's answers bear that date.
+   * @throws Error when they don't.
+   */
   async jump(node: NodeProcess, shiftMs: number): Promise<void> {
     writeFileSync(this.#file, String(shiftMs));
     process.kill(node.pid, 'SIGUSR2');
     const deadlineMs = performance.now() + SEEN_TIMEOUT_MS;
     while (Math.abs((await dateOf(node.url)) - Date.now() - shiftMs) > DATE_OFF_MS_MAX) {
-      if (performance.now() > deadlineMs) throw new Error(`the clock of ${node.url} did not jump by ${shiftMs} ms`);
+      if (performance.now() > deadlineMs) {
+        throw new Error(`the clock of ${node.url} did not jump by ${shiftMs} ms`);
+      }
       await sleep(POLL_INTERVAL_MS);
     }
   }
 }
 
-/** Of the answer to a plain read, which the node itself dates. Each on a connection of its own: one that came behind Koa stays there, and has Node's date. */
+/**
+ * Of the answer to a plain read, which the node itself dates. Each on a connection of its own: one that came
+ * behind Koa stays there, and has Node's date.
+ */
 function dateOf(url: string): Promise<number> {
   const agent = new Agent({ keepAlive: true });
   return new Promise<number>((resolve, reject) => {
@@ -55,7 +67,9 @@ function dateOf(url: string): Promise<number> {
 
 export const clock = faultRow({
   name: 'clock',
-  summary: `the wall clock of the primary or the replica jumps by up to ${DAYS_MAX} days, forwards or back, and returns`,
+  summary:
+    `the wall clock of the primary or the replica jumps by up to ${DAYS_MAX} days, forwards or back, ` +
+    'and returns',
   requirements: [],
   rounds: { full: 100, short: 0 },
   fault: ({ random, workbench }) => {

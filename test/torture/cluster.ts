@@ -22,7 +22,9 @@ export interface ClusterPorts {
   readonly replica: number;
 }
 
-/** Where a node lives, and where the other one reaches it, when both is not simply its port of the loopback. */
+/**
+ * Where a node lives, and where the other one reaches it, when both is not simply its port of the loopback.
+ */
 export type NodePlace = Pick<NodeProcessOptions, 'launcher' | 'host' | 'advertiseUrl'>;
 
 export interface ClusterPlaces {
@@ -40,7 +42,13 @@ export class TortureCluster {
   primary: NodeProcess;
   replica: NodeProcess;
 
-  private constructor(workbench: Workbench, directories: ClusterDirectories, ports: ClusterPorts, places: ClusterPlaces | undefined, nodeEnvironment: NodeJS.ProcessEnv) {
+  private constructor(
+    workbench: Workbench,
+    directories: ClusterDirectories,
+    ports: ClusterPorts,
+    places: ClusterPlaces | undefined,
+    nodeEnvironment: NodeJS.ProcessEnv,
+  ) {
     this.#workbench = workbench;
     this.#directories = directories;
     this.#ports = ports;
@@ -57,12 +65,21 @@ export class TortureCluster {
     placesOf?: (ports: ClusterPorts) => Promise<ClusterPlaces>,
   ): Promise<TortureCluster> {
     const ports = { primary: await freePort(), replica: await freePort() };
-    const cluster = new TortureCluster(workbench, directories, ports, await placesOf?.(ports), nodeEnvironment);
+    const cluster = new TortureCluster(
+      workbench,
+      directories,
+      ports,
+      await placesOf?.(ports),
+      nodeEnvironment,
+    );
     await Promise.all([cluster.primary.ready(), cluster.replica.ready()]);
     return cluster;
   }
 
-  /** Only started, not ready yet. @param launcher see `NodeProcessOptions`. */
+  /**
+   * Only started, not ready yet.
+   * @param launcher see `NodeProcessOptions`.
+   */
   spawnPrimary(launcher: readonly string[] = []): NodeProcess {
     this.primary = this.#newPrimary(launcher);
     return this.primary;

@@ -9,7 +9,10 @@ import { PREFIX } from './workbench.ts';
 
 /** The half of the program that only `serve` loads. */
 const SERVED_NODE = new URL('../../lib/cli/start-served-node.ts', import.meta.url);
-/** Loads what the threads of the store load, in one that ends at once. What is imported here is imported there, too. */
+/**
+ * Loads what the threads of the store load, in one that ends at once. What is imported here is imported
+ * there, too.
+ */
 const STORE_THREAD = `data:text/javascript,
   import { isMainThread } from 'node:worker_threads';
   import { StoreThread } from '${new URL('../../lib/store/store-thread.ts', import.meta.url).href}';
@@ -33,6 +36,9 @@ function fillDirectory(): string {
   const filled = mkdtempSync(join(tmpdir(), `${PREFIX}${process.pid}-cache-`));
   process.once('exit', () => rmSync(filled, { recursive: true, force: true }));
   const [node, ...args] = SHIPLOG;
-  execFileSync(node, [`--import=${SERVED_NODE.href}`, `--import=${STORE_THREAD}`, ...args, '--version'], { env: { ...process.env, NODE_COMPILE_CACHE: filled }, stdio: 'ignore' });
+  execFileSync(node, [`--import=${SERVED_NODE.href}`, `--import=${STORE_THREAD}`, ...args, '--version'], {
+    env: { ...process.env, NODE_COMPILE_CACHE: filled },
+    stdio: 'ignore',
+  });
   return filled;
 }

@@ -8,12 +8,17 @@ import { type TableAt, openCopy, verifyCopy } from './opened-copy.ts';
 import type { RowContext } from './row.ts';
 
 const DAMAGES_PER_ROUND = 10;
-/** What a node refuses to start with; `shiplog serve` has an exit code for each, after which systemd leaves it down. */
+/**
+ * What a node refuses to start with; `shiplog serve` has an exit code for each, after which systemd leaves it
+ * down.
+ */
 const REFUSALS = new Set(['log-damaged', 'data-directory-invalid', 'store-failed']);
 
 export const damage = faultRow({
   name: 'damage',
-  summary: `${DAMAGES_PER_ROUND} copies of a node's files, one file damaged in each: all is there, or the node says what is wrong; a replica reseeds`,
+  summary:
+    `${DAMAGES_PER_ROUND} copies of a node's files, one file damaged in each: all is there, ` +
+    'or the node says what is wrong; a replica reseeds',
   requirements: [],
   rounds: { full: 100, short: 0 },
   fault: (context) => {
@@ -23,7 +28,9 @@ export const damage = faultRow({
       strike: async ({ primary, replica }, round) => {
         survey.round = round;
         // Without the replica, which would tell a primary what it has lost.
-        for (const node of survey.victim === 'primary' ? [primary, replica] : [replica]) await (survey.isKilled ? node.kill() : node.stop());
+        for (const node of survey.victim === 'primary' ? [primary, replica] : [replica]) {
+          await (survey.isKilled ? node.kill() : node.stop());
+        }
         return survey.victim;
       },
       repair: (cluster) => survey.run(cluster),
@@ -56,7 +63,10 @@ class DamageSurvey {
   }
 
   notes(): readonly string[] {
-    return [`damages that were refused: ${this.#refused}, that did no harm: ${this.#harmless}, to the table, which only \`shiplog verify\` notices: ${this.#unnoticed}`];
+    return [
+      `damages that were refused: ${this.#refused}, that did no harm: ${this.#harmless}, ` +
+        `to the table, which only \`shiplog verify\` notices: ${this.#unnoticed}`,
+    ];
   }
 
   async run(cluster: TortureCluster): Promise<void> {
@@ -64,7 +74,9 @@ class DamageSurvey {
     const followUrl = this.victim === 'replica' ? cluster.primary.url : undefined;
     const atLsn = followUrl === undefined ? 0 : await cluster.primary.visibleLsn();
     const intact = await openCopy(this.#copy(directory, 'intact'), { followUrl, atLsn });
-    for (let count = 0; count < DAMAGES_PER_ROUND; count += 1) await this.#tryOne(directory, intact, followUrl);
+    for (let count = 0; count < DAMAGES_PER_ROUND; count += 1) {
+      await this.#tryOne(directory, intact, followUrl);
+    }
     this.#copy(directory, this.#olderName);
     if (this.victim === 'primary') await cluster.spawnPrimary().ready();
     // What an operator does whose replica refuses to start.
@@ -77,24 +89,48 @@ class DamageSurvey {
     const { random, workbench } = this.#context;
     const { isKilled, victim } = this;
     const copy = this.#copy(directory, 'damaged');
-    const { file, what } = damageOneFile(copy, { random, isKilled, olderDirectory: workbench.path(this.#olderName) });
+    const { file, what } = damageOneFile(copy, {
+      random,
+      isKilled,
+      olderDirectory: workbench.path(this.#olderName),
+    });
     const { complaint, hasCheckedAll } = await verifyCopy(copy);
     const outcome = await openCopy(copy, { followUrl, atLsn: intact.lsn }).catch((error: Error) => error);
-    const failure = (is: string): Error => new Error(`round ${this.round}, a ${isKilled ? 'killed' : 'stopped'} ${victim}, ${file} ${what}: ${is}; shiplog verify says ${JSON.stringify(complaint)}`);
+    const failure = (is: string): Error =>
+      new Error(
+        `round ${this.round}, a ${isKilled ? 'killed' : 'stopped'} ${victim}, ${file} ${what}: ${is}; ` +
+          `shiplog verify says ${JSON.stringify(complaint)}`,
+      );
 
     if (outcome instanceof ShiplogError) {
-      const saysEnough = REFUSALS.has(outcome.code) && outcome.message.includes(copy) && /restore|put back|reseed/.test(outcome.message);
-      if (!saysEnough) throw failure(`the node refuses without saying where and what to do: ${outcome.message}`);
-      if (complaint === undefined) throw failure(`the node refuses what verify calls sound: ${outcome.message}`);
+      const saysEnough =
+        REFUSALS.has(outcome.code) &&
+        outcome.message.includes(copy) &&
+        /restore|put back|reseed/.test(outcome.message);
+      if (!saysEnough) {
+        throw failure(`the node refuses without saying where and what to do: ${outcome.message}`);
+      }
+      if (complaint === undefined) {
+        throw failure(`the node refuses what verify calls sound: ${outcome.message}`);
+      }
       this.#refused += 1;
-    } else if (!(outcome instanceof Error) && outcome.lsn === intact.lsn && outcome.digest === intact.digest) {
+    } else if (
+      !(outcome instanceof Error) &&
+      outcome.lsn === intact.lsn &&
+      outcome.digest === intact.digest
+    ) {
       this.#harmless += 1;
     } else if (file.includes('store.sqlite')) {
-      // SQLite's pages have no checksums: see docs/consistency.md, "What nodes do not detect". Who looks finds it.
+      // SQLite's pages have no checksums: see docs/consistency.md, "What nodes do not detect". Who looks
+      // finds it.
       if (complaint === undefined && hasCheckedAll) throw failure('the node starts with another table');
       this.#unnoticed += 1;
     } else {
-      throw failure(outcome instanceof Error ? `${outcome.message}: ${String(outcome.cause)}` : `the node starts with ${outcome.digest}, expected ${intact.digest}`);
+      throw failure(
+        outcome instanceof Error
+          ? `${outcome.message}: ${String(outcome.cause)}`
+          : `the node starts with ${outcome.digest}, expected ${intact.digest}`,
+      );
     }
   }
 

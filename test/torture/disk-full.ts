@@ -5,7 +5,10 @@ import { faultRow } from './fault-row.ts';
 import { LOOP_DISK_REQUIREMENTS } from './loop-disk.ts';
 import type { NodeProcess } from './node-process.ts';
 
-/** What is left when the disk fills up: from nothing to a few megabytes, each step of a write may be the one that lacks space. */
+/**
+ * What is left when the disk fills up: from nothing to a few megabytes, each step of a write may be the one
+ * that lacks space.
+ */
 const HEADROOM_BITS_MAX = 22;
 const FULL_TIMEOUT_MS = 30_000;
 const REFUSED_MIN = 20;
@@ -28,7 +31,9 @@ const ENDS: ExpectedEnd = { exitCodes: [74], reason: NO_SPACE };
 
 export const diskFull = faultRow({
   name: 'disk-full',
-  summary: 'the disk of the primary or the replica fills up under load, at any point; it is killed then, or goes on when there is room',
+  summary:
+    'the disk of the primary or the replica fills up under load, at any point; it is killed then, ' +
+    'or goes on when there is room',
   requirements: LOOP_DISK_REQUIREMENTS,
   rounds: { full: 50, short: 0 },
   fileSystem: 'ext4',
@@ -44,8 +49,11 @@ export const diskFull = faultRow({
         const node = cluster[turn.struck];
         const saidBefore = node.log.length;
         await disks![turn.struck].fill(random.below(2 ** random.below(HEADROOM_BITS_MAX)));
-        if (turn.struck === 'primary') await until(() => load.answered(507) >= REFUSED_MIN, `${REFUSED_MIN} answers 507`);
-        else await until(() => NO_SPACE.test(node.log.slice(saidBefore)), 'the replica to say so');
+        if (turn.struck === 'primary') {
+          await until(() => load.answered(507) >= REFUSED_MIN, `${REFUSED_MIN} answers 507`);
+        } else {
+          await until(() => NO_SPACE.test(node.log.slice(saidBefore)), 'the replica to say so');
+        }
         await sleep(random.uniform() * STAYS_FULL_MS_MAX);
         refused += load.answered(507);
         if (turn.isKilled) await node.kill();
@@ -53,7 +61,8 @@ export const diskFull = faultRow({
       },
       repair: async (cluster, load) => {
         const disk = disks![turn.struck];
-        const spawn = (): NodeProcess => (turn.struck === 'primary' ? cluster.spawnPrimary() : cluster.spawnReplica());
+        const spawn = (): NodeProcess =>
+          turn.struck === 'primary' ? cluster.spawnPrimary() : cluster.spawnReplica();
         if (turn.isKilled) starts.add(await startOf(spawn(), ENDS));
         disk.makeRoom();
         if (!cluster[turn.struck].isRunning) await spawn().ready();
@@ -67,7 +76,9 @@ export const diskFull = faultRow({
 async function until(condition: () => boolean, expected: string): Promise<void> {
   const deadlineMs = performance.now() + FULL_TIMEOUT_MS;
   while (!condition()) {
-    if (performance.now() > deadlineMs) throw new Error(`on a full disk, expected ${expected} within ${FULL_TIMEOUT_MS} ms`);
+    if (performance.now() > deadlineMs) {
+      throw new Error(`on a full disk, expected ${expected} within ${FULL_TIMEOUT_MS} ms`);
+    }
     await sleep(POLL_INTERVAL_MS);
   }
 }

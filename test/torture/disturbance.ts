@@ -24,7 +24,10 @@ export interface Disturbance {
   readonly struck: 'primary' | 'replica';
   /** How long it goes on before it is ended. */
   readonly lastsMs: number;
-  /** Puts it right. @throws Error where nothing shows that it has happened: such a round would prove nothing. */
+  /**
+   * Puts it right.
+   * @throws Error where nothing shows that it has happened: such a round would prove nothing.
+   */
   readonly end: () => Promise<void>;
 }
 
@@ -37,7 +40,8 @@ export function disturbances({ disturb, notes, ...others }: DisturbanceOptions):
   const grownBytes: number[] = [];
   let disturbance: Disturbance;
   let peaks: readonly PeakMemory[];
-  const generationOf = ({ replica }: TortureCluster): string => readFileSync(join(replica.dataDirectory, 'CURRENT'), 'utf8');
+  const generationOf = ({ replica }: TortureCluster): string =>
+    readFileSync(join(replica.dataDirectory, 'CURRENT'), 'utf8');
   let firstGeneration: string | undefined;
 
   return {
@@ -59,15 +63,29 @@ export function disturbances({ disturb, notes, ...others }: DisturbanceOptions):
       // What is there now has to arrive: a replica may call itself ready although it hears nothing.
       await cluster.replica.showsLsn(await cluster.primary.visibleLsn());
       const tookMs = performance.now() - endedMs;
-      if (tookMs > RECOVERED_MS_MAX) throw new Error(`it took ${Math.round(tookMs)} ms after the end of the fault until the replica had everything, expected ${RECOVERED_MS_MAX}`);
+      if (tookMs > RECOVERED_MS_MAX) {
+        throw new Error(
+          `it took ${Math.round(tookMs)} ms after the end of the fault until the replica had ` +
+            `everything, expected ${RECOVERED_MS_MAX}`,
+        );
+      }
       recoveredMs.push(tookMs);
       const grown = Math.max(...peaks.map((peak) => peak.grownBytes));
-      if (grown > GROWTH_BYTES_MAX) throw new Error(`a node grew by ${mib(grown)} during the fault, expected ${mib(GROWTH_BYTES_MAX)} at most`);
+      if (grown > GROWTH_BYTES_MAX) {
+        throw new Error(
+          `a node grew by ${mib(grown)} during the fault, expected ${mib(GROWTH_BYTES_MAX)} at most`,
+        );
+      }
       grownBytes.push(grown);
-      if (generationOf(cluster) !== firstGeneration) throw new Error('the replica has fetched a snapshot, although the primary has the whole log');
+      if (generationOf(cluster) !== firstGeneration) {
+        throw new Error('the replica has fetched a snapshot, although the primary has the whole log');
+      }
     },
     notes: () => [
-      `after the end of a fault the replica had everything within ${Math.round(percentile(recoveredMs, 0.5))} ms in the median, ${Math.round(percentile(recoveredMs, 1))} ms at most; no node grew by more than ${mib(Math.max(...grownBytes))}`,
+      'after the end of a fault the replica had everything within ' +
+        `${Math.round(percentile(recoveredMs, 0.5))} ms in the median, ` +
+        `${Math.round(percentile(recoveredMs, 1))} ms at most; ` +
+        `no node grew by more than ${mib(Math.max(...grownBytes))}`,
       ...(notes?.() ?? []),
     ],
   };

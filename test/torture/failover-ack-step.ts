@@ -11,7 +11,13 @@ export const failoverAckStep: Row = {
     const reads = new SureReads(context.random.fork());
     return runFailoverCampaign(
       { ...context, nodeEnvironment: { ...context.nodeEnvironment, SHIPLOG_ACK_DEFAULT: 'step' } },
-      { ack: 'step', mayBeSetAside: false, isCutOff: () => false, onAcknowledged: (write, urls) => reads.follow(write, urls), judge: (round) => reads.judge(round) },
+      {
+        ack: 'step',
+        mayBeSetAside: false,
+        isCutOff: () => false,
+        onAcknowledged: (write, urls) => reads.follow(write, urls),
+        judge: (round) => reads.judge(round),
+      },
     );
   },
 };

@@ -45,7 +45,10 @@ export interface FailoverCampaign {
   readonly beforeJudging?: (trio: TortureTrio) => void;
 }
 
-export async function runFailoverCampaign(context: RowContext, campaign: FailoverCampaign): Promise<RowResult> {
+export async function runFailoverCampaign(
+  context: RowContext,
+  campaign: FailoverCampaign,
+): Promise<RowResult> {
   const { workbench, nodeEnvironment } = context;
   const { ack, mayBeSetAside, isCutOff, onAcknowledged, judge, beforeJudging } = campaign;
   const trio = await TortureTrio.start({ workbench, nodeEnvironment, hasLinks: true });
@@ -58,11 +61,14 @@ export async function runFailoverCampaign(context: RowContext, campaign: Failove
       ...(onAcknowledged && { onAcknowledged: (write: WriteRecord) => onAcknowledged(write, trio.urls) }),
       ...(beforeJudging && { beforeJudging }),
       judge: (round, { setAside }) => {
-        if (isCutOff(round) && setAside === 0) throw new Error(`round ${round}: the primary was cut off before it died, and left nothing behind`);
+        if (isCutOff(round) && setAside === 0) {
+          throw new Error(`round ${round}: the primary was cut off before it died, and left nothing behind`);
+        }
         return judge?.(round) ?? [];
       },
       notes: ({ setAside, acknowledgedSetAside }) => [
-        `the primary was cut off before it died in ${failovers.cutOff} rounds; ${setAside} writes were found in salvage files, ${acknowledgedSetAside} of them acknowledged`,
+        `the primary was cut off before it died in ${failovers.cutOff} rounds; ` +
+          `${setAside} writes were found in salvage files, ${acknowledgedSetAside} of them acknowledged`,
         `promotions that were refused before the one that was not: ${failovers.refusals.text || 'none'}`,
       ],
     });
@@ -86,7 +92,10 @@ class Failovers {
 
   async next(round: TrioRound): Promise<{ readonly strikeMs: number }> {
     const { random, nodeEnvironment } = this.#context;
-    const { load, settled: { primary, replicas } } = round;
+    const {
+      load,
+      settled: { primary, replicas },
+    } = round;
     await load.acknowledged(ACKNOWLEDGED_MIN + random.below(ACKNOWLEDGED_MORE_MAX), ACKNOWLEDGED_TIMEOUT_MS);
     await sleep(random.uniform() * STRIKE_DELAY_MS_MAX);
     const strikeMs = performance.now();
@@ -106,15 +115,25 @@ class Failovers {
     const { random } = this.#context;
     this.cutOff += 1;
     primary.link!.cut();
-    // All writers may be waiting for answers to what the replicas have already. This write only the primary has.
+    // All writers may be waiting for answers to what the replicas have already. This write only the primary
+    // has.
     await workload.writeThrough(primary.url, load, round);
     if (this.#campaign.ack === '1') return sleep(ALONE_MS_MIN + random.below(ALONE_MS_MORE_MAX));
-    return load.acknowledged(load.counts.acknowledged + ALONE_ACKNOWLEDGED_MIN + random.below(ALONE_ACKNOWLEDGED_MORE_MAX), ACKNOWLEDGED_TIMEOUT_MS);
+    return load.acknowledged(
+      load.counts.acknowledged + ALONE_ACKNOWLEDGED_MIN + random.below(ALONE_ACKNOWLEDGED_MORE_MAX),
+      ACKNOWLEDGED_TIMEOUT_MS,
+    );
   }
 
   /** What was struck has to have been the primary, and another one has to have taken its place. */
   #requireFailover(round: number, { end, refusals }: Promoted): void {
-    for (const { code, betterUrl } of refusals) this.refusals.add(betterUrl === null ? code : `${code}, with a better node`);
-    if (end.kind !== 'failover' || end.lost !== null) throw new Error(`round ${round}: expected a failover that gives up nothing, got ${JSON.stringify(end)}`);
+    for (const { code, betterUrl } of refusals) {
+      this.refusals.add(betterUrl === null ? code : `${code}, with a better node`);
+    }
+    if (end.kind !== 'failover' || end.lost !== null) {
+      throw new Error(
+        `round ${round}: expected a failover that gives up nothing, got ${JSON.stringify(end)}`,
+      );
+    }
   }
 }

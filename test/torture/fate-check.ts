@@ -31,14 +31,22 @@ export function checkFates({ writes, surviving, setAside, mayBeSetAside }: FateE
   const wanted = new Map<string, WriteRecord>();
   for (const write of writes) {
     const identity = identityOf(write);
-    if (wanted.has(identity)) throw new Error(`two writes have the identity ${shorten(identity)}: nothing can be told apart`);
+    if (wanted.has(identity)) {
+      throw new Error(`two writes have the identity ${shorten(identity)}: nothing can be told apart`);
+    }
     wanted.set(identity, write);
   }
   const survivors = new Map<string, readonly string[]>();
   const findings: Finding[] = [];
   for (const operation of surviving) {
     const identity = identityOf(operation);
-    if (!wanted.has(identity)) findings.push({ kind: 'phantom', key: operation.key, detail: `${shorten(identity)} at ${operation.position} was written by nobody` });
+    if (!wanted.has(identity)) {
+      findings.push({
+        kind: 'phantom',
+        key: operation.key,
+        detail: `${shorten(identity)} at ${operation.position} was written by nobody`,
+      });
+    }
     survivors.set(identity, [...(survivors.get(identity) ?? []), operation.position]);
   }
   const leftBehind = new Map(setAside.map((operation) => [identityOf(operation), operation.position]));
@@ -49,7 +57,9 @@ export function checkFates({ writes, surviving, setAside, mayBeSetAside }: FateE
     const salvagedPosition = leftBehind.get(identity);
     fates.set(write, fateOf(positions, salvagedPosition));
     const wrong = judge(write, positions, salvagedPosition, mayBeSetAside);
-    if (wrong !== undefined) findings.push({ kind: wrong.kind, key: write.key, detail: `${describe(write)} ${wrong.what}` });
+    if (wrong !== undefined) {
+      findings.push({ kind: wrong.kind, key: write.key, detail: `${describe(write)} ${wrong.what}` });
+    }
   }
   const inSalvage = writes.filter((write) => fates.get(write)!.kind === 'set-aside');
   return {
@@ -63,7 +73,9 @@ export function checkFates({ writes, surviving, setAside, mayBeSetAside }: FateE
 function fateOf(positions: readonly string[], salvagedPosition: string | undefined): Fate {
   const [position] = positions;
   if (position !== undefined) return { kind: 'survived', position };
-  return salvagedPosition === undefined ? { kind: 'gone' } : { kind: 'set-aside', position: salvagedPosition };
+  return salvagedPosition === undefined
+    ? { kind: 'gone' }
+    : { kind: 'set-aside', position: salvagedPosition };
 }
 
 function judge(
@@ -72,10 +84,15 @@ function judge(
   salvagedPosition: string | undefined,
   mayBeSetAside: boolean,
 ): { readonly kind: Finding['kind']; readonly what: string } | undefined {
-  if (positions.length > 1) return { kind: 'phantom', what: `was carried out ${positions.length} times: at ${positions.join(', ')}` };
+  if (positions.length > 1) {
+    return { kind: 'phantom', what: `was carried out ${positions.length} times: at ${positions.join(', ')}` };
+  }
   const found = positions[0] ?? salvagedPosition;
   if (positions[0] !== undefined && salvagedPosition !== undefined) {
-    return { kind: 'phantom', what: `is in the history at ${positions[0]}, and in a salvage file at ${salvagedPosition}` };
+    return {
+      kind: 'phantom',
+      what: `is in the history at ${positions[0]}, and in a salvage file at ${salvagedPosition}`,
+    };
   }
   switch (write.outcome) {
     case 'unknown':
@@ -88,9 +105,15 @@ function judge(
       if (found === undefined) return { kind: 'lost', what: 'is in no salvage file' };
       return mayBeSetAside ? undefined : { kind: 'lost', what: `is only in a salvage file, at ${found}` };
     case 'acknowledged':
-      if (found === undefined) return { kind: 'lost', what: 'is neither in the history nor in a salvage file' };
-      if (positions[0] === undefined && !mayBeSetAside) return { kind: 'lost', what: `is only in a salvage file, at ${found}` };
-      if (write.position !== undefined && write.position !== found) return { kind: 'misplaced', what: `is at ${found}` };
+      if (found === undefined) {
+        return { kind: 'lost', what: 'is neither in the history nor in a salvage file' };
+      }
+      if (positions[0] === undefined && !mayBeSetAside) {
+        return { kind: 'lost', what: `is only in a salvage file, at ${found}` };
+      }
+      if (write.position !== undefined && write.position !== found) {
+        return { kind: 'misplaced', what: `is at ${found}` };
+      }
       return undefined;
   }
 }

@@ -1,4 +1,7 @@
-/** A row that is nothing but one `Fault` on a primary and a replica. Others can bring the same fault to theirs. */
+/**
+ * A row that is nothing but one `Fault` on a primary and a replica. Others can bring the same fault to
+ * theirs.
+ */
 import { type Fault, runCampaign } from './campaign.ts';
 import type { ClusterDisks } from './cluster.ts';
 import { type FileSystem, LoopDisk } from './loop-disk.ts';
@@ -30,5 +33,8 @@ export function faultRow({ fileSystem, ...row }: FaultRowOptions): FaultRow {
 }
 
 async function makeDisks(workbench: Workbench, fileSystem: FileSystem): Promise<ClusterDisks> {
-  return { primary: await LoopDisk.make(workbench, 'primary-disk', { fileSystem }), replica: await LoopDisk.make(workbench, 'replica-disk', { fileSystem }) };
+  return {
+    primary: await LoopDisk.make(workbench, 'primary-disk', { fileSystem }),
+    replica: await LoopDisk.make(workbench, 'replica-disk', { fileSystem }),
+  };
 }

@@ -1,5 +1,13 @@
 /** Breaks one file of a data directory, as disks, copies and people do. */
-import { copyFileSync, existsSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  existsSync,
+  readFileSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 
 import { decodeLog } from '../support/second-decoder.ts';
@@ -24,12 +32,19 @@ interface Target {
 }
 
 /**
- * @param isKilled what the log of a node that was killed ends with can't be told from a write that never came to
- * its end: the last group, and whatever a cut takes that the table lacked (docs/consistency.md, "What nodes do not detect"). There
- * the damage falls before that.
+ * @param isKilled what the log of a node that was killed ends with can't be told from a write that never came
+ * to its end: the last group, and whatever a cut takes that the table lacked (docs/consistency.md, "What
+ * nodes do not detect"). There the damage falls before that.
  * @param olderDirectory the same directory as it was earlier: its files may be put back.
  */
-export function damageOneFile(directory: string, options: { readonly random: SeededRandom; readonly isKilled: boolean; readonly olderDirectory: string | undefined }): FileDamage {
+export function damageOneFile(
+  directory: string,
+  options: {
+    readonly random: SeededRandom;
+    readonly isKilled: boolean;
+    readonly olderDirectory: string | undefined;
+  },
+): FileDamage {
   const { random, isKilled, olderDirectory } = options;
   const targets = targetsIn(directory, isKilled);
   for (;;) {
@@ -59,13 +74,19 @@ export function damageOneFile(directory: string, options: { readonly random: See
         return done(`zeros at ${sector.byteOffset - content.byteOffset}`);
       }
       case 'swap': {
-        const [one, other] = [sectorIn(content.subarray(0, endOffset), random.below(endOffset)), sectorIn(content.subarray(0, endOffset), random.below(endOffset))];
+        const [one, other] = [
+          sectorIn(content.subarray(0, endOffset), random.below(endOffset)),
+          sectorIn(content.subarray(0, endOffset), random.below(endOffset)),
+        ];
         if (one.length !== other.length || one.equals(other)) continue;
         const kept = Buffer.from(one);
         other.copy(one);
         kept.copy(other);
         writeFileSync(path, content);
-        return done(`the sectors at ${one.byteOffset - content.byteOffset} and ${other.byteOffset - content.byteOffset} swapped`);
+        return done(
+          `the sectors at ${one.byteOffset - content.byteOffset} and ` +
+            `${other.byteOffset - content.byteOffset} swapped`,
+        );
       }
       case 'remove':
         if (!mayVanish) continue;
@@ -80,13 +101,30 @@ export function damageOneFile(directory: string, options: { readonly random: See
 }
 
 function targetsIn(directory: string, isKilled: boolean): readonly Target[] {
-  const files = (readdirSync(directory, { recursive: true }) as string[]).filter((file) => !TRANSIENT.test(file) && statSync(join(directory, file)).size > 0 && statSync(join(directory, file)).isFile()).sort();
+  const files = (readdirSync(directory, { recursive: true }) as string[])
+    .filter(
+      (file) =>
+        !TRANSIENT.test(file) &&
+        statSync(join(directory, file)).size > 0 &&
+        statSync(join(directory, file)).isFile(),
+    )
+    .sort();
   const segments = files.filter((file) => file.endsWith('.wal'));
-  const whole = (file: string): Target => ({ file, endOffset: statSync(join(directory, file)).size, mayVanish: true });
+  const whole = (file: string): Target => ({
+    file,
+    endOffset: statSync(join(directory, file)).size,
+    mayVanish: true,
+  });
   const last = segments.at(-1)!;
-  const lastTarget = isKilled ? { file: last, endOffset: decodeLog(logDirectoryOf(directory)).marks.at(-1)!.offset, mayVanish: false } : whole(last);
+  const lastTarget = isKilled
+    ? { file: last, endOffset: decodeLog(logDirectoryOf(directory)).marks.at(-1)!.offset, mayVanish: false }
+    : whole(last);
   // Each kind of file as often as the others: there are many old segments.
-  return [...files.filter((file) => !segments.includes(file)).map(whole), ...segments.slice(-3, -1).map(whole), lastTarget];
+  return [
+    ...files.filter((file) => !segments.includes(file)).map(whole),
+    ...segments.slice(-3, -1).map(whole),
+    lastTarget,
+  ];
 }
 
 function sectorIn(content: Buffer, offset: number): Buffer {

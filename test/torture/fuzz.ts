@@ -10,10 +10,15 @@ import type { Workbench } from './workbench.ts';
 const CASES_PER_ROUND = FUZZ_TARGETS.reduce((sum, { cases }) => sum + cases, 0);
 const ROUND = fileURLToPath(new URL('../fuzz/round.ts', import.meta.url));
 
-/** Nothing is broken here but input. What the table calls acknowledged are inputs that were answered or refused. */
+/**
+ * Nothing is broken here but input. What the table calls acknowledged are inputs that were answered or
+ * refused.
+ */
 export const fuzz: Row = {
   name: 'fuzz',
-  summary: `${CASES_PER_ROUND.toLocaleString('en')} inputs that nobody should send: logs, streams, peers, HTTP, configuration, arguments`,
+  summary:
+    `${CASES_PER_ROUND.toLocaleString('en')} inputs that nobody should send: logs, streams, peers, ` +
+    'HTTP, configuration, arguments',
   requirements: [],
   rounds: { full: 400, short: 1 },
   run: async ({ rounds, random, workbench, onRound }) => {
@@ -21,11 +26,21 @@ export const fuzz: Row = {
       await sendAll(random.below(2 ** 31), workbench);
       onRound({ round, acknowledged: CASES_PER_ROUND, refused: 0, unknown: 0 });
     }
-    return { rounds, acknowledged: rounds * CASES_PER_ROUND, refused: 0, unknown: 0, findings: [], notes: [] };
+    return {
+      rounds,
+      acknowledged: rounds * CASES_PER_ROUND,
+      refused: 0,
+      unknown: 0,
+      findings: [],
+      notes: [],
+    };
   },
 };
 
-/** In a process of its own: it works without a pause, and watches all of its process. @throws Error with the input that fails. */
+/**
+ * In a process of its own: it works without a pause, and watches all of its process.
+ * @throws Error with the input that fails.
+ */
 async function sendAll(seed: number, workbench: Workbench): Promise<void> {
   const child = spawn(process.execPath, [ROUND, String(seed)], { stdio: ['ignore', 'ignore', 'pipe'] });
   workbench.addProcess(child);

@@ -2,7 +2,8 @@ import { expect } from 'chai';
 
 import { grownBy, leftOpen } from './growth.ts';
 
-const series = (valueAt: (second: number) => number) => Array.from({ length: 41 }, (_, second) => ({ atMs: second * 1_000, value: valueAt(second) }));
+const series = (valueAt: (second: number) => number) =>
+  Array.from({ length: 41 }, (_, second) => ({ atMs: second * 1_000, value: valueAt(second) }));
 
 describe('growth', () => {
   it('is the whole way up a line', () => {
@@ -19,7 +20,10 @@ describe('growth', () => {
   });
 
   it('is found in the samples of hours', () => {
-    const hours = Array.from({ length: 50_000 }, (_, sample) => ({ atMs: sample * 250, value: sample + 10 * (sample % 4) }));
+    const hours = Array.from({ length: 50_000 }, (_, sample) => ({
+      atMs: sample * 250,
+      value: sample + 10 * (sample % 4),
+    }));
     expect(grownBy(hours)).to.be.closeTo(50_000, 50);
   });
 

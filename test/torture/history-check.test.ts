@@ -84,20 +84,28 @@ describe('history check', () => {
 
     it('does not take a delete that was set aside, or is known not to have happened, for a reason of absence', () => {
       expect(judge(null, [put('a', 1, 2), del(3, 4, { seen: 'set-aside' })])).to.equal('lost');
-      expect(judge(null, [put('a', 1, 2), del(3, 4, { outcome: 'unknown', seen: 'absent' })])).to.equal('lost');
+      expect(judge(null, [put('a', 1, 2), del(3, 4, { outcome: 'unknown', seen: 'absent' })])).to.equal(
+        'lost',
+      );
       expect(judge('a', [put('a', 1, 2), del(3, 4, { seen: 'set-aside' })])).to.equal(undefined);
     });
 
     it('calls a write misplaced that has another position than the acknowledged one', () => {
       const writes = [put('a', 1, 2, { position: '1.c04d-7' })];
-      expect(checkReading({ key: KEY, value: 'a', position: '1.c04d-8' }, writes)?.kind).to.equal('misplaced');
+      expect(checkReading({ key: KEY, value: 'a', position: '1.c04d-8' }, writes)?.kind).to.equal(
+        'misplaced',
+      );
       expect(checkReading({ key: KEY, value: 'a', position: '1.c04d-7' }, writes)).to.equal(undefined);
     });
   });
 
   describe('of positions', () => {
     it('accepts positions that rise with time, and any order of writes that overlap', () => {
-      const writes = [put('a', 1, 2, { position: '1.c04d-7' }), put('b', 3, 6, { position: '1.c04d-9' }), put('c', 4, 5, { position: '1.c04d-8' })];
+      const writes = [
+        put('a', 1, 2, { position: '1.c04d-7' }),
+        put('b', 3, 6, { position: '1.c04d-9' }),
+        put('c', 4, 5, { position: '1.c04d-8' }),
+      ];
       expect(checkPositions(writes)).to.deep.equal([]);
     });
 
@@ -138,8 +146,23 @@ function kindsOf(writes: readonly WriteRecord[]): readonly string[] {
   return checkPositions(writes).map(({ kind }) => kind);
 }
 
-function put(value: string | null, startMs: number, endMs: number, more: Partial<WriteRecord> = {}): WriteRecord {
-  return { round: 1, key: KEY, value, startMs, endMs, outcome: 'acknowledged', position: undefined, seen: undefined, ...more };
+function put(
+  value: string | null,
+  startMs: number,
+  endMs: number,
+  more: Partial<WriteRecord> = {},
+): WriteRecord {
+  return {
+    round: 1,
+    key: KEY,
+    value,
+    startMs,
+    endMs,
+    outcome: 'acknowledged',
+    position: undefined,
+    seen: undefined,
+    ...more,
+  };
 }
 
 function del(startMs: number, endMs: number, more: Partial<WriteRecord> = {}): WriteRecord {

@@ -30,7 +30,9 @@ export interface Finding {
 
 /** @param writes all writes of that key, whatever became of them. */
 export function checkReading(reading: Reading, writes: readonly WriteRecord[]): Finding | undefined {
-  return reading.value === null ? checkAbsence(reading.key, writes) : checkValue(reading, reading.value, writes);
+  return reading.value === null
+    ? checkAbsence(reading.key, writes)
+    : checkValue(reading, reading.value, writes);
 }
 
 /**
@@ -38,7 +40,8 @@ export function checkReading(reading: Reading, writes: readonly WriteRecord[]): 
  * the primary. What was set aside is left out.
  */
 export function checkOneHistory(writes: readonly WriteRecord[]): readonly Finding[] {
-  const ofOneEpoch = ({ position }: WriteRecord): string | undefined => (position === undefined ? undefined : `0.0000-${parsePosition(position).lsn}`);
+  const ofOneEpoch = ({ position }: WriteRecord): string | undefined =>
+    position === undefined ? undefined : `0.0000-${parsePosition(position).lsn}`;
   return checkPositions(writes.map((write) => ({ ...write, position: ofOneEpoch(write) })));
 }
 
@@ -55,18 +58,35 @@ export function checkPositions(writes: readonly WriteRecord[]): readonly Finding
     if (ofEpoch === undefined) byEpoch.set(epoch, [{ write, lsn }]);
     else ofEpoch.push({ write, lsn });
   }
-  return [...byEpoch.values()].flatMap((positioned) => [...reusedPositions(positioned), ...disorderedPositions(positioned)]);
+  return [...byEpoch.values()].flatMap((positioned) => [
+    ...reusedPositions(positioned),
+    ...disorderedPositions(positioned),
+  ]);
 }
 
-function checkValue({ key, position }: Reading, value: string, writes: readonly WriteRecord[]): Finding | undefined {
+function checkValue(
+  { key, position }: Reading,
+  value: string,
+  writes: readonly WriteRecord[],
+): Finding | undefined {
   const shown = shorten(value);
   const write = writes.find((each) => each.value === value);
   if (write === undefined) return { kind: 'phantom', key, detail: `${shown} was never written to this key` };
   if (write.outcome === 'refused') return { kind: 'phantom', key, detail: `${shown} was refused` };
-  if (write.seen === 'set-aside') return { kind: 'phantom', key, detail: `${shown} is in a salvage file and there all the same` };
-  if (write.seen === 'absent') return { kind: 'phantom', key, detail: `${shown} was absent after its round and is there now` };
+  if (write.seen === 'set-aside') {
+    return { kind: 'phantom', key, detail: `${shown} is in a salvage file and there all the same` };
+  }
+  if (write.seen === 'absent') {
+    return { kind: 'phantom', key, detail: `${shown} was absent after its round and is there now` };
+  }
   const isMisplaced = position !== undefined && write.position !== undefined && position !== write.position;
-  if (isMisplaced) return { kind: 'misplaced', key, detail: `${shown} is at ${position}, it was acknowledged at ${write.position}` };
+  if (isMisplaced) {
+    return {
+      kind: 'misplaced',
+      key,
+      detail: `${shown} is at ${position}, it was acknowledged at ${write.position}`,
+    };
+  }
   if (!isSuperseded(write, latestOf(writes))) return undefined;
   const later = writes.findLast((other) => isSuperseded(write, latestOf([other])));
   return { kind: 'stale', key, detail: `${shown} is there, but ${describe(later!)} came after it` };
@@ -76,7 +96,9 @@ function checkAbsence(key: string, writes: readonly WriteRecord[]): Finding | un
   const lastEffective = writes.findLast(isEffective);
   if (lastEffective === undefined) return undefined;
   const latest = latestOf(writes);
-  const isDeleted = writes.some((write) => write.value === null && mayHaveHappened(write) && !isSuperseded(write, latest));
+  const isDeleted = writes.some(
+    (write) => write.value === null && mayHaveHappened(write) && !isSuperseded(write, latest),
+  );
   return isDeleted ? undefined : { kind: 'lost', key, detail: `${describe(lastEffective)} is not there` };
 }
 
@@ -125,13 +147,21 @@ function reusedPositions(writes: readonly PositionedWrite[]): readonly Finding[]
   const findings: Finding[] = [];
   for (const { write, lsn } of writes) {
     const other = byLsn.get(lsn);
-    if (other !== undefined) findings.push({ kind: 'misplaced', key: write.key, detail: `${describe(write)} has the position of ${describe(other)}` });
+    if (other !== undefined) {
+      findings.push({
+        kind: 'misplaced',
+        key: write.key,
+        detail: `${describe(write)} has the position of ${describe(other)}`,
+      });
+    }
     byLsn.set(lsn, write);
   }
   return findings;
 }
 
-/** Goes through beginnings and ends in the order of time: at each beginning, all that ended has a lower LSN. */
+/**
+ * Goes through beginnings and ends in the order of time: at each beginning, all that ended has a lower LSN.
+ */
 function disorderedPositions(writes: readonly PositionedWrite[]): readonly Finding[] {
   const byStart = writes.toSorted((a, b) => a.write.startMs - b.write.startMs);
   const byEnd = writes.toSorted((a, b) => a.write.endMs - b.write.endMs);
@@ -143,7 +173,11 @@ function disorderedPositions(writes: readonly PositionedWrite[]): readonly Findi
       if (highest === undefined || byEnd[ended]!.lsn > highest.lsn) highest = byEnd[ended]!;
     }
     if (highest !== undefined && lsn < highest.lsn) {
-      findings.push({ kind: 'misplaced', key: write.key, detail: `${describe(write)} began after ${describe(highest.write)} had ended` });
+      findings.push({
+        kind: 'misplaced',
+        key: write.key,
+        detail: `${describe(write)} began after ${describe(highest.write)} had ended`,
+      });
     }
   }
   return findings;
@@ -151,7 +185,9 @@ function disorderedPositions(writes: readonly PositionedWrite[]): readonly Findi
 
 function parsePosition(position: string): { readonly epoch: string; readonly lsn: number } {
   const match = /^(\d+\.[0-9a-f]{4})-(\d+)$/.exec(position);
-  if (match === null) throw new Error(`${JSON.stringify(position)} is no position, expected one like 1.c04d-42`);
+  if (match === null) {
+    throw new Error(`${JSON.stringify(position)} is no position, expected one like 1.c04d-42`);
+  }
   return { epoch: match[1]!, lsn: Number(match[2]) };
 }
 

@@ -13,7 +13,9 @@ describe('History', () => {
 
   it('notes what became of the unknown writes of a round, and only of those', () => {
     const history = new History(clock());
-    const [here, gone, shared] = ['here', 'gone', 'shared'].map((key) => history.begin({ round: 1, key, value: `${key}-a` }));
+    const [here, gone, shared] = ['here', 'gone', 'shared'].map((key) =>
+      history.begin({ round: 1, key, value: `${key}-a` }),
+    );
     history.begin({ round: 1, key: 'shared', value: 'shared-b' });
     const later = history.begin({ round: 2, key: 'later', value: 'later-a' });
     history.settle(1, [
@@ -32,7 +34,9 @@ describe('History', () => {
 
   it('notes the fate of every write of a round, and where it is', () => {
     const history = new History(clock());
-    const [kept, unknown, gone, aside] = ['kept', 'unknown', 'gone', 'aside'].map((key) => history.begin({ round: 1, key, value: `${key}-a` }));
+    const [kept, unknown, gone, aside] = ['kept', 'unknown', 'gone', 'aside'].map((key) =>
+      history.begin({ round: 1, key, value: `${key}-a` }),
+    );
     const later = history.begin({ round: 2, key: 'later', value: 'later-a' });
     for (const write of [kept!, aside!]) history.end(write, { outcome: 'acknowledged', position: undefined });
     const fates = new Map<unknown, Fate>([

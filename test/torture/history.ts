@@ -34,8 +34,7 @@ export interface WriteRecord {
 
 /** What became of a write for good, and where it is if it is anywhere. */
 export type Fate =
-  | { readonly kind: 'survived' | 'set-aside'; readonly position: string }
-  | { readonly kind: 'gone' };
+  { readonly kind: 'survived' | 'set-aside'; readonly position: string } | { readonly kind: 'gone' };
 
 export interface Answer {
   readonly outcome: Outcome;
@@ -92,10 +91,23 @@ export class History {
    * writes of that round can't take effect any more. A value that was there must stay there, and one
    * that was absent, of a key that nobody else wrote, must stay away.
    */
-  settle(round: number, readings: readonly { readonly key: string; readonly value: string | null; readonly position: string | undefined }[]): void {
+  settle(
+    round: number,
+    readings: readonly {
+      readonly key: string;
+      readonly value: string | null;
+      readonly position: string | undefined;
+    }[],
+  ): void {
     const byKey = new Map(readings.map((reading) => [reading.key, reading]));
     for (const record of this.#records) {
-      if (record.round !== round || record.outcome !== 'unknown' || record.endMs !== Number.POSITIVE_INFINITY) continue;
+      if (
+        record.round !== round ||
+        record.outcome !== 'unknown' ||
+        record.endMs !== Number.POSITIVE_INFINITY
+      ) {
+        continue;
+      }
       record.endMs = this.#nowMs();
       const reading = byKey.get(record.key);
       if (reading === undefined || record.value === null) continue;

@@ -40,9 +40,15 @@ export function readAnswer(bytes: Buffer, isCut = false): HttpAnswer | undefined
 
 function bodyOf(bytes: Buffer, head: string): { readonly text: string; readonly bytes: number } | undefined {
   const length = /\r\ncontent-length: *(\d+)/i.exec(head)?.[1];
-  if (length !== undefined) return bytes.length < Number(length) ? undefined : { text: bytes.toString('utf8', 0, Number(length)), bytes: Number(length) };
+  if (length !== undefined) {
+    return bytes.length < Number(length)
+      ? undefined
+      : { text: bytes.toString('utf8', 0, Number(length)), bytes: Number(length) };
+  }
   // In chunks come only short words about what went wrong.
   const content = bytes.toString('latin1');
   const last = LAST_CHUNK.exec(content);
-  return last === null ? undefined : { text: content.slice(0, last.index), bytes: last.index + last[0].length };
+  return last === null
+    ? undefined
+    : { text: content.slice(0, last.index), bytes: last.index + last[0].length };
 }

@@ -11,8 +11,8 @@ interface Waiting {
 }
 
 /**
- * One request after the other, on one socket for as long as that lasts. `node:http` takes five times the processor time
- * for the same, and the processors belong to the nodes.
+ * One request after the other, on one socket for as long as that lasts. `node:http` takes five times the
+ * processor time for the same, and the processors belong to the nodes.
  */
 export class HttpConnection {
   readonly #port: number;
@@ -26,7 +26,10 @@ export class HttpConnection {
     this.#hostname = hostname;
   }
 
-  /** @param request all its bytes. @throws Error where no answer came; its `code` is ECONNREFUSED where nobody took the connection. */
+  /**
+   * @param request all its bytes.
+   * @throws Error where no answer came; its `code` is ECONNREFUSED where nobody took the connection.
+   */
   exchange(request: string): Promise<HttpAnswer> {
     return new Promise((resolve, reject) => {
       this.#waiting = { resolve, reject };
@@ -44,7 +47,9 @@ export class HttpConnection {
     let error = new Error('the connection was closed before an answer came');
     this.#unread = Buffer.alloc(0);
     socket.setNoDelay(true);
-    socket.setTimeout(REQUEST_TIMEOUT_MS, () => socket.destroy(new Error(`no answer within ${REQUEST_TIMEOUT_MS} ms`)));
+    socket.setTimeout(REQUEST_TIMEOUT_MS, () =>
+      socket.destroy(new Error(`no answer within ${REQUEST_TIMEOUT_MS} ms`)),
+    );
     socket.on('error', (reason) => (error = reason));
     socket.on('data', (chunk) => {
       this.#unread = this.#unread.length === 0 ? chunk : Buffer.concat([this.#unread, chunk]);

@@ -48,15 +48,22 @@ export const inTurn = faultRow({
   isOneCluster: true,
   fileSystem: 'ext4',
   fault: (context) => {
-    const faults = STRIKES.map(([row, rounds]) => ({ name: row.name, rounds, ...row.fault({ ...context, firstRound: 1, rounds }) }));
-    const turns = faults.flatMap((fault) => Array.from({ length: fault.rounds }, (_, index) => ({ fault, round: index + 1 })));
+    const faults = STRIKES.map(([row, rounds]) => ({
+      name: row.name,
+      rounds,
+      ...row.fault({ ...context, firstRound: 1, rounds }),
+    }));
+    const turns = faults.flatMap((fault) =>
+      Array.from({ length: fault.rounds }, (_, index) => ({ fault, round: index + 1 })),
+    );
     let now = turns[0]!;
     const makePlaces = faults.map((fault) => fault.makePlaces).find((make) => make !== undefined);
     return {
       ...(makePlaces !== undefined && { makePlaces }),
       // Before the last fault, too, which may replace the replica's.
       areTablesDue: (round) => round % TABLES_EVERY === 0 || round === ROUNDS - 1,
-      within: (environment) => faults.reduce((variables, { within }) => within?.(variables) ?? variables, environment),
+      within: (environment) =>
+        faults.reduce((variables, { within }) => within?.(variables) ?? variables, environment),
       get writersGoOn() {
         return now.fault.writersGoOn;
       },

@@ -31,7 +31,14 @@ describe('the torture rig itself', function () {
   it('finds the writes of a round lost when both nodes come back with the data of the round before', async () => {
     const directories = directoriesOf(workbench);
     const result = await runCampaign(
-      { firstRound: 1, rounds: 2, random: new SeededRandom(1), workbench, nodeEnvironment: process.env, onRound: () => {} },
+      {
+        firstRound: 1,
+        rounds: 2,
+        random: new SeededRandom(1),
+        workbench,
+        nodeEnvironment: process.env,
+        onRound: () => {},
+      },
       {
         writersGoOn: false,
         strike: async ({ primary, replica }, round) => {
@@ -60,13 +67,24 @@ describe('the torture rig itself', function () {
   it('finds a node that answers without a sync', async function () {
     requires(this, ...syncOrder.requirements);
     const nodeEnvironment = { ...process.env, NODE_OPTIONS: `--import="${WITHOUT_SYNC}"` };
-    const result = await syncOrder.run({ firstRound: 1, rounds: 1, random: new SeededRandom(1), workbench, nodeEnvironment, onRound: () => {} });
+    const result = await syncOrder.run({
+      firstRound: 1,
+      rounds: 1,
+      random: new SeededRandom(1),
+      workbench,
+      nodeEnvironment,
+      onRound: () => {},
+    });
     expect(result.findings.length).to.equal(result.acknowledged).and.to.be.above(200);
     expect(result.findings[0]!.detail).to.equal('no sync came after its frame');
   });
 
   it('finds acknowledged writes lost that only a salvage file has, where a failover may leave none behind', async () => {
-    const result = await runFailoverCampaign(contextOf(), { ack: 'local', mayBeSetAside: false, isCutOff: () => true });
+    const result = await runFailoverCampaign(contextOf(), {
+      ack: 'local',
+      mayBeSetAside: false,
+      isCutOff: () => true,
+    });
     expect(lostOf(result.findings)).to.equal(result.findings.length).and.to.be.above(10);
     expect(result.findings[0]!.detail).to.include('is only in a salvage file');
   });
@@ -77,14 +95,25 @@ describe('the torture rig itself', function () {
       mayBeSetAside: true,
       isCutOff: () => true,
       beforeJudging: ({ seats }) => {
-        for (const { dataDirectory } of seats) rmSync(join(dataDirectory, 'salvage'), { recursive: true, force: true });
+        for (const { dataDirectory } of seats) {
+          rmSync(join(dataDirectory, 'salvage'), { recursive: true, force: true });
+        }
       },
     });
     expect(lostOf(result.findings)).to.equal(result.findings.length).and.to.be.above(10);
-    expect(result.findings.some(({ detail }) => detail.includes('neither in the history nor in a salvage file'))).to.equal(true);
+    expect(
+      result.findings.some(({ detail }) => detail.includes('neither in the history nor in a salvage file')),
+    ).to.equal(true);
   });
 
   function contextOf(): RowContext {
-    return { firstRound: 1, rounds: 1, random: new SeededRandom(1), workbench, nodeEnvironment: process.env, onRound: () => {} };
+    return {
+      firstRound: 1,
+      rounds: 1,
+      random: new SeededRandom(1),
+      workbench,
+      nodeEnvironment: process.env,
+      onRound: () => {},
+    };
   }
 });

@@ -1,6 +1,7 @@
 /**
- * A disk with bad moments. In each round one system call of a node under load fails or takes long, and after that
- * one of its next start: the first of its kind in one start, the second in another, until a start has no more of them.
+ * A disk with bad moments. In each round one system call of a node under load fails or takes long, and after
+ * that one of its next start: the first of its kind in one start, the second in another, until a start has no
+ * more of them.
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,7 +20,10 @@ interface Target extends Omit<CallFault, 'nth'> {
   readonly of: 'log' | 'database';
 }
 
-/** In turn, and the n-th call in turn, too. Segments and checkpoints begin only now and then: of their calls, one of the first is struck. */
+/**
+ * In turn, and the n-th call in turn, too. Segments and checkpoints begin only now and then: of their calls,
+ * one of the first is struck.
+ */
 const UNDER_LOAD: readonly (Target & { readonly nthMax: number })[] = [
   { of: 'log', calls: 'sync', effect: 'error', nthMax: 8 },
   { of: 'database', calls: 'write', effect: 'error', nthMax: 8 },
@@ -52,12 +56,16 @@ const STRIKE_TIMEOUT_MS = 30_000;
 
 /** The disk failed, or the database could not be read or written. */
 const ENDS_UNDER_LOAD: ExpectedEnd = { exitCodes: [67, 71], reason: /EIO|disk I\/O error/ };
-/** A page of SQLite's index that can't be written looks like a full disk to it, one that can't be read like a damaged file. */
+/**
+ * A page of SQLite's index that can't be written looks like a full disk to it, one that can't be read like a
+ * damaged file.
+ */
 const ENDS_AT_START: ExpectedEnd = { exitCodes: [67, 71, 74], reason: /EIO|disk I\/O error|SQLITE_/ };
 
 export const ioError = faultRow({
   name: 'io-error',
-  summary: 'the n-th sync, write, open or rename of a node fails or takes long, then one call of its next start',
+  summary:
+    'the n-th sync, write, open or rename of a node fails or takes long, then one call of its next start',
   requirements: ['strace', 'root'],
   rounds: { full: 120, short: 3 },
   isOneCluster: true,
@@ -66,18 +74,26 @@ export const ioError = faultRow({
     const starts = new FaultyStarts(random, workbench);
     const aftermaths = new Tally();
     return {
-      // strace counts for each thread: with one for all files, the n-th call of the log is the only one that fails.
+      // strace counts for each thread: with one for all files, the n-th call of the log is the only one that
+      // fails.
       within: (environment) => ({ ...environment, UV_THREADPOOL_SIZE: '1' }),
       writersGoOn: false,
       strike: async ({ primary }, round, load) => {
         const { of, calls, effect, nthMax } = UNDER_LOAD[(round + offset) % UNDER_LOAD.length]!;
-        const fault = { calls, effect, nth: 1 + (round - 1) % nthMax };
-        const injection = await CallInjection.attach(primary.pid, fault, of === 'log' ? [] : databaseFilesOf(primary.dataDirectory), workbench);
+        const fault = { calls, effect, nth: 1 + ((round - 1) % nthMax) };
+        const injection = await CallInjection.attach(
+          primary.pid,
+          fault,
+          of === 'log' ? [] : databaseFilesOf(primary.dataDirectory),
+          workbench,
+        );
         await injection.struck(STRIKE_TIMEOUT_MS);
         await injection.detach();
         // What a failed sync has lost does not come back, although the next one succeeds.
         const mustEnd = effect === 'error' && calls === 'sync';
-        const aftermath = await (mustEnd ? endOf(primary, ENDS_UNDER_LOAD) : aftermathOf(primary, load, ENDS_UNDER_LOAD));
+        const aftermath = await (mustEnd
+          ? endOf(primary, ENDS_UNDER_LOAD)
+          : aftermathOf(primary, load, ENDS_UNDER_LOAD));
         aftermaths.add(`${calls} of the ${of}, ${effect}: ${aftermath}`);
         if (primary.isRunning) await primary.kill();
         return 'primary';
@@ -109,19 +125,28 @@ class FaultyStarts {
     const sweep = unfinished[this.#count % unfinished.length];
     if (sweep === undefined) return;
     this.#count += 1;
-    const { launcher, injection } = CallInjection.prepare(sweep.fault, filesOf(cluster.primary, sweep.target.of), this.#workbench);
+    const { launcher, injection } = CallInjection.prepare(
+      sweep.fault,
+      filesOf(cluster.primary, sweep.target.of),
+      this.#workbench,
+    );
     const node = cluster.spawnPrimary(launcher);
     const aftermath = await startOf(node, ENDS_AT_START);
     if (node.isRunning) await node.kill();
     const wasStruck = injection.hits.length > 0;
-    if (!wasStruck && aftermath !== 'goes on') throw new Error(`a start whose calls all succeeded ended with ${aftermath}`);
+    if (!wasStruck && aftermath !== 'goes on') {
+      throw new Error(`a start whose calls all succeeded ended with ${aftermath}`);
+    }
     if (wasStruck) this.#aftermaths.add(`${sweep.name}: ${aftermath}`);
     sweep.note(wasStruck);
   }
 
   notes(): readonly string[] {
     const finished = this.#sweeps.filter(({ isOver }) => isOver).map(({ name }) => name);
-    return [`at a start: ${this.#aftermaths.text}`, `of a start, each has failed once: ${finished.join(', ') || 'none yet'}`];
+    return [
+      `at a start: ${this.#aftermaths.text}`,
+      `of a start, each has failed once: ${finished.join(', ') || 'none yet'}`,
+    ];
   }
 }
 
@@ -162,8 +187,14 @@ function filesOf(node: NodeProcess, of: Target['of']): readonly string[] {
   const { dataDirectory } = node;
   const database = databaseFilesOf(dataDirectory);
   if (of === 'database') return database;
-  const present = readdirSync(dataDirectory, { recursive: true, encoding: 'utf8' }).map((name) => join(dataDirectory, name));
-  const made = [join(dataDirectory, 'node.json.tmp'), join(dataDirectory, 'members.json.tmp'), join(logDirectoryOf(dataDirectory), 'next.spare')];
+  const present = readdirSync(dataDirectory, { recursive: true, encoding: 'utf8' }).map((name) =>
+    join(dataDirectory, name),
+  );
+  const made = [
+    join(dataDirectory, 'node.json.tmp'),
+    join(dataDirectory, 'members.json.tmp'),
+    join(logDirectoryOf(dataDirectory), 'next.spare'),
+  ];
   // Two segments stand for all. And a lock file that it can't read is one of somebody else to SQLite.
   const segments = present.filter((path) => path.endsWith('.wal')).toSorted();
   const others = [...database, ...segments.slice(0, -2), join(dataDirectory, 'lock')];

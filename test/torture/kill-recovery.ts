@@ -10,7 +10,10 @@ const BLIND_DELAY_MS_MAX = 300;
 const BLIND_SHARE = 0.25;
 /** In some rounds the second recovery is killed, too. */
 const TWICE_SHARE = 0.3;
-/** What a start that was not killed took from taking the data directory to being ready, until it has been measured. */
+/**
+ * What a start that was not killed took from taking the data directory to being ready, until it has been
+ * measured.
+ */
 const RECOVERY_MS_GUESS = 100;
 const STARTS_MAX = 30;
 const POLL_INTERVAL_MS = 1;
@@ -34,7 +37,9 @@ export const killRecovery = faultRow({
   },
 });
 
-/** Starts of which some are killed on the way, at least one of them during recovery, and the last one is not. */
+/**
+ * Starts of which some are killed on the way, at least one of them during recovery, and the last one is not.
+ */
 class InterruptedRecovery {
   readonly #random: SeededRandom;
   #recoveryMs = RECOVERY_MS_GUESS;
@@ -49,7 +54,9 @@ class InterruptedRecovery {
   async run(cluster: TortureCluster): Promise<void> {
     const wanted = this.#duringRecovery + (this.#random.chance(TWICE_SHARE) ? 2 : 1);
     for (let starts = 0; this.#duringRecovery < wanted; starts += 1) {
-      if (starts === STARTS_MAX) throw new Error(`none of ${STARTS_MAX} kills fell into a recovery of about ${this.#recoveryMs} ms`);
+      if (starts === STARTS_MAX) {
+        throw new Error(`none of ${STARTS_MAX} kills fell into a recovery of about ${this.#recoveryMs} ms`);
+      }
       await this.#interrupt(cluster.spawnPrimary());
     }
     const node = cluster.spawnPrimary();
@@ -60,7 +67,10 @@ class InterruptedRecovery {
   }
 
   notes(): readonly string[] {
-    return [`kills before recovery had begun: ${this.#beforeRecovery}, during it: ${this.#duringRecovery}, after it: ${this.#afterRecovery}`];
+    return [
+      `kills before recovery had begun: ${this.#beforeRecovery}, during it: ${this.#duringRecovery}, ` +
+        `after it: ${this.#afterRecovery}`,
+    ];
   }
 
   async #interrupt(node: NodeProcess): Promise<void> {

@@ -41,17 +41,25 @@ describe('faults of a link', () => {
   it('lets the head of an answer pass and goes on for ever', async () => {
     const fault = new EndlessBody();
     let taken = '';
-    for await (const chunk of fault.passage().toPeer(chunksOf('HTTP/1.1 200 OK\r\nContent-Le', 'ngth: 2\r\nETag: "1"\r\n\r\nOK'))) {
+    for await (const chunk of fault
+      .passage()
+      .toPeer(chunksOf('HTTP/1.1 200 OK\r\nContent-Le', 'ngth: 2\r\nETag: "1"\r\n\r\nOK'))) {
       taken += chunk.toString();
       if (taken.length > 1_000_000) break;
     }
-    expect(taken.startsWith('HTTP/1.1 200 OK\r\nETag: "1"\r\nTransfer-Encoding: chunked\r\n\r\nfffffffffff\r\nxxx')).to.equal(true);
+    expect(
+      taken.startsWith(
+        'HTTP/1.1 200 OK\r\nETag: "1"\r\nTransfer-Encoding: chunked\r\n\r\nfffffffffff\r\nxxx',
+      ),
+    ).to.equal(true);
     expect(fault.hits).to.be.above(900_000);
   });
 
   it('leaves a write that is passed on as it is', async () => {
     const { toNode } = new EndlessBody().passage();
-    expect(await carried(toNode, 'POST /set/key HTTP/1.1\r\n\r\n', 'value')).to.equal('POST /set/key HTTP/1.1\r\n\r\nvalue');
+    expect(await carried(toNode, 'POST /set/key HTTP/1.1\r\n\r\n', 'value')).to.equal(
+      'POST /set/key HTTP/1.1\r\n\r\nvalue',
+    );
   });
 
   it('keeps the order of what it delays', async () => {

@@ -30,7 +30,8 @@ const FILLER = Buffer.alloc(64 * 1024, 'x');
 
 /**
  * Ends connections after so many bytes, and later ones after more: three after each number, towards the node,
- * towards its peer, and in both directions. (With two, a stream and its confirmations could always meet the same.)
+ * towards its peer, and in both directions. (With two, a stream and its confirmations could always meet the
+ * same.)
  */
 export class CutLater implements LinkFault {
   hits = 0;
@@ -76,7 +77,10 @@ export class Delay implements LinkFault {
     this.#random = random;
   }
 
-  readonly passage = (): Passage => ({ toNode: (chunks) => this.#delayed(chunks), toPeer: (chunks) => this.#delayed(chunks) });
+  readonly passage = (): Passage => ({
+    toNode: (chunks) => this.#delayed(chunks),
+    toPeer: (chunks) => this.#delayed(chunks),
+  });
 
   async *#delayed(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
     for await (const chunk of chunks) {
@@ -126,7 +130,9 @@ export class BitFlips implements LinkFault {
   }
 }
 
-/** Lets the head of an answer or of a confirmation pass, and then goes on for ever, as fast as it is taken. */
+/**
+ * Lets the head of an answer or of a confirmation pass, and then goes on for ever, as fast as it is taken.
+ */
 export class EndlessBody implements LinkFault {
   /** Bytes that were taken. */
   hits = 0;
@@ -163,7 +169,10 @@ export class EndlessBody implements LinkFault {
 }
 
 /** Says which request begins: a connection may have carried others before it. */
-async function* remembering(chunks: AsyncIterable<Buffer>, onRequest: (head: string) => void): AsyncGenerator<Buffer> {
+async function* remembering(
+  chunks: AsyncIterable<Buffer>,
+  onRequest: (head: string) => void,
+): AsyncGenerator<Buffer> {
   for await (const chunk of chunks) {
     const start = chunk.toString('latin1', 0, 32);
     if (/^[A-Z]+ \//.test(start)) onRequest(start);

@@ -23,13 +23,17 @@ describe('logged operations', () => {
 
     it('are not taken from a file that is cut off, at any byte', () => {
       const text = fileOf([HEADER, PUT, DELETE]);
-      for (let length = 0; length < text.length; length += 1) expect(() => parseSalvage(text.slice(0, length)), `${length} bytes`).to.throw();
+      for (let length = 0; length < text.length; length += 1) {
+        expect(() => parseSalvage(text.slice(0, length)), `${length} bytes`).to.throw();
+      }
     });
 
     it('are not taken from a file with another line, one missing, or one changed', () => {
       const text = fileOf([HEADER, PUT, DELETE]);
       expect(() => parseSalvage(text.replace(`${PUT}\n`, ''))).to.throw('counts 2 operations, there are 1');
-      expect(() => parseSalvage(text.replace(PUT, `${PUT}\n${PUT}`))).to.throw('counts 2 operations, there are 3');
+      expect(() => parseSalvage(text.replace(PUT, `${PUT}\n${PUT}`))).to.throw(
+        'counts 2 operations, there are 3',
+      );
       expect(() => parseSalvage(text.replace('"v"', '"w"'))).to.throw('CRC-32');
     });
 
@@ -47,7 +51,10 @@ describe('logged operations', () => {
         writeFileSync(join(directory, 'salvage/1.c04d-7.ndjson'), fileOf([HEADER, PUT]));
         writeFileSync(join(directory, 'salvage/1.c04d-8.ndjson'), fileOf([HEADER, DELETE]));
         writeFileSync(join(directory, 'salvage/1.c04d-9.ndjson.tmp'), HEADER);
-        expect(readSalvage(directory).map(({ position }) => position)).to.deep.equal(['1.c04d-7', '1.c04d-8']);
+        expect(readSalvage(directory).map(({ position }) => position)).to.deep.equal([
+          '1.c04d-7',
+          '1.c04d-8',
+        ]);
         writeFileSync(join(directory, 'salvage/1.c04d-9.ndjson'), HEADER);
         expect(() => readSalvage(directory)).to.throw('1.c04d-9.ndjson: the last line is cut off');
       } finally {
@@ -72,14 +79,24 @@ describe('logged operations', () => {
 
     it('are not taken from a log that has a gap, begins too late or ends too early', () => {
       const frames = [frameOf(1, 5, ['a']), frameOf(1, 7, ['c'])];
-      expect(() => operationsOf(frames, { afterLsn: 4, throughLsn: 7, epochTags: tags })).to.throw('goes on with LSN 7, expected 6');
-      expect(() => operationsOf(frames, { afterLsn: 3, throughLsn: 5, epochTags: tags })).to.throw('goes on with LSN 5, expected 4');
-      expect(() => operationsOf(frames, { afterLsn: 6, throughLsn: 8, epochTags: tags })).to.throw('ends with LSN 7, expected 8');
-      expect(() => operationsOf([], { afterLsn: 6, throughLsn: 8, epochTags: tags })).to.throw('ends with LSN 6, expected 8');
+      expect(() => operationsOf(frames, { afterLsn: 4, throughLsn: 7, epochTags: tags })).to.throw(
+        'goes on with LSN 7, expected 6',
+      );
+      expect(() => operationsOf(frames, { afterLsn: 3, throughLsn: 5, epochTags: tags })).to.throw(
+        'goes on with LSN 5, expected 4',
+      );
+      expect(() => operationsOf(frames, { afterLsn: 6, throughLsn: 8, epochTags: tags })).to.throw(
+        'ends with LSN 7, expected 8',
+      );
+      expect(() => operationsOf([], { afterLsn: 6, throughLsn: 8, epochTags: tags })).to.throw(
+        'ends with LSN 6, expected 8',
+      );
     });
 
     it('are not taken from an epoch that the history does not name', () => {
-      expect(() => operationsOf([frameOf(3, 1, ['a'])], { afterLsn: 0, throughLsn: 1, epochTags: tags })).to.throw('epoch 3');
+      expect(() =>
+        operationsOf([frameOf(3, 1, ['a'])], { afterLsn: 0, throughLsn: 1, epochTags: tags }),
+      ).to.throw('epoch 3');
     });
   });
 });

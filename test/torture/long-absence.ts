@@ -50,7 +50,9 @@ class LongAbsence {
         await this.#write(client, WRITES_PER_ROUND);
         onRound({ round, acknowledged: this.#acknowledged, refused: this.#failed, unknown: 0 });
       }
-      this.#notes.push(`away for ${this.#acknowledged} writes, which took ${seconds(performance.now() - startedMs)}`);
+      this.#notes.push(
+        `away for ${this.#acknowledged} writes, which took ${seconds(performance.now() - startedMs)}`,
+      );
       const caughtUp = await this.#returns(cluster, client, 'the replica that was away');
       await cluster.replica.stop();
       rmSync(directories.replica, { recursive: true });
@@ -77,7 +79,9 @@ class LongAbsence {
       hasReturned = true;
       await writing;
     }
-    this.#notes.push(`${who} had all of it ${seconds(performance.now() - startedMs)} after its start, while writes went on`);
+    this.#notes.push(
+      `${who} had all of it ${seconds(performance.now() - startedMs)} after its start, while writes went on`,
+    );
     await replica.showsLsn(await cluster.primary.visibleLsn(), CATCH_UP_TIMEOUT_MS);
     return [...(await this.#judge(replica.url)), ...(await verifyNodes([cluster.primary.url, replica.url]))];
   }
@@ -103,15 +107,33 @@ class LongAbsence {
 
   async #judge(url: string): Promise<readonly Finding[]> {
     // Nothing disturbs the primary here: every write has to succeed.
-    const findings: Finding[] = this.#failed === 0 ? [] : [{ kind: 'different', key: '', detail: `${this.#failed} writes failed although nothing was wrong with the primary` }];
+    const findings: Finding[] =
+      this.#failed === 0
+        ? []
+        : [
+            {
+              kind: 'different',
+              key: '',
+              detail: `${this.#failed} writes failed although nothing was wrong with the primary`,
+            },
+          ];
     for (const { key, value } of await readKeys(url, [...this.#expected.keys()])) {
-      if (value !== this.#expected.get(key)) findings.push({ kind: 'lost', key, detail: `got ${value}, expected ${this.#expected.get(key)}` });
+      if (value !== this.#expected.get(key)) {
+        findings.push({ kind: 'lost', key, detail: `got ${value}, expected ${this.#expected.get(key)}` });
+      }
     }
     return findings;
   }
 
   #result(findings: readonly Finding[]): RowResult {
-    return { rounds: this.#context.rounds, acknowledged: this.#acknowledged, refused: this.#failed, unknown: 0, findings, notes: this.#notes };
+    return {
+      rounds: this.#context.rounds,
+      acknowledged: this.#acknowledged,
+      refused: this.#failed,
+      unknown: 0,
+      findings,
+      notes: this.#notes,
+    };
   }
 }
 

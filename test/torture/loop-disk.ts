@@ -1,4 +1,7 @@
-/** A file system of its own, in a file on the real disk, that may be filled, break or lose its power without harm to others. */
+/**
+ * A file system of its own, in a file on the real disk, that may be filled, break or lose its power without
+ * harm to others.
+ */
 import { execFile } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, rmSync, statfsSync, writeSync } from 'node:fs';
 import { promisify } from 'node:util';
@@ -46,7 +49,11 @@ export class LoopDisk {
   }
 
   /** @throws Error where the kernel does not have the file system. */
-  static async make(workbench: Workbench, name: string, { fileSystem = 'ext4', size = '2G' }: LoopDiskOptions = {}): Promise<LoopDisk> {
+  static async make(
+    workbench: Workbench,
+    name: string,
+    { fileSystem = 'ext4', size = '2G' }: LoopDiskOptions = {},
+  ): Promise<LoopDisk> {
     const disk = new LoopDisk(workbench, name, fileSystem);
     mkdirSync(disk.mountPoint);
     await command('truncate', ['--size', size, disk.#image]);
@@ -68,7 +75,11 @@ export class LoopDisk {
 
   /** Takes all space but `headroomBytes`, until `makeRoom`. */
   async fill(headroomBytes: number): Promise<void> {
-    await command('fallocate', ['--length', String(Math.max(1, this.freeBytes - headroomBytes - PIECEWISE_BYTES)), this.#ballast]);
+    await command('fallocate', [
+      '--length',
+      String(Math.max(1, this.freeBytes - headroomBytes - PIECEWISE_BYTES)),
+      this.#ballast,
+    ]);
     // The rest piece by piece, since the file system needs some of it for itself.
     const ballast = openSync(this.#ballast, 'a');
     try {
@@ -100,9 +111,13 @@ export class LoopDisk {
   }
 
   async #mount(): Promise<void> {
-    await command('mount', ['-t', this.fileSystem, '-o', 'loop', this.#image, this.mountPoint]).catch((error: Error) => {
-      throw error.message.includes('unknown filesystem type') ? new Error(`the kernel of this machine has no ${this.fileSystem}`, { cause: error }) : error;
-    });
+    await command('mount', ['-t', this.fileSystem, '-o', 'loop', this.#image, this.mountPoint]).catch(
+      (error: Error) => {
+        throw error.message.includes('unknown filesystem type')
+          ? new Error(`the kernel of this machine has no ${this.fileSystem}`, { cause: error })
+          : error;
+      },
+    );
     this.#workbench.addMount(this.mountPoint);
   }
 
@@ -123,6 +138,9 @@ export class LoopDisk {
 /** @returns what it wrote. */
 export async function command(program: string, args: readonly string[]): Promise<string> {
   const path = `${process.env['PATH'] ?? ''}:/usr/sbin:/sbin`;
-  const { stdout } = await run(program, args, { timeout: COMMAND_TIMEOUT_MS, env: { ...process.env, PATH: path } });
+  const { stdout } = await run(program, args, {
+    timeout: COMMAND_TIMEOUT_MS,
+    env: { ...process.env, PATH: path },
+  });
   return stdout;
 }

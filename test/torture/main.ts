@@ -54,7 +54,9 @@ async function main(): Promise<number> {
 
   process.stdout.write(`seed ${order.seed}\n`);
   const progress = new ProgressReport(process.stdout);
-  const reports = await Promise.all(runInTurn(order.rows, order.rowsAtOnce, (row) => runShown(row, order, progress)));
+  const reports = await Promise.all(
+    runInTurn(order.rows, order.rowsAtOnce, (row) => runShown(row, order, progress)),
+  );
   progress.end();
   process.stdout.write(`${renderDetails(reports)}\n${renderTable(reports)}\n`);
   if (order.isRecorded) record(reports);
@@ -62,7 +64,8 @@ async function main(): Promise<number> {
 }
 
 function record(reports: readonly RowReport[]): void {
-  const git = (...args: readonly string[]): string => execFileSync('git', args, { cwd: import.meta.dirname, encoding: 'utf8' }).trim();
+  const git = (...args: readonly string[]): string =>
+    execFileSync('git', args, { cwd: import.meta.dirname, encoding: 'utf8' }).trim();
   const isChanged = git('status', '--porcelain', '--untracked-files=no', '--', ':!*.md') !== '';
   const commit = `${git('rev-parse', '--short', 'HEAD')}${isChanged ? ' and changes' : ''}`;
   writeFileSync(FIGURES, withFigures(readFileSync(FIGURES, 'utf8'), reports, commit));
@@ -100,18 +103,29 @@ function readOrder(): Order | string | undefined {
   if (values.long === true && values.short === true) return '--long and --short exclude each other';
   const names = values.only?.flatMap((list) => list.split(','));
   const unknown = names?.find((name) => !ROWS.some((row) => row.name === name));
-  if (unknown !== undefined) return `there is no row ${unknown}; there are ${ROWS.map((row) => row.name).join(', ')}`;
+  if (unknown !== undefined) {
+    return `there is no row ${unknown}; there are ${ROWS.map((row) => row.name).join(', ')}`;
+  }
   for (const option of ['rounds', 'jobs', 'seed'] as const) {
     const value = values[option];
-    if (value !== undefined && !/^[1-9]\d{0,8}$/.test(value)) return `--${option} must be a whole number from 1, got ${value}`;
+    if (value !== undefined && !/^[1-9]\d{0,8}$/.test(value)) {
+      return `--${option} must be a whole number from 1, got ${value}`;
+    }
   }
 
-  const roundsOf = (row: Row): number => (values.rounds === undefined ? row.rounds[values.short === true ? 'short' : 'full'] : Number(values.rounds));
+  const roundsOf = (row: Row): number =>
+    values.rounds === undefined
+      ? row.rounds[values.short === true ? 'short' : 'full']
+      : Number(values.rounds);
   const rows = ROWS.filter((row) => (names === undefined || names.includes(row.name)) && roundsOf(row) > 0);
-  if (rows.length === 0) return `${names?.join(', ')} has no rounds of its own in the short run: leave out --short, or name --rounds`;
+  if (rows.length === 0) {
+    return `${names?.join(', ')} has no rounds of its own in the short run: leave out --short, or name --rounds`;
+  }
   for (const row of rows) {
     const missing = missingOf(row.requirements);
-    if (missing.length > 0) return `${row.name} needs ${missing.join(', ')}; other rows can be chosen with --only`;
+    if (missing.length > 0) {
+      return `${row.name} needs ${missing.join(', ')}; other rows can be chosen with --only`;
+    }
   }
   return {
     rows,

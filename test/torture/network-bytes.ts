@@ -15,13 +15,20 @@ const POLL_INTERVAL_MS = 20;
 /** What arrives is not what was sent. */
 export const networkBytes = faultRow({
   name: 'network-bytes',
-  summary: 'the link between the nodes cuts after every number of bytes, flips bits, delays, sends bodies without end',
+  summary:
+    'the link between the nodes cuts after every number of bytes, flips bits, delays, ' +
+    'sends bodies without end',
   requirements: [],
   rounds: { full: 200, short: 0 },
   fault: ({ random }) => {
     let link: NodeLink | undefined;
     const cuts = new CutLater(0);
-    const faults = { cuts, flips: new BitFlips(random), 'bytes without end': new EndlessBody(), 'delayed chunks': new Delay(random) } satisfies Record<string, LinkFault>;
+    const faults = {
+      cuts,
+      flips: new BitFlips(random),
+      'bytes without end': new EndlessBody(),
+      'delayed chunks': new Delay(random),
+    } satisfies Record<string, LinkFault>;
     const inTurn = Object.entries(faults);
 
     return disturbances({
@@ -40,14 +47,19 @@ export const networkBytes = faultRow({
           end: async () => {
             const deadlineMs = performance.now() + STRUCK_TIMEOUT_MS;
             while (fault.hits === before) {
-              if (performance.now() > deadlineMs) throw new Error(`round ${round}: the link was to bring about ${name}, and did not`);
+              if (performance.now() > deadlineMs) {
+                throw new Error(`round ${round}: the link was to bring about ${name}, and did not`);
+              }
               await sleep(POLL_INTERVAL_MS);
             }
             link!.restore();
           },
         };
       },
-      notes: () => [`${inTurn.map(([name, { hits }]) => `${hits} ${name}`).join(', ')}; connections were cut after 0 to ${cuts.nextBytes - 1} bytes`],
+      notes: () => [
+        `${inTurn.map(([name, { hits }]) => `${hits} ${name}`).join(', ')}; ` +
+          `connections were cut after 0 to ${cuts.nextBytes - 1} bytes`,
+      ],
     });
   },
 });

@@ -53,7 +53,10 @@ export const networkPackets = faultRow({
           },
         };
       },
-      notes: () => [`packets lost: ${[...lost].map(([name, packets]) => `${packets} (${name})`).join(', ')}; ${givenUp} rounds lasted until the nodes gave each other up`],
+      notes: () => [
+        `packets lost: ${[...lost].map(([name, packets]) => `${packets} (${name})`).join(', ')}; ` +
+          `${givenUp} rounds lasted until the nodes gave each other up`,
+      ],
     });
   },
 });

@@ -1,7 +1,8 @@
 /**
- * The way on which other nodes reach a node: its advertised URL leads here, and from here to its port.
- * Cut, it takes a node away from the others while clients still reach it. What was in here does not arrive, in either direction.
- * Silenced, it carries nothing and says nothing, as a network does that loses every packet; then it goes on where it stopped.
+ * The way on which other nodes reach a node: its advertised URL leads here, and from here to its port. Cut,
+ * it takes a node away from the others while clients still reach it. What was in here does not arrive, in
+ * either direction. Silenced, it carries nothing and says nothing, as a network does that loses every packet;
+ * then it goes on where it stopped.
  *
  * Sockets are destroyed, not reset: a reset that meets a shutdown under way fails and leaves the socket open.
  */
@@ -58,7 +59,9 @@ export class NodeLink {
   /** Nothing passes any more, and nobody is told. */
   silence(directions: readonly Direction[]): void {
     this.#silenced = directions;
-    for (const lane of this.#lanes) if (directions.includes(lane.direction)) lane.from.unpipe(lane.to).pause();
+    for (const lane of this.#lanes) {
+      if (directions.includes(lane.direction)) lane.from.unpipe(lane.to).pause();
+    }
   }
 
   /** Bytes that wait here since it was silenced. */
@@ -85,7 +88,9 @@ export class NodeLink {
   async close(): Promise<void> {
     this.#isCut = true;
     this.#server.close();
-    const closed = [...this.#sockets].map((socket) => new Promise((resolve) => socket.once('close', resolve)));
+    const closed = [...this.#sockets].map(
+      (socket) => new Promise((resolve) => socket.once('close', resolve)),
+    );
     this.#destroyAll();
     await Promise.all(closed);
   }

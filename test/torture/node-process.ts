@@ -9,7 +9,11 @@ import { LAUNCHER, PROGRAM_DIRECTORY } from '../support/program.ts';
 import type { Workbench } from './workbench.ts';
 
 /** What `bin/shiplog` executes, without its shell and its look at the version of Node. */
-export const SHIPLOG: readonly [program: string, ...args: string[]] = [process.execPath, ...launcherFlags(), join(PROGRAM_DIRECTORY, 'lib/cli/main.ts')];
+export const SHIPLOG: readonly [program: string, ...args: string[]] = [
+  process.execPath,
+  ...launcherFlags(),
+  join(PROGRAM_DIRECTORY, 'lib/cli/main.ts'),
+];
 
 const READY_TIMEOUT_MS = 60_000;
 const STOP_TIMEOUT_MS = 20_000;
@@ -83,12 +87,19 @@ export class NodeProcess {
     return this.#child.exitCode === null && this.#child.signalCode === null;
   }
 
-  /** Resolves once the node has recovered and answers. @throws Error with the end of its log when it does not. */
+  /**
+   * Resolves once the node has recovered and answers.
+   * @throws Error with the end of its log when it does not.
+   */
   async ready(): Promise<void> {
     const deadlineMs = performance.now() + READY_TIMEOUT_MS;
     while (!(await this.isHealthy())) {
-      if (!this.isRunning) throw new Error(this.#withLog(`exited with ${this.#exitShown} instead of starting`));
-      if (performance.now() > deadlineMs) throw new Error(this.#withLog(`was not ready within ${READY_TIMEOUT_MS} ms`));
+      if (!this.isRunning) {
+        throw new Error(this.#withLog(`exited with ${this.#exitShown} instead of starting`));
+      }
+      if (performance.now() > deadlineMs) {
+        throw new Error(this.#withLog(`was not ready within ${READY_TIMEOUT_MS} ms`));
+      }
       await sleep(POLL_INTERVAL_MS);
     }
   }
@@ -113,10 +124,14 @@ export class NodeProcess {
   async showsLsn(lsn: number, timeoutMs = READY_TIMEOUT_MS): Promise<void> {
     const deadlineMs = performance.now() + timeoutMs;
     for (;;) {
-      if (!this.isRunning) throw new Error(this.#withLog(`exited with ${this.#exitShown} instead of catching up`));
+      if (!this.isRunning) {
+        throw new Error(this.#withLog(`exited with ${this.#exitShown} instead of catching up`));
+      }
       const visibleLsn = await this.visibleLsn();
       if (visibleLsn >= lsn) return;
-      if (performance.now() > deadlineMs) throw new Error(this.#withLog(`shows LSN ${visibleLsn} after ${timeoutMs} ms, expected ${lsn}`));
+      if (performance.now() > deadlineMs) {
+        throw new Error(this.#withLog(`shows LSN ${visibleLsn} after ${timeoutMs} ms, expected ${lsn}`));
+      }
       await sleep(POLL_INTERVAL_MS);
     }
   }
@@ -142,10 +157,17 @@ export class NodeProcess {
     return readFileSync(this.#logFile).subarray(this.#logStart).toString('utf8');
   }
 
-  /** For a node that ends by itself. @returns its exit code, or the signal that ended it. @throws Error when it goes on. */
+  /**
+   * For a node that ends by itself.
+   * @returns its exit code, or the signal that ended it.
+   * @throws Error when it goes on.
+   */
   async ended(timeoutMs: number): Promise<number | NodeJS.Signals> {
     const timeout = new AbortController();
-    const result = await Promise.race([this.#exited, sleep(timeoutMs, 'timeout', { signal: timeout.signal }).catch(() => undefined)]);
+    const result = await Promise.race([
+      this.#exited,
+      sleep(timeoutMs, 'timeout', { signal: timeout.signal }).catch(() => undefined),
+    ]);
     timeout.abort();
     if (result === 'timeout') throw new Error(this.#withLog(`has not ended within ${timeoutMs} ms`));
     return this.#child.signalCode ?? this.#child.exitCode!;
@@ -153,7 +175,9 @@ export class NodeProcess {
 
   /** kill -9. Resolves when the system has taken the process away. */
   async kill(): Promise<void> {
-    if (!this.isRunning) throw new Error(this.#withLog(`exited with ${this.#exitShown} before it was killed`));
+    if (!this.isRunning) {
+      throw new Error(this.#withLog(`exited with ${this.#exitShown} before it was killed`));
+    }
     this.#child.kill('SIGKILL');
     await this.#exited;
   }
@@ -175,8 +199,14 @@ export class NodeProcess {
     this.#child.kill('SIGSTOP');
     const deadlineMs = performance.now() + STOP_TIMEOUT_MS;
     while (threads().some((thread) => !isStopped(this.#stateOf(thread)))) {
-      if (!this.isRunning) throw new Error(this.#withLog(`exited with ${this.#exitShown} before it was frozen`));
-      if (performance.now() > deadlineMs) throw new Error(this.#withLog(`is not frozen after ${STOP_TIMEOUT_MS} ms, but in state ${this.#stateOf(this.pid)}`));
+      if (!this.isRunning) {
+        throw new Error(this.#withLog(`exited with ${this.#exitShown} before it was frozen`));
+      }
+      if (performance.now() > deadlineMs) {
+        throw new Error(
+          this.#withLog(`is not frozen after ${STOP_TIMEOUT_MS} ms, but in state ${this.#stateOf(this.pid)}`),
+        );
+      }
       await sleep(0);
     }
   }
@@ -185,10 +215,15 @@ export class NodeProcess {
     this.#child.kill('SIGCONT');
   }
 
-  /** A clean stop. @throws Error when it takes too long or ends with another code than 0. */
+  /**
+   * A clean stop.
+   * @throws Error when it takes too long or ends with another code than 0.
+   */
   async stop(): Promise<void> {
     this.#child.kill('SIGTERM');
-    if ((await this.ended(STOP_TIMEOUT_MS)) !== 0) throw new Error(this.#withLog(`stopped with ${this.#exitShown}, expected exit code 0`));
+    if ((await this.ended(STOP_TIMEOUT_MS)) !== 0) {
+      throw new Error(this.#withLog(`stopped with ${this.#exitShown}, expected exit code 0`));
+    }
   }
 
   /** One letter, as in `man 5 proc`. It stands behind the name of the program, which may hold anything. */
@@ -210,7 +245,10 @@ export class NodeProcess {
 
   #withLog(what: string): string {
     const lines = readFileSync(this.#logFile, 'utf8').trimEnd().split('\n');
-    return `the ${this.#options.name} ${what}; its log (${this.#logFile}) ends with\n${lines.slice(-LOG_LINES_SHOWN).join('\n')}`;
+    return (
+      `the ${this.#options.name} ${what}; its log (${this.#logFile}) ends ` +
+      `with\n${lines.slice(-LOG_LINES_SHOWN).join('\n')}`
+    );
   }
 }
 
@@ -219,7 +257,14 @@ function isStopped(state: string | undefined): boolean {
   return state === 'T' || state === 't';
 }
 
-function flagsOf({ name, dataDirectory, port, followUrl, advertiseUrl, host }: NodeProcessOptions): readonly string[] {
+function flagsOf({
+  name,
+  dataDirectory,
+  port,
+  followUrl,
+  advertiseUrl,
+  host,
+}: NodeProcessOptions): readonly string[] {
   const follow = followUrl === undefined ? [] : ['--follow', followUrl];
   const advertise = advertiseUrl === undefined ? [] : ['--advertise', advertiseUrl];
   const listen = host === undefined ? [] : ['--host', '0.0.0.0', '--insecure', '--allowed-hosts', host];
@@ -227,7 +272,20 @@ function flagsOf({ name, dataDirectory, port, followUrl, advertiseUrl, host }: N
   const small = ['--segment-bytes', '64KiB', '--checkpoint-operations', '500'];
   // The second decoder folds the log from its beginning: keep all of it.
   const whole = ['--retention-bytes-min', '4GiB'];
-  return ['--exit-with-parent', '--name', name, '--data-dir', dataDirectory, '--port', String(port), ...listen, ...follow, ...advertise, ...small, ...whole];
+  return [
+    '--exit-with-parent',
+    '--name',
+    name,
+    '--data-dir',
+    dataDirectory,
+    '--port',
+    String(port),
+    ...listen,
+    ...follow,
+    ...advertise,
+    ...small,
+    ...whole,
+  ];
 }
 
 function launcherFlags(): readonly string[] {

@@ -1,4 +1,7 @@
-/** A copy of a data directory, opened in this process: a node without its listener takes a fifth of the time of one with a process. */
+/**
+ * A copy of a data directory, opened in this process: a node without its listener takes a fifth of the time
+ * of one with a process.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { KIB, MIB } from '../../lib/base/limits.ts';
@@ -25,10 +28,15 @@ export interface TableAt {
 
 /**
  * Starts a node on `directory` and asks for its table.
- * @param options.atLsn waits until a replica has got there. @param options.followUrl as for `serve`.
- * @throws ShiplogError where it refuses to start. @throws Error where it starts, but can't tell its table: `.cause` says why.
+ * @param options.atLsn waits until a replica has got there.
+ * @param options.followUrl as for `serve`.
+ * @throws ShiplogError where it refuses to start.
+ * @throws Error where it starts, but can't tell its table: `.cause` says why.
  */
-export async function openCopy(directory: string, options: { readonly atLsn?: number; readonly followUrl?: string | undefined } = {}): Promise<TableAt> {
+export async function openCopy(
+  directory: string,
+  options: { readonly atLsn?: number; readonly followUrl?: string | undefined } = {},
+): Promise<TableAt> {
   const environment = createRealEnvironment();
   const node = await Node.start({
     environment,
@@ -49,7 +57,13 @@ export async function openCopy(directory: string, options: { readonly atLsn?: nu
     checkpointIntervalMs: 10_000,
     scrubIntervalMs: 0,
     retention: { bytesMin: 4096 * MIB, msMin: 0, bytesMax: 4096 * MIB, msMax: 3_600_000 },
-    live: { readyLagMs: 5_000, forwardTimeoutMs: 5_000, queueBytesMax: MIB, ackDefault: 'local', ackMinimum: 'local' },
+    live: {
+      readyLagMs: 5_000,
+      forwardTimeoutMs: 5_000,
+      queueBytesMax: MIB,
+      ackDefault: 'local',
+      ackMinimum: 'local',
+    },
   });
   try {
     await node.takeUpRole();
@@ -65,7 +79,8 @@ export async function openCopy(directory: string, options: { readonly atLsn?: nu
 
 async function tableOf(node: Node, atLsn: number): Promise<TableAt> {
   const deadlineMs = performance.now() + CATCH_UP_MS;
-  const isThere = (): boolean => node.visiblePosition().lsn >= atLsn && node.status().state !== 'bootstrapping';
+  const isThere = (): boolean =>
+    node.visiblePosition().lsn >= atLsn && node.status().state !== 'bootstrapping';
   while (!isThere() && performance.now() < deadlineMs) await sleep(POLL_INTERVAL_MS);
   const { lsn } = node.visiblePosition();
   const response = await node.servePeer({ method: 'GET', target: `/peer/digest?at=${lsn}`, headers: {} });
@@ -82,7 +97,14 @@ export interface Verification {
 
 export async function verifyCopy(directory: string): Promise<Verification> {
   const context = createTestContext();
-  const refusal = await verifyDataDirectory(context, directory, false).then(() => undefined, (error: Error) => error.message);
+  const refusal = await verifyDataDirectory(context, directory, false).then(
+    () => undefined,
+    (error: Error) => error.message,
+  );
   const hasCheckedAll = context.exitCode !== EXIT_CODES.notChecked.code;
-  return { complaint: refusal ?? (context.exitCode === undefined || !hasCheckedAll ? undefined : context.said.stderr), hasCheckedAll };
+  return {
+    complaint:
+      refusal ?? (context.exitCode === undefined || !hasCheckedAll ? undefined : context.said.stderr),
+    hasCheckedAll,
+  };
 }

@@ -48,7 +48,10 @@ export class PacketLoss {
     const net = findFreeNet(random);
     const primary = { pid: primaryPid, clientAddress: `${net}.2`, peerAddress: `${net}.9` };
     const replica = { pid: replicaPid, clientAddress: `${net}.6`, peerAddress: `${net}.10` };
-    for (const [{ pid, clientAddress }, rigAddress] of [[primary, `${net}.1`], [replica, `${net}.5`]] as const) {
+    for (const [{ pid, clientAddress }, rigAddress] of [
+      [primary, `${net}.1`],
+      [replica, `${net}.5`],
+    ] as const) {
       const wire = `torture${pid}`;
       run('ip', 'link', 'add', wire, 'type', 'veth', 'peer', 'name', 'client', 'netns', String(pid));
       run('ip', 'address', 'add', `${rigAddress}/30`, 'dev', wire);
@@ -56,9 +59,27 @@ export class PacketLoss {
       addWire(pid, 'client', clientAddress);
       within(pid, 'ip', 'link', 'set', 'lo', 'up');
     }
-    within(primaryPid, 'ip', 'link', 'add', 'peer', 'type', 'veth', 'peer', 'name', 'peer', 'netns', String(replicaPid));
+    within(
+      primaryPid,
+      'ip',
+      'link',
+      'add',
+      'peer',
+      'type',
+      'veth',
+      'peer',
+      'name',
+      'peer',
+      'netns',
+      String(replicaPid),
+    );
     for (const { pid, peerAddress } of [primary, replica]) addWire(pid, 'peer', peerAddress);
-    within(primaryPid, 'nft', 'add table ip loss; add chain ip loss incoming { type filter hook input priority 0; }; add chain ip loss outgoing { type filter hook output priority 0; }');
+    within(
+      primaryPid,
+      'nft',
+      'add table ip loss; add chain ip loss incoming { type filter hook input priority 0; }; ' +
+        'add chain ip loss outgoing { type filter hook output priority 0; }',
+    );
     return new PacketLoss(primary, replica);
   }
 
@@ -72,8 +93,12 @@ export class PacketLoss {
   }
 
   begin(loss: Loss): void {
-    if (loss !== 'outgoing') within(this.#primary.pid, 'nft', 'add rule ip loss incoming iifname peer counter drop');
-    if (loss !== 'incoming') within(this.#primary.pid, 'nft', 'add rule ip loss outgoing oifname peer counter drop');
+    if (loss !== 'outgoing') {
+      within(this.#primary.pid, 'nft', 'add rule ip loss incoming iifname peer counter drop');
+    }
+    if (loss !== 'incoming') {
+      within(this.#primary.pid, 'nft', 'add rule ip loss outgoing oifname peer counter drop');
+    }
   }
 
   /**
@@ -84,12 +109,16 @@ export class PacketLoss {
     const { pid } = node === 'primary' ? this.#primary : this.#replica;
     const other = node === 'primary' ? this.#replica : this.#primary;
     const killed = within(pid, 'ss', '--tcp', '--no-header', '--kill', 'dst', other.peerAddress);
-    if (killed === '') throw new Error(`the ${node} had no connection that it could forget, or its kernel can't end any`);
+    if (killed === '') {
+      throw new Error(`the ${node} had no connection that it could forget, or its kernel can't end any`);
+    }
   }
 
   /** @returns packets that were lost since `begin`. */
   end(): number {
-    const counters = within(this.#primary.pid, 'nft', 'list table ip loss').matchAll(/counter packets (\d+)/g);
+    const counters = within(this.#primary.pid, 'nft', 'list table ip loss').matchAll(
+      /counter packets (\d+)/g,
+    );
     within(this.#primary.pid, 'nft', 'flush table ip loss');
     return [...counters].reduce((sum, [, packets]) => sum + Number(packets), 0);
   }
@@ -97,7 +126,9 @@ export class PacketLoss {
 
 /** Of the addresses that are set aside for tests of networks (RFC 2544). */
 function findFreeNet(random: SeededRandom): string {
-  const taken = Object.values(networkInterfaces()).flatMap((addresses) => (addresses ?? []).map(({ address }) => address));
+  const taken = Object.values(networkInterfaces()).flatMap((addresses) =>
+    (addresses ?? []).map(({ address }) => address),
+  );
   for (;;) {
     const net = `198.18.${random.below(256)}`;
     if (!taken.some((address) => address.startsWith(`${net}.`))) return net;
@@ -111,7 +142,9 @@ async function holdNamespace(workbench: Workbench): Promise<number> {
   const own = readlinkSync('/proc/self/ns/net');
   const deadlineMs = performance.now() + TIMEOUT_MS;
   while (readlinkSync(`/proc/${holder.pid}/ns/net`) === own) {
-    if (performance.now() > deadlineMs) throw new Error(`unshare made no network namespace within ${TIMEOUT_MS} ms`);
+    if (performance.now() > deadlineMs) {
+      throw new Error(`unshare made no network namespace within ${TIMEOUT_MS} ms`);
+    }
     await sleep(POLL_INTERVAL_MS);
   }
   return holder.pid!;

@@ -8,7 +8,10 @@ const LASTS_MS_MIN = 100;
 const LASTS_MS_MORE_MAX = 2_000;
 /** Longer than the ten seconds after which a silent peer is given up, and the second until somebody looks. */
 const GIVEN_UP_MS = 11_500;
-/** The replica is frozen in odd rounds. Half a minute of every ten rounds, and none in CI, where network-packets waits as long. */
+/**
+ * The replica is frozen in odd rounds. Half a minute of every ten rounds, and none in CI, where
+ * network-packets waits as long.
+ */
 const GIVEN_UP_EVERY = 5;
 const STATUS_TIMEOUT_MS = 5_000;
 const POLL_INTERVAL_MS = 20;
@@ -16,7 +19,9 @@ const POLL_INTERVAL_MS = 20;
 /** A virtual machine that is moved, a laptop that is closed. */
 export const pause = faultRow({
   name: 'pause',
-  summary: 'SIGSTOP of the primary or the replica under load, SIGCONT, sometimes after the other one has given it up',
+  summary:
+    'SIGSTOP of the primary or the replica under load, SIGCONT, ' +
+    'sometimes after the other one has given it up',
   requirements: [],
   rounds: { full: 100, short: 0 },
   fault: ({ random }) => {
@@ -50,7 +55,9 @@ async function hasGivenUp(node: NodeProcess): Promise<void> {
   for (;;) {
     const { upstream, followers } = await node.status();
     if (upstream?.connected !== true && !followers.some(({ connected }) => connected)) return;
-    if (performance.now() > deadlineMs) throw new Error(`${node.url} has not given up a node that was frozen for ${GIVEN_UP_MS} ms`);
+    if (performance.now() > deadlineMs) {
+      throw new Error(`${node.url} has not given up a node that was frozen for ${GIVEN_UP_MS} ms`);
+    }
     await sleep(POLL_INTERVAL_MS);
   }
 }

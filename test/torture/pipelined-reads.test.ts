@@ -15,7 +15,11 @@ describe('readKeys', () => {
   });
 
   it('gives every answer to its key, wherever the bytes are divided', async () => {
-    const url = await answering((requests) => requests.flatMap((path) => [...Buffer.from(path === '/get/there' ? FOUND : MISSING)].map((byte) => Buffer.of(byte))));
+    const url = await answering((requests) =>
+      requests.flatMap((path) =>
+        [...Buffer.from(path === '/get/there' ? FOUND : MISSING)].map((byte) => Buffer.of(byte)),
+      ),
+    );
     expect(await readKeys(url, ['there', 'gone', 'there'])).to.deep.equal([
       { key: 'there', value: 'ä!', position: '1.c04d-42' },
       { key: 'gone', value: null, position: undefined },
@@ -29,12 +33,19 @@ describe('readKeys', () => {
       most = Math.max(most, requests.length);
       return requests.map(() => Buffer.from(FOUND));
     });
-    expect(await readKeys(url, Array.from({ length: 1_000 }, (_, index) => `key-${index}`))).to.have.length(1_000);
+    expect(
+      await readKeys(
+        url,
+        Array.from({ length: 1_000 }, (_, index) => `key-${index}`),
+      ),
+    ).to.have.length(1_000);
     expect(most).to.be.within(2, 256);
   });
 
   it('refuses an answer that does not say what the node has, and an end before the last one', async () => {
-    const busy = await answering(() => [Buffer.from('HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n')]);
+    const busy = await answering(() => [
+      Buffer.from('HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n'),
+    ]);
     expect(await errorOf(readKeys(busy, ['key']))).to.include('answered 503');
     await new Promise((resolve) => server!.close(resolve));
     const short = await answering(() => [Buffer.from(FOUND), null]);
@@ -42,7 +53,9 @@ describe('readKeys', () => {
   });
 
   /** @param answer what is sent for the paths of each chunk; null ends the connection. */
-  async function answering(answer: (paths: readonly string[]) => readonly (Buffer | null)[]): Promise<string> {
+  async function answering(
+    answer: (paths: readonly string[]) => readonly (Buffer | null)[],
+  ): Promise<string> {
     server = createServer((socket) => {
       socket.setNoDelay(true);
       socket.on('error', () => {});

@@ -1,6 +1,6 @@
 /**
- * `GET /get/:key` for many keys on one connection, with questions ahead of the answers: a fraction of the processor time
- * of a client that takes turns, on both sides.
+ * `GET /get/:key` for many keys on one connection, with questions ahead of the answers: a fraction of the
+ * processor time of a client that takes turns, on both sides.
  */
 import { connect } from 'node:net';
 
@@ -11,11 +11,16 @@ import { type HttpAnswer, readAnswer } from './http-answer.ts';
 const AHEAD_MAX = 200;
 const SILENCE_TIMEOUT_MS = 20_000;
 
-/** In the order of `keys`. @throws Error when one is answered neither 200 nor 404, or not at all. */
+/**
+ * In the order of `keys`.
+ * @throws Error when one is answered neither 200 nor 404, or not at all.
+ */
 export async function readKeys(url: string, keys: readonly string[]): Promise<readonly Reading[]> {
   const { hostname, port, host } = new URL(url);
   const socket = connect(Number(port), hostname);
-  socket.setTimeout(SILENCE_TIMEOUT_MS, () => socket.destroy(new Error(`${url} said nothing for ${SILENCE_TIMEOUT_MS} ms`)));
+  socket.setTimeout(SILENCE_TIMEOUT_MS, () =>
+    socket.destroy(new Error(`${url} said nothing for ${SILENCE_TIMEOUT_MS} ms`)),
+  );
   const readings: Reading[] = [];
   let asked = 0;
   const askOn = (): void => {
@@ -43,6 +48,8 @@ export async function readKeys(url: string, keys: readonly string[]): Promise<re
 
 function readingOf(key: string, { status, body, position }: HttpAnswer, url: string): Reading {
   if (status === 404) return { key, value: null, position: undefined };
-  if (status !== 200 || body === undefined) throw new Error(`GET /get/${key} of ${url} answered ${status} ${body}, expected 200 or 404`);
+  if (status !== 200 || body === undefined) {
+    throw new Error(`GET /get/${key} of ${url} answered ${status} ${body}, expected 200 or 404`);
+  }
   return { key, value: body, position };
 }

@@ -1,6 +1,7 @@
 /**
- * Power cuts at the steps that happen seldom: a snapshot is installed, an epoch changes. In each round one node of three
- * loses its power right after one named call, and everything has to go on by itself once it is back.
+ * Power cuts at the steps that happen seldom: a snapshot is installed, an epoch changes. In each round one
+ * node of three loses its power right after one named call, and everything has to go on by itself once it is
+ * back.
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -51,7 +52,12 @@ export const powerCutSteps: Row = {
   run: async (context) => {
     const { workbench, random, nodeEnvironment } = context;
     // strace counts for each thread: with one for all files, the second call is the second.
-    const trio = await TortureTrio.start({ workbench, nodeEnvironment: { ...nodeEnvironment, UV_THREADPOOL_SIZE: '1' }, hasLinks: false, hasDisks: true });
+    const trio = await TortureTrio.start({
+      workbench,
+      nodeEnvironment: { ...nodeEnvironment, UV_THREADPOOL_SIZE: '1' },
+      hasLinks: false,
+      hasDisks: true,
+    });
     const struck = new Tally();
     const promotions = new Tally();
 
@@ -74,7 +80,11 @@ export const powerCutSteps: Row = {
       const seat = random.pick(settled.replicas.filter((replica) => replica !== trio.seats[0]));
       await seat.process.stop();
       rmSync(seat.dataDirectory, { recursive: true });
-      const { launcher, injection } = CallInjection.prepare(faultOf(step), [join(seat.dataDirectory, step.file)], workbench);
+      const { launcher, injection } = CallInjection.prepare(
+        faultOf(step),
+        [join(seat.dataDirectory, step.file)],
+        workbench,
+      );
       trio.restart(seat, launcher);
       await cutAtStep(seat, injection);
       await startAgain(seat);
@@ -104,7 +114,11 @@ export const powerCutSteps: Row = {
         await load.acknowledged(load.counts.acknowledged + RETURNED_ACKNOWLEDGED, ACKNOWLEDGED_TIMEOUT_MS);
         return { strikeMs };
       },
-      notes: ({ setAside }) => [`power cuts right after: ${struck.text}`, `the switchovers: ${promotions.text}`, `${setAside} writes were found in salvage files, none of them acknowledged`],
+      notes: ({ setAside }) => [
+        `power cuts right after: ${struck.text}`,
+        `the switchovers: ${promotions.text}`,
+        `${setAside} writes were found in salvage files, none of them acknowledged`,
+      ],
     });
   },
 };

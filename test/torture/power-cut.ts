@@ -10,8 +10,8 @@ import { POWER_REQUIREMENTS, cutPower } from './power.ts';
 type Victims = 'primary' | 'both' | 'replica';
 
 /**
- * In turn. A power cut of both is the hardest: no node is left that could know better. Some of the primary alone come
- * right after a step that changes what the next start finds, the others at any moment.
+ * In turn. A power cut of both is the hardest: no node is left that could know better. Some of the primary
+ * alone come right after a step that changes what the next start finds, the others at any moment.
  */
 const CUTS_IN_TURN: readonly { readonly victims: Victims; readonly isAimed?: true }[] = [
   { victims: 'primary' },
@@ -23,7 +23,11 @@ const CUTS_IN_TURN: readonly { readonly victims: Victims; readonly isAimed?: tru
 const AIMED_TIMEOUT_MS = 30_000;
 
 /** After each call of a commit, a rotation and a checkpoint, the power may go before the next one. */
-const STEPS: readonly { readonly of: 'log' | 'database'; readonly calls: CallKind; readonly nthMax: number }[] = [
+const STEPS: readonly {
+  readonly of: 'log' | 'database';
+  readonly calls: CallKind;
+  readonly nthMax: number;
+}[] = [
   { of: 'log', calls: 'rename', nthMax: 2 },
   { of: 'database', calls: 'sync', nthMax: 1 },
   { of: 'log', calls: 'sync', nthMax: 8 },
@@ -72,7 +76,12 @@ function cutOnAndOn({ random, workbench, disks }: FaultContext): Fault {
   const freezeAtStep = async ({ pid, dataDirectory }: NodeProcess, round: number): Promise<void> => {
     const { of, calls, nthMax } = STEPS[aimedCutsBefore(round) % STEPS.length]!;
     const fault = { calls, effect: 'stop', nth: 1 + random.below(nthMax) } as const;
-    const injection = await CallInjection.attach(pid, fault, of === 'log' ? [] : databaseFilesOf(dataDirectory), workbench);
+    const injection = await CallInjection.attach(
+      pid,
+      fault,
+      of === 'log' ? [] : databaseFilesOf(dataDirectory),
+      workbench,
+    );
     await injection.struck(AIMED_TIMEOUT_MS);
     // It stays frozen when strace has let it go.
     await injection.detach();
@@ -109,7 +118,11 @@ function cutOnAndOn({ random, workbench, disks }: FaultContext): Fault {
       }
       await Promise.all(starts);
     },
-    notes: () => [`power cuts of the primary alone: ${cuts.primary}, of both nodes: ${cuts.both}, of the replica alone: ${cuts.replica}`, `cuts right after a step: ${steps.text}`],
+    notes: () => [
+      `power cuts of the primary alone: ${cuts.primary}, of both nodes: ${cuts.both}, ` +
+        `of the replica alone: ${cuts.replica}`,
+      `cuts right after a step: ${steps.text}`,
+    ],
   };
 }
 
@@ -119,5 +132,6 @@ function cutOf(round: number): (typeof CUTS_IN_TURN)[number] {
 
 /** So that every step has its turn, whichever cluster the round is on. */
 function aimedCutsBefore(round: number): number {
-  return Array.from({ length: round - 1 }, (_, index) => cutOf(index + 1)).filter(({ isAimed }) => isAimed).length;
+  return Array.from({ length: round - 1 }, (_, index) => cutOf(index + 1)).filter(({ isAimed }) => isAimed)
+    .length;
 }

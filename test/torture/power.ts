@@ -21,8 +21,8 @@ const SHUT_DOWN = `for my $mount (@ARGV) {
 }`;
 
 /**
- * For file systems that lack it: the device shrinks to one page, so it takes nothing more. LOOP_GET_STATUS64 and
- * LOOP_SET_STATUS64; the fifth number of struct loop_info64 is its size limit.
+ * For file systems that lack it: the device shrinks to one page, so it takes nothing more. LOOP_GET_STATUS64
+ * and LOOP_SET_STATUS64; the fifth number of struct loop_info64 is its size limit.
  */
 const SHRINK = `for my $path (@ARGV) {
   open(my $device, "+<", $path) or die "open $path: $!\\n";
@@ -32,8 +32,14 @@ const SHRINK = `for my $path (@ARGV) {
   ioctl($device, 0x4c04, $info) or die "LOOP_SET_STATUS64 of $path: $!\\n";
 }`;
 
-/** Of these disks at the same moment; `mountAgain` brings them back. Their users must be frozen, and get EIO from here on. */
+/**
+ * Of these disks at the same moment; `mountAgain` brings them back. Their users must be frozen, and get EIO
+ * from here on.
+ */
 export async function cutPower(disks: readonly LoopDisk[]): Promise<void> {
-  if (disks.every(({ fileSystem }) => fileSystem !== 'btrfs')) await command('perl', ['-e', SHUT_DOWN, ...disks.map(({ mountPoint }) => mountPoint)]);
-  else await command('perl', ['-e', SHRINK, ...(await Promise.all(disks.map((disk) => disk.device())))]);
+  if (disks.every(({ fileSystem }) => fileSystem !== 'btrfs')) {
+    await command('perl', ['-e', SHUT_DOWN, ...disks.map(({ mountPoint }) => mountPoint)]);
+  } else {
+    await command('perl', ['-e', SHRINK, ...(await Promise.all(disks.map((disk) => disk.device())))]);
+  }
 }

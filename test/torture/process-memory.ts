@@ -27,7 +27,9 @@ export function ownBytes(pid: number): number {
 }
 
 function memoryOf(pid: number, field: 'VmHWM' | 'VmRSS' | 'RssAnon'): number {
-  const kib = new RegExp(`^${field}:\\s+(\\d+) kB$`, 'm').exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1];
+  const kib = new RegExp(`^${field}:\\s+(\\d+) kB$`, 'm').exec(
+    readFileSync(`/proc/${pid}/status`, 'utf8'),
+  )?.[1];
   if (kib === undefined) throw new Error(`/proc/${pid}/status does not tell ${field}`);
   return Number(kib) * 1024;
 }

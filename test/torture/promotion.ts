@@ -11,8 +11,19 @@ const RETRY_MS = 100;
 
 /** The last line of what a promotion says. */
 export type PromotionEnd =
-  | { readonly type: 'promoted'; readonly kind: string; readonly epoch: { readonly number: number; readonly id: string }; readonly url: string; readonly lost: unknown }
-  | { readonly type: 'refused'; readonly code: string; readonly message: string; readonly betterUrl: string | null };
+  | {
+      readonly type: 'promoted';
+      readonly kind: string;
+      readonly epoch: { readonly number: number; readonly id: string };
+      readonly url: string;
+      readonly lost: unknown;
+    }
+  | {
+      readonly type: 'refused';
+      readonly code: string;
+      readonly message: string;
+      readonly betterUrl: string | null;
+    };
 
 export interface Promoted {
   readonly end: PromotionEnd & { readonly type: 'promoted' };
@@ -28,31 +39,49 @@ export function readPromotion(lines: string): PromotionEnd {
     .map((line) => JSON.parse(line) as { readonly type: string });
   const end = events.at(-1);
   const ends = events.filter(({ type }) => type === 'promoted' || type === 'refused');
-  if (ends.length !== 1 || ends[0] !== end) throw new Error(`expected one event promoted or refused, as the last one, got ${JSON.stringify(lines)}`);
+  if (ends.length !== 1 || ends[0] !== end) {
+    throw new Error(`expected one event promoted or refused, as the last one, got ${JSON.stringify(lines)}`);
+  }
   return end as PromotionEnd;
 }
 
-/** `bin/promote URL --yes --json`. @throws Error where it does not say how it ended. */
+/**
+ * `bin/promote URL --yes --json`.
+ * @throws Error where it does not say how it ended.
+ */
 export function runPromote(url: string, environment: NodeJS.ProcessEnv): Promise<PromotionEnd> {
   return new Promise((resolve, reject) => {
-    execFile(PROMOTE, [url, '--yes', '--json'], { timeout: PROMOTE_TIMEOUT_MS, env: environment }, (error, stdout, stderr) => {
-      try {
-        const end = readPromotion(stdout);
-        // What a script would see has to agree with what is said.
-        if ((error === null) !== (end.type === 'promoted')) throw new Error(`it ended with ${error === null ? 'exit code 0' : error.message}`);
-        resolve(end);
-      } catch (cause) {
-        reject(new Error(`bin/promote ${url} did not say how it ended: ${stdout}${stderr}`, { cause }));
-      }
-    });
+    execFile(
+      PROMOTE,
+      [url, '--yes', '--json'],
+      { timeout: PROMOTE_TIMEOUT_MS, env: environment },
+      (error, stdout, stderr) => {
+        try {
+          const end = readPromotion(stdout);
+          // What a script would see has to agree with what is said.
+          if ((error === null) !== (end.type === 'promoted')) {
+            throw new Error(`it ended with ${error === null ? 'exit code 0' : error.message}`);
+          }
+          resolve(end);
+        } catch (cause) {
+          reject(new Error(`bin/promote ${url} did not say how it ended: ${stdout}${stderr}`, { cause }));
+        }
+      },
+    );
   });
 }
 
 /** `POST /promote`: the same without the time that a process needs to start. */
 export async function postPromote(url: string): Promise<PromotionEnd> {
-  const response = await fetch(`${url}/promote`, { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' });
+  const response = await fetch(`${url}/promote`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: '{}',
+  });
   const text = await response.text();
-  if (response.status !== 200) throw new Error(`POST ${url}/promote answered ${response.status} ${text}, expected 200`);
+  if (response.status !== 200) {
+    throw new Error(`POST ${url}/promote answered ${response.status} ${text}, expected 200`);
+  }
   return readPromotion(text);
 }
 
@@ -82,7 +111,11 @@ export async function promoteFurthest(firstUrl: string, environment: NodeJS.Proc
     const end = await runPromote(url, environment);
     if (end.type === 'promoted') return { end, refusals };
     refusals.push(end);
-    if (performance.now() > deadlineMs) throw new Error(`no promotion within ${PROMOTED_TIMEOUT_MS} ms; ${url} said last: ${end.code}: ${end.message}`);
+    if (performance.now() > deadlineMs) {
+      throw new Error(
+        `no promotion within ${PROMOTED_TIMEOUT_MS} ms; ${url} said last: ${end.code}: ${end.message}`,
+      );
+    }
     url = end.betterUrl ?? url;
     await sleep(RETRY_MS);
   }

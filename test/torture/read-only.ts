@@ -10,7 +10,8 @@ const START_ENDS: ExpectedEnd = { exitCodes: [77], reason: /the file system is r
 
 export const readOnly = faultRow({
   name: 'read-only',
-  summary: 'the file system of the primary or the replica turns read-only under load, as after an error of its disk',
+  summary:
+    'the file system of the primary or the replica turns read-only under load, as after an error of its disk',
   requirements: LOOP_DISK_REQUIREMENTS,
   rounds: { full: 50, short: 0 },
   fileSystem: 'ext4',
@@ -22,7 +23,8 @@ export const readOnly = faultRow({
       writersGoOn: false,
       strike: async (cluster, round) => {
         struck = round % 2 === 1 ? 'primary' : 'replica';
-        // A sync that is under way at that moment can return 0 although its data is forgotten, as in a power cut.
+        // A sync that is under way at that moment can return 0 although its data is forgotten, as in a power
+        // cut.
         await cluster[struck].freezeBetweenCalls();
         await disks![struck].turnReadOnly();
         cluster[struck].thaw();
@@ -30,7 +32,8 @@ export const readOnly = faultRow({
         return struck;
       },
       repair: async (cluster) => {
-        const spawn = (): NodeProcess => (struck === 'primary' ? cluster.spawnPrimary() : cluster.spawnReplica());
+        const spawn = (): NodeProcess =>
+          struck === 'primary' ? cluster.spawnPrimary() : cluster.spawnReplica();
         ends.add(`start: ${await endOf(spawn(), START_ENDS)}`);
         await disks![struck].mountAgain();
         await spawn().ready();

@@ -12,7 +12,9 @@ export class ProgressReport {
   readonly #bars: MultiBar;
 
   constructor(output: NodeJS.WriteStream) {
-    const format = '{name} {bar} {value}/{total}  acknowledged {acknowledged}, refused {refused}, unknown {unknown}  {eta_formatted} left';
+    const format =
+      '{name} {bar} {value}/{total}  acknowledged {acknowledged}, refused {refused}, ' +
+      'unknown {unknown}  {eta_formatted} left';
     this.#output = output;
     this.#bars = new MultiBar({ format, stream: output, hideCursor: true }, Presets.shades_classic);
   }
@@ -20,10 +22,18 @@ export class ProgressReport {
   /** @returns to be told after each round. */
   begin(name: string, rounds: number): (progress: RoundProgress) => void {
     if (this.#output.isTTY) {
-      const bar = this.#bars.create(rounds, 0, { name: name.padEnd(18), acknowledged: 0, refused: 0, unknown: 0 });
+      const bar = this.#bars.create(rounds, 0, {
+        name: name.padEnd(18),
+        acknowledged: 0,
+        refused: 0,
+        unknown: 0,
+      });
       return ({ round, ...counts }) => bar.update(round, counts);
     }
-    return ({ round, acknowledged, refused, unknown }) => void this.#output.write(`${name} ${round}/${rounds}: acknowledged ${acknowledged}, refused ${refused}, unknown ${unknown}\n`);
+    return ({ round, acknowledged, refused, unknown }) =>
+      void this.#output.write(
+        `${name} ${round}/${rounds}: acknowledged ${acknowledged}, refused ${refused}, unknown ${unknown}\n`,
+      );
   }
 
   end(): void {
@@ -48,11 +58,20 @@ export function renderTable(reports: readonly RowReport[]): string {
 /** What was found, and what the rows have to say beside their figures. */
 export function renderDetails(reports: readonly RowReport[]): string {
   const lines = reports.flatMap((report) => {
-    const kept = report.keptDirectories.map((directory) => `${report.name}: logs and data are kept in ${directory}`);
-    if ('failures' in report) return [...report.failures.map(({ message }) => `${report.name}: ${message}`), ...kept];
+    const kept = report.keptDirectories.map(
+      (directory) => `${report.name}: logs and data are kept in ${directory}`,
+    );
+    if ('failures' in report) {
+      return [...report.failures.map(({ message }) => `${report.name}: ${message}`), ...kept];
+    }
     const { findings, notes } = report.result;
-    const shown = findings.slice(0, FINDINGS_SHOWN).map(({ kind, key, detail }) => `${report.name}: ${kind} ${key}: ${detail}`);
-    const more = findings.length > FINDINGS_SHOWN ? [`${report.name}: and ${findings.length - FINDINGS_SHOWN} more`] : [];
+    const shown = findings
+      .slice(0, FINDINGS_SHOWN)
+      .map(({ kind, key, detail }) => `${report.name}: ${kind} ${key}: ${detail}`);
+    const more =
+      findings.length > FINDINGS_SHOWN
+        ? [`${report.name}: and ${findings.length - FINDINGS_SHOWN} more`]
+        : [];
     return [...notes.map((note) => `${report.name}: ${note}`), ...shown, ...more, ...kept];
   });
   return lines.join('\n');

@@ -23,7 +23,10 @@ export interface RovingWorkloadOptions {
   readonly urls: readonly string[];
   /** What each write asks for. */
   readonly ack: '1' | 'local' | 'step';
-  /** Faults may cut the primary off from all replicas. What it answers then promises nothing, and counts as unknown. */
+  /**
+   * Faults may cut the primary off from all replicas. What it answers then promises nothing, and counts as
+   * unknown.
+   */
   readonly mayBeAlone?: boolean;
   readonly history: History;
   readonly random: SeededRandom;
@@ -50,7 +53,8 @@ export class RovingWorkload {
   }
 
   /**
-   * One more write, through one node. Resolves when that node shows it; whoever waits for its answer is `load`.
+   * One more write, through one node. Resolves when that node shows it; whoever waits for its answer is
+   * `load`.
    * @throws Error when that takes too long.
    */
   async writeThrough(url: string, load: Load, round: number): Promise<void> {
@@ -62,7 +66,9 @@ export class RovingWorkload {
     const deadlineMs = performance.now() + SHOWN_TIMEOUT_MS;
     try {
       while ((await reader.read(key)).value === null) {
-        if (performance.now() > deadlineMs) throw new Error(`${url} does not show a write after ${SHOWN_TIMEOUT_MS} ms`);
+        if (performance.now() > deadlineMs) {
+          throw new Error(`${url} does not show a write after ${SHOWN_TIMEOUT_MS} ms`);
+        }
         await sleep(POLL_INTERVAL_MS);
       }
     } finally {
@@ -85,7 +91,10 @@ export class RovingWorkload {
     for (let count = 0; !load.isStopping; count += 1) {
       const record = history.begin({ round, ...this.#nextWrite(`own-${round}-${writer}-${count}`, ownKeys) });
       const said = await clients[home]!.write(record.key, record.value);
-      const answer = mayBeAlone && (said.isAlone === true || said.outcome === 'left-behind') ? { ...said, outcome: 'unknown' as const, position: undefined } : said;
+      const answer =
+        mayBeAlone && (said.isAlone === true || said.outcome === 'left-behind')
+          ? { ...said, outcome: 'unknown' as const, position: undefined }
+          : said;
       history.end(record, answer);
       load.count(answer);
       if (answer.outcome !== 'acknowledged' && answer.outcome !== 'absent') {

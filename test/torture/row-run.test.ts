@@ -30,7 +30,10 @@ describe('runRow', () => {
       return resultOf(context, []);
     });
     const report = await runRow(row, { rounds: 200, jobs: 2, seed: 1 });
-    expect('result' in report && report.result).to.deep.include({ rounds: 200, notes: [1, 51, 101, 151].map((first, index) => `cluster ${index + 1}: from ${first}`) });
+    expect('result' in report && report.result).to.deep.include({
+      rounds: 200,
+      notes: [1, 51, 101, 151].map((first, index) => `cluster ${index + 1}: from ${first}`),
+    });
     expect(together).to.deep.equal([1, 2, 2, 2]);
   });
 
@@ -46,7 +49,9 @@ describe('runRow', () => {
         draws.add(context.random.uniform());
         if (begun.length === 3) allHaveBegun();
         await together;
-        for (let round = 1; round <= context.rounds; round += 1) context.onRound({ round, acknowledged: 10, refused: 0, unknown: 0 });
+        for (let round = 1; round <= context.rounds; round += 1) {
+          context.onRound({ round, acknowledged: 10, refused: 0, unknown: 0 });
+        }
         return resultOf(context, []);
       }),
       { rounds: 18, jobs: 3, seed: 1, onRound: ({ round }) => progress.push(round) },
@@ -54,7 +59,14 @@ describe('runRow', () => {
     expect(report).to.deep.include({
       name: 'fake',
       keptDirectories: [],
-      result: { rounds: 18, acknowledged: 180, refused: 18, unknown: 0, findings: [], notes: ['cluster 1: from 1', 'cluster 2: from 7', 'cluster 3: from 13'] },
+      result: {
+        rounds: 18,
+        acknowledged: 180,
+        refused: 18,
+        unknown: 0,
+        findings: [],
+        notes: ['cluster 1: from 1', 'cluster 2: from 7', 'cluster 3: from 13'],
+      },
     });
     expect(draws.size).to.equal(3);
     expect(new Set(begun.map(({ workbench }) => workbench.directory)).size).to.equal(3);
@@ -64,13 +76,21 @@ describe('runRow', () => {
 
   it('keeps one cluster where the row can use no other', async () => {
     const begun: RowContext[] = [];
-    await runRow({ ...rowThat(async (context) => (begun.push(context), resultOf(context, []))), isOneCluster: true }, { rounds: 18, jobs: 3, seed: 1 });
-    expect(begun.map(({ firstRound, rounds }) => ({ firstRound, rounds }))).to.deep.equal([{ firstRound: 1, rounds: 18 }]);
+    await runRow(
+      { ...rowThat(async (context) => (begun.push(context), resultOf(context, []))), isOneCluster: true },
+      { rounds: 18, jobs: 3, seed: 1 },
+    );
+    expect(begun.map(({ firstRound, rounds }) => ({ firstRound, rounds }))).to.deep.equal([
+      { firstRound: 1, rounds: 18 },
+    ]);
   });
 
   it('tells what one cluster lost and keeps its files, and lets the others go on', async () => {
     const lost = { kind: 'lost', key: 'key', detail: 'is gone' } as const;
-    const report = await runRow(rowThat(async (context) => resultOf(context, context.firstRound === 1 ? [lost] : [])), { rounds: 12, jobs: 2, seed: 1 });
+    const report = await runRow(
+      rowThat(async (context) => resultOf(context, context.firstRound === 1 ? [lost] : [])),
+      { rounds: 12, jobs: 2, seed: 1 },
+    );
     expect('result' in report && report.result).to.deep.include({ rounds: 12, findings: [lost] });
     expect(report.keptDirectories).to.have.length(1);
     for (const directory of report.keptDirectories) rmSync(directory, { recursive: true });
@@ -78,7 +98,10 @@ describe('runRow', () => {
 
   it('can not tell when a cluster could not, and says why of each', async () => {
     const failures = ['it did not start', 'it hung'].map((message) => new Error(message));
-    const run: Row['run'] = async (context) => (context.firstRound === 1 ? resultOf(context, []) : Promise.reject(failures[context.firstRound === 7 ? 0 : 1]!));
+    const run: Row['run'] = async (context) =>
+      context.firstRound === 1
+        ? resultOf(context, [])
+        : Promise.reject(failures[context.firstRound === 7 ? 0 : 1]!);
     const report = await runRow(rowThat(run), { rounds: 18, jobs: 3, seed: 1 });
     expect(report).to.deep.include({ failures }).and.not.to.have.property('result');
     for (const directory of report.keptDirectories) rmSync(directory, { recursive: true });
@@ -90,5 +113,12 @@ function rowThat(run: Row['run']): Row {
 }
 
 function resultOf({ firstRound, rounds }: RowContext, findings: RowResult['findings']): RowResult {
-  return { rounds, acknowledged: 10 * rounds, refused: rounds, unknown: 0, findings, notes: [`from ${firstRound}`] };
+  return {
+    rounds,
+    acknowledged: 10 * rounds,
+    refused: rounds,
+    unknown: 0,
+    findings,
+    notes: [`from ${firstRound}`],
+  };
 }

@@ -1,7 +1,7 @@
 /**
- * A row on several clusters at once: each waits for a part of its time, for starts, syncs, and peers that are given up.
- * Each has a share of the rounds and a workbench, ports and chance of its own. A share is a range of numbers: what goes
- * in turn comes as often as on one cluster.
+ * A row on several clusters at once: each waits for a part of its time, for starts, syncs, and peers that are
+ * given up. Each has a share of the rounds and a workbench, ports and chance of its own. A share is a range
+ * of numbers: what goes in turn comes as often as on one cluster.
  */
 import { availableParallelism } from 'node:os';
 
@@ -12,11 +12,17 @@ import { Workbench } from './workbench.ts';
 /** The load on all of them comes from this one process. */
 const JOBS_DEFAULT_MAX = 8;
 export const JOBS_DEFAULT = Math.min(2 * availableParallelism(), JOBS_DEFAULT_MAX);
-/** In a short run most rows have one cluster, and wait half of the time. Long ones have the machine to themselves. */
+/**
+ * In a short run most rows have one cluster, and wait half of the time. Long ones have the machine to
+ * themselves.
+ */
 export const SHORT_ROWS_AT_ONCE = Math.max(2, JOBS_DEFAULT - 1);
 /** With fewer, a cluster spends more on its start and its final check than on faults. */
 const ROUNDS_PER_CLUSTER_MIN = 6;
-/** A cluster's log and table grow with every round, and with them the time that a start and a check of everything take. */
+/**
+ * A cluster's log and table grow with every round, and with them the time that a start and a check of
+ * everything take.
+ */
 const ROUNDS_PER_CLUSTER_MAX = 50;
 
 export interface RowRunOptions {
@@ -62,26 +68,47 @@ export async function runRow(row: Row, options: RowRunOptions): Promise<RowRepor
       else keptDirectories.push(workbench.closeAndKeepFiles());
     }
   };
-  const shares = row.isOneCluster === true ? [{ firstRound: 1, rounds: options.rounds }] : sharesOf(options.rounds, options.jobs);
+  const shares =
+    row.isOneCluster === true
+      ? [{ firstRound: 1, rounds: options.rounds }]
+      : sharesOf(options.rounds, options.jobs);
   const seeds = new SeededRandom(options.seed);
   const clusters = shares.map((share) => ({ share, random: seeds.fork() }));
-  const ends = await Promise.allSettled(runInTurn(clusters, options.jobs, ({ share, random }) => runShare(share, random)));
+  const ends = await Promise.allSettled(
+    runInTurn(clusters, options.jobs, ({ share, random }) => runShare(share, random)),
+  );
 
   const failures = ends.flatMap((end) => (end.status === 'rejected' ? [end.reason as Error] : []));
   const report = { name: row.name, elapsedMs: performance.now() - startMs, keptDirectories };
   if (failures.length > 0) return { ...report, failures };
-  return { ...report, result: merged(ends.flatMap((end) => (end.status === 'fulfilled' ? [end.value] : []))) };
+  return {
+    ...report,
+    result: merged(ends.flatMap((end) => (end.status === 'fulfilled' ? [end.value] : []))),
+  };
 }
 
 /** Rounds 1 to `rounds`, in ranges of nearly the same length, one for each cluster. */
 export function sharesOf(rounds: number, jobs: number): readonly Share[] {
-  const count = Math.max(Math.ceil(rounds / ROUNDS_PER_CLUSTER_MAX), Math.min(jobs, Math.floor(rounds / ROUNDS_PER_CLUSTER_MIN)));
+  const count = Math.max(
+    Math.ceil(rounds / ROUNDS_PER_CLUSTER_MAX),
+    Math.min(jobs, Math.floor(rounds / ROUNDS_PER_CLUSTER_MIN)),
+  );
   const startOf = (index: number): number => Math.round((index * rounds) / count);
-  return Array.from({ length: count }, (_, index) => ({ firstRound: startOf(index) + 1, rounds: startOf(index + 1) - startOf(index) }));
+  return Array.from({ length: count }, (_, index) => ({
+    firstRound: startOf(index) + 1,
+    rounds: startOf(index + 1) - startOf(index),
+  }));
 }
 
-/** Begins with as many as may run at once; the others follow in their order. @returns how each ends, in the order of `items`. */
-export function runInTurn<T, R>(items: readonly T[], atOnce: number, run: (item: T) => Promise<R>): readonly Promise<R>[] {
+/**
+ * Begins with as many as may run at once; the others follow in their order.
+ * @returns how each ends, in the order of `items`.
+ */
+export function runInTurn<T, R>(
+  items: readonly T[],
+  atOnce: number,
+  run: (item: T) => Promise<R>,
+): readonly Promise<R>[] {
   const ends = items.map(() => Promise.withResolvers<R>());
   // All workers take from the same iterator.
   const left = items.entries();
@@ -97,7 +124,8 @@ export function runInTurn<T, R>(items: readonly T[], atOnce: number, run: (item:
 }
 
 function merged(results: readonly RowResult[]): RowResult {
-  const sum = (count: (result: RowResult) => number): number => results.reduce((total, result) => total + count(result), 0);
+  const sum = (count: (result: RowResult) => number): number =>
+    results.reduce((total, result) => total + count(result), 0);
   const isAlone = results.length === 1;
   return {
     rounds: sum(({ rounds }) => rounds),
@@ -105,6 +133,8 @@ function merged(results: readonly RowResult[]): RowResult {
     refused: sum(({ refused }) => refused),
     unknown: sum(({ unknown }) => unknown),
     findings: results.flatMap(({ findings }) => findings),
-    notes: results.flatMap(({ notes }, index) => notes.map((note) => (isAlone ? note : `cluster ${index + 1}: ${note}`))),
+    notes: results.flatMap(({ notes }, index) =>
+      notes.map((note) => (isAlone ? note : `cluster ${index + 1}: ${note}`)),
+    ),
   };
 }

@@ -15,7 +15,10 @@ export interface Row {
     /** A few: what CI runs. 0 where it has none of them, or the fault strikes in `in-turn`. */
     readonly short: number;
   };
-  /** Its rounds add up, or it measures something that others beside it would disturb: no second cluster can help. */
+  /**
+   * Its rounds add up, or it measures something that others beside it would disturb: no second cluster can
+   * help.
+   */
   readonly isOneCluster?: true;
   /**
    * Returns early at the first round with a finding.
@@ -25,7 +28,9 @@ export interface Row {
 }
 
 export interface RowContext {
-  /** 1, or where this cluster's share of the row begins: what goes in turn goes by the number of the round. */
+  /**
+   * 1, or where this cluster's share of the row begins: what goes in turn goes by the number of the round.
+   */
   readonly firstRound: number;
   readonly rounds: number;
   readonly random: SeededRandom;

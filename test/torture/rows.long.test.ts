@@ -17,12 +17,15 @@ const IS_PICKED = process.argv.some((argument) => /^(-f|-g|--fgrep|--grep)\b/.te
 /** The whole of it is `npm run torture`; its figures are in RELIABILITY.md. */
 describe('torture, a few rounds of it', () => {
   const seed = 1 + Math.floor(Math.random() * 1e9);
-  const run = (row: Row): Promise<RowReport> => runRow(row, { rounds: row.rounds.short, jobs: JOBS_DEFAULT, seed });
+  const run = (row: Row): Promise<RowReport> =>
+    runRow(row, { rounds: row.rounds.short, jobs: JOBS_DEFAULT, seed });
   const reports = new Map<Row, Promise<RowReport>>();
   before(() => {
     if (IS_PICKED) return;
     const rows = SHORT_ROWS.filter(({ requirements }) => missingOf(requirements).length === 0);
-    for (const [index, report] of runInTurn(rows, SHORT_ROWS_AT_ONCE, run).entries()) reports.set(rows[index]!, report);
+    for (const [index, report] of runInTurn(rows, SHORT_ROWS_AT_ONCE, run).entries()) {
+      reports.set(rows[index]!, report);
+    }
   });
 
   for (const row of SHORT_ROWS) {
@@ -30,8 +33,14 @@ describe('torture, a few rounds of it', () => {
       this.timeout(ROW_TIMEOUT_MS);
       requires(this, ...row.requirements);
       const report = await (reports.get(row) ?? run(row));
-      if (report.keptDirectories.length > 0) process.stderr.write(`${row.name}, seed ${seed}: logs and data are kept in ${report.keptDirectories.join(', ')}\n`);
-      if ('failures' in report) throw new AggregateError(report.failures, report.failures.map(({ message }) => message).join('; '));
+      if (report.keptDirectories.length > 0) {
+        process.stderr.write(
+          `${row.name}, seed ${seed}: logs and data are kept in ${report.keptDirectories.join(', ')}\n`,
+        );
+      }
+      if ('failures' in report) {
+        throw new AggregateError(report.failures, report.failures.map(({ message }) => message).join('; '));
+      }
       const { findings, rounds, acknowledged } = report.result;
       expect(findings, `seed ${seed}`).to.deep.equal([]);
       expect(rounds).to.equal(row.rounds.short);

@@ -27,7 +27,10 @@ import { switchoverStorm } from './switchover-storm.ts';
 import { syncOrder } from './sync-order.ts';
 import { tooManyFiles } from './too-many-files.ts';
 
-/** Every fault that the rig knows. A new one is added here, and runs with `npm run torture`; for CI see `Row.rounds`. */
+/**
+ * Every fault that the rig knows. A new one is added here, and runs with `npm run torture`; for CI see
+ * `Row.rounds`.
+ */
 export const ROWS: readonly Row[] = [
   inTurn,
   killPrimary,

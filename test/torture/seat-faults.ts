@@ -19,7 +19,10 @@ const DAY_MS = 86_400_000;
 const SYNC_DELAY_MS_MAX = 200;
 /** Less than the head of a follower's request. */
 const CUT_BYTES_MAX = 200;
-/** Of one thread, of which a node has many: a replica with little to write may make a hundred syncs before one has made more. */
+/**
+ * Of one thread, of which a node has many: a replica with little to write may make a hundred syncs before one
+ * has made more.
+ */
 const FAILING_SYNC_MAX = 3;
 const HEADROOM_BYTES_MAX = 100_000;
 const SEEN_TIMEOUT_MS = 15_000;
@@ -30,7 +33,10 @@ export interface RunningFault {
   readonly name: string;
   /** Of those that stand still, or are gone, nothing can be asked. */
   readonly isAway: boolean;
-  /** Resolves when it has had an effect. @throws Error when it has none in time: it would prove nothing. */
+  /**
+   * Resolves when it has had an effect.
+   * @throws Error when it has none in time: it would prove nothing.
+   */
   readonly seen: () => Promise<void>;
   readonly end: () => Promise<void>;
 }
@@ -62,15 +68,30 @@ export class SeatFaults {
 
   /** Most of these end the process, which starts again at the end of the fault. They need `seat.disk`. */
   breakNode(seat: Seat): Promise<RunningFault> {
-    return this.#options.random.pick([this.#kill, this.#cutPower, this.#failSync, this.#turnReadOnly, this.#fillDisk])(seat);
+    return this.#options.random.pick([
+      this.#kill,
+      this.#cutPower,
+      this.#failSync,
+      this.#turnReadOnly,
+      this.#fillDisk,
+    ])(seat);
   }
 
   /** Of the way on which the others reach this node: it has to be one that they are connected to. */
   strikeLink(seat: Seat): RunningFault {
     const { random } = this.#options;
     const link = seat.link!;
-    const faults: Record<string, LinkFault> = { 'cut connections': new CutLater(random.below(CUT_BYTES_MAX)), 'flipped bits': new BitFlips(random), 'delayed bytes': new Delay(random), 'bodies without end': new EndlessBody() };
-    const silences: Record<string, readonly Direction[]> = { 'silent link': ['to-node', 'to-peer'], 'link that carries nothing to the node': ['to-node'], 'link that carries nothing from the node': ['to-peer'] };
+    const faults: Record<string, LinkFault> = {
+      'cut connections': new CutLater(random.below(CUT_BYTES_MAX)),
+      'flipped bits': new BitFlips(random),
+      'delayed bytes': new Delay(random),
+      'bodies without end': new EndlessBody(),
+    };
+    const silences: Record<string, readonly Direction[]> = {
+      'silent link': ['to-node', 'to-peer'],
+      'link that carries nothing to the node': ['to-node'],
+      'link that carries nothing from the node': ['to-peer'],
+    };
     const name = random.pick([...Object.keys(faults), ...Object.keys(silences)]);
     const fault = faults[name];
     if (fault === undefined) link.silence(silences[name]!);
@@ -116,7 +137,12 @@ export class SeatFaults {
   /** One of its next syncs: a failed one ends the node, whatever that was about to be. */
   readonly #failSync = async (seat: Seat): Promise<RunningFault> => {
     const { random, workbench } = this.#options;
-    const injection = await CallInjection.attach(seat.process.pid, { calls: 'sync', effect: 'error', nth: 1 + random.below(FAILING_SYNC_MAX) }, [], workbench);
+    const injection = await CallInjection.attach(
+      seat.process.pid,
+      { calls: 'sync', effect: 'error', nth: 1 + random.below(FAILING_SYNC_MAX) },
+      [],
+      workbench,
+    );
     const end = async (): Promise<void> => {
       await injection.detach();
       // Whoever waited for it to strike has said so.
@@ -124,7 +150,8 @@ export class SeatFaults {
       try {
         await seat.process.ended(SEEN_TIMEOUT_MS);
       } catch (error) {
-        // SQLite takes no notice where it syncs the directory of its files, and need not: the log has what they may lack.
+        // SQLite takes no notice where it syncs the directory of its files, and need not: the log has what
+        // they may lack.
         if (injection.hits.every((hit) => isDirectoryOfTable(hit, seat.process.pid))) return;
         throw error;
       }
@@ -147,7 +174,10 @@ export class SeatFaults {
   readonly #fillDisk = async (seat: Seat): Promise<RunningFault> => {
     const saidBefore = seat.process.log.length;
     await seat.disk!.fill(this.#options.random.below(HEADROOM_BYTES_MAX));
-    return this.#running('full disk', { end: async () => seat.disk!.makeRoom(), hasStruck: () => NO_SPACE.test(seat.process.log.slice(saidBefore)) });
+    return this.#running('full disk', {
+      end: async () => seat.disk!.makeRoom(),
+      hasStruck: () => NO_SPACE.test(seat.process.log.slice(saidBefore)),
+    });
   };
 
   async #startAgain(seat: Seat): Promise<void> {
@@ -156,14 +186,25 @@ export class SeatFaults {
     await seat.process.ready();
   }
 
-  /** Without `hasStruck`, to have begun is to have struck. What was seen once counts, though its traces go with a node that is killed. */
-  #running(name: string, { end, hasStruck = () => true }: { readonly end: () => Promise<void>; readonly hasStruck?: () => boolean }): RunningFault {
+  /**
+   * Without `hasStruck`, to have begun is to have struck. What was seen once counts, though its traces go
+   * with a node that is killed.
+   */
+  #running(
+    name: string,
+    {
+      end,
+      hasStruck = () => true,
+    }: { readonly end: () => Promise<void>; readonly hasStruck?: () => boolean },
+  ): RunningFault {
     let isSeen = false;
     const look = (): boolean => (isSeen ||= hasStruck());
     const seen = async (): Promise<void> => {
       const deadlineMs = performance.now() + SEEN_TIMEOUT_MS;
       while (!look()) {
-        if (performance.now() > deadlineMs) throw new Error(`${name}: nothing was seen of it within ${SEEN_TIMEOUT_MS} ms`);
+        if (performance.now() > deadlineMs) {
+          throw new Error(`${name}: nothing was seen of it within ${SEEN_TIMEOUT_MS} ms`);
+        }
         await sleep(POLL_INTERVAL_MS);
       }
     };
@@ -175,8 +216,13 @@ export class SeatFaults {
   }
 }
 
-/** A line of strace: a thread of the store has synced the directory. Where the node itself does, it has to take notice. */
+/**
+ * A line of strace: a thread of the store has synced the directory. Where the node itself does, it has to
+ * take notice.
+ */
 function isDirectoryOfTable(hit: string, pid: number): boolean {
   const threadId = /^(\d+) +fsync\(\d+<[^>]*\/gen-\d+>\)/.exec(hit)?.[1];
-  return threadId !== undefined && readFileSync(`/proc/${pid}/task/${threadId}/comm`, 'utf8').startsWith('store ');
+  return (
+    threadId !== undefined && readFileSync(`/proc/${pid}/task/${threadId}/comm`, 'utf8').startsWith('store ')
+  );
 }

@@ -42,16 +42,34 @@ describe('session check', () => {
   });
 
   it('counts reads without an answer apart: they are not wrong, and prove nothing', () => {
-    const reads = [0, 503, 504].map((status) => ({ own: OWN, url: 'u', answer: { status, value: undefined, position: undefined } }));
+    const reads = [0, 503, 504].map((status) => ({
+      own: OWN,
+      url: 'u',
+      answer: { status, value: undefined, position: undefined },
+    }));
     const shown = { own: OWN, url: 'u', answer: { status: 200, value: 'b', position: '1.c04d-8' } };
-    expect(checkSessionReads([...reads, shown], () => [OWN])).to.deep.equal({ findings: [], answered: 1, unanswered: 3 });
+    expect(checkSessionReads([...reads, shown], () => [OWN])).to.deep.equal({
+      findings: [],
+      answered: 1,
+      unanswered: 3,
+    });
   });
 });
 
 function judge(answer: ReadAnswer): readonly string[] {
-  return checkSessionReads([{ own: OWN, url: 'u', answer }], () => [OLDER, OWN, LATER, REFUSED, UNKNOWN]).findings.map(({ kind }) => kind);
+  return checkSessionReads([{ own: OWN, url: 'u', answer }], () => [
+    OLDER,
+    OWN,
+    LATER,
+    REFUSED,
+    UNKNOWN,
+  ]).findings.map(({ kind }) => kind);
 }
 
-function write(value: string, position: string | undefined, outcome: WriteRecord['outcome'] = 'acknowledged'): WriteRecord {
+function write(
+  value: string,
+  position: string | undefined,
+  outcome: WriteRecord['outcome'] = 'acknowledged',
+): WriteRecord {
   return { round: 1, key: 'k', value, startMs: 1, endMs: 2, outcome, position, seen: undefined };
 }

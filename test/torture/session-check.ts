@@ -23,7 +23,10 @@ export interface SessionVerdict {
 }
 
 /** @param writesOf all writes of a key that nobody deletes. */
-export function checkSessionReads(reads: readonly SessionRead[], writesOf: (key: string) => readonly WriteRecord[]): SessionVerdict {
+export function checkSessionReads(
+  reads: readonly SessionRead[],
+  writesOf: (key: string) => readonly WriteRecord[],
+): SessionVerdict {
   const findings: Finding[] = [];
   let unanswered = 0;
   for (const read of reads) {
@@ -33,12 +36,21 @@ export function checkSessionReads(reads: readonly SessionRead[], writesOf: (key:
       continue;
     }
     const wrong = judge(read, writesOf(own.key));
-    if (wrong !== undefined) findings.push({ kind: wrong.kind, key: own.key, detail: `${url}, asked for ${own.position} or later, ${wrong.what}` });
+    if (wrong !== undefined) {
+      findings.push({
+        kind: wrong.kind,
+        key: own.key,
+        detail: `${url}, asked for ${own.position} or later, ${wrong.what}`,
+      });
+    }
   }
   return { findings, answered: reads.length - unanswered, unanswered };
 }
 
-function judge({ own, answer }: SessionRead, writes: readonly WriteRecord[]): { readonly kind: Finding['kind']; readonly what: string } | undefined {
+function judge(
+  { own, answer }: SessionRead,
+  writes: readonly WriteRecord[],
+): { readonly kind: Finding['kind']; readonly what: string } | undefined {
   switch (answer.status) {
     case 200:
       break;
@@ -52,9 +64,15 @@ function judge({ own, answer }: SessionRead, writes: readonly WriteRecord[]): { 
   const write = writes.find(({ value }) => value === answer.value);
   if (write === undefined) return { kind: 'phantom', what: 'showed a value that nobody wrote' };
   if (write.outcome === 'refused') return { kind: 'phantom', what: 'showed a value that was refused' };
-  if (answer.position === undefined) return { kind: 'misplaced', what: 'did not say which position it showed' };
-  if (write.position !== undefined && write.position !== answer.position) return { kind: 'misplaced', what: `showed the write of ${write.position} at ${answer.position}` };
-  if (lsnOf(answer.position) < lsnOf(own.position!)) return { kind: 'stale', what: `showed ${answer.position}` };
+  if (answer.position === undefined) {
+    return { kind: 'misplaced', what: 'did not say which position it showed' };
+  }
+  if (write.position !== undefined && write.position !== answer.position) {
+    return { kind: 'misplaced', what: `showed the write of ${write.position} at ${answer.position}` };
+  }
+  if (lsnOf(answer.position) < lsnOf(own.position!)) {
+    return { kind: 'stale', what: `showed ${answer.position}` };
+  }
   return undefined;
 }
 

@@ -15,7 +15,9 @@ const ENDS: ExpectedEnd = { exitCodes: [67, 71], reason: /EFBIG|disk I\/O error/
 /** Node ignores SIGXFSZ: a write across the limit takes what fits, and the next one gets EFBIG. */
 export const shortWrite = faultRow({
   name: 'short-write',
-  summary: 'the files of the primary may not grow beyond a limit (ulimit -f): a write is cut short, the next one fails',
+  summary:
+    'the files of the primary may not grow beyond a limit (ulimit -f): a write is cut short, ' +
+    'the next one fails',
   requirements: ['prlimit'],
   rounds: { full: 50, short: 0 },
   fault: ({ random, workbench }) => {
@@ -25,7 +27,9 @@ export const shortWrite = faultRow({
       strike: async ({ primary }, round) => {
         const isLog = round % 2 === 1;
         const saidBytes = statSync(workbench.path('primary.log')).size + SAYS_BYTES_MAX;
-        const bytes = isLog ? saidBytes + random.below(LOG_BYTES_MAX - saidBytes) : DATABASE_BYTES.min + random.below(DATABASE_BYTES.more);
+        const bytes = isLog
+          ? saidBytes + random.below(LOG_BYTES_MAX - saidBytes)
+          : DATABASE_BYTES.min + random.below(DATABASE_BYTES.more);
         await command('prlimit', ['--pid', String(primary.pid), `--fsize=${bytes}`]);
         ends.add(`a limit within the ${isLog ? 'log' : 'database'}: ${await endOf(primary, ENDS)}`);
         return 'primary';

@@ -25,7 +25,21 @@ export class SlowSyncs {
   static async attach(pid: number, delayMs: number, workbench: Workbench): Promise<SlowSyncs> {
     const file = workbench.path(`slow-syncs-${pid}.log`);
     rmSync(file, { force: true });
-    const strace = spawn('strace', ['-f', '-p', String(pid), '-o', file, '-e', `trace=${SYNC_CALLS}`, '-e', `inject=${SYNC_CALLS}:delay_exit=${delayMs * 1_000}`], { stdio: ['ignore', 'ignore', 'pipe'] });
+    const strace = spawn(
+      'strace',
+      [
+        '-f',
+        '-p',
+        String(pid),
+        '-o',
+        file,
+        '-e',
+        `trace=${SYNC_CALLS}`,
+        '-e',
+        `inject=${SYNC_CALLS}:delay_exit=${delayMs * 1_000}`,
+      ],
+      { stdio: ['ignore', 'ignore', 'pipe'] },
+    );
     workbench.addProcess(strace);
     await attached(strace);
     return new SlowSyncs(strace, file);
@@ -51,7 +65,11 @@ export const slowDisk = faultRow({
     return disturbances({
       disturb: async (cluster, round): Promise<Disturbance> => {
         const struck = random.pick(['primary', 'replica'] as const);
-        const syncs = await SlowSyncs.attach(cluster[struck].pid, DELAY_MS_MIN + random.below(DELAY_MS_MORE_MAX), workbench);
+        const syncs = await SlowSyncs.attach(
+          cluster[struck].pid,
+          DELAY_MS_MIN + random.below(DELAY_MS_MORE_MAX),
+          workbench,
+        );
         return {
           struck,
           lastsMs: LASTS_MS_MIN + random.below(LASTS_MS_MORE_MAX),

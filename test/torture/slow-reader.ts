@@ -26,7 +26,10 @@ export class SlowReader {
     this.#requests = request.repeat(REQUESTS_AT_ONCE);
   }
 
-  /** Resolves when the node takes no more questions from it. @throws Error when it goes on taking them. */
+  /**
+   * Resolves when the node takes no more questions from it.
+   * @throws Error when it goes on taking them.
+   */
   static async open(url: string, request = HOT_REQUEST): Promise<SlowReader> {
     const { hostname, port } = new URL(url);
     const socket = connect(Number(port), hostname);
@@ -34,13 +37,17 @@ export class SlowReader {
     await once(socket, 'connect');
     socket.pause();
     const reader = new SlowReader(socket, request);
-    if (!(await reader.#askUntilStuck())) throw new Error(`${url} still reads after ${socket.bytesWritten} bytes of requests whose answers nobody takes`);
+    if (!(await reader.#askUntilStuck())) {
+      throw new Error(
+        `${url} still reads after ${socket.bytesWritten} bytes of requests whose answers nobody takes`,
+      );
+    }
     return reader;
   }
 
   /**
-   * @returns whether the node has held on to it, and takes no more questions. It may have taken some meanwhile: a busy one
-   * can seem to be stuck before its time, and the operating system's buffers grow.
+   * @returns whether the node has held on to it, and takes no more questions. It may have taken some
+   * meanwhile: a busy one can seem to be stuck before its time, and the operating system's buffers grow.
    */
   async close(): Promise<boolean> {
     const isStuck = !this.#socket.destroyed && (await this.#askUntilStuck()) && !this.#socket.destroyed;
@@ -51,7 +58,10 @@ export class SlowReader {
   /** @returns false where the node goes on taking them. */
   async #askUntilStuck(): Promise<boolean> {
     const deadlineMs = performance.now() + STUCK_TIMEOUT_MS;
-    while ((!this.#socket.writableNeedDrain && this.#socket.write(this.#requests)) || (await isTaken(this.#socket))) {
+    while (
+      (!this.#socket.writableNeedDrain && this.#socket.write(this.#requests)) ||
+      (await isTaken(this.#socket))
+    ) {
       if (performance.now() > deadlineMs) return false;
     }
     return true;
@@ -78,13 +88,24 @@ export const slowReader = faultRow({
     return disturbances({
       disturb: async (cluster, round): Promise<Disturbance> => {
         const struck = random.pick(['primary', 'replica'] as const);
-        const readers = await Promise.all(Array.from({ length: READERS }, (_, index) => SlowReader.open(cluster[struck].url, REQUESTS[index % REQUESTS.length])));
+        const readers = await Promise.all(
+          Array.from({ length: READERS }, (_, index) =>
+            SlowReader.open(cluster[struck].url, REQUESTS[index % REQUESTS.length]),
+          ),
+        );
         return {
           struck,
           lastsMs: LASTS_MS_MIN + random.below(LASTS_MS_MORE_MAX),
           end: async () => {
-            const stuck = (await Promise.all(readers.map((reader) => reader.close()))).filter((isStuck) => isStuck).length;
-            if (stuck < READERS) throw new Error(`round ${round}: the ${struck} went on reading from ${READERS - stuck} of ${READERS} clients that read nothing`);
+            const stuck = (await Promise.all(readers.map((reader) => reader.close()))).filter(
+              (isStuck) => isStuck,
+            ).length;
+            if (stuck < READERS) {
+              throw new Error(
+                `round ${round}: the ${struck} went on reading from ${READERS - stuck} of ${READERS} ` +
+                  'clients that read nothing',
+              );
+            }
           },
         };
       },

@@ -1,6 +1,6 @@
 /**
- * A mixed load for a long time, with one fault after the other: does a node grow? Nobody is killed, so whatever
- * a fault leaves behind stays, and adds up.
+ * A mixed load for a long time, with one fault after the other: does a node grow? Nobody is killed, so
+ * whatever a fault leaves behind stays, and adds up.
  */
 import { readdirSync, readlinkSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -111,7 +111,9 @@ class Endurance {
     const sampling = setInterval(() => this.#sample(), SAMPLE_INTERVAL_MS);
     try {
       while (performance.now() < endMs) {
-        const fault = random.chance(0.5) ? this.#faults.strikeLink(primary) : await this.#faults.strikeNode(random.pick(this.#seats));
+        const fault = random.chance(0.5)
+          ? this.#faults.strikeLink(primary)
+          : await this.#faults.strikeNode(random.pick(this.#seats));
         try {
           await fault.seen();
           await sleep(random.uniform() * FAULT_MS_MAX);
@@ -127,7 +129,9 @@ class Endurance {
 
   #sample(): void {
     const atMs = performance.now();
-    for (const { seat, ownBytes: samples } of this.#consumption) samples.push({ atMs, value: ownBytes(seat.process.pid) });
+    for (const { seat, ownBytes: samples } of this.#consumption) {
+      samples.push({ atMs, value: ownBytes(seat.process.pid) });
+    }
   }
 
   async readBack(own: WriteRecord): Promise<void> {
@@ -142,18 +146,31 @@ class Endurance {
     for (const { seat, files } of this.#consumption) files.push(openFiles(seat.process.pid));
     const reads = this.#reads.splice(0);
     const { findings, answered } = checkSessionReads(reads, (key) => history.writesOf(key));
-    if (answered === 0 || answered < reads.length * ANSWERED_SHARE_MIN) throw new Error(`${answered} of ${reads.length} reads were answered, expected ${ANSWERED_SHARE_MIN * 100} %`);
+    if (answered === 0 || answered < reads.length * ANSWERED_SHARE_MIN) {
+      throw new Error(
+        `${answered} of ${reads.length} reads were answered, expected ${ANSWERED_SHARE_MIN * 100} %`,
+      );
+    }
     this.#answered += answered;
     if (round === this.#context.rounds) this.#requireConstancy();
     return findings;
   }
 
   #requireConstancy(): void {
-    const [grownMax, filesMoreMax] = this.#isShort ? [GROWN_BYTES_MAX_SHORT, FILES_MORE_MAX_SHORT] : [GROWN_BYTES_MAX, FILES_MORE_MAX];
+    const [grownMax, filesMoreMax] = this.#isShort
+      ? [GROWN_BYTES_MAX_SHORT, FILES_MORE_MAX_SHORT]
+      : [GROWN_BYTES_MAX, FILES_MORE_MAX];
     for (const { seat, files } of this.#consumption) {
       const grown = this.#grownBytes(seat);
-      if (grown > grownMax) throw new Error(`${seat.name} grew by ${mib(grown)}, expected ${mib(grownMax)} at most`);
-      if (leftOpen(files) > filesMoreMax) throw new Error(`${seat.name} has left ${leftOpen(files)} files open since the first round, when it had ${files[0]}`);
+      if (grown > grownMax) {
+        throw new Error(`${seat.name} grew by ${mib(grown)}, expected ${mib(grownMax)} at most`);
+      }
+      if (leftOpen(files) > filesMoreMax) {
+        throw new Error(
+          `${seat.name} has left ${leftOpen(files)} files open since the first round, ` +
+            `when it had ${files[0]}`,
+        );
+      }
     }
   }
 
@@ -163,15 +180,25 @@ class Endurance {
   }
 
   notes(): readonly string[] {
-    const shown = this.#consumption.map(({ seat, ownBytes: samples, files }) => `${seat.name} by ${mib(this.#grownBytes(seat))} to ${mib(samples.at(-1)!.value)}, with ${files[0]} files open at first and ${files[0]! + leftOpen(files)} at last`);
-    return [`faults: ${this.#faults.shown}`, `grew: ${shown.join('; ')}`, `${this.#answered} reads with min were answered`];
+    const shown = this.#consumption.map(
+      ({ seat, ownBytes: samples, files }) =>
+        `${seat.name} by ${mib(this.#grownBytes(seat))} to ${mib(samples.at(-1)!.value)}, ` +
+        `with ${files[0]} files open at first and ${files[0]! + leftOpen(files)} at last`,
+    );
+    return [
+      `faults: ${this.#faults.shown}`,
+      `grew: ${shown.join('; ')}`,
+      `${this.#answered} reads with min were answered`,
+    ];
   }
 }
 
 /** Sockets are left out: peers keep some for the next request, others not. */
 function openFiles(pid: number): number {
   const directory = `/proc/${pid}/fd`;
-  return readdirSync(directory).filter((descriptor) => !readlinkSync(`${directory}/${descriptor}`).startsWith('socket:')).length;
+  return readdirSync(directory).filter(
+    (descriptor) => !readlinkSync(`${directory}/${descriptor}`).startsWith('socket:'),
+  ).length;
 }
 
 function mib(bytes: number): string {

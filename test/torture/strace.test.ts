@@ -16,14 +16,20 @@ describe('sync order in a trace of strace', () => {
   });
 
   it('takes a write for its own sync where the file is open for data-synchronous writes', () => {
-    const open = `11 1.000000 openat(AT_FDCWD, "/data/gen-000001/wal/next.spare", O_RDWR|O_CREAT|O_DSYNC|O_CLOEXEC, 0600) = 39</data/gen-000001/wal/next.spare>`;
+    const open =
+      '11 1.000000 openat(AT_FDCWD, "/data/gen-000001/wal/next.spare", ' +
+      'O_RDWR|O_CREAT|O_DSYNC|O_CLOEXEC, 0600) = 39</data/gen-000001/wal/next.spare>';
     const begun = LOG_WRITE.replace(', 100, 304) = 100', ', 100, 304 <unfinished ...>');
     const returned = '11 1.000004 <... pwrite64 resumed>) = 100';
     expect(judge([open, LOG_WRITE, ANSWER])).to.deep.equal({ findings: [], logSyncs: 1 });
     expect(detailOf([open, begun, ANSWER, returned])).to.match(/before the sync had returned/);
-    expect(detailOf([open.replace('O_DSYNC|', ''), LOG_WRITE, ANSWER])).to.match(/no sync came after its frame/);
+    expect(detailOf([open.replace('O_DSYNC|', ''), LOG_WRITE, ANSWER])).to.match(
+      /no sync came after its frame/,
+    );
     // Another file has got the number since.
-    expect(detailOf([open, open.replace('O_DSYNC|', ''), LOG_WRITE, ANSWER])).to.match(/no sync came after its frame/);
+    expect(detailOf([open, open.replace('O_DSYNC|', ''), LOG_WRITE, ANSWER])).to.match(
+      /no sync came after its frame/,
+    );
   });
 
   it('finds an answer that left before the sync', () => {
@@ -68,14 +74,21 @@ describe('sync order in a trace of strace', () => {
   });
 
   it('ignores signals, exits and calls whose beginning was not seen', () => {
-    const noise = ['10 1.0 --- SIGTERM {si_signo=SIGTERM} ---', '10 1.0 +++ exited with 0 +++', '13 1.0 <... fdatasync resumed>) = 0', ''];
+    const noise = [
+      '10 1.0 --- SIGTERM {si_signo=SIGTERM} ---',
+      '10 1.0 +++ exited with 0 +++',
+      '13 1.0 <... fdatasync resumed>) = 0',
+      '',
+    ];
     expect(parseTrace(noise.join('\n'))).to.deep.equal([]);
   });
 });
 
 describe('detached', () => {
   it('kills a tracer that does not let go when it is asked to (slow)', async () => {
-    const child = spawn('sh', ['-c', 'trap "" INT; echo ready; exec sleep 60'], { stdio: ['ignore', 'pipe', 'ignore'] });
+    const child = spawn('sh', ['-c', 'trap "" INT; echo ready; exec sleep 60'], {
+      stdio: ['ignore', 'pipe', 'ignore'],
+    });
     await once(child.stdout, 'data');
     await detached(child);
     expect(child.signalCode).to.equal('SIGKILL');

@@ -1,7 +1,7 @@
 /**
- * System calls of a process, as strace saw them, and the question that they answer: did every 200 leave
- * only after the sync that covers its write had returned? A write to a file that is open for data-synchronous writes
- * is a sync of its own.
+ * System calls of a process, as strace saw them, and the question that they answer: did every 200 leave only
+ * after the sync that covers its write had returned? A write to a file that is open for data-synchronous
+ * writes is a sync of its own.
  *
  * The order of the lines is evidence: strace holds a thread at the entry of a call until it has written
  * the line, and writes the line of a return after it. So a call whose entry stands below the return of
@@ -14,7 +14,15 @@ import { constants, readFileSync, readdirSync, readlinkSync } from 'node:fs';
 import type { Finding } from './history-check.ts';
 import type { Workbench } from './workbench.ts';
 
-const WRITE_CALLS: ReadonlySet<string> = new Set(['write', 'writev', 'pwrite64', 'pwritev', 'pwritev2', 'sendto', 'sendmsg']);
+const WRITE_CALLS: ReadonlySet<string> = new Set([
+  'write',
+  'writev',
+  'pwrite64',
+  'pwritev',
+  'pwritev2',
+  'sendto',
+  'sendmsg',
+]);
 const SYNC_CALLS: ReadonlySet<string> = new Set(['fdatasync', 'fsync']);
 /** A whole write group has to be seen: the key of the write that is looked for may stand at its end. */
 const STRING_BYTES_MAX = 1_000_000;
@@ -61,14 +69,29 @@ export class Strace {
   static async attach(pid: number, workbench: Workbench): Promise<Strace> {
     const file = workbench.path('strace.log');
     const calls = [...WRITE_CALLS, ...SYNC_CALLS, 'openat'].join(',');
-    const args = ['-f', '-ttt', '-yy', '-s', String(STRING_BYTES_MAX), '-e', `trace=${calls}`, '-o', file, '-p', String(pid)];
+    const args = [
+      '-f',
+      '-ttt',
+      '-yy',
+      '-s',
+      String(STRING_BYTES_MAX),
+      '-e',
+      `trace=${calls}`,
+      '-o',
+      file,
+      '-p',
+      String(pid),
+    ];
     const child = spawn('strace', args, { stdio: ['ignore', 'ignore', 'pipe'] });
     workbench.addProcess(child);
     await attached(child);
     return new Strace(child, file, openCallsOf(pid));
   }
 
-  /** Lets the process go. @returns everything that it did. */
+  /**
+   * Lets the process go.
+   * @returns everything that it did.
+   */
   async detach(): Promise<string> {
     await detached(this.#child);
     return this.#opened + readFileSync(this.#file, 'latin1');
@@ -78,20 +101,33 @@ export class Strace {
 /** A call in a line for each file that a process has open for data-synchronous writes. */
 function openCallsOf(pid: number): string {
   const isDataSync = (descriptor: string): boolean => {
-    const flags = /^flags:\s*([0-7]+)/m.exec(readFileSync(`/proc/${pid}/fdinfo/${descriptor}`, 'latin1'))?.[1];
+    const flags = /^flags:\s*([0-7]+)/m.exec(
+      readFileSync(`/proc/${pid}/fdinfo/${descriptor}`, 'latin1'),
+    )?.[1];
     return (Number.parseInt(flags ?? '0', 8) & constants.O_DSYNC) !== 0;
   };
   const descriptors = readdirSync(`/proc/${pid}/fdinfo`).filter(isDataSync);
-  return descriptors.map((each) => `${pid} 0.0 openat(AT_FDCWD, "${readlinkSync(`/proc/${pid}/fd/${each}`)}", O_RDWR|O_DSYNC) = ${each}\n`).join('');
+  return descriptors
+    .map(
+      (each) =>
+        `${pid} 0.0 openat(AT_FDCWD, "${readlinkSync(`/proc/${pid}/fd/${each}`)}", ` +
+        `O_RDWR|O_DSYNC) = ${each}\n`,
+    )
+    .join('');
 }
 
 /** @param trace output of `strace -f -ttt -o`: a thread id, a time and a call in each line. */
 export function parseTrace(trace: string): readonly TracedCall[] {
   const calls: TracedCall[] = [];
-  const unfinished = new Map<string, { readonly name: string; readonly args: string; readonly entryLine: number }>();
+  const unfinished = new Map<
+    string,
+    { readonly name: string; readonly args: string; readonly entryLine: number }
+  >();
   for (const [line, content] of trace.split('\n').entries()) {
     const [, thread, event] = /^(\d+) +\d+\.\d+ (.*)$/.exec(content) ?? [];
-    if (thread === undefined || event === undefined || event.startsWith('---') || event.startsWith('+++')) continue;
+    if (thread === undefined || event === undefined || event.startsWith('---') || event.startsWith('+++')) {
+      continue;
+    }
 
     const resumed = /^<\.\.\. (\w+) resumed>/.exec(event);
     if (resumed !== null) {
@@ -112,31 +148,47 @@ export function parseTrace(trace: string): readonly TracedCall[] {
       calls.push({ name, ...splitResult(rest), entryLine: line, returnLine: line });
     }
   }
-  for (const begun of unfinished.values()) calls.push({ ...begun, result: undefined, returnLine: Number.POSITIVE_INFINITY });
+  for (const begun of unfinished.values()) {
+    calls.push({ ...begun, result: undefined, returnLine: Number.POSITIVE_INFINITY });
+  }
   return calls.toSorted((a, b) => a.entryLine - b.entryLine);
 }
 
-/** For each write: the call that put its frame into the log, the sync of that file if that was none, the answer; in this order. */
+/**
+ * For each write: the call that put its frame into the log, the sync of that file if that was none, the
+ * answer; in this order.
+ */
 export function checkSyncOrder(calls: readonly TracedCall[], writes: readonly AnsweredWrite[]): SyncOrder {
   const written = calls.filter((call) => WRITE_CALLS.has(call.name));
   const logWrites = written.filter((call) => isOnLog(call) && call.result !== undefined && call.result > 0);
   const answers = written.filter((call) => isOnSocket(call) && call.args.includes('HTTP/1.1 200'));
   const opened = calls.filter(({ name }) => name === 'openat');
   const isDataSync = (write: TracedCall): boolean => {
-    const open = opened.findLast((call) => call.result === Number.parseInt(write.args, 10) && call.returnLine < write.entryLine);
+    const open = opened.findLast(
+      (call) => call.result === Number.parseInt(write.args, 10) && call.returnLine < write.entryLine,
+    );
     return open !== undefined && /\bO_DSYNC\b/.test(open.args);
   };
-  const logSyncs = [...logWrites.filter(isDataSync), ...calls.filter((call) => SYNC_CALLS.has(call.name) && isOnLog(call) && call.result === 0)];
+  const logSyncs = [
+    ...logWrites.filter(isDataSync),
+    ...calls.filter((call) => SYNC_CALLS.has(call.name) && isOnLog(call) && call.result === 0),
+  ];
 
   const judge = ({ key, position }: AnsweredWrite): string | undefined => {
     const logWrite = logWrites.find((call) => call.args.includes(key));
     if (logWrite === undefined) return 'its frame was never seen on its way into the log';
     const answer = answers.find((call) => call.args.includes(`ETag: \\"${position}\\"`));
     if (answer === undefined) return `no 200 with the position ${position} was seen`;
-    const sync = logSyncs.find((call) => call === logWrite || (fileOf(call) === fileOf(logWrite) && call.entryLine > logWrite.returnLine));
+    const sync = logSyncs.find(
+      (call) =>
+        call === logWrite || (fileOf(call) === fileOf(logWrite) && call.entryLine > logWrite.returnLine),
+    );
     if (sync === undefined) return 'no sync came after its frame';
     if (sync.returnLine >= answer.entryLine) {
-      return `its 200 left (line ${answer.entryLine + 1} of the trace) before the sync had returned (line ${sync.returnLine + 1})`;
+      return (
+        `its 200 left (line ${answer.entryLine + 1} of the trace) before the sync had returned (line ` +
+        `${sync.returnLine + 1})`
+      );
     }
     return undefined;
   };
@@ -150,7 +202,10 @@ export function checkSyncOrder(calls: readonly TracedCall[], writes: readonly An
 export async function attached(child: ChildProcess): Promise<void> {
   let said = '';
   await new Promise<void>((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error(`strace did not attach within ${ATTACH_TIMEOUT_MS} ms: ${said}`)), ATTACH_TIMEOUT_MS);
+    const timer = setTimeout(
+      () => reject(new Error(`strace did not attach within ${ATTACH_TIMEOUT_MS} ms: ${said}`)),
+      ATTACH_TIMEOUT_MS,
+    );
     const settle = (act: () => void): void => {
       clearTimeout(timer);
       act();
@@ -165,8 +220,8 @@ export async function attached(child: ChildProcess): Promise<void> {
 }
 
 /**
- * Ends strace, if it still runs, and lets the process go. Where that one is ending at the same moment, strace 6.1 can wait for
- * it for ever, and keeps it from being gone: killed, it lets go, too.
+ * Ends strace, if it still runs, and lets the process go. Where that one is ending at the same moment, strace
+ * 6.1 can wait for it for ever, and keeps it from being gone: killed, it lets go, too.
  */
 export async function detached(child: ChildProcess): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return;

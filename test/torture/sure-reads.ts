@@ -26,14 +26,24 @@ export class SureReads {
     const { status, value: found } = await client.readInStep(key);
     if (status !== 200 && status !== 404) return;
     this.#count += 1;
-    if (found !== value) this.#findings.push({ kind: 'stale', key, detail: `${url} is in step, and answers ${status}, though the write was answered` });
+    if (found !== value) {
+      this.#findings.push({
+        kind: 'stale',
+        key,
+        detail: `${url} is in step, and answers ${status}, though the write was answered`,
+      });
+    }
   }
 
   judge(round: number): readonly Finding[] {
     const [findings, count] = [this.#findings, this.#count];
     this.#findings = [];
     this.#count = 0;
-    if (count < SURE_READS_MIN) throw new Error(`round ${round}: ${count} reads were answered by nodes in step, expected ${SURE_READS_MIN}`);
+    if (count < SURE_READS_MIN) {
+      throw new Error(
+        `round ${round}: ${count} reads were answered by nodes in step, expected ${SURE_READS_MIN}`,
+      );
+    }
     return findings;
   }
 }

@@ -44,7 +44,10 @@ export const switchoverStorm: Row = {
   isOneCluster: true,
   run: async (context) => {
     const { workbench, nodeEnvironment } = context;
-    return new SwitchoverStorm(context, await TortureTrio.start({ workbench, nodeEnvironment, hasLinks: false })).run();
+    return new SwitchoverStorm(
+      context,
+      await TortureTrio.start({ workbench, nodeEnvironment, hasLinks: false }),
+    ).run();
   },
 };
 
@@ -71,7 +74,10 @@ class SwitchoverStorm {
     const { random, rounds } = this.#context;
     const before = await this.#trio.settled();
     const check = new TrioCheck({ history: this.#history, random, mayBeSetAside: false }, before.visibleLsn);
-    const readers = this.#trio.urls.map((url) => ({ url, client: new WriteClient(url, CONNECTIONS_PER_NODE) }));
+    const readers = this.#trio.urls.map((url) => ({
+      url,
+      client: new WriteClient(url, CONNECTIONS_PER_NODE),
+    }));
     const workload = new RovingWorkload({
       urls: this.#trio.urls,
       ack: 'local',
@@ -96,11 +102,27 @@ class SwitchoverStorm {
     const judged = await check.judgeRound(ROUND, this.#trio, settled);
     const session = checkSessionReads(this.#reads, (key) => this.#history.writesOf(key));
     if (session.answered < this.#reads.length * ANSWERED_SHARE_MIN || session.answered === 0) {
-      throw new Error(`${session.answered} of ${this.#reads.length} reads were answered, expected ${ANSWERED_SHARE_MIN * 100} %`);
+      throw new Error(
+        `${session.answered} of ${this.#reads.length} reads were answered, ` +
+          `expected ${ANSWERED_SHARE_MIN * 100} %`,
+      );
     }
-    const leftBehind: readonly Finding[] = judged.setAside === 0 ? [] : [{ kind: 'different', key: '', detail: `${judged.setAside} writes are in salvage files, though every switchover was planned` }];
+    const leftBehind: readonly Finding[] =
+      judged.setAside === 0
+        ? []
+        : [
+            {
+              kind: 'different',
+              key: '',
+              detail: `${judged.setAside} writes are in salvage files, though every switchover was planned`,
+            },
+          ];
     const findings = [...judged.findings, ...leftBehind, ...session.findings, ...this.#late()];
-    return this.#result([...findings, ...(findings.length > 0 ? [] : await check.finish(this.#trio, settled))], session.answered, session.unanswered);
+    return this.#result(
+      [...findings, ...(findings.length > 0 ? [] : await check.finish(this.#trio, settled))],
+      session.answered,
+      session.unanswered,
+    );
   }
 
   async #switchOver(round: number, primary: Seat, load: Load): Promise<Seat> {
@@ -111,23 +133,42 @@ class SwitchoverStorm {
     for (;;) {
       const end = await postPromote(target.url);
       if (end.type === 'promoted') {
-        if (end.kind !== 'switchover' || end.lost !== null) throw new Error(`round ${round}: expected a switchover that gives up nothing, got ${JSON.stringify(end)}`);
-        if (this.#epochIds.has(end.epoch.id)) throw new Error(`round ${round}: epoch ${end.epoch.id} was opened before`);
+        if (end.kind !== 'switchover' || end.lost !== null) {
+          throw new Error(
+            `round ${round}: expected a switchover that gives up nothing, got ${JSON.stringify(end)}`,
+          );
+        }
+        if (this.#epochIds.has(end.epoch.id)) {
+          throw new Error(`round ${round}: epoch ${end.epoch.id} was opened before`);
+        }
         this.#epochIds.add(end.epoch.id);
         break;
       }
       this.#refusals += 1;
-      if (performance.now() - startMs > SWITCHOVER_TIMEOUT_MS) throw new Error(`round ${round}: no switchover to ${target.name} within ${SWITCHOVER_TIMEOUT_MS} ms; it said last: ${end.code}: ${end.message}`);
+      if (performance.now() - startMs > SWITCHOVER_TIMEOUT_MS) {
+        throw new Error(
+          `round ${round}: no switchover to ${target.name} within ${SWITCHOVER_TIMEOUT_MS} ms; ` +
+            `it said last: ${end.code}: ${end.message}`,
+        );
+      }
       await sleep(RETRY_MS);
     }
     const endMs = performance.now();
     this.#switchovers.push({ startMs, endMs });
     await sleep(Math.max(0, SWITCHOVER_INTERVAL_MS - (endMs - startMs)));
-    this.#context.onRound({ round, acknowledged: load.counts.acknowledged - acknowledged, refused: load.counts.refused, unknown: load.counts.unknown });
+    this.#context.onRound({
+      round,
+      acknowledged: load.counts.acknowledged - acknowledged,
+      refused: load.counts.refused,
+      unknown: load.counts.unknown,
+    });
     return target;
   }
 
-  async #readBack(own: WriteRecord, readers: readonly { readonly url: string; readonly client: WriteClient }[]): Promise<void> {
+  async #readBack(
+    own: WriteRecord,
+    readers: readonly { readonly url: string; readonly client: WriteClient }[],
+  ): Promise<void> {
     const { random } = this.#context;
     if (own.position === undefined || !random.chance(READ_SHARE)) return;
     const { url, client } = random.pick(readers);
@@ -137,7 +178,10 @@ class SwitchoverStorm {
   #requireLoad({ counts }: Load): void {
     const all = counts.acknowledged + counts.absent + counts.refused + counts.unknown;
     if (counts.acknowledged + counts.absent < all * SUCCEEDED_SHARE_MIN) {
-      throw new Error(`${counts.acknowledged} of ${all} writes succeeded, expected ${SUCCEEDED_SHARE_MIN * 100} %: ${JSON.stringify(counts)}`);
+      throw new Error(
+        `${counts.acknowledged} of ${all} writes succeeded, expected ${SUCCEEDED_SHARE_MIN * 100} %: ` +
+          JSON.stringify(counts),
+      );
     }
   }
 
@@ -145,19 +189,34 @@ class SwitchoverStorm {
   #late(): readonly Finding[] {
     if (this.#context.rounds < ROUNDS.full) return [];
     return this.#gapsMs().flatMap((gapMs, index) =>
-      gapMs < GAP_MS_MAX ? [] : [{ kind: 'late' as const, key: '', detail: `no write was acknowledged for ${Math.round(gapMs)} ms in switchover ${index + 1}, expected less than ${GAP_MS_MAX}` }],
+      gapMs < GAP_MS_MAX
+        ? []
+        : [
+            {
+              kind: 'late' as const,
+              key: '',
+              detail:
+                `no write was acknowledged for ${Math.round(gapMs)} ms in switchover ${index + 1}, ` +
+                `expected less than ${GAP_MS_MAX}`,
+            },
+          ],
     );
   }
 
   #gapsMs(): readonly number[] {
-    const acknowledgedMs = this.#history.records.filter(({ outcome }) => outcome === 'acknowledged').map(({ endMs }) => endMs);
+    const acknowledgedMs = this.#history.records
+      .filter(({ outcome }) => outcome === 'acknowledged')
+      .map(({ endMs }) => endMs);
     acknowledgedMs.sort((a, b) => a - b);
-    return this.#switchovers.map(({ startMs, endMs }) => longestGapMs(acknowledgedMs, startMs, endMs + AFTERMATH_MS));
+    return this.#switchovers.map(({ startMs, endMs }) =>
+      longestGapMs(acknowledgedMs, startMs, endMs + AFTERMATH_MS),
+    );
   }
 
   #result(findings: readonly Finding[], answered: number, unanswered: number): RowResult {
     const { records } = this.#history;
-    const count = (outcome: WriteRecord['outcome']): number => records.filter((write) => write.outcome === outcome).length;
+    const count = (outcome: WriteRecord['outcome']): number =>
+      records.filter((write) => write.outcome === outcome).length;
     const tookMs = this.#switchovers.map(({ startMs, endMs }) => endMs - startMs);
     return {
       rounds: this.#switchovers.length,
@@ -166,7 +225,8 @@ class SwitchoverStorm {
       unknown: count('unknown'),
       findings,
       notes: [
-        `longest time between two acknowledged writes, per switchover: ${spread(this.#gapsMs())} (aim ${GAP_MS_AIM} ms, bound ${GAP_MS_MAX} ms)`,
+        'longest time between two acknowledged writes, per switchover: ' +
+          `${spread(this.#gapsMs())} (aim ${GAP_MS_AIM} ms, bound ${GAP_MS_MAX} ms)`,
         `a switchover took ${spread(tookMs)}; ${this.#refusals} were refused and asked for again`,
         `reads with min: ${answered} answered, ${unanswered} not in time`,
       ],

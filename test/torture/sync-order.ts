@@ -39,12 +39,26 @@ async function watch({ rounds, workbench, onRound }: RowContext, node: NodeProce
     acknowledged += writes.length;
     logSyncs += order.logSyncs;
     onRound({ round, acknowledged: writes.length, refused: 0, unknown: 0 });
-    if (order.findings.length > 0) return { rounds: round, acknowledged, refused: 0, unknown: 0, findings: order.findings, notes: [] };
+    if (order.findings.length > 0) {
+      return { rounds: round, acknowledged, refused: 0, unknown: 0, findings: order.findings, notes: [] };
+    }
     // One sync for each write would be correct, but no group commit.
-    if (order.logSyncs >= writes.length) throw new Error(`${order.logSyncs} syncs for ${writes.length} concurrent writes: expected fewer, several writes share one`);
+    if (order.logSyncs >= writes.length) {
+      throw new Error(
+        `${order.logSyncs} syncs for ${writes.length} concurrent writes: expected fewer, ` +
+          'several writes share one',
+      );
+    }
   }
   const perSync = (acknowledged / logSyncs).toFixed(1);
-  return { rounds, acknowledged, refused: 0, unknown: 0, findings: [], notes: [`${logSyncs} syncs for ${acknowledged} writes: ${perSync} writes per sync`] };
+  return {
+    rounds,
+    acknowledged,
+    refused: 0,
+    unknown: 0,
+    findings: [],
+    notes: [`${logSyncs} syncs for ${acknowledged} writes: ${perSync} writes per sync`],
+  };
 }
 
 /** @throws Error when a write is not acknowledged, since nothing disturbs this node. */
@@ -56,7 +70,9 @@ async function writeFromManyConnections(url: string, round: number): Promise<rea
       // A colon at the end: no key is the beginning of another one.
       const key = `sync-order-${round}-${connection}-${count}:`;
       const { outcome, position } = await client.write(key, `value of ${key}`);
-      if (outcome !== 'acknowledged' || position === undefined) throw new Error(`the write of ${key} is ${outcome} at ${position}, expected a 200 with its position`);
+      if (outcome !== 'acknowledged' || position === undefined) {
+        throw new Error(`the write of ${key} is ${outcome} at ${position}, expected a 200 with its position`);
+      }
       writes.push({ key, position });
     }
     client.close();

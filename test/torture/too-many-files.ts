@@ -17,7 +17,9 @@ const ACKNOWLEDGED_TIMEOUT_MS = 30_000;
 
 export const tooManyFiles = faultRow({
   name: 'too-many-files',
-  summary: 'connections take all file descriptors of the primary, which has to go on; in every other round it is killed then',
+  summary:
+    'connections take all file descriptors of the primary, which has to go on; ' +
+    'in every other round it is killed then',
   requirements: ['prlimit'],
   rounds: { full: 50, short: 0 },
   fault: ({ random }) => {
@@ -25,7 +27,15 @@ export const tooManyFiles = faultRow({
     return {
       writersGoOn: false,
       strike: async ({ primary }, round, load) => {
-        const usual = await command('prlimit', ['--pid', String(primary.pid), '--nofile', '--raw', '--noheadings', '--output', 'SOFT']);
+        const usual = await command('prlimit', [
+          '--pid',
+          String(primary.pid),
+          '--nofile',
+          '--raw',
+          '--noheadings',
+          '--output',
+          'SOFT',
+        ]);
         const limit = Math.max(...descriptorsOf(primary)) + 1 + random.below(LEFT_MAX);
         await limitDescriptors(primary, limit);
         const sockets = connectOften(primary, limit - descriptorsOf(primary).length + CONNECTIONS_MORE);
@@ -59,14 +69,22 @@ async function limitDescriptors({ pid }: NodeProcess, count: number): Promise<vo
 /** They say nothing, and stay. */
 function connectOften({ url }: NodeProcess, count: number): readonly Socket[] {
   const { hostname, port } = new URL(url);
-  return Array.from({ length: count }, () => connect(Number(port), hostname).on('error', () => {}).resume());
+  return Array.from({ length: count }, () =>
+    connect(Number(port), hostname)
+      .on('error', () => {})
+      .resume(),
+  );
 }
 
 /** @throws Error when some stay free. */
 async function allTaken(node: NodeProcess, limit: number): Promise<void> {
   const deadlineMs = performance.now() + TAKEN_TIMEOUT_MS;
   while (descriptorsOf(node).length < limit) {
-    if (performance.now() > deadlineMs) throw new Error(`${descriptorsOf(node).length} of ${limit} descriptors are taken after ${TAKEN_TIMEOUT_MS} ms`);
+    if (performance.now() > deadlineMs) {
+      throw new Error(
+        `${descriptorsOf(node).length} of ${limit} descriptors are taken after ${TAKEN_TIMEOUT_MS} ms`,
+      );
+    }
     await sleep(POLL_INTERVAL_MS);
   }
 }

@@ -38,12 +38,19 @@ export interface TrioCampaign {
   readonly onAcknowledged?: (write: WriteRecord) => Promise<void>;
   /** Something else to break, when all has come to rest and before it is judged. */
   readonly beforeJudging?: (trio: TortureTrio) => void;
-  /** What else has to hold after a round without a finding. @throws Error where the round proves nothing. */
+  /**
+   * What else has to hold after a round without a finding.
+   * @throws Error where the round proves nothing.
+   */
   readonly judge?: (round: number, judged: JudgedRound, history: History) => readonly Finding[];
   readonly notes: (setAside: Pick<JudgedRound, 'setAside' | 'acknowledgedSetAside'>) => readonly string[];
 }
 
-export function runTrioCampaign(context: RowContext, trio: TortureTrio, campaign: TrioCampaign): Promise<RowResult> {
+export function runTrioCampaign(
+  context: RowContext,
+  trio: TortureTrio,
+  campaign: TrioCampaign,
+): Promise<RowResult> {
   return new TrioRun(context, trio, campaign).run();
 }
 
@@ -66,7 +73,14 @@ class TrioRun {
     const history = this.#history;
     let settled = await this.#trio.settled();
     const check = new TrioCheck({ history, random, mayBeSetAside }, settled.visibleLsn);
-    const workload = new RovingWorkload({ urls: this.#trio.urls, ack, mayBeAlone, history, random, ...(onAcknowledged && { onAcknowledged }) });
+    const workload = new RovingWorkload({
+      urls: this.#trio.urls,
+      ack,
+      mayBeAlone,
+      history,
+      random,
+      ...(onAcknowledged && { onAcknowledged }),
+    });
 
     for (let round = firstRound; round < firstRound + rounds; round += 1) {
       await this.#disturb({ round, settled, workload, load: workload.start(round) });
@@ -94,21 +108,31 @@ class TrioRun {
 
   /** A fault that strikes three nodes which are broken already proves nothing. */
   #requireLoad({ round, load }: TrioRound, strikeMs: number): void {
-    const undisturbed = this.#history.records.filter((write) => write.round === round && write.endMs < strikeMs);
+    const undisturbed = this.#history.records.filter(
+      (write) => write.round === round && write.endMs < strikeMs,
+    );
     const succeeded = undisturbed.filter(({ outcome }) => outcome === 'acknowledged' || outcome === 'absent');
     if (succeeded.length < undisturbed.length * SUCCEEDED_SHARE_MIN) {
       throw new Error(
-        `round ${round}: ${succeeded.length} of ${undisturbed.length} writes succeeded before the fault, expected ${SUCCEEDED_SHARE_MIN * 100} %: ${JSON.stringify(load.counts)}`,
+        `round ${round}: ${succeeded.length} of ${undisturbed.length} writes succeeded before the ` +
+          `fault, expected ${SUCCEEDED_SHARE_MIN * 100} %: ${JSON.stringify(load.counts)}`,
       );
     }
   }
 
   #result(rounds: number, findings: readonly Finding[]): RowResult {
-    return { rounds, ...countsOf(this.#history.records), findings, notes: this.#campaign.notes(this.#setAside) };
+    return {
+      rounds,
+      ...countsOf(this.#history.records),
+      findings,
+      notes: this.#campaign.notes(this.#setAside),
+    };
   }
 }
 
-function countsOf(writes: readonly WriteRecord[]): Readonly<Record<'acknowledged' | 'refused' | 'unknown', number>> {
+function countsOf(
+  writes: readonly WriteRecord[],
+): Readonly<Record<'acknowledged' | 'refused' | 'unknown', number>> {
   const count = (outcome: Outcome): number => writes.filter((write) => write.outcome === outcome).length;
   return { acknowledged: count('acknowledged'), refused: count('refused'), unknown: count('unknown') };
 }

@@ -7,14 +7,23 @@ import type { SeededRandom } from '../support/seeded-random.ts';
 import { type Fates, checkFates } from './fate-check.ts';
 import { logDirectoryOf, notClean, sharedBytes, verifyNodes, snapshotLsnOf } from './final-check.ts';
 import type { History } from './history.ts';
-import { type Finding, type Reading, checkOneHistory, checkPositions, checkReading } from './history-check.ts';
+import {
+  type Finding,
+  type Reading,
+  checkOneHistory,
+  checkPositions,
+  checkReading,
+} from './history-check.ts';
 import { readLog, readSalvage } from './logged-operation.ts';
 import { readKeys } from './pipelined-reads.ts';
 import { RovingWorkload } from './roving-workload.ts';
 import { compareDigests } from './table-reader.ts';
 import type { Seat, SettledTrio, TortureTrio } from './trio.ts';
 
-/** Keys that are read one by one besides those of the round; on replicas, all that are. The digests have every key. */
+/**
+ * Keys that are read one by one besides those of the round; on replicas, all that are. The digests have every
+ * key.
+ */
 const KEYS_SAMPLED = 200;
 
 export interface JudgedRound {
@@ -53,11 +62,15 @@ export class TrioCheck {
     const ofRound = history.records.filter((write) => write.round === round).map(({ key }) => key);
     for (const seat of [settled.primary, ...settled.replicas]) {
       const keys = seat === settled.primary ? ofRound : this.#sample(ofRound);
-      const readings = await readKeys(seat.url, [...new Set([...RovingWorkload.sharedKeys, ...keys, ...this.#sample(history.keys)])]);
+      const readings = await readKeys(seat.url, [
+        ...new Set([...RovingWorkload.sharedKeys, ...keys, ...this.#sample(history.keys)]),
+      ]);
       const findings = onNode(seat, this.#judgeReadings(readings));
       if (findings.length > 0) return { ...judged, findings };
     }
-    const different = await Promise.all(settled.replicas.map((replica) => compareDigests(settled.primary.url, replica.url, visibleLsn)));
+    const different = await Promise.all(
+      settled.replicas.map((replica) => compareDigests(settled.primary.url, replica.url, visibleLsn)),
+    );
     return { ...judged, findings: different.flat() };
   }
 
@@ -80,7 +93,11 @@ export class TrioCheck {
     const { history, mayBeSetAside } = this.#options;
     return checkFates({
       writes: history.records.filter((write) => write.round === round),
-      surviving: readLog(primary.dataDirectory, { afterLsn: this.#judgedLsn, throughLsn: visibleLsn, epochTags }),
+      surviving: readLog(primary.dataDirectory, {
+        afterLsn: this.#judgedLsn,
+        throughLsn: visibleLsn,
+        epochTags,
+      }),
       setAside: trio.seats.flatMap((seat) => readSalvage(seat.dataDirectory)),
       mayBeSetAside,
     });
@@ -92,7 +109,9 @@ export class TrioCheck {
 
   #judgeReadings(readings: readonly Reading[]): readonly Finding[] {
     if (readings.length === 0) throw new Error('no key was read: an empty check proves nothing');
-    return readings.flatMap((reading) => checkReading(reading, this.#options.history.writesOf(reading.key)) ?? []);
+    return readings.flatMap(
+      (reading) => checkReading(reading, this.#options.history.writesOf(reading.key)) ?? [],
+    );
   }
 }
 
@@ -101,34 +120,63 @@ export class TrioCheck {
  * they hold the same bytes; all end alike; and as far as each reaches back, it says what HTTP said.
  * @throws Error where there is nothing to compare.
  */
-export function compareLogs(seats: readonly Pick<Seat, 'name' | 'dataDirectory'>[], readings: readonly Reading[]): readonly Finding[] {
-  const decoded = seats.map(({ name, dataDirectory }) => ({ name, dataDirectory, log: decodeLog(logDirectoryOf(dataDirectory)) }));
+export function compareLogs(
+  seats: readonly Pick<Seat, 'name' | 'dataDirectory'>[],
+  readings: readonly Reading[],
+): readonly Finding[] {
+  const decoded = seats.map(({ name, dataDirectory }) => ({
+    name,
+    dataDirectory,
+    log: decodeLog(logDirectoryOf(dataDirectory)),
+  }));
   const logs = decoded.filter(({ log }) => log.frames.length > 0);
-  if (logs.length < 2) throw new Error(`${logs.length} logs have frames, expected at least 2: nothing can be told from them`);
+  if (logs.length < 2) {
+    throw new Error(`${logs.length} logs have frames, expected at least 2: nothing can be told from them`);
+  }
 
   const findings: Finding[] = [];
-  const different = (detail: string, key = ''): void => void findings.push({ kind: 'different', key, detail });
-  const reference = logs.reduce((longest, each) => (each.log.frames[0]!.firstLsn < longest.log.frames[0]!.firstLsn ? each : longest));
+  const different = (detail: string, key = ''): void =>
+    void findings.push({ kind: 'different', key, detail });
+  const reference = logs.reduce((longest, each) =>
+    each.log.frames[0]!.firstLsn < longest.log.frames[0]!.firstLsn ? each : longest,
+  );
   const byFirstLsn = new Map(reference.log.frames.map((frame) => [frame.firstLsn, frame]));
   const referenceEnd = reference.log.frames.at(-1)!.lastLsn;
   for (const { name, log } of logs) {
     findings.push(...notClean(name, log));
     const end = log.frames.at(-1)!.lastLsn;
-    if (end !== referenceEnd) different(`the log of ${reference.name} ends with LSN ${referenceEnd}, that of ${name} with ${end}`);
+    if (end !== referenceEnd) {
+      different(`the log of ${reference.name} ends with LSN ${referenceEnd}, that of ${name} with ${end}`);
+    }
     const odd = log.frames.find((frame) => {
       const other = byFirstLsn.get(frame.firstLsn);
       return other === undefined || !sharedBytes(frame).equals(sharedBytes(other));
     });
-    if (odd !== undefined) different(`the frame of LSN ${odd.firstLsn} in ${odd.file} of ${name} is not that of ${reference.name}`);
+    if (odd !== undefined) {
+      different(
+        `the frame of LSN ${odd.firstLsn} in ${odd.file} of ${name} is not that of ${reference.name}`,
+      );
+    }
   }
 
   // Only who took a snapshot after the last write has nothing behind it.
   for (const { name, dataDirectory, log } of decoded) {
     const beginsAfterLsn = snapshotLsnOf(dataDirectory);
-    if (log.frames.length === 0 && beginsAfterLsn !== referenceEnd) different(`the log of ${name} has no frames after LSN ${beginsAfterLsn}, that of ${reference.name} ends with ${referenceEnd}`);
+    if (log.frames.length === 0 && beginsAfterLsn !== referenceEnd) {
+      different(
+        `the log of ${name} has no frames after LSN ${beginsAfterLsn}, ` +
+          `that of ${reference.name} ends with ${referenceEnd}`,
+      );
+    }
   }
 
-  const touched = new Set(reference.log.frames.flatMap(({ operations }) => operations.flatMap((operation) => (operation.kind === 'put' || operation.kind === 'delete' ? [operation.key] : []))));
+  const touched = new Set(
+    reference.log.frames.flatMap(({ operations }) =>
+      operations.flatMap((operation) =>
+        operation.kind === 'put' || operation.kind === 'delete' ? [operation.key] : [],
+      ),
+    ),
+  );
   const fold = foldLog(reference.log.frames);
   for (const { key, value, position } of readings) {
     // What the oldest log no longer has, it can say nothing about.
@@ -136,10 +184,19 @@ export function compareLogs(seats: readonly Pick<Seat, 'name' | 'dataDirectory'>
     const row = fold.get(key);
     const lsn = position === undefined ? undefined : Number(position.split('-')[1]);
     if ((row?.value ?? null) !== value || (lsn !== undefined && lsn !== row?.lsn)) {
-      different(`the log of ${reference.name} says LSN ${row?.lsn}, HTTP says ${position}, or their values differ`, key);
+      different(
+        `the log of ${reference.name} says LSN ${row?.lsn}, HTTP says ${position}, or their values differ`,
+        key,
+      );
     }
   }
-  if (touched.size > 0) findings.push({ kind: 'phantom', key: '', detail: `the log of ${reference.name} holds ${touched.size} keys that nobody wrote` });
+  if (touched.size > 0) {
+    findings.push({
+      kind: 'phantom',
+      key: '',
+      detail: `the log of ${reference.name} holds ${touched.size} keys that nobody wrote`,
+    });
+  }
   return findings;
 }
 

@@ -50,23 +50,40 @@ export class TortureTrio {
   readonly seats: readonly Seat[];
   readonly #start: (seat: Omit<Seat, 'process'>, launcher?: readonly string[]) => NodeProcess;
 
-  private constructor(seats: readonly Seat[], start: (seat: Omit<Seat, 'process'>, launcher?: readonly string[]) => NodeProcess) {
+  private constructor(
+    seats: readonly Seat[],
+    start: (seat: Omit<Seat, 'process'>, launcher?: readonly string[]) => NodeProcess,
+  ) {
     this.seats = seats;
     this.#start = start;
   }
 
   /** Resolves when the first is the primary and both others follow it. */
-  static async start({ workbench, nodeEnvironment, hasLinks, hasDisks = false }: TrioOptions): Promise<TortureTrio> {
+  static async start({
+    workbench,
+    nodeEnvironment,
+    hasLinks,
+    hasDisks = false,
+  }: TrioOptions): Promise<TortureTrio> {
     const environment = withCompileCache(nodeEnvironment);
     const places: Omit<Seat, 'process'>[] = [];
     for (const name of NAMES) {
       const port = await freePort();
       const link = hasLinks ? await NodeLink.open(await freePort(), port) : null;
       const disk = hasDisks ? await LoopDisk.make(workbench, `disk-${name}`, { size: DISK_SIZE }) : null;
-      places.push({ name, dataDirectory: disk === null ? workbench.path(name) : `${disk.mountPoint}/data`, url: `http://127.0.0.1:${port}`, link, disk });
+      places.push({
+        name,
+        dataDirectory: disk === null ? workbench.path(name) : `${disk.mountPoint}/data`,
+        url: `http://127.0.0.1:${port}`,
+        link,
+        disk,
+      });
     }
     const firstUrl = places[0]!.link?.url ?? places[0]!.url;
-    const start = ({ name, dataDirectory, url, link }: Omit<Seat, 'process'>, launcher: readonly string[] = []): NodeProcess =>
+    const start = (
+      { name, dataDirectory, url, link }: Omit<Seat, 'process'>,
+      launcher: readonly string[] = [],
+    ): NodeProcess =>
       new NodeProcess({
         launcher,
         workbench,
@@ -77,7 +94,10 @@ export class TortureTrio {
         ...(name === NAMES[0] ? {} : { followUrl: firstUrl }),
         ...(link === null ? {} : { advertiseUrl: link.url }),
       });
-    const trio = new TortureTrio(places.map((place) => ({ ...place, process: start(place) })), start);
+    const trio = new TortureTrio(
+      places.map((place) => ({ ...place, process: start(place) })),
+      start,
+    );
     await Promise.all(trio.seats.map((seat) => seat.process.ready()));
     await trio.settled();
     return trio;
@@ -87,22 +107,30 @@ export class TortureTrio {
     return this.seats.map((seat) => seat.url);
   }
 
-  /** Of the dead: with the flags of its first start. Only started, not ready yet. @param launcher see `NodeProcessOptions`. */
+  /**
+   * Of the dead: with the flags of its first start. Only started, not ready yet.
+   * @param launcher see `NodeProcessOptions`.
+   */
   restart(seat: Seat, launcher?: readonly string[]): void {
     seat.process = this.#start(seat, launcher);
   }
 
   /**
    * Resolves when one node is the primary, both others follow it, and all show the same position. To be
-   * called while nothing is written. @throws Error with what they say, when it takes too long.
+   * called while nothing is written.
+   * @throws Error with what they say, when it takes too long.
    */
   async settled(): Promise<SettledTrio> {
     const deadlineMs = performance.now() + SETTLED_TIMEOUT_MS;
     for (;;) {
-      const statuses = await Promise.all(this.seats.map((seat) => seat.process.status().catch((error: Error) => error)));
+      const statuses = await Promise.all(
+        this.seats.map((seat) => seat.process.status().catch((error: Error) => error)),
+      );
       const settled = this.#judge(statuses);
       if (typeof settled !== 'string') return settled;
-      if (performance.now() > deadlineMs) throw new Error(`the three nodes did not agree within ${SETTLED_TIMEOUT_MS} ms: ${settled}`);
+      if (performance.now() > deadlineMs) {
+        throw new Error(`the three nodes did not agree within ${SETTLED_TIMEOUT_MS} ms: ${settled}`);
+      }
       await sleep(POLL_INTERVAL_MS);
     }
   }
@@ -110,12 +138,16 @@ export class TortureTrio {
   /** @returns why not, where they have not settled. */
   #judge(statuses: readonly (StatusShown | Error)[]): SettledTrio | string {
     const shown = statuses.map((status, index) =>
-      status instanceof Error ? `${this.seats[index]!.name}: ${status.message}` : `${status.name}: ${status.state} in epoch ${tagOf(status.epoch)} at ${status.positions.visible}`,
+      status instanceof Error
+        ? `${this.seats[index]!.name}: ${status.message}`
+        : `${status.name}: ${status.state} in epoch ${tagOf(status.epoch)} at ${status.positions.visible}`,
     );
     const positions = new Set<string>();
     const primaries: { readonly seat: Seat; readonly status: StatusShown }[] = [];
     for (const [index, status] of statuses.entries()) {
-      if (status instanceof Error || (status.state !== 'primary' && status.state !== 'following')) return shown.join('; ');
+      if (status instanceof Error || (status.state !== 'primary' && status.state !== 'following')) {
+        return shown.join('; ');
+      }
       // The position alone has only four digits of the epoch's id.
       positions.add(`${status.epoch?.id} ${status.positions.visible}`);
       if (status.state === 'primary') primaries.push({ seat: this.seats[index]!, status });

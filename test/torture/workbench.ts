@@ -7,7 +7,9 @@ import { mkdtempSync, readFileSync, readdirSync, renameSync, rmSync, statfsSync 
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 
-/** With the id of the process that made it: whatever bears it, and has no such process any more, is removed. */
+/**
+ * With the id of the process that made it: whatever bears it, and has no such process any more, is removed.
+ */
 export const PREFIX = 'shiplog-torture-';
 /** What `statfs` calls file systems that live in memory, where no power cut can be tested. */
 const MEMORY_FILE_SYSTEMS: ReadonlyMap<number, string> = new Map([
@@ -30,7 +32,10 @@ export class Workbench {
   static open(parent: string = tmpdir()): Workbench {
     const memoryFileSystem = MEMORY_FILE_SYSTEMS.get(statfsSync(parent).type);
     if (memoryFileSystem !== undefined) {
-      throw new Error(`${parent} is a ${memoryFileSystem}: durability can only be tested on a disk; name another directory (--directory, TMPDIR)`);
+      throw new Error(
+        `${parent} is a ${memoryFileSystem}: durability can only be tested on a disk; ` +
+          'name another directory (--directory, TMPDIR)',
+      );
     }
     removeLeftOvers(parent);
     return new Workbench(mkdtempSync(join(parent, `${PREFIX}${process.pid}-`)));

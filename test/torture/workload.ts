@@ -54,12 +54,20 @@ export class Workload {
       const answer = await client.write(record.key, record.value);
       this.#history.end(record, answer);
       load.count(answer);
-      await sleep(answer.outcome !== 'acknowledged' && answer.outcome !== 'absent' ? REFUSED_PAUSE_MS : this.#random.uniform() * load.pauseMsMax);
+      await sleep(
+        answer.outcome !== 'acknowledged' && answer.outcome !== 'absent'
+          ? REFUSED_PAUSE_MS
+          : this.#random.uniform() * load.pauseMsMax,
+      );
     }
     client.close();
   }
 
-  #nextWrite(round: number, writer: number, count: number): { readonly key: string; readonly value: string | null } {
+  #nextWrite(
+    round: number,
+    writer: number,
+    count: number,
+  ): { readonly key: string; readonly value: string | null } {
     if (this.#random.chance(UNIQUE_SHARE)) {
       const key = `own-${round}-${writer}-${count}`;
       return { key, value: padded(`${key}:`, this.#random) };
@@ -82,7 +90,13 @@ export function padded(start: string, random: SeededRandom): string {
 /** The writers of one round, while they run. */
 export class Load {
   readonly #writers: Promise<void>[] = [];
-  readonly #counts: Record<Outcome, number> = { acknowledged: 0, absent: 0, refused: 0, 'left-behind': 0, unknown: 0 };
+  readonly #counts: Record<Outcome, number> = {
+    acknowledged: 0,
+    absent: 0,
+    refused: 0,
+    'left-behind': 0,
+    unknown: 0,
+  };
   readonly #statuses = new Map<number | undefined, number>();
   #isStopping = false;
   #pauseMsMax = PAUSE_MS_MAX;
@@ -100,7 +114,10 @@ export class Load {
     return this.#counts;
   }
 
-  /** From now on some hundred writes a second: after the strike, the processors belong to the nodes that get over it. */
+  /**
+   * From now on some hundred writes a second: after the strike, the processors belong to the nodes that get
+   * over it.
+   */
   ease(): void {
     this.#pauseMsMax = EASED_PAUSE_MS_MAX;
   }
@@ -124,7 +141,10 @@ export class Load {
     const deadlineMs = performance.now() + timeoutMs;
     while (this.#counts.acknowledged < count) {
       if (performance.now() > deadlineMs) {
-        throw new Error(`${this.#counts.acknowledged} writes were acknowledged within ${timeoutMs} ms, expected ${count}: ${JSON.stringify(this.#counts)}`);
+        throw new Error(
+          `${this.#counts.acknowledged} writes were acknowledged within ${timeoutMs} ms, ` +
+            `expected ${count}: ${JSON.stringify(this.#counts)}`,
+        );
       }
       await sleep(2);
     }

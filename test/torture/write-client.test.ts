@@ -15,8 +15,14 @@ describe('WriteClient', () => {
   });
 
   it('calls a 200 acknowledged and takes the position of the write from it', async () => {
-    const client = await clientOf(createServer((_request, response) => response.setHeader('ETag', '"1.c04d-42"').end('OK')));
-    expect(await client.write('k', 'v')).to.deep.equal({ outcome: 'acknowledged', position: '1.c04d-42', status: 200 });
+    const client = await clientOf(
+      createServer((_request, response) => response.setHeader('ETag', '"1.c04d-42"').end('OK')),
+    );
+    expect(await client.write('k', 'v')).to.deep.equal({
+      outcome: 'acknowledged',
+      position: '1.c04d-42',
+      status: 200,
+    });
   });
 
   it('calls a 200 acknowledged although the connection breaks in its body', async () => {
@@ -29,7 +35,9 @@ describe('WriteClient', () => {
   });
 
   it('calls refusals and a connection that was never made refused', async () => {
-    expect([400, 409, 413, 503, 507].map((status) => outcomeOfStatus(status, false))).to.deep.equal(Array(5).fill('refused'));
+    expect([400, 409, 413, 503, 507].map((status) => outcomeOfStatus(status, false))).to.deep.equal(
+      Array(5).fill('refused'),
+    );
     const server = createTcpServer();
     const client = await clientOf(server);
     await new Promise((resolve) => server.close(resolve));
@@ -48,7 +56,9 @@ describe('WriteClient', () => {
   it('calls a connection that breaks after sending, and answers that do not know either, unknown', async () => {
     const client = await clientOf(createTcpServer((socket) => socket.once('data', () => socket.destroy())));
     expect((await client.write('k', 'v')).outcome).to.equal('unknown');
-    expect([500, 502, 504].map((status) => outcomeOfStatus(status, false))).to.deep.equal(Array(3).fill('unknown'));
+    expect([500, 502, 504].map((status) => outcomeOfStatus(status, false))).to.deep.equal(
+      Array(3).fill('unknown'),
+    );
   });
 
   it('keeps its connection, and takes another one where the node has left or says that it will', async () => {
@@ -77,7 +87,9 @@ describe('WriteClient', () => {
 
   it('lets requests wait for a connection', async () => {
     let open = 0;
-    const client = await clientOf(createServer((_request, response) => response.end('OK')).on('connection', () => (open += 1)));
+    const client = await clientOf(
+      createServer((_request, response) => response.end('OK')).on('connection', () => (open += 1)),
+    );
     const answers = await Promise.all(Array.from({ length: 5 }, () => client.write('k', 'v')));
     expect(answers.map(({ outcome }) => outcome)).to.deep.equal(Array(5).fill('acknowledged'));
     expect(open).to.equal(1);

@@ -44,11 +44,24 @@ export class WriteClient {
       const answer =
         value === null
           ? await this.#exchange(`DELETE /del/${key}${this.#writeQuery}`)
-          : await this.#exchange(`POST /set/${key}${this.#writeQuery}`, `Content-Type: text/plain; charset=utf-8\r\nContent-Length: ${Buffer.byteLength(value)}\r\n`, value);
+          : await this.#exchange(
+              `POST /set/${key}${this.#writeQuery}`,
+              `Content-Type: text/plain; charset=utf-8\r\nContent-Length: ${Buffer.byteLength(value)}\r\n`,
+              value,
+            );
       const { status, position, isAlone } = answer;
-      return { outcome: outcomeOfStatus(status, value === null), position: status === 200 ? position : undefined, status, ...(isAlone && { isAlone }) };
+      return {
+        outcome: outcomeOfStatus(status, value === null),
+        position: status === 200 ? position : undefined,
+        status,
+        ...(isAlone && { isAlone }),
+      };
     } catch (error) {
-      return { outcome: outcomeOfError(error as NodeJS.ErrnoException), position: undefined, status: undefined };
+      return {
+        outcome: outcomeOfError(error as NodeJS.ErrnoException),
+        position: undefined,
+        status: undefined,
+      };
     }
   }
 
@@ -57,7 +70,10 @@ export class WriteClient {
     const answer = await this.#exchange(`GET /get/${key}`);
     if (answer.status === 404) return { key, value: null, position: undefined };
     if (answer.status !== 200 || answer.body === undefined) {
-      throw new Error(`GET /get/${key} of ${this.#url.origin} answered ${answer.status} ${answer.body ?? '(cut)'}, expected 200 or 404`);
+      throw new Error(
+        `GET /get/${key} of ${this.#url.origin} answered ${answer.status} ${answer.body ?? '(cut)'}, ` +
+          'expected 200 or 404',
+      );
     }
     return { key, value: answer.body, position: answer.position };
   }
@@ -76,7 +92,11 @@ export class WriteClient {
     try {
       const answer = await this.#exchange(`GET /get/${key}?${query}`);
       const isWhole = answer.status !== 200 || answer.body !== undefined;
-      return { status: isWhole ? answer.status : 0, value: answer.status === 200 ? answer.body : undefined, position: answer.position };
+      return {
+        status: isWhole ? answer.status : 0,
+        value: answer.status === 200 ? answer.body : undefined,
+        position: answer.position,
+      };
     } catch {
       return { status: 0, value: undefined, position: undefined };
     }
@@ -87,9 +107,12 @@ export class WriteClient {
   }
 
   async #exchange(request: string, fields = '', body = ''): Promise<HttpAnswer> {
-    const connection = this.#idle.pop() ?? (await new Promise<HttpConnection>((resolve) => this.#queue.push(resolve)));
+    const connection =
+      this.#idle.pop() ?? (await new Promise<HttpConnection>((resolve) => this.#queue.push(resolve)));
     try {
-      return await connection.exchange(`${request} HTTP/1.1\r\nHost: ${this.#url.host}\r\n${fields}\r\n${body}`);
+      return await connection.exchange(
+        `${request} HTTP/1.1\r\nHost: ${this.#url.host}\r\n${fields}\r\n${body}`,
+      );
     } finally {
       const next = this.#queue.shift();
       if (next === undefined) this.#idle.push(connection);

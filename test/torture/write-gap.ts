@@ -19,7 +19,10 @@ export function longestGapMs(acknowledgedMs: readonly number[], fromMs: number, 
     if (momentMs >= throughMs) return longestMs;
     previousMs = momentMs;
   }
-  throw new Error(`no write was acknowledged ${previousMs === undefined ? 'before' : 'after'} the change of the primary from ${fromMs} to ${throughMs}`);
+  throw new Error(
+    `no write was acknowledged ${previousMs === undefined ? 'before' : 'after'} the change of the ` +
+      `primary from ${fromMs} to ${throughMs}`,
+  );
 }
 
 /** The smallest value that at least this share of all is not above. */

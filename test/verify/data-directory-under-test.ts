@@ -11,7 +11,11 @@ import { RealDisk } from '../../lib/env/real-disk.ts';
 import { DataDirectory, type Generation, readCurrent } from '../../lib/node/data-directory.ts';
 import { SILENT_LOGGER } from '../../lib/observe/logger.ts';
 import { SqliteStore, createSqliteDatabase } from '../../lib/store/sqlite-store.ts';
-import { type DirectoryVerification, type DirectoryVerificationOptions, verifyDirectory } from '../../lib/verify/directory-verification.ts';
+import {
+  type DirectoryVerification,
+  type DirectoryVerificationOptions,
+  verifyDirectory,
+} from '../../lib/verify/directory-verification.ts';
 import type { Batch } from '../../lib/base/operation.ts';
 import type { FrameSource, Wal } from '../../lib/wal/wal.ts';
 import { CLUSTER_ID, FIRST_EPOCH, frame, openWal } from '../wal/wal-under-test.ts';
@@ -33,7 +37,13 @@ export class NodeUnderTest {
   readonly #directory: DataDirectory;
   #stopped: Promise<void> | undefined;
 
-  private constructor(path: string, directory: DataDirectory, generation: Generation, wal: Wal, store: SqliteStore) {
+  private constructor(
+    path: string,
+    directory: DataDirectory,
+    generation: Generation,
+    wal: Wal,
+    store: SqliteStore,
+  ) {
     this.path = path;
     this.#directory = directory;
     this.generation = generation;
@@ -43,13 +53,27 @@ export class NodeUnderTest {
 
   /** A new cluster; the first epoch is opened and applied. */
   static async found(path: string, options: { readonly segmentBytes?: number } = {}): Promise<NodeUnderTest> {
-    const directory = await DataDirectory.open({ disk: DISK, logger: SILENT_LOGGER, path, newNodeId: () => 'a1'.repeat(16) });
+    const directory = await DataDirectory.open({
+      disk: DISK,
+      logger: SILENT_LOGGER,
+      path,
+      newNodeId: () => 'a1'.repeat(16),
+    });
     const generation = await directory.newGeneration();
     createSqliteDatabase(generation.databasePath, { clusterId: CLUSTER_ID });
-    await directory.setCurrent({ generation, clusterId: CLUSTER_ID, base: ZERO, history: EpochHistory.EMPTY, kept: [] });
+    await directory.setCurrent({
+      generation,
+      clusterId: CLUSTER_ID,
+      base: ZERO,
+      history: EpochHistory.EMPTY,
+      kept: [],
+    });
     await directory.setIdentity({ role: 'primary' });
     const store = await SqliteStore.open({ path: generation.databasePath });
-    const wal = await openWal(DISK, { directory: generation.walDirectory, segmentBytes: options.segmentBytes ?? 600 });
+    const wal = await openWal(DISK, {
+      directory: generation.walDirectory,
+      segmentBytes: options.segmentBytes ?? 600,
+    });
     const node = new NodeUnderTest(path, directory, generation, wal, store);
     await node.append(FIRST_EPOCH);
     return node;
@@ -102,13 +126,21 @@ export async function tamper(path: string, change: (database: Database) => void)
   }
 }
 
-export async function verify(path: string, options: Partial<DirectoryVerificationOptions> = {}): Promise<DirectoryVerification> {
+export async function verify(
+  path: string,
+  options: Partial<DirectoryVerificationOptions> = {},
+): Promise<DirectoryVerification> {
   return verifyDirectory({
     disk: DISK,
     lockPath: `${path}/lock`,
     readCurrent: async () => {
       const { generation, clusterId, base } = (await readCurrent(DISK, path))!;
-      return { databasePath: generation.databasePath, walDirectory: generation.walDirectory, clusterId, base };
+      return {
+        databasePath: generation.databasePath,
+        walDirectory: generation.walDirectory,
+        clusterId,
+        base,
+      };
     },
     ...options,
   });
@@ -116,8 +148,16 @@ export async function verify(path: string, options: Partial<DirectoryVerificatio
 
 /** The names and contents of all files, to show that nothing changed. */
 export async function contentsOf(path: string): Promise<Map<string, string>> {
-  const names = (await readdir(path, { recursive: true, withFileTypes: true })).filter((entry) => entry.isFile()).map((entry) => join(entry.parentPath, entry.name));
+  const names = (await readdir(path, { recursive: true, withFileTypes: true }))
+    .filter((entry) => entry.isFile())
+    .map((entry) => join(entry.parentPath, entry.name));
   const { status, stdout } = spawnSync('sha256sum', ['--', ...names.sort()]);
   expect(status).to.equal(0);
-  return new Map(stdout.toString().trimEnd().split('\n').map((line) => [line.slice(66), line.slice(0, 64)]));
+  return new Map(
+    stdout
+      .toString()
+      .trimEnd()
+      .split('\n')
+      .map((line) => [line.slice(66), line.slice(0, 64)]),
+  );
 }

@@ -33,13 +33,17 @@ describe('verifyDirectory', () => {
     await room.remove();
   });
 
-  /** LSN 1 opens the epoch; `kept` is written twice, `gone` is deleted, `empty` and odd keys are there too. */
+  /**
+   * LSN 1 opens the epoch; `kept` is written twice, `gone` is deleted, `empty` and odd keys are there too.
+   */
   async function writeSome(): Promise<NodeUnderTest> {
     node = await NodeUnderTest.found(path);
     await node.write(put('kept', 'first'), put('gone', 'x'));
     await node.write(put('kept', 'second'), put('empty', ''), put('a\0b\u{1f6a2}', 'ü'.repeat(300)));
     await node.write(del('gone'), del('never there'));
-    for (let index = 0; index < 20; index += 1) await node.write(put(`key ${index}`, `value ${index}`.repeat(10)));
+    for (let index = 0; index < 20; index += 1) {
+      await node.write(put(`key ${index}`, `value ${index}`.repeat(10)));
+    }
     return node;
   }
 
@@ -58,7 +62,9 @@ describe('verifyDirectory', () => {
 
   function messages(verification: DirectoryVerification): string[] {
     expect(verification.findingCount).to.equal(verification.findings.length);
-    return verification.findings.map((finding) => (finding.about === 'row' ? `${finding.key}: ${finding.message}` : finding.message));
+    return verification.findings.map((finding) =>
+      finding.about === 'row' ? `${finding.key}: ${finding.message}` : finding.message,
+    );
   }
 
   it('finds a directory sound whose node was stopped, and counts what it compared', async () => {
@@ -68,7 +74,12 @@ describe('verifyDirectory', () => {
     expect(verification.isSound).to.equal(true);
     expect(verification.log.endState).to.deep.equal({ state: 'clean', isStopped: true });
     expect(verification.log.segments.length).to.be.above(3);
-    expect(verification.table).to.deep.equal({ rowCount: 23, checkedCount: 23, olderCount: 0, deletedCount: 2 });
+    expect(verification.table).to.deep.equal({
+      rowCount: 23,
+      checkedCount: 23,
+      olderCount: 0,
+      deletedCount: 2,
+    });
     expect(verification.applied?.lsn).to.equal(28);
   });
 
@@ -126,8 +137,12 @@ describe('verifyDirectory', () => {
     await live.stop();
     node = undefined;
     expect((await verify(path)).findings).to.deep.equal([]);
-    await tamper(path, (database) => database.exec('UPDATE epochs SET end_chain = end_chain + 1 WHERE number = 1'));
-    expect(messages(await verify(path))).to.have.lengthOf(1).and.to.match(/the database's history says \{"number":1,/);
+    await tamper(path, (database) =>
+      database.exec('UPDATE epochs SET end_chain = end_chain + 1 WHERE number = 1'),
+    );
+    expect(messages(await verify(path)))
+      .to.have.lengthOf(1)
+      .and.to.match(/the database's history says \{"number":1,/);
   });
 
   it('takes rows older than the log as they are, says how many, and holds the others against it', async () => {
@@ -141,7 +156,12 @@ describe('verifyDirectory', () => {
     const sound = await verify(path);
     expect(sound.findings).to.deep.equal([]);
     const inLog = 28 - firstLsn + 1;
-    expect(sound.table).to.deep.equal({ rowCount: 23, checkedCount: inLog, olderCount: 23 - inLog, deletedCount: 0 });
+    expect(sound.table).to.deep.equal({
+      rowCount: 23,
+      checkedCount: inLog,
+      olderCount: 23 - inLog,
+      deletedCount: 0,
+    });
 
     await tamper(path, (database) => {
       database.exec("UPDATE kv SET value = 'x' WHERE key = 'kept'");
@@ -156,19 +176,71 @@ describe('verifyDirectory', () => {
 
   describe('finds', () => {
     const changes: readonly (readonly [string, string, RegExp])[] = [
-      ['another deadline', "UPDATE kv SET expires_at_ms = 1800000000000 WHERE key = 'kept'", /^kept: its row expires at 2027-01-15T08:00:00.000Z, but the log wrote at LSN 4 that it never expires$/],
-      ['another value', "UPDATE kv SET value = 'Second' WHERE key = 'kept'", /^kept: its row has another value than the log wrote at LSN 4$/],
-      ['an older value, as a lost write would leave', "UPDATE kv SET value = 'first', lsn = 2 WHERE key = 'kept'", /^kept: the log wrote it last at LSN 4, but its row claims LSN 2$/],
-      ['a row that is missing', "DELETE FROM kv WHERE key = 'key 7'", /^key 7: the log wrote it at LSN 16, but there is no such row$/],
-      ['a row that comes from nowhere', "INSERT INTO kv(key, value, lsn) VALUES ('extra', 'x', 5)", /^extra: its row claims LSN 5, but the log has no write of this key$/],
-      ['a row without an LSN', "INSERT INTO kv(key, value, lsn) VALUES ('extra', 'x', 0)", /^extra: its row claims LSN 0/],
-      ['a row that came back from the dead', "INSERT INTO kv(key, value, lsn) VALUES ('gone', 'x', 3)", /^gone: the log deleted it at LSN 7, but its row of LSN 3 is there$/],
-      ['a row beyond the applied position', "INSERT INTO kv(key, value, lsn) VALUES ('extra', 'x', 29)", /^extra: its row claims LSN 29, but the table has applied only 28$/],
-      ['another chain', 'UPDATE applied SET chain = chain + 1', /^the database has applied LSN 28 with chain \d+, in the log the chain there is \d+$/],
-      ['another cluster', `UPDATE applied SET cluster_id = '${'0'.repeat(32)}'`, /^the database belongs to cluster 0{32}, the directory to (c1){16}$/],
-      ['a position inside of a batch', 'UPDATE applied SET lsn = 5', /^the database has applied LSN 5, which is not the end of a batch in the log$/],
-      ['a position beyond the log', 'UPDATE applied SET lsn = 29', /the log ends with LSN 28, but the table has applied 29$/],
-      ['another epoch', `UPDATE epochs SET id = '${'0'.repeat(32)}'`, /^the database's history says .*"id":"0{32}".* where the log has epoch .*"id":"(1e){16}"/],
+      [
+        'another deadline',
+        "UPDATE kv SET expires_at_ms = 1800000000000 WHERE key = 'kept'",
+        /^kept: its row expires at 2027-01-15T08:00:00.000Z, but the log wrote at LSN 4 that it never expires$/,
+      ],
+      [
+        'another value',
+        "UPDATE kv SET value = 'Second' WHERE key = 'kept'",
+        /^kept: its row has another value than the log wrote at LSN 4$/,
+      ],
+      [
+        'an older value, as a lost write would leave',
+        "UPDATE kv SET value = 'first', lsn = 2 WHERE key = 'kept'",
+        /^kept: the log wrote it last at LSN 4, but its row claims LSN 2$/,
+      ],
+      [
+        'a row that is missing',
+        "DELETE FROM kv WHERE key = 'key 7'",
+        /^key 7: the log wrote it at LSN 16, but there is no such row$/,
+      ],
+      [
+        'a row that comes from nowhere',
+        "INSERT INTO kv(key, value, lsn) VALUES ('extra', 'x', 5)",
+        /^extra: its row claims LSN 5, but the log has no write of this key$/,
+      ],
+      [
+        'a row without an LSN',
+        "INSERT INTO kv(key, value, lsn) VALUES ('extra', 'x', 0)",
+        /^extra: its row claims LSN 0/,
+      ],
+      [
+        'a row that came back from the dead',
+        "INSERT INTO kv(key, value, lsn) VALUES ('gone', 'x', 3)",
+        /^gone: the log deleted it at LSN 7, but its row of LSN 3 is there$/,
+      ],
+      [
+        'a row beyond the applied position',
+        "INSERT INTO kv(key, value, lsn) VALUES ('extra', 'x', 29)",
+        /^extra: its row claims LSN 29, but the table has applied only 28$/,
+      ],
+      [
+        'another chain',
+        'UPDATE applied SET chain = chain + 1',
+        /^the database has applied LSN 28 with chain \d+, in the log the chain there is \d+$/,
+      ],
+      [
+        'another cluster',
+        `UPDATE applied SET cluster_id = '${'0'.repeat(32)}'`,
+        /^the database belongs to cluster 0{32}, the directory to (c1){16}$/,
+      ],
+      [
+        'a position inside of a batch',
+        'UPDATE applied SET lsn = 5',
+        /^the database has applied LSN 5, which is not the end of a batch in the log$/,
+      ],
+      [
+        'a position beyond the log',
+        'UPDATE applied SET lsn = 29',
+        /the log ends with LSN 28, but the table has applied 29$/,
+      ],
+      [
+        'another epoch',
+        `UPDATE epochs SET id = '${'0'.repeat(32)}'`,
+        /^the database's history says .*"id":"0{32}".* where the log has epoch .*"id":"(1e){16}"/,
+      ],
       ['a missing epoch', 'DELETE FROM epochs', /^the database's history has 0 epochs, the log has 1$/],
       ['a history that is none', 'UPDATE epochs SET last_lsn = 4', /exactly the last epoch is open$/],
     ];
@@ -187,7 +259,10 @@ describe('verifyDirectory', () => {
       await takeStopped();
       await tamper(path, (database) => database.exec('UPDATE applied SET lsn = 27'));
       expect(messages(await verify(path))).to.satisfy(
-        (found: string[]) => found.length === 2 && found[0]!.includes('applied LSN 27 with chain') && found[1] === 'key 19: its row claims LSN 28, but the table has applied only 27',
+        (found: string[]) =>
+          found.length === 2 &&
+          found[0]!.includes('applied LSN 27 with chain') &&
+          found[1] === 'key 19: its row claims LSN 28, but the table has applied only 27',
       );
     });
 
@@ -225,7 +300,9 @@ describe('verifyDirectory', () => {
     it('a log that is gone', async () => {
       await takeStopped();
       for (const name of await segmentNames()) await rm(`${walDirectory()}/${name}`);
-      expect(messages(await verify(path))).to.deep.equal(['there is no segment, but the table has applied LSN 28']);
+      expect(messages(await verify(path))).to.deep.equal([
+        'there is no segment, but the table has applied LSN 28',
+      ]);
     });
 
     it('a database file with damaged pages', async () => {

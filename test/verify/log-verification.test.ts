@@ -7,7 +7,15 @@ import { type LogVerification, verifyLog } from '../../lib/verify/log-verificati
 import { recoverLog } from '../../lib/wal/wal-recovery.ts';
 import { MemoryDisk } from '../support/memory-disk.ts';
 import { WalStory, tellStory } from '../wal/wal-story.ts';
-import { CLUSTER_ID, DIRECTORY, FIRST_EPOCH, frame, makeWalDirectory, openWal, put } from '../wal/wal-under-test.ts';
+import {
+  CLUSTER_ID,
+  DIRECTORY,
+  FIRST_EPOCH,
+  frame,
+  makeWalDirectory,
+  openWal,
+  put,
+} from '../wal/wal-under-test.ts';
 import { operationsOf } from '../../lib/base/operation-codec.ts';
 
 const ZERO: LogPoint = { lsn: 0, chain: 0 };
@@ -71,8 +79,14 @@ describe('verifyLog', () => {
     for (const batch of batches) {
       const { lastLsn: lsn, chain, firstLsn } = batch;
       const history = EpochHistory.EMPTY;
-      expect((await verifyFiles(files, { applied: { lsn, chain, history } })).atApplied).to.include({ chain });
-      if (firstLsn < lsn) expect((await verifyFiles(files, { applied: { lsn: firstLsn, chain, history } })).atApplied).to.equal(undefined);
+      expect((await verifyFiles(files, { applied: { lsn, chain, history } })).atApplied).to.include({
+        chain,
+      });
+      if (firstLsn < lsn) {
+        expect((await verifyFiles(files, { applied: { lsn: firstLsn, chain, history } })).atApplied).to.equal(
+          undefined,
+        );
+      }
     }
   });
 
@@ -97,7 +111,9 @@ describe('verifyLog', () => {
       const { files } = await story();
       const verdicts = await judgeAll(files, function* () {
         for (const [name, bytes] of files) {
-          for (let size = 0; size < bytes.length; size += 1) yield { name, bytes: bytes.subarray(0, size), hint: `${name} cut at ${size}` };
+          for (let size = 0; size < bytes.length; size += 1) {
+            yield { name, bytes: bytes.subarray(0, size), hint: `${name} cut at ${size}` };
+          }
         }
       });
       expect(verdicts.damaged).to.be.above(1000);
@@ -110,7 +126,9 @@ describe('verifyLog', () => {
         for (const [name, bytes] of files) {
           for (let offset = 0; offset < bytes.length; offset += 32) {
             const damaged = Buffer.from(bytes).fill(0, offset, Math.min(offset + 64, bytes.length));
-            if (!damaged.equals(bytes)) yield { name, bytes: damaged, hint: `${name}, zeroed from ${offset}` };
+            if (!damaged.equals(bytes)) {
+              yield { name, bytes: damaged, hint: `${name}, zeroed from ${offset}` };
+            }
           }
         }
       });
@@ -121,7 +139,13 @@ describe('verifyLog', () => {
       const { files } = await story();
       const verdicts = await judgeAll(files, function* () {
         for (const [name, bytes] of files) {
-          for (const zeros of [1, 3, 40, 4096]) yield { name, bytes: Buffer.concat([bytes, Buffer.alloc(zeros)]), hint: `${name} and ${zeros} zeros` };
+          for (const zeros of [1, 3, 40, 4096]) {
+            yield {
+              name,
+              bytes: Buffer.concat([bytes, Buffer.alloc(zeros)]),
+              hint: `${name} and ${zeros} zeros`,
+            };
+          }
         }
       });
       expect(verdicts).to.deep.equal({ clean: 4, torn: 0, damaged: 4 * (files.size - 1) });
@@ -149,7 +173,11 @@ describe('verifyLog', () => {
       expect((await verifyFiles(gap, { applied: NOTHING_APPLIED })).endState.state).to.equal('damaged');
 
       const above = batches.findIndex((batch) => batch.lastLsn >= Number.parseInt(names[3]!, 10));
-      const applied = { lsn: batches[above]!.lastLsn, chain: batches[above]!.chain, history: histories[above]! };
+      const applied = {
+        lsn: batches[above]!.lastLsn,
+        chain: batches[above]!.chain,
+        history: histories[above]!,
+      };
       expect(await recover(gap, applied)).to.equal(batches.at(-1)!.lastLsn);
       const found = await verifyFiles(gap, { applied });
       expect(found.endState.state).to.equal('clean');
@@ -165,8 +193,14 @@ describe('verifyLog', () => {
     files.get(names[1]!)![5]! ^= 0xff;
     const { endState } = await verifyFiles(files);
     if (endState.state !== 'damaged') throw new Error('expected damage');
-    expect(endState.damages.map(({ path }) => path)).to.deep.equal(names.slice(0, 3).map((name) => `${DIRECTORY}/${name}`));
-    expect(endState.damages[1]).to.deep.equal({ path: `${DIRECTORY}/${names[1]}`, offset: 0, reason: 'wrong magic in the segment header at offset 0' });
+    expect(endState.damages.map(({ path }) => path)).to.deep.equal(
+      names.slice(0, 3).map((name) => `${DIRECTORY}/${name}`),
+    );
+    expect(endState.damages[1]).to.deep.equal({
+      path: `${DIRECTORY}/${names[1]}`,
+      offset: 0,
+      reason: 'wrong magic in the segment header at offset 0',
+    });
   });
 
   it('refuses segments of another cluster, and of two clusters', async () => {
@@ -179,7 +213,10 @@ describe('verifyLog', () => {
     await wal.append([frame([put('a', 'b')])]);
     await wal.close();
     const [name, bytes] = [...files][0]!;
-    const mixed = new Map([[name, [...other.contents(DIRECTORY)].find(([each]) => each.endsWith('.wal'))![1]], ...[...files].slice(1)]);
+    const mixed = new Map([
+      [name, [...other.contents(DIRECTORY)].find(([each]) => each.endsWith('.wal'))![1]],
+      ...[...files].slice(1),
+    ]);
     expect(bytes.equals(mixed.get(name)!)).to.equal(false);
     expect((await verifyFiles(mixed)).endState.state).to.equal('damaged');
   });
@@ -191,13 +228,20 @@ describe('verifyLog', () => {
   });
 
   it('takes an empty directory for an empty log', async () => {
-    const found = await verifyFiles(new Map(), { base: { lsn: 7, chain: 9 }, applied: { lsn: 7, chain: 9, history: EpochHistory.EMPTY } });
+    const found = await verifyFiles(new Map(), {
+      base: { lsn: 7, chain: 9 },
+      applied: { lsn: 7, chain: 9, history: EpochHistory.EMPTY },
+    });
     expect(found.endState).to.deep.equal({ state: 'clean', isStopped: false });
     expect(found.atApplied).to.deep.equal({ chain: 9, history: undefined });
   });
 });
 
-async function story(): Promise<{ files: Files; batches: { firstLsn: number; lastLsn: number; chain: number }[]; histories: EpochHistory[] }> {
+async function story(): Promise<{
+  files: Files;
+  batches: { firstLsn: number; lastLsn: number; chain: number }[];
+  histories: EpochHistory[];
+}> {
   const disk = new MemoryDisk({ seed: 1 });
   const wal = await tellStory(disk, new WalStory(), { seed: 3, groups: 6, segmentBytes: 400 });
   const batches = [];
@@ -220,14 +264,25 @@ async function diskOf(files: Files): Promise<MemoryDisk> {
   return disk;
 }
 
-async function verifyFiles(files: Files, options: { clusterId?: string; base?: LogPoint; applied?: Applied } = {}): Promise<LogVerification> {
+async function verifyFiles(
+  files: Files,
+  options: { clusterId?: string; base?: LogPoint; applied?: Applied } = {},
+): Promise<LogVerification> {
   return verifyLog({ disk: await diskOf(files), directory: DIRECTORY, ...options });
 }
 
 /** @returns the LSN that a log ends with after recovery, or that recovery refuses it. */
 async function recover(files: Files, applied: Applied): Promise<number | 'damaged'> {
   try {
-    const { end } = await recoverLog({ disk: await diskOf(files), directory: DIRECTORY, clusterId: CLUSTER_ID, base: ZERO, applied, history: applied.history, logger: SILENT_LOGGER });
+    const { end } = await recoverLog({
+      disk: await diskOf(files),
+      directory: DIRECTORY,
+      clusterId: CLUSTER_ID,
+      base: ZERO,
+      applied,
+      history: applied.history,
+      logger: SILENT_LOGGER,
+    });
     return end.lsn;
   } catch (error) {
     if (isShiplogError(error, 'log-damaged')) return 'damaged';
@@ -236,13 +291,18 @@ async function recover(files: Files, applied: Applied): Promise<number | 'damage
 }
 
 /** Nothing applied, so recovery reads as much as verification does. */
-async function judgeAll(files: Files, damage: () => Generator<{ name: string; bytes: Buffer; hint: string }>): Promise<Record<'clean' | 'torn' | 'damaged', number>> {
+async function judgeAll(
+  files: Files,
+  damage: () => Generator<{ name: string; bytes: Buffer; hint: string }>,
+): Promise<Record<'clean' | 'torn' | 'damaged', number>> {
   const counts = { clean: 0, torn: 0, damaged: 0 };
   for (const { name, bytes, hint } of damage()) {
     const damaged = new Map(files).set(name, bytes);
     const found = await verifyFiles(damaged, { clusterId: CLUSTER_ID, base: ZERO, applied: NOTHING_APPLIED });
     const { state } = found.endState;
-    expect(state === 'damaged' ? 'damaged' : found.end.lsn, hint).to.equal(await recover(damaged, NOTHING_APPLIED));
+    expect(state === 'damaged' ? 'damaged' : found.end.lsn, hint).to.equal(
+      await recover(damaged, NOTHING_APPLIED),
+    );
     counts[state] += 1;
   }
   return counts;
@@ -257,7 +317,11 @@ function afterReads(disk: MemoryDisk, then: () => Promise<void>): Disk {
       await then();
       return count;
     };
-    return Object.assign(Object.create(file) as DiskFile, { readAt, size: () => file.size(), close: () => file.close() });
+    return Object.assign(Object.create(file) as DiskFile, {
+      readAt,
+      size: () => file.size(),
+      close: () => file.close(),
+    });
   };
   return Object.assign(Object.create(disk) as Disk, { open, list: (path: string) => disk.list(path) });
 }

@@ -4,34 +4,56 @@ import { expect } from 'chai';
 import * as fc from 'fast-check';
 import { LIMITS } from '../../lib/base/limits.ts';
 import type { Operation } from '../../lib/base/operation.ts';
-import { FRAME_HEADER_BYTES, chainOfFrame, decodeFrameHeader, encodeFrame, lastLsnOf, saltSeed, sealFrameHeader } from '../../lib/wal/frame.ts';
+import {
+  FRAME_HEADER_BYTES,
+  chainOfFrame,
+  decodeFrameHeader,
+  encodeFrame,
+  lastLsnOf,
+  saltSeed,
+  sealFrameHeader,
+} from '../../lib/wal/frame.ts';
 import { decodeOperations, encodedSize } from '../../lib/base/operation-codec.ts';
 import { frameOperations } from '../base/operation-samples.ts';
 import { encoded } from '../support/encoded.ts';
 
 const SEED = saltSeed(Buffer.from('saltsalt'));
 const OTHER_SEED = saltSeed(Buffer.from('pepper!!'));
-const CONTENT = { firstLsn: 42, epochNumber: 3, wallMs: 1_700_000_000_123, operations: [{ kind: 'put', key: 'k', value: 'value' }] as readonly Operation[] };
+const CONTENT = {
+  firstLsn: 42,
+  epochNumber: 3,
+  wallMs: 1_700_000_000_123,
+  operations: [{ kind: 'put', key: 'k', value: 'value' }] as readonly Operation[],
+};
 
 describe('a frame', () => {
   it('reads back header and operations, and chains header and payload', () => {
     const lsn = fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER - 100 });
     fc.assert(
-      fc.property(frameOperations, lsn, lsn, fc.maxSafeNat(), fc.nat(0xffff_ffff), (operations, firstLsn, epochNumber, wallMs, chainBefore) => {
-        const { bytes, chain } = encode({ firstLsn, epochNumber, wallMs, operations }, chainBefore);
-        const header = decodeFrameHeader(bytes, 0, SEED)!;
-        expect(header).to.deep.equal({
-          payloadBytes: bytes.length - FRAME_HEADER_BYTES,
-          firstLsn,
-          operationCount: operations.length,
-          epochNumber,
-          wallMs,
-          chain,
-        });
-        expect(lastLsnOf(header)).to.equal(firstLsn + operations.length - 1);
-        expect(chainOfFrame(bytes, chainBefore)).to.equal(chain);
-        expect(decodeOperations(bytes.subarray(FRAME_HEADER_BYTES), operations.length)).to.deep.equal(operations);
-      }),
+      fc.property(
+        frameOperations,
+        lsn,
+        lsn,
+        fc.maxSafeNat(),
+        fc.nat(0xffff_ffff),
+        (operations, firstLsn, epochNumber, wallMs, chainBefore) => {
+          const { bytes, chain } = encode({ firstLsn, epochNumber, wallMs, operations }, chainBefore);
+          const header = decodeFrameHeader(bytes, 0, SEED)!;
+          expect(header).to.deep.equal({
+            payloadBytes: bytes.length - FRAME_HEADER_BYTES,
+            firstLsn,
+            operationCount: operations.length,
+            epochNumber,
+            wallMs,
+            chain,
+          });
+          expect(lastLsnOf(header)).to.equal(firstLsn + operations.length - 1);
+          expect(chainOfFrame(bytes, chainBefore)).to.equal(chain);
+          expect(decodeOperations(bytes.subarray(FRAME_HEADER_BYTES), operations.length)).to.deep.equal(
+            operations,
+          );
+        },
+      ),
     );
   });
 
@@ -58,7 +80,10 @@ describe('a frame', () => {
 
   it('is no frame under another salt, so that frame-like bytes in values and old blocks are none', () => {
     const inner = encode(CONTENT, 0, OTHER_SEED).bytes;
-    const { bytes } = encode({ ...CONTENT, operations: [{ kind: 'put', key: 'k', value: inner.toString('latin1') }] }, 0);
+    const { bytes } = encode(
+      { ...CONTENT, operations: [{ kind: 'put', key: 'k', value: inner.toString('latin1') }] },
+      0,
+    );
     for (let offset = 1; offset + FRAME_HEADER_BYTES <= bytes.length; offset += 1) {
       expect(decodeFrameHeader(bytes, offset, SEED), `offset ${offset}`).to.be.undefined;
     }
@@ -76,10 +101,18 @@ describe('a frame', () => {
     for (const payloadBytes of [0, 7, LIMITS.framePayloadBytesMax + 1, 0xffff_ffff]) {
       refuse(`payload of ${payloadBytes}`, (header) => header.writeUInt32LE(payloadBytes, 4));
     }
-    for (const lsn of [0n, 2n ** 53n - 1n, 2n ** 53n, 2n ** 64n - 1n]) refuse(`LSN ${lsn}`, (header) => header.writeBigUInt64LE(lsn, 8));
-    for (const count of [0, 100, LIMITS.frameOperationsMax + 1]) refuse(`${count} operations`, (header) => header.writeUInt32LE(count, 16));
-    for (const flags of [1, 0x8000_0000]) refuse(`flags ${flags}`, (header) => header.writeUInt32LE(flags, 20));
-    for (const epoch of [0n, 2n ** 53n]) refuse(`epoch ${epoch}`, (header) => header.writeBigUInt64LE(epoch, 24));
+    for (const lsn of [0n, 2n ** 53n - 1n, 2n ** 53n, 2n ** 64n - 1n]) {
+      refuse(`LSN ${lsn}`, (header) => header.writeBigUInt64LE(lsn, 8));
+    }
+    for (const count of [0, 100, LIMITS.frameOperationsMax + 1]) {
+      refuse(`${count} operations`, (header) => header.writeUInt32LE(count, 16));
+    }
+    for (const flags of [1, 0x8000_0000]) {
+      refuse(`flags ${flags}`, (header) => header.writeUInt32LE(flags, 20));
+    }
+    for (const epoch of [0n, 2n ** 53n]) {
+      refuse(`epoch ${epoch}`, (header) => header.writeBigUInt64LE(epoch, 24));
+    }
     refuse('wall clock', (header) => header.writeBigUInt64LE(2n ** 53n, 32));
   });
 
@@ -94,9 +127,15 @@ describe('a frame', () => {
 });
 
 function encode(content: typeof CONTENT, chainBefore: number, seed = SEED): { bytes: Buffer; chain: number } {
-  const size = content.operations.reduce((sum, operation) => sum + encodedSize(operation), FRAME_HEADER_BYTES);
+  const size = content.operations.reduce(
+    (sum, operation) => sum + encodedSize(operation),
+    FRAME_HEADER_BYTES,
+  );
   const bytes = Buffer.alloc(size);
-  const { end, chain } = encodeFrame({ ...content, ...encoded(content.operations) }, bytes, 0, { chain: chainBefore, seed });
+  const { end, chain } = encodeFrame({ ...content, ...encoded(content.operations) }, bytes, 0, {
+    chain: chainBefore,
+    seed,
+  });
   expect(end).to.equal(size);
   return { bytes, chain };
 }

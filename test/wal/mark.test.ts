@@ -11,12 +11,18 @@ describe('a mark', () => {
   it('reads back its kind, LSN and chain', () => {
     const kind = fc.constantFrom('sync' as const, 'clean-stop' as const, 'seal' as const);
     fc.assert(
-      fc.property(kind, fc.maxSafeNat(), fc.nat(0xffff_ffff), fc.maxSafeNat(), (kind, lsn, chain, position) => {
-        const mark: Mark = { kind, durable: { lsn, chain } };
-        const bytes = Buffer.alloc(MARK_BYTES + 7, 0xee);
-        expect(encodeMark(mark, bytes, 3, position, SEED)).to.equal(3 + MARK_BYTES);
-        expect(decodeMark(bytes, 3, position, SEED)).to.deep.equal(mark);
-      }),
+      fc.property(
+        kind,
+        fc.maxSafeNat(),
+        fc.nat(0xffff_ffff),
+        fc.maxSafeNat(),
+        (kind, lsn, chain, position) => {
+          const mark: Mark = { kind, durable: { lsn, chain } };
+          const bytes = Buffer.alloc(MARK_BYTES + 7, 0xee);
+          expect(encodeMark(mark, bytes, 3, position, SEED)).to.equal(3 + MARK_BYTES);
+          expect(decodeMark(bytes, 3, position, SEED)).to.deep.equal(mark);
+        },
+      ),
     );
   });
 
@@ -54,7 +60,13 @@ describe('a mark', () => {
   it('is found anywhere in a file, and copies of it are not', () => {
     const real = encode(MARK, 5077);
     const copy = encode(MARK, 1000);
-    const source = Buffer.concat([copy, Buffer.from('MARKMARMARK'), Buffer.alloc(26, 'M'), real, copy.subarray(0, 39)]);
+    const source = Buffer.concat([
+      copy,
+      Buffer.from('MARKMARMARK'),
+      Buffer.alloc(26, 'M'),
+      real,
+      copy.subarray(0, 39),
+    ]);
     expect([...findMarks(source, 5000, SEED)]).to.deep.equal([{ position: 5077, mark: MARK }]);
   });
 });

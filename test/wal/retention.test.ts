@@ -4,7 +4,16 @@ import { LIMITS } from '../../lib/base/limits.ts';
 import { type RetentionRules, type RetentionState, planRetention } from '../../lib/wal/retention.ts';
 import { type DiskCall, MemoryDisk } from '../support/memory-disk.ts';
 import { decodeDisk } from './wal-story.ts';
-import { DIRECTORY, FIRST_EPOCH, NEEDED_BY_NOBODY, StandingClock, frame, makeWalDirectory, openWal, put } from './wal-under-test.ts';
+import {
+  DIRECTORY,
+  FIRST_EPOCH,
+  NEEDED_BY_NOBODY,
+  StandingClock,
+  frame,
+  makeWalDirectory,
+  openWal,
+  put,
+} from './wal-under-test.ts';
 
 const RULES: RetentionRules = { bytesMin: 250, msMin: 1000, bytesMax: 600, msMax: 5000 };
 const REMOVE_ALL: RetentionRules = { bytesMin: 0, msMin: 0, bytesMax: 0, msMax: 0 };
@@ -12,7 +21,11 @@ const REMOVE_ALL: RetentionRules = { bytesMin: 0, msMin: 0, bytesMax: 0, msMax: 
 /** Ten segments of 100 bytes and 10 operations each, one ended every second, the last one now. */
 function tenSegments(change: Partial<RetentionState> = {}): RetentionState {
   return {
-    closedSegments: Array.from({ length: 10 }, (_, index) => ({ lastLsn: (index + 1) * 10, sizeBytes: 100, endedMs: (index + 1) * 1000 })),
+    closedSegments: Array.from({ length: 10 }, (_, index) => ({
+      lastLsn: (index + 1) * 10,
+      sizeBytes: 100,
+      endedMs: (index + 1) * 1000,
+    })),
     activeBytes: 50,
     checkpointedLsn: 100,
     ...NEEDED_BY_NOBODY,
@@ -29,12 +42,16 @@ describe('retention', () => {
   });
 
   it('keeps the window of time', () => {
-    expect(planRetention(tenSegments(), { ...RULES, bytesMin: 0, bytesMax: 10_000, msMin: 3000, msMax: 100_000 })).to.equal(7);
+    expect(
+      planRetention(tenSegments(), { ...RULES, bytesMin: 0, bytesMax: 10_000, msMin: 3000, msMax: 100_000 }),
+    ).to.equal(7);
   });
 
   it('never removes what SQLite does not have yet, whatever the caps', () => {
     for (let checkpointedLsn = 0; checkpointedLsn <= 100; checkpointedLsn += 1) {
-      expect(planRetention(tenSegments({ checkpointedLsn }), REMOVE_ALL)).to.equal(Math.floor(checkpointedLsn / 10));
+      expect(planRetention(tenSegments({ checkpointedLsn }), REMOVE_ALL)).to.equal(
+        Math.floor(checkpointedLsn / 10),
+      );
     }
   });
 
@@ -53,9 +70,16 @@ describe('retention', () => {
     for (const neededAfterLsn of [0, null]) {
       expect(planRetention(tenSegments({ neededAfterLsn }), roomy)).to.equal(0);
       // Each segment that goes makes room for the next one.
-      expect(planRetention(tenSegments({ neededAfterLsn, freeBytes: LIMITS.diskFreeBytesMin - 301 }), roomy)).to.equal(4);
-      expect(planRetention(tenSegments({ neededAfterLsn, freeBytes: 0 }), roomy), 'the window stays').to.equal(8);
-      expect(planRetention(tenSegments({ neededAfterLsn, freeBytes: 0, checkpointedLsn: 25 }), roomy)).to.equal(2);
+      expect(
+        planRetention(tenSegments({ neededAfterLsn, freeBytes: LIMITS.diskFreeBytesMin - 301 }), roomy),
+      ).to.equal(4);
+      expect(
+        planRetention(tenSegments({ neededAfterLsn, freeBytes: 0 }), roomy),
+        'the window stays',
+      ).to.equal(8);
+      expect(
+        planRetention(tenSegments({ neededAfterLsn, freeBytes: 0, checkpointedLsn: 25 }), roomy),
+      ).to.equal(2);
     }
   });
 
@@ -68,27 +92,65 @@ describe('retention', () => {
 
   it('keeps to its rules whatever they are: oldest first, nothing above the checkpoint, the least window always', () => {
     const nat = fc.nat(2000);
-    const closed = fc.array(fc.record({ operations: fc.integer({ min: 1, max: 20 }), sizeBytes: fc.nat(300), ms: fc.nat(2000) }), { maxLength: 12 });
+    const closed = fc.array(
+      fc.record({ operations: fc.integer({ min: 1, max: 20 }), sizeBytes: fc.nat(300), ms: fc.nat(2000) }),
+      { maxLength: 12 },
+    );
     fc.assert(
-      fc.property(closed, nat, fc.nat(200), fc.option(fc.nat(200)), nat, nat, nat, nat, nat, nat, (drawn, activeBytes, checkpointedLsn, neededAfterLsn, missingBytes, laterMs, bytesMin, bytesMore, msMin, msMore) => {
-        let lastLsn = 0;
-        let endedMs = 0;
-        const closedSegments = drawn.map(({ operations, sizeBytes, ms }) => {
-          lastLsn += operations;
-          endedMs += ms;
-          return { lastLsn, sizeBytes, endedMs };
-        });
-        const rules = { bytesMin, bytesMax: bytesMin + bytesMore, msMin, msMax: msMin + msMore };
-        const nowMs = endedMs + laterMs;
-        const freeBytes = LIMITS.diskFreeBytesMin - missingBytes;
-        const count = planRetention({ closedSegments, activeBytes, checkpointedLsn, neededAfterLsn, readAfterLsn: null, freeBytes, nowMs }, rules);
-        const removed = closedSegments.slice(0, count);
-        for (const [index, segment] of removed.entries()) {
-          expect(segment.lastLsn).to.be.at.most(checkpointedLsn);
-          const newerBytes = activeBytes + closedSegments.slice(index + 1).reduce((sum, each) => sum + each.sizeBytes, 0);
-          expect(newerBytes, 'bytes that stay').to.be.at.least(bytesMin);
-        }
-      }),
+      fc.property(
+        closed,
+        nat,
+        fc.nat(200),
+        fc.option(fc.nat(200)),
+        nat,
+        nat,
+        nat,
+        nat,
+        nat,
+        nat,
+        (
+          drawn,
+          activeBytes,
+          checkpointedLsn,
+          neededAfterLsn,
+          missingBytes,
+          laterMs,
+          bytesMin,
+          bytesMore,
+          msMin,
+          msMore,
+        ) => {
+          let lastLsn = 0;
+          let endedMs = 0;
+          const closedSegments = drawn.map(({ operations, sizeBytes, ms }) => {
+            lastLsn += operations;
+            endedMs += ms;
+            return { lastLsn, sizeBytes, endedMs };
+          });
+          const rules = { bytesMin, bytesMax: bytesMin + bytesMore, msMin, msMax: msMin + msMore };
+          const nowMs = endedMs + laterMs;
+          const freeBytes = LIMITS.diskFreeBytesMin - missingBytes;
+          const count = planRetention(
+            {
+              closedSegments,
+              activeBytes,
+              checkpointedLsn,
+              neededAfterLsn,
+              readAfterLsn: null,
+              freeBytes,
+              nowMs,
+            },
+            rules,
+          );
+          const removed = closedSegments.slice(0, count);
+          for (const [index, segment] of removed.entries()) {
+            expect(segment.lastLsn).to.be.at.most(checkpointedLsn);
+            const newerBytes =
+              activeBytes + closedSegments.slice(index + 1).reduce((sum, each) => sum + each.sizeBytes, 0);
+            expect(newerBytes, 'bytes that stay').to.be.at.least(bytesMin);
+          }
+        },
+      ),
     );
   });
 
@@ -105,12 +167,18 @@ describe('retention', () => {
     }
     const paths = wal.segments.map((segment) => segment.path);
     const checkpointed = { lsn: wal.segments[5]!.header.before.lsn + 1, chain: 0 };
-    expect(await wal.removeOldSegments(REMOVE_ALL, NEEDED_BY_NOBODY), 'nothing is checkpointed yet').to.equal(0);
+    expect(await wal.removeOldSegments(REMOVE_ALL, NEEDED_BY_NOBODY), 'nothing is checkpointed yet').to.equal(
+      0,
+    );
     wal.setCheckpointed(checkpointed);
     calls.length = 0;
     expect(await wal.removeOldSegments(REMOVE_ALL, NEEDED_BY_NOBODY)).to.equal(5);
-    expect(calls.map((call) => call.path)).to.deep.equal(paths.slice(0, 5).flatMap((path) => [path, DIRECTORY]));
-    expect(calls.map((call) => call.name)).to.deep.equal(paths.slice(0, 5).flatMap(() => ['remove', 'syncDirectory']));
+    expect(calls.map((call) => call.path)).to.deep.equal(
+      paths.slice(0, 5).flatMap((path) => [path, DIRECTORY]),
+    );
+    expect(calls.map((call) => call.name)).to.deep.equal(
+      paths.slice(0, 5).flatMap(() => ['remove', 'syncDirectory']),
+    );
     expect(wal.start.lsn).to.equal(checkpointed.lsn - 1);
     const decoded = decodeDisk(disk);
     expect(decoded.end.kind).to.equal('clean');

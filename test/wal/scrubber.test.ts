@@ -21,7 +21,13 @@ describe('Scrubber', () => {
     fault = undefined;
     said = [];
     failures = [];
-    disk = new MemoryDisk({ seed: 1, intercept: (call) => (call.path === fault?.path && (call.name === 'readAt' || call.name === 'open') ? fault.fault : undefined) });
+    disk = new MemoryDisk({
+      seed: 1,
+      intercept: (call) =>
+        call.path === fault?.path && (call.name === 'readAt' || call.name === 'open')
+          ? fault.fault
+          : undefined,
+    });
     await makeWalDirectory(disk);
     const note = (message: string): void => void said.push(message);
     const logger: Logger = { debug: () => {}, info: note, warn: note, error: note };
@@ -29,7 +35,14 @@ describe('Scrubber', () => {
     await fill(wal);
     said = [];
     clock = new FakeClock();
-    scrubber = new Scrubber({ wal, disk, clock, logger, intervalMs: PASS_MS, onFailed: (error) => failures.push(error) });
+    scrubber = new Scrubber({
+      wal,
+      disk,
+      clock,
+      logger,
+      intervalMs: PASS_MS,
+      onFailed: (error) => failures.push(error),
+    });
   });
 
   afterEach(() => scrubber.stop());
@@ -43,7 +56,9 @@ describe('Scrubber', () => {
     fault = { path: wal.segments[1]!.path, fault: { kind: 'error', code: 'EIO' } };
     await clock.advance(PASS_MS + 1_000);
     expect(failures).to.deep.equal([]);
-    expect(said).to.deep.equal(['a segment of the log is damaged; followers that need it will take a snapshot']);
+    expect(said).to.deep.equal([
+      'a segment of the log is damaged; followers that need it will take a snapshot',
+    ]);
     expect(wal.start).to.deep.equal(wal.segments[2]!.header.before);
   });
 
@@ -79,9 +94,15 @@ describe('a log of which a segment was damaged', () => {
     const [first, second, third] = segments;
     wal.noteDamage(second!, new Error('a frame does not match its chain'));
     expect(wal.start).to.deep.equal(third!.header.before);
-    await wal.removeOldSegments({ bytesMin: 0, msMin: 0, bytesMax: 0, msMax: 0 }, { neededAfterLsn: first!.header.before.lsn, readAfterLsn: null });
+    await wal.removeOldSegments(
+      { bytesMin: 0, msMin: 0, bytesMax: 0, msMax: 0 },
+      { neededAfterLsn: first!.header.before.lsn, readAfterLsn: null },
+    );
     expect(wal.segments).to.have.length(1);
-    expect(wal.start, 'or every follower would be told to take a snapshot, and after that another one').to.deep.equal(wal.segments[0]!.header.before);
+    expect(
+      wal.start,
+      'or every follower would be told to take a snapshot, and after that another one',
+    ).to.deep.equal(wal.segments[0]!.header.before);
   });
 });
 

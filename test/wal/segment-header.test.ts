@@ -3,7 +3,12 @@ import { expect } from 'chai';
 import * as fc from 'fast-check';
 import { isShiplogError } from '../../lib/base/errors.ts';
 import {
-  SEGMENT_HEADER_BYTES, type SegmentHeader, decodeSegmentHeader, encodeSegmentHeader, firstLsnOfFileName, segmentFileName,
+  SEGMENT_HEADER_BYTES,
+  type SegmentHeader,
+  decodeSegmentHeader,
+  encodeSegmentHeader,
+  firstLsnOfFileName,
+  segmentFileName,
 } from '../../lib/wal/segment-header.ts';
 
 const HEADER: SegmentHeader = {
@@ -17,12 +22,17 @@ const HEADER: SegmentHeader = {
 
 describe('a segment header', () => {
   it('reads back every field', () => {
-    const id = fc.uint8Array({ minLength: 16, maxLength: 16 }).map((bytes) => Buffer.from(bytes).toString('hex'));
+    const id = fc
+      .uint8Array({ minLength: 16, maxLength: 16 })
+      .map((bytes) => Buffer.from(bytes).toString('hex'));
     const salt = fc.uint8Array({ minLength: 8, maxLength: 8 }).map((bytes) => Buffer.from(bytes));
     const header = fc.record({
       clusterId: id,
       epoch: fc.record({ number: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }), id }),
-      before: fc.record({ lsn: fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER - 1 }), chain: fc.nat(0xffff_ffff) }),
+      before: fc.record({
+        lsn: fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER - 1 }),
+        chain: fc.nat(0xffff_ffff),
+      }),
       createdMs: fc.maxSafeNat(),
       frameSalt: salt,
       markSalt: salt,
@@ -41,19 +51,28 @@ describe('a segment header', () => {
     for (let bit = 0; bit < bytes.length * 8; bit += 1) {
       const flipped = Buffer.from(bytes);
       flipped[bit >> 3]! ^= 1 << (bit & 7);
-      expect(() => decodeSegmentHeader(flipped, '/log/x.wal'), `bit ${bit}`).to.throw(/\/log\/x\.wal.*offset 0/).and.satisfy((error: unknown) => isShiplogError(error, 'log-damaged'));
+      expect(() => decodeSegmentHeader(flipped, '/log/x.wal'), `bit ${bit}`)
+        .to.throw(/\/log\/x\.wal.*offset 0/)
+        .and.satisfy((error: unknown) => isShiplogError(error, 'log-damaged'));
     }
   });
 
   it('is refused where it is cut', () => {
     const bytes = encodeSegmentHeader(HEADER);
     for (const length of [0, 1, 127]) {
-      expect(() => decodeSegmentHeader(bytes.subarray(0, length), 'x.wal')).to.throw(`got ${length} bytes, expected 128`);
+      expect(() => decodeSegmentHeader(bytes.subarray(0, length), 'x.wal')).to.throw(
+        `got ${length} bytes, expected 128`,
+      );
     }
   });
 
   it('names a version that this program does not read', () => {
-    expect(() => decodeSegmentHeader(changed((bytes) => bytes.writeUInt32LE(2, 8)), 'x.wal')).to.throw('format version 2');
+    expect(() =>
+      decodeSegmentHeader(
+        changed((bytes) => bytes.writeUInt32LE(2, 8)),
+        'x.wal',
+      ),
+    ).to.throw('format version 2');
   });
 
   it('is refused where a field is out of bounds, even under a good checksum', () => {
@@ -73,7 +92,13 @@ describe('a segment header', () => {
   it('names files by first LSN, and takes no other name for a segment', () => {
     expect(segmentFileName(42)).to.equal('00000000000000000042.wal');
     expect(firstLsnOfFileName('00000000000000000042.wal')).to.equal(42);
-    for (const name of ['next.spare', '42.wal', '00000000000000000042.wal~', '0000000000000000004x.wal', 'CURRENT']) {
+    for (const name of [
+      'next.spare',
+      '42.wal',
+      '00000000000000000042.wal~',
+      '0000000000000000004x.wal',
+      'CURRENT',
+    ]) {
       expect(firstLsnOfFileName(name), name).to.be.undefined;
     }
   });

@@ -30,8 +30,13 @@ describe('a crash of the log', () => {
       let found = disk;
       for (let round = 0; round < 4; round += 1) {
         random.next = (random.next * 7 + call) % 40;
-        found = round % 2 === 0 ? found.crash({}, { intercept: haltAt(1 + random.next, round === 2) }) : found.kill({ intercept: haltAt(1 + random.next, true) });
-        const opened = makeWalDirectory(found).then(() => openWal(found, { segmentBytes: SEGMENT_BYTES })).then((wal) => story.append(wal, [frameAfterCrash(wal.history.current?.number)]));
+        found =
+          round % 2 === 0
+            ? found.crash({}, { intercept: haltAt(1 + random.next, round === 2) })
+            : found.kill({ intercept: haltAt(1 + random.next, true) });
+        const opened = makeWalDirectory(found)
+          .then(() => openWal(found, { segmentBytes: SEGMENT_BYTES }))
+          .then((wal) => story.append(wal, [frameAfterCrash(wal.history.current?.number)]));
         await Promise.race([opened, found.halted]);
         await turns();
       }
@@ -41,12 +46,18 @@ describe('a crash of the log', () => {
 
   it('in the last group leaves its whole frames up to the first gap, whatever subset of sectors arrived (slow)', async () => {
     let isLastGroup = false;
-    const disk = new MemoryDisk({ seed: 1, intercept: (call) => (call.name === 'sync' && isLastGroup ? { kind: 'halt', effect: false } : undefined) });
+    const disk = new MemoryDisk({
+      seed: 1,
+      intercept: (call) =>
+        call.name === 'sync' && isLastGroup ? { kind: 'halt', effect: false } : undefined,
+    });
     await makeWalDirectory(disk);
     const wal = await openWal(disk, { segmentBytes: 1 << 20 });
     const story = new WalStory();
     await story.append(wal, [FIRST_EPOCH]);
-    for (let group = 0; group < 5; group += 1) await story.append(wal, [frame([put('before', 'x'.repeat(200))])]);
+    for (let group = 0; group < 5; group += 1) {
+      await story.append(wal, [frame([put('before', 'x'.repeat(200))])]);
+    }
     isLastGroup = true;
     const group = Array.from({ length: 6 }, (_, index) => frame([put(`last ${index}`, 'y'.repeat(500))]));
     void story.append(wal, group);
@@ -58,7 +69,10 @@ describe('a crash of the log', () => {
     const found = new Set<number>();
     for (let subset = 0; subset < 1 << sectors.size; subset += 1) {
       const first = Math.min(...sectors);
-      const restarted = disk.crash({ chooseVersion: ({ path, index, versionCount }) => (path.endsWith('.wal') ? ((subset >> (index - first)) & 1) * versionCount : 0) });
+      const restarted = disk.crash({
+        chooseVersion: ({ path, index, versionCount }) =>
+          path.endsWith('.wal') ? ((subset >> (index - first)) & 1) * versionCount : 0,
+      });
       const expected = decodeDisk(restarted);
       const recovered = await openWal(restarted, { segmentBytes: 1 << 20 });
       const batches = await allBatches(recovered);
@@ -72,7 +86,11 @@ describe('a crash of the log', () => {
   it('of a process alone leaves a group in the cache whose sync failed: recovery brings it to the disk', async () => {
     for (const seed of [1, 2, 3, 4, 5, 6, 7, 8]) {
       let syncsUntilFailure = Number.POSITIVE_INFINITY;
-      const disk = new MemoryDisk({ seed, intercept: (call) => (call.name === 'sync' && --syncsUntilFailure === 0 ? { kind: 'error', code: 'EIO' } : undefined) });
+      const disk = new MemoryDisk({
+        seed,
+        intercept: (call) =>
+          call.name === 'sync' && --syncsUntilFailure === 0 ? { kind: 'error', code: 'EIO' } : undefined,
+      });
       await makeWalDirectory(disk);
       const wal = await openWal(disk);
       const story = new WalStory();
@@ -102,16 +120,30 @@ describe('a crash of the log', () => {
 
     const path = `${DIRECTORY}/${lastMark.file}`;
     const rewrite = calls.findIndex((call) => call.name === 'writeAt' && call.path === path);
-    expect(calls[rewrite]).to.include({ offset: lastMark.offset, bytes: decoded.end.offset - lastMark.offset });
-    expect(calls.findIndex((call, index) => index > rewrite && call.name === 'sync' && call.path === path)).to.be.above(rewrite);
+    expect(calls[rewrite]).to.include({
+      offset: lastMark.offset,
+      bytes: decoded.end.offset - lastMark.offset,
+    });
+    expect(
+      calls.findIndex((call, index) => index > rewrite && call.name === 'sync' && call.path === path),
+    ).to.be.above(rewrite);
     expect(calls.some((call) => call.name === 'syncDirectory' && call.path === DIRECTORY)).to.be.true;
-    expect(restarted.contents(DIRECTORY).get(lastMark.file)!.equals(before.get(lastMark.file)!.subarray(0, decoded.end.offset))).to.be.true;
+    expect(
+      restarted
+        .contents(DIRECTORY)
+        .get(lastMark.file)!
+        .equals(before.get(lastMark.file)!.subarray(0, decoded.end.offset)),
+    ).to.be.true;
     expect(story.acknowledgedLsn).to.equal(decoded.expectedLastLsn);
   });
 
   it('is noticed by these tests where the disk lies about a sync', async () => {
     for (const name of ['sync', 'syncDirectory'] as const) {
-      const disk = new MemoryDisk({ seed: 1, intercept: (call) => (call.name === name && call.path.startsWith(DIRECTORY) ? { kind: 'lie' } : undefined) });
+      const disk = new MemoryDisk({
+        seed: 1,
+        intercept: (call) =>
+          call.name === name && call.path.startsWith(DIRECTORY) ? { kind: 'lie' } : undefined,
+      });
       const story = new WalStory();
       await tellStory(disk, story, { seed: 1, segmentBytes: SEGMENT_BYTES });
       const error = await rejectionOf(expectSoundRecovery(disk.crash({ survives: 'nothing' }), story, name));
@@ -125,7 +157,11 @@ function haltAt(index: number, effect: boolean): (call: DiskCall) => DiskFault |
   return (call) => (call.index === index ? { kind: 'halt', effect } : undefined);
 }
 
-async function runUntil(call: number, effect: boolean, seed: number): Promise<{ disk: MemoryDisk; story: WalStory }> {
+async function runUntil(
+  call: number,
+  effect: boolean,
+  seed: number,
+): Promise<{ disk: MemoryDisk; story: WalStory }> {
   const disk = new MemoryDisk({ seed, shortWrites: 0.1, intercept: haltAt(call, effect) });
   const story = new WalStory();
   await Promise.race([tellStory(disk, story, { seed: 1, segmentBytes: SEGMENT_BYTES }), disk.halted]);
@@ -145,12 +181,18 @@ function turns(): Promise<void> {
 
 function frameAfterCrash(epochNumber: number | undefined) {
   if (epochNumber === undefined) return FIRST_EPOCH;
-  return frame([put('after the crash', 'x'.repeat(50))], epochNumber === 1 ? undefined : { number: 2, id: '2e'.repeat(16) });
+  return frame(
+    [put('after the crash', 'x'.repeat(50))],
+    epochNumber === 1 ? undefined : { number: 2, id: '2e'.repeat(16) },
+  );
 }
 
 async function expectSoundRecovery(disk: MemoryDisk, story: WalStory, hint: string): Promise<void> {
   const expected = decodeDisk(disk);
-  expect(expected.end.kind, `${hint}: ${expected.end.file} ${expected.end.offset} ${expected.end.reason}`).to.not.equal('damaged');
+  expect(
+    expected.end.kind,
+    `${hint}: ${expected.end.file} ${expected.end.offset} ${expected.end.reason}`,
+  ).to.not.equal('damaged');
   // Even the log's directory may be gone: startup makes it.
   await makeWalDirectory(disk);
   const wal = await openWal(disk, { segmentBytes: SEGMENT_BYTES });
@@ -163,7 +205,10 @@ async function expectSoundRecovery(disk: MemoryDisk, story: WalStory, hint: stri
   await story.append(wal, [frameAfterCrash(wal.history.current?.number)]);
   await wal.close();
   const decoded = decodeDisk(disk);
-  expect(decoded.end.kind, `${hint}, then append: ${decoded.end.file} ${decoded.end.offset} ${decoded.end.reason}`).to.equal('clean');
+  expect(
+    decoded.end.kind,
+    `${hint}, then append: ${decoded.end.file} ${decoded.end.offset} ${decoded.end.reason}`,
+  ).to.equal('clean');
   const again = await openWal(disk, { segmentBytes: SEGMENT_BYTES });
   story.check(await allBatches(again));
   expect(disk.openFiles.length, `${hint}: open files`).to.be.at.most(1);

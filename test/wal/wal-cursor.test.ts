@@ -1,13 +1,28 @@
 import { expect } from 'chai';
 import { isShiplogError } from '../../lib/base/errors.ts';
-import { FRAME_HEADER_BYTES, chainOfFrame, decodeFrameHeader, lastLsnOf, saltSeed } from '../../lib/wal/frame.ts';
+import {
+  FRAME_HEADER_BYTES,
+  chainOfFrame,
+  decodeFrameHeader,
+  lastLsnOf,
+  saltSeed,
+} from '../../lib/wal/frame.ts';
 import type { Wal } from '../../lib/wal/wal.ts';
 import { type WalChunk, WalCursor } from '../../lib/wal/wal-cursor.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { type DiskCall, MemoryDisk } from '../support/memory-disk.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { decodeDisk } from './wal-story.ts';
-import { DIRECTORY, FIRST_EPOCH, NEEDED_BY_NOBODY, StandingClock, frame, makeWalDirectory, openWal, put } from './wal-under-test.ts';
+import {
+  DIRECTORY,
+  FIRST_EPOCH,
+  NEEDED_BY_NOBODY,
+  StandingClock,
+  frame,
+  makeWalDirectory,
+  openWal,
+  put,
+} from './wal-under-test.ts';
 
 const CHUNK_BYTES = 256;
 const REMOVE_ALL = { bytesMin: 0, msMin: 0, bytesMax: 0, msMax: 0 };
@@ -31,7 +46,9 @@ describe('a cursor of the log', () => {
     for (const start of [0, ...frames.map((frame) => frame.lastLsn)]) {
       const cursor = await WalCursor.open(wal, disk, start, CHUNK_BYTES);
       const chunks = await drain(cursor);
-      const expected = Buffer.concat(frames.filter((frame) => frame.firstLsn > start).map((frame) => frame.bytes));
+      const expected = Buffer.concat(
+        frames.filter((frame) => frame.firstLsn > start).map((frame) => frame.bytes),
+      );
       expect(bytesOf(chunks).equals(expected), `after LSN ${start}`).to.be.true;
       expect(cursor.point).to.deep.equal(wal.end);
       await cursor.close();
@@ -54,8 +71,13 @@ describe('a cursor of the log', () => {
   it('gives up the processor whatever falls at the end of a chunk', async () => {
     const random = new SeededRandom(5);
     for (let index = 0; index < 60; index += 1) {
-      if (index === 0) await wal.append([FIRST_EPOCH]);
-      else await wal.append(Array.from({ length: 1 + random.below(4) }, () => frame([put('k', 'v'.repeat(random.below(100)))])));
+      if (index === 0) {
+        await wal.append([FIRST_EPOCH]);
+      } else {
+        await wal.append(
+          Array.from({ length: 1 + random.below(4) }, () => frame([put('k', 'v'.repeat(random.below(100)))])),
+        );
+      }
     }
     const expected = Buffer.concat(decodeDisk(disk).frames.map((frame) => frame.bytes));
     for (let chunkBytes = 2 * FRAME_HEADER_BYTES; chunkBytes < 400; chunkBytes += 1) {
@@ -86,7 +108,9 @@ describe('a cursor of the log', () => {
     let salt = chunks[0]!.salt;
     let point = { lsn: 0, chain: 0 };
     for (const chunk of chunks) {
-      if (!chunk.salt.equals(salt)) expect(pending.length, 'the salt changes between frames only').to.equal(0);
+      if (!chunk.salt.equals(salt)) {
+        expect(pending.length, 'the salt changes between frames only').to.equal(0);
+      }
       ({ salt } = chunk);
       pending = Buffer.concat([pending, chunk.bytes]);
       while (pending.length >= FRAME_HEADER_BYTES) {
@@ -122,19 +146,29 @@ describe('a cursor of the log', () => {
     let isSyncing: (() => void) | undefined;
     const slow = new MemoryDisk({
       seed: 1,
-      delay: (call) => (call.name === 'sync' && isSyncing !== undefined ? new Promise((resolve) => { isSyncing!(); release = resolve; }) : Promise.resolve()),
+      delay: (call) =>
+        call.name === 'sync' && isSyncing !== undefined
+          ? new Promise((resolve) => {
+              isSyncing!();
+              release = resolve;
+            })
+          : Promise.resolve(),
     });
     let release: () => void = () => {};
     await makeWalDirectory(slow);
     const slowWal = await openWal(slow);
     await slowWal.append([FIRST_EPOCH]);
     const cursor = await WalCursor.open(slowWal, slow, 1, CHUNK_BYTES);
-    const syncing = new Promise<void>((resolve) => { isSyncing = resolve; });
+    const syncing = new Promise<void>((resolve) => {
+      isSyncing = resolve;
+    });
     const appended = slowWal.append([frame([put('k', 'v')])]);
     await syncing;
     expect(await cursor.next()).to.be.undefined;
     expect(slowWal.durable.lsn).to.equal(1);
-    expect((await rejectionOf(WalCursor.open(slowWal, slow, 2, CHUNK_BYTES)))).to.include({ code: 'chain-mismatch' });
+    expect(await rejectionOf(WalCursor.open(slowWal, slow, 2, CHUNK_BYTES))).to.include({
+      code: 'chain-mismatch',
+    });
     release();
     await appended;
     expect((await cursor.next())?.throughLsn).to.equal(2);
@@ -143,12 +177,18 @@ describe('a cursor of the log', () => {
   it('refuses a place inside a batch, above the end, or before the beginning', async () => {
     await fill(wal, 20);
     const batch = decodeDisk(disk).frames.find((frame) => frame.lastLsn > frame.firstLsn)!;
-    expect(await rejectionOf(WalCursor.open(wal, disk, batch.firstLsn, CHUNK_BYTES))).to.include({ code: 'chain-mismatch' });
-    expect(await rejectionOf(WalCursor.open(wal, disk, wal.end.lsn + 1, CHUNK_BYTES))).to.include({ code: 'chain-mismatch' });
+    expect(await rejectionOf(WalCursor.open(wal, disk, batch.firstLsn, CHUNK_BYTES))).to.include({
+      code: 'chain-mismatch',
+    });
+    expect(await rejectionOf(WalCursor.open(wal, disk, wal.end.lsn + 1, CHUNK_BYTES))).to.include({
+      code: 'chain-mismatch',
+    });
     wal.setCheckpointed(wal.end);
     await wal.removeOldSegments(REMOVE_ALL, NEEDED_BY_NOBODY);
     expect(wal.start.lsn).to.be.above(0);
-    expect(await rejectionOf(WalCursor.open(wal, disk, wal.start.lsn - 1, CHUNK_BYTES))).to.include({ code: 'position-gone' });
+    expect(await rejectionOf(WalCursor.open(wal, disk, wal.start.lsn - 1, CHUNK_BYTES))).to.include({
+      code: 'position-gone',
+    });
     await (await WalCursor.open(wal, disk, wal.start.lsn, CHUNK_BYTES)).close();
     expect(disk.openFiles, 'a refused cursor keeps no file').to.have.length(1);
   });
@@ -183,7 +223,9 @@ describe('a cursor of the log', () => {
 
   it('refuses a frame that was damaged after the start, naming file and offset', async () => {
     await fill(wal, 40);
-    const damaged = decodeDisk(disk).frames.find((frame) => frame.file === decodeDisk(disk).segments[2]!.file)!;
+    const damaged = decodeDisk(disk).frames.find(
+      (frame) => frame.file === decodeDisk(disk).segments[2]!.file,
+    )!;
     for (const at of [damaged.offset + 2, damaged.offset + 20, damaged.endOffset - 1]) {
       const content = Buffer.from(disk.contents(DIRECTORY).get(damaged.file)!);
       content[at]! ^= 4;
@@ -192,20 +234,38 @@ describe('a cursor of the log', () => {
       copy.place(`${DIRECTORY}/${damaged.file}`, content);
       const error = await rejectionOf(WalCursor.open(reopened, copy, 0, CHUNK_BYTES).then(drain));
       expect(error).to.include({ code: 'log-damaged' });
-      expect(error.message).to.contain(damaged.file).and.match(/offset \d+/);
+      expect(error.message)
+        .to.contain(damaged.file)
+        .and.match(/offset \d+/);
     }
   });
 
   it('takes what the disk can not read for damaged, from wherever it is read: whoever needs it takes a snapshot', async () => {
-    for (const [errno, afterLsn, name] of [[5, 0, 'readAt'], [5, 3, 'readAt'], [117, 0, 'readAt'], [74, 3, 'readAt'], [5, 0, 'open'], [117, 3, 'open']] as const) {
+    for (const [errno, afterLsn, name] of [
+      [5, 0, 'readAt'],
+      [5, 3, 'readAt'],
+      [117, 0, 'readAt'],
+      [74, 3, 'readAt'],
+      [5, 0, 'open'],
+      [117, 3, 'open'],
+    ] as const) {
       let isUnreadable = false;
-      const failing = new MemoryDisk({ seed: 1, intercept: (call) => (isUnreadable && call.name === name ? { kind: 'error', code: errno === 5 ? 'EIO' : `Unknown system error -${errno}`, errno: -errno } : undefined) });
+      const failing = new MemoryDisk({
+        seed: 1,
+        intercept: (call) =>
+          isUnreadable && call.name === name
+            ? { kind: 'error', code: errno === 5 ? 'EIO' : `Unknown system error -${errno}`, errno: -errno }
+            : undefined,
+      });
       await makeWalDirectory(failing);
       const log = await openWal(failing, { segmentBytes: 1500, tailBytesMax: 0 });
       await fill(log, 40);
       log.setCheckpointed(log.end);
       isUnreadable = true;
-      expect(await rejectionOf(WalCursor.open(log, failing, afterLsn, CHUNK_BYTES).then(drain)), `${name}, errno ${errno}`).to.include({ code: 'log-damaged' });
+      expect(
+        await rejectionOf(WalCursor.open(log, failing, afterLsn, CHUNK_BYTES).then(drain)),
+        `${name}, errno ${errno}`,
+      ).to.include({ code: 'log-damaged' });
       expect(log.start.lsn).to.equal(log.segments[1]!.header.before.lsn);
     }
   });
@@ -229,7 +289,11 @@ async function fill(wal: Wal, groups: number): Promise<void> {
   await wal.append([FIRST_EPOCH]);
   for (let group = 1; group < groups; group += 1) {
     const frames = Array.from({ length: 1 + random.below(3) }, (_, index) =>
-      frame(Array.from({ length: 1 + random.below(3) }, () => put(`${group}.${index}`, 'v'.repeat(random.below(150))))),
+      frame(
+        Array.from({ length: 1 + random.below(3) }, () =>
+          put(`${group}.${index}`, 'v'.repeat(random.below(150))),
+        ),
+      ),
     );
     await wal.append(frames);
   }

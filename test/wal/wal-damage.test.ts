@@ -9,7 +9,16 @@ import { MemoryDisk } from '../support/memory-disk.ts';
 import { decodeFiles } from '../support/second-decoder.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { allBatches, expectSameBatches } from './wal-story.ts';
-import { DIRECTORY, EPOCH, FIRST_EPOCH, del, frame, makeWalDirectory, openWal, put } from './wal-under-test.ts';
+import {
+  DIRECTORY,
+  EPOCH,
+  FIRST_EPOCH,
+  del,
+  frame,
+  makeWalDirectory,
+  openWal,
+  put,
+} from './wal-under-test.ts';
 
 type Files = ReadonlyMap<string, Buffer>;
 type Applied = LogPoint & { readonly history: EpochHistory };
@@ -39,13 +48,16 @@ describe('damage to the log', () => {
       for (const name of log.names) {
         for (let offset = 0; offset < log.files.get(name)!.length; offset += 1) {
           const damaged = withFile(log.files, name, flipByte(log.files.get(name)!, offset, offset % 8));
-          const outcome = await expectPrefixOrRefusal(log, damaged, `${name} flipped at ${offset}`, { sameOffset: true });
+          const outcome = await expectPrefixOrRefusal(log, damaged, `${name} flipped at ${offset}`, {
+            sameOffset: true,
+          });
           if (outcome === 'refused') refused += 1;
           else torn += 1;
         }
       }
     }
-    // Only what nothing claims to be durable may go: the last group of the running log, the clean stop of the other.
+    // Only what nothing claims to be durable may go: the last group of the running log, the clean stop of the
+    // other.
     const lastGroup = running.files.get(running.names[2]!)!.length - lastMarkOffset(running);
     expect(torn).to.equal(lastGroup + 40);
     expect(refused).to.be.above(5_000);
@@ -69,17 +81,25 @@ describe('damage to the log', () => {
       for (let round = 0; round < 500; round += 1) {
         const name = random.pick(running.names);
         const offset = random.below(running.files.get(name)!.length);
-        const damaged = withFile(running.files, name, flipByte(running.files.get(name)!, offset, random.below(8)));
+        const damaged = withFile(
+          running.files,
+          name,
+          flipByte(running.files.get(name)!, offset, random.below(8)),
+        );
         const disk = diskOf(damaged);
         const hint = `${name} flipped at ${offset}, applied ${applied!.lsn}`;
         const opened = await openWal(disk, { applied: applied! }).catch(refusalNaming(name));
         if (opened === undefined) continue;
         expect(opened.end.lsn, hint).to.be.at.least(applied!.lsn);
         const batches = await allBatches(opened, applied!.lsn);
-        expect(batches, hint).to.deep.equal(running.batches.filter((batch) => batch.firstLsn > applied!.lsn && batch.lastLsn <= opened.end.lsn));
+        expect(batches, hint).to.deep.equal(
+          running.batches.filter((batch) => batch.firstLsn > applied!.lsn && batch.lastLsn <= opened.end.lsn),
+        );
         // What lies below the applied position was not read at start; whoever reads it notices.
         const all = await allBatches(opened).catch(refusalNaming(name));
-        if (all !== undefined) expect(all, hint).to.deep.equal(running.batches.filter((batch) => batch.lastLsn <= opened.end.lsn));
+        if (all !== undefined) {
+          expect(all, hint).to.deep.equal(running.batches.filter((batch) => batch.lastLsn <= opened.end.lsn));
+        }
       }
     }
   });
@@ -102,7 +122,13 @@ describe('damage to the log', () => {
       for (const end of [content.length, Math.min(content.length, start + 64)]) {
         const zeroed = Buffer.from(content).fill(0, start, end);
         if (zeroed.equals(content)) continue;
-        expect(await expectPrefixOrRefusal(running, withFile(running.files, last, zeroed), `zeros ${start}-${end}`)).to.equal('opened');
+        expect(
+          await expectPrefixOrRefusal(
+            running,
+            withFile(running.files, last, zeroed),
+            `zeros ${start}-${end}`,
+          ),
+        ).to.equal('opened');
       }
     }
   });
@@ -110,7 +136,14 @@ describe('damage to the log', () => {
   it('behind the end is dropped: zeros, garbage, an older copy of the log itself', async () => {
     const last = running.names[2]!;
     const content = running.files.get(last)!;
-    const tails = [Buffer.alloc(5000), new SeededRandom(3).bytes(5000), content, running.files.get(running.names[0]!)!, Buffer.from('FRAM'), Buffer.from('MARKMARK')];
+    const tails = [
+      Buffer.alloc(5000),
+      new SeededRandom(3).bytes(5000),
+      content,
+      running.files.get(running.names[0]!)!,
+      Buffer.from('FRAM'),
+      Buffer.from('MARKMARK'),
+    ];
     for (const tail of tails) {
       const wal = await openWal(diskOf(withFile(running.files, last, Buffer.concat([content, tail]))));
       expect(await allBatches(wal)).to.deep.equal(running.batches);
@@ -123,7 +156,9 @@ describe('damage to the log', () => {
     content.fill(0, 128, lastMarkOffset(running));
     const error = await rejectionOf(openWal(diskOf(withFile(running.files, last, content))));
     expect(isShiplogError(error, 'log-damaged')).to.be.true;
-    expect(error.message).to.contain(`${last}, offset 128`).and.contain(`mark at offset ${lastMarkOffset(running)}`);
+    expect(error.message)
+      .to.contain(`${last}, offset 128`)
+      .and.contain(`mark at offset ${lastMarkOffset(running)}`);
   });
 
   it('is refused where a length is huge under a good checksum, without memory for it', async () => {
@@ -162,17 +197,57 @@ describe('damage to the log', () => {
     const [first, second, third] = running.names as [string, string, string];
     const get = (name: string): Buffer => running.files.get(name)!;
     const cases: [string, Files, RegExp][] = [
-      ['first and second swapped', new Map([[first, get(second)], [second, get(first)], [third, get(third)]]), /header names first LSN/],
-      ['renamed to another LSN', new Map([[first, get(first)], [second, get(second)], ['00000000000000009999.wal', get(third)]]), /header names first LSN/],
-      ['the first missing', new Map([[second, get(second)], [third, get(third)]]), /the log begins at LSN/],
-      ['the second missing', new Map([[first, get(first)], [third, get(third)]]), /next segment begins at LSN/],
-      ['the first twice', new Map([...running.files, ['00000000000000000002.wal', get(first)]]), /header names first LSN/],
-      ['an empty one', new Map([...running.files, ['00000000000000009999.wal', Buffer.alloc(0)]]), /got 0 bytes, expected 128/],
+      [
+        'first and second swapped',
+        new Map([
+          [first, get(second)],
+          [second, get(first)],
+          [third, get(third)],
+        ]),
+        /header names first LSN/,
+      ],
+      [
+        'renamed to another LSN',
+        new Map([
+          [first, get(first)],
+          [second, get(second)],
+          ['00000000000000009999.wal', get(third)],
+        ]),
+        /header names first LSN/,
+      ],
+      [
+        'the first missing',
+        new Map([
+          [second, get(second)],
+          [third, get(third)],
+        ]),
+        /the log begins at LSN/,
+      ],
+      [
+        'the second missing',
+        new Map([
+          [first, get(first)],
+          [third, get(third)],
+        ]),
+        /next segment begins at LSN/,
+      ],
+      [
+        'the first twice',
+        new Map([...running.files, ['00000000000000000002.wal', get(first)]]),
+        /header names first LSN/,
+      ],
+      [
+        'an empty one',
+        new Map([...running.files, ['00000000000000009999.wal', Buffer.alloc(0)]]),
+        /got 0 bytes, expected 128/,
+      ],
     ];
     for (const [what, files, message] of cases) {
       const error = await rejectionOf(openWal(diskOf(files)));
       expect(isShiplogError(error, 'log-damaged'), what).to.be.true;
-      expect(error.message, what).to.match(message).and.to.match(/\d{20}\.wal.*offset \d+/);
+      expect(error.message, what)
+        .to.match(message)
+        .and.to.match(/\d{20}\.wal.*offset \d+/);
       if (what !== 'the first missing') expect(decodeFiles(files).end.kind, what).to.equal('damaged');
     }
   });
@@ -186,14 +261,23 @@ describe('damage to the log', () => {
   it('is what the segments of another cluster are', async () => {
     const error = await rejectionOf(openWal(diskOf(running.files), { clusterId: 'ff'.repeat(16) }));
     expect(isShiplogError(error, 'log-damaged')).to.be.true;
-    expect(error.message).to.contain(running.names[0]!).and.contain('ff'.repeat(16)).and.contain('c1'.repeat(16));
+    expect(error.message)
+      .to.contain(running.names[0]!)
+      .and.contain('ff'.repeat(16))
+      .and.contain('c1'.repeat(16));
   });
 
   it('is what a store is told whose position is not in the log: another chain, or inside a batch', async () => {
     const applied = running.applied[1]!;
-    const wrongChain = await rejectionOf(openWal(diskOf(running.files), { applied: { ...applied, chain: applied.chain ^ 1 } }));
+    const wrongChain = await rejectionOf(
+      openWal(diskOf(running.files), { applied: { ...applied, chain: applied.chain ^ 1 } }),
+    );
     const batch = running.batches.find((batch) => batch.lastLsn > batch.firstLsn && batch.firstLsn > 1)!;
-    const inside = await rejectionOf(openWal(diskOf(running.files), { applied: { lsn: batch.firstLsn, chain: batch.chain, history: applied.history } }));
+    const inside = await rejectionOf(
+      openWal(diskOf(running.files), {
+        applied: { lsn: batch.firstLsn, chain: batch.chain, history: applied.history },
+      }),
+    );
     for (const error of [wrongChain, inside]) {
       expect(isShiplogError(error, 'log-damaged')).to.be.true;
       expect(error.message).to.contain('not in this log');
@@ -202,22 +286,50 @@ describe('damage to the log', () => {
 
   it('is not what left-overs below the applied position are: they are removed, oldest first, each for good', async () => {
     const [first, second, third] = running.names as [string, string, string];
-    const applied = running.applied.find((each) => each !== undefined && each.lsn >= Number.parseInt(third, 10))!;
+    const applied = running.applied.find(
+      (each) => each !== undefined && each.lsn >= Number.parseInt(third, 10),
+    )!;
     // A crash in the middle of retention can leave a hole: the first is back, the second is gone.
-    const disk = diskOf(new Map([[first, running.files.get(first)!], [third, running.files.get(third)!]]));
+    const disk = diskOf(
+      new Map([
+        [first, running.files.get(first)!],
+        [third, running.files.get(third)!],
+      ]),
+    );
     const wal = await openWal(disk, { applied });
-    expect([...disk.contents(DIRECTORY).keys()].filter((name) => name.endsWith('.wal'))).to.deep.equal([third]);
-    expect([...disk.crash({ survives: 'nothing' }).contents(DIRECTORY).keys()].filter((name) => name.endsWith('.wal'))).to.deep.equal([third]);
+    expect([...disk.contents(DIRECTORY).keys()].filter((name) => name.endsWith('.wal'))).to.deep.equal([
+      third,
+    ]);
+    expect(
+      [...disk.crash({ survives: 'nothing' }).contents(DIRECTORY).keys()].filter((name) =>
+        name.endsWith('.wal'),
+      ),
+    ).to.deep.equal([third]);
     expect(wal.start.lsn).to.equal(Number.parseInt(third, 10) - 1);
     // Not below the applied position, they are missed.
     const early = running.applied[1]!;
     expect(early.lsn).to.be.within(Number.parseInt(second, 10), Number.parseInt(third, 10) - 2);
-    const error = await rejectionOf(openWal(diskOf(new Map([[first, running.files.get(first)!], [third, running.files.get(third)!]])), { applied: early }));
+    const error = await rejectionOf(
+      openWal(
+        diskOf(
+          new Map([
+            [first, running.files.get(first)!],
+            [third, running.files.get(third)!],
+          ]),
+        ),
+        { applied: early },
+      ),
+    );
     expect(isShiplogError(error, 'log-damaged')).to.be.true;
   });
 
   it('is not what an empty directory is, nor one with spares only', async () => {
-    const disk = diskOf(new Map([['next.spare', Buffer.alloc(100)], ['reserve.spare', Buffer.alloc(10)]]));
+    const disk = diskOf(
+      new Map([
+        ['next.spare', Buffer.alloc(100)],
+        ['reserve.spare', Buffer.alloc(10)],
+      ]),
+    );
     const wal = await openWal(disk);
     expect(wal.end).to.deep.equal({ lsn: 0, chain: 0 });
     expect(wal.segments).to.deep.equal([]);
@@ -237,19 +349,40 @@ describe('damage to the log', () => {
       markSalt: Buffer.from(content.subarray(88, 96)),
     });
     header.copy(content);
-    const error = await rejectionOf(openWal(diskOf(new Map([[first, running.files.get(first)!], [second, content], [third, running.files.get(third)!]]))));
+    const error = await rejectionOf(
+      openWal(
+        diskOf(
+          new Map([
+            [first, running.files.get(first)!],
+            [second, content],
+            [third, running.files.get(third)!],
+          ]),
+        ),
+      ),
+    );
     expect(isShiplogError(error, 'log-damaged')).to.be.true;
   });
 });
 
-/** Opens the damaged log: what it then holds is what the second decoder expects, and begins like the original. */
-async function expectPrefixOrRefusal(log: SampleLog, files: Files, hint: string, options: { sameOffset?: boolean } = {}): Promise<'opened' | 'refused'> {
+/**
+ * Opens the damaged log: what it then holds is what the second decoder expects, and begins like the original.
+ */
+async function expectPrefixOrRefusal(
+  log: SampleLog,
+  files: Files,
+  hint: string,
+  options: { sameOffset?: boolean } = {},
+): Promise<'opened' | 'refused'> {
   const expected = decodeFiles(files);
   const wal = await openWal(diskOf(files)).catch((error: unknown) => {
     expect(isShiplogError(error, 'log-damaged'), `${hint}: ${String(error)}`).to.be.true;
     expect(expected.end.kind, `${hint}: refused: ${String(error)}`).to.equal('damaged');
-    expect((error as Error).message, hint).to.match(/\d{20}\.wal.*offset \d+/).and.to.contain(expected.end.file);
-    if (options.sameOffset === true) expect((error as Error).message, hint).to.match(new RegExp(`offset ${expected.end.offset}\\b`));
+    expect((error as Error).message, hint)
+      .to.match(/\d{20}\.wal.*offset \d+/)
+      .and.to.contain(expected.end.file);
+    if (options.sameOffset === true) {
+      expect((error as Error).message, hint).to.match(new RegExp(`offset ${expected.end.offset}\\b`));
+    }
     return undefined;
   });
   if (wal === undefined) return 'refused';
@@ -263,7 +396,9 @@ async function expectPrefixOrRefusal(log: SampleLog, files: Files, hint: string,
 function refusalNaming(name: string): (error: unknown) => undefined {
   return (error) => {
     expect(isShiplogError(error, 'log-damaged'), String(error)).to.be.true;
-    expect((error as Error).message).to.contain(name).and.to.match(/offset \d+/);
+    expect((error as Error).message)
+      .to.contain(name)
+      .and.to.match(/offset \d+/);
     return undefined;
   };
 }
@@ -275,7 +410,10 @@ async function makeLog(isStopped: boolean): Promise<SampleLog> {
   const points: Applied[] = [];
   await wal.append([FIRST_EPOCH]);
   for (let group = 0; wal.segments.length < 3 || wal.segments[2]!.sizeBytes < 800; group += 1) {
-    await wal.append([frame([put(`key ${group}`, `value ${group} `.repeat(5))]), frame([put('shared', String(group)), del(`key ${group - 1}`)])]);
+    await wal.append([
+      frame([put(`key ${group}`, `value ${group} `.repeat(5))]),
+      frame([put('shared', String(group)), del(`key ${group - 1}`)]),
+    ]);
     points.push({ ...wal.end, history: wal.history });
   }
   const batches = await allBatches(wal);

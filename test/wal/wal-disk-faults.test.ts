@@ -4,7 +4,15 @@ import type { Wal } from '../../lib/wal/wal.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { type DiskCall, type DiskFault, MemoryDisk } from '../support/memory-disk.ts';
 import { allBatches, decodeDisk, expectSameBatches } from './wal-story.ts';
-import { DIRECTORY, FIRST_EPOCH, frame, makeWalDirectory, nextEpoch, openWal, put } from './wal-under-test.ts';
+import {
+  DIRECTORY,
+  FIRST_EPOCH,
+  frame,
+  makeWalDirectory,
+  nextEpoch,
+  openWal,
+  put,
+} from './wal-under-test.ts';
 
 const NEXT_EPOCH = { number: 2, id: '2e'.repeat(16) };
 const EIO: DiskFault = { kind: 'error', code: 'EIO' };
@@ -48,7 +56,9 @@ describe('a disk that fails under the log', () => {
     it('poisons the log when no sync succeeds any more because the disk is full', async () => {
       for (const code of ['ENOSPC', 'EDQUOT']) {
         const fresh = await freshWal((call) => (call.name === 'sync' ? { kind: 'error', code } : undefined));
-        expect(await rejectionOf(fresh.append([frame([put('k', 'v')])])), code).to.include({ code: 'log-poisoned' });
+        expect(await rejectionOf(fresh.append([frame([put('k', 'v')])])), code).to.include({
+          code: 'log-poisoned',
+        });
       }
     });
 
@@ -65,7 +75,10 @@ describe('a disk that fails under the log', () => {
           const box = { armed: false, left: nth };
           const faulty = new MemoryDisk({
             seed: nth,
-            intercept: (call) => (box.armed && call.name === step && !call.path.endsWith('reserve.spare') && (box.left -= 1) === 0 ? EIO : undefined),
+            intercept: (call) =>
+              box.armed && call.name === step && !call.path.endsWith('reserve.spare') && (box.left -= 1) === 0
+                ? EIO
+                : undefined,
           });
           await makeWalDirectory(faulty);
           const log = await openWal(faulty, { segmentBytes: 300 });
@@ -76,7 +89,9 @@ describe('a disk that fails under the log', () => {
           const outcome = await log.append([frame([put('rotates', 'v')])]).catch((error: unknown) => error);
           if (Array.isArray(outcome)) continue;
           expect(isShiplogError(outcome, 'log-poisoned'), `${step} ${nth}: ${String(outcome)}`).to.be.true;
-          expect(await rejectionOf(log.append([frame([put('k', 'v')])]))).to.include({ code: 'log-poisoned' });
+          expect(await rejectionOf(log.append([frame([put('k', 'v')])]))).to.include({
+            code: 'log-poisoned',
+          });
           for (const restarted of [faulty.kill(), faulty.crash({ survives: 'nothing' }), faulty.crash()]) {
             const expected = decodeDisk(restarted);
             const recovered = await openWal(restarted, { segmentBytes: 300 });
@@ -93,17 +108,30 @@ describe('a disk that fails under the log', () => {
       const outcomes = new Set<string>();
       for (let seed = 0; seed < 60; seed += 1) {
         const box = { armed: false };
-        const full = new MemoryDisk({ seed, intercept: (call) => (box.armed && call.name === 'sync' ? ((box.armed = false), { kind: 'error', code: 'ENOSPC' }) : undefined) });
+        const full = new MemoryDisk({
+          seed,
+          intercept: (call) =>
+            box.armed && call.name === 'sync'
+              ? ((box.armed = false), { kind: 'error', code: 'ENOSPC' })
+              : undefined,
+        });
         await makeWalDirectory(full);
         const log = await openWal(full, { segmentBytes: 1 << 14 });
         await log.append([FIRST_EPOCH]);
-        for (let group = 0; group <= seed % 7; group += 1) await log.append([frame([put('k', 'v'.repeat(150))])]);
+        for (let group = 0; group <= seed % 7; group += 1) {
+          await log.append([frame([put('k', 'v'.repeat(150))])]);
+        }
         box.armed = true;
-        const outcome = await log.append([frame([put('full', 'x'.repeat(1 + 20 * seed))])]).then(() => 'written', (error: unknown) => (error as { code: string }).code);
+        const outcome = await log.append([frame([put('full', 'x'.repeat(1 + 20 * seed))])]).then(
+          () => 'written',
+          (error: unknown) => (error as { code: string }).code,
+        );
         outcomes.add(outcome);
         expect(log.isPoisoned).to.equal(false);
         if (seed % 2 === 1) await log.append([frame([put('after', 'y')])]);
-        for (const restarted of [full.kill(), full.crash({ survives: 'nothing' }), full.crash()]) expect((await openWal(restarted)).end, `seed ${seed}, ${outcome}`).to.deep.equal(log.end);
+        for (const restarted of [full.kill(), full.crash({ survives: 'nothing' }), full.crash()]) {
+          expect((await openWal(restarted)).end, `seed ${seed}, ${outcome}`).to.deep.equal(log.end);
+        }
       }
       // Where only the zeros behind it had no room, it is written without them.
       expect([...outcomes]).to.have.members(['written', 'disk-full']);
@@ -132,7 +160,13 @@ describe('a disk that fails under the log', () => {
 
     it('goes on when there is space again for the name of a segment', async () => {
       const box = { isFull: true };
-      const full = new MemoryDisk({ seed: 1, intercept: (call) => (box.isFull && call.name === 'rename' && call.path.includes('next.spare') ? { kind: 'error', code: 'ENOSPC' } : undefined) });
+      const full = new MemoryDisk({
+        seed: 1,
+        intercept: (call) =>
+          box.isFull && call.name === 'rename' && call.path.includes('next.spare')
+            ? { kind: 'error', code: 'ENOSPC' }
+            : undefined,
+      });
       await makeWalDirectory(full);
       const log = await openWal(full);
       expect(await rejectionOf(log.append([FIRST_EPOCH]))).to.include({ code: 'disk-full' });
@@ -161,7 +195,9 @@ describe('a disk that fails under the log', () => {
     it('poisons the log where the file can not be cut back', async () => {
       disk.setCapacity(usedBytes(disk) + 100);
       fail = once('truncate', EIO);
-      expect(await rejectionOf(wal.append([frame([put('large', 'x'.repeat(600))])]))).to.include({ code: 'log-poisoned' });
+      expect(await rejectionOf(wal.append([frame([put('large', 'x'.repeat(600))])]))).to.include({
+        code: 'log-poisoned',
+      });
       disk.setCapacity(Number.POSITIVE_INFINITY);
       expect(await rejectionOf(wal.append([frame([put('k', 'v')])]))).to.include({ code: 'log-poisoned' });
     });
@@ -201,7 +237,9 @@ describe('a disk that fails under the log', () => {
       const groupBytes = 40 + 48 + 8 + 'rotates'.length + 200;
       for (let room = 0; room < groupBytes; room += 13) {
         disk.setCapacity(usedBytes(disk) + room);
-        const outcome = await wal.append([frame([put('rotates', 'v'.repeat(200))])]).catch((error: unknown) => error);
+        const outcome = await wal
+          .append([frame([put('rotates', 'v'.repeat(200))])])
+          .catch((error: unknown) => error);
         expect(isShiplogError(outcome, 'disk-full'), `room ${room}: ${String(outcome)}`).to.be.true;
       }
       disk.setCapacity(Number.POSITIVE_INFINITY);
@@ -310,5 +348,8 @@ function recordsOf(disk: MemoryDisk): string[] {
   const { end } = decodeDisk(disk);
   return [...disk.contents(DIRECTORY)]
     .filter(([name]) => name.endsWith('.wal'))
-    .map(([name, content]) => `${name} ${content.subarray(0, name === end.file ? end.offset : content.length).toString('hex')}`);
+    .map(
+      ([name, content]) =>
+        `${name} ${content.subarray(0, name === end.file ? end.offset : content.length).toString('hex')}`,
+    );
 }

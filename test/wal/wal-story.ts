@@ -9,7 +9,18 @@ import type { MemoryDisk } from '../support/memory-disk.ts';
 import { type DecodedLog, type DecodedOperation, decodeFiles } from '../support/second-decoder.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { FRAME_HEADER_BYTES } from '../../lib/wal/frame.ts';
-import { DIRECTORY, EPOCH, FIRST_EPOCH, type TestFrame, del, frame, makeWalDirectory, nextEpoch, openWal, put } from './wal-under-test.ts';
+import {
+  DIRECTORY,
+  EPOCH,
+  FIRST_EPOCH,
+  type TestFrame,
+  del,
+  frame,
+  makeWalDirectory,
+  nextEpoch,
+  openWal,
+  put,
+} from './wal-under-test.ts';
 
 export class WalStory {
   /** Operations of every frame whose append was called, in order, by the LSN of its first operation. */
@@ -32,7 +43,9 @@ export class WalStory {
   /** Everything acknowledged is there, in order, and nothing but what was attempted. */
   check(batches: readonly Batch[]): void {
     for (const [index, batch] of batches.entries()) {
-      expect({ firstLsn: batch.firstLsn, operations: operationsOf(batch) }, `batch ${index}`).to.deep.equal(this.attempted[index]);
+      expect({ firstLsn: batch.firstLsn, operations: operationsOf(batch) }, `batch ${index}`).to.deep.equal(
+        this.attempted[index],
+      );
     }
     expect(batches.at(-1)?.lastLsn ?? 0).to.be.at.least(this.acknowledgedLsn);
   }
@@ -62,7 +75,10 @@ export async function tellStory(disk: Disk, story: WalStory, options: StoryOptio
     }
     const frames = Array.from({ length: 1 + random.below(3) }, (_, index) => {
       const name = `${group}.${index}.${options.seed}`;
-      const operations = [put(`key ${name}`, 'v'.repeat(random.below(300))), ...(random.chance(0.5) ? [del('key'), put('\0', name)] : [])];
+      const operations = [
+        put(`key ${name}`, 'v'.repeat(random.below(300))),
+        ...(random.chance(0.5) ? [del('key'), put('\0', name)] : []),
+      ];
       return frame(operations, epoch);
     });
     await story.append(wal, frames);
@@ -76,7 +92,10 @@ export async function allBatches(wal: Wal, afterLsn = 0): Promise<Batch[]> {
   return batches;
 }
 
-export function decodeDisk(disk: MemoryDisk, options: { appliedLsn?: number; fromLsn?: number } = {}): DecodedLog {
+export function decodeDisk(
+  disk: MemoryDisk,
+  options: { appliedLsn?: number; fromLsn?: number } = {},
+): DecodedLog {
   return decodeFiles(disk.contents(DIRECTORY), options);
 }
 
@@ -84,7 +103,15 @@ export function decodeDisk(disk: MemoryDisk, options: { appliedLsn?: number; fro
 export function expectSameBatches(batches: readonly Batch[], decoded: DecodedLog): void {
   const here = batches.map((batch) => {
     const { firstLsn, lastLsn, epochNumber, wallMs, chain, payload } = batch;
-    return { firstLsn, lastLsn, epochNumber, wallMs, chain, frameBytes: FRAME_HEADER_BYTES + payload.length, operations: operationsOf(batch).map(inWordsOfTheSecondDecoder) };
+    return {
+      firstLsn,
+      lastLsn,
+      epochNumber,
+      wallMs,
+      chain,
+      frameBytes: FRAME_HEADER_BYTES + payload.length,
+      operations: operationsOf(batch).map(inWordsOfTheSecondDecoder),
+    };
   });
   const there = decoded.frames.map(({ firstLsn, lastLsn, epoch, wallMs, chain, bytes, operations }) => {
     return { firstLsn, lastLsn, epochNumber: epoch, wallMs, chain, frameBytes: bytes.length, operations };
@@ -111,7 +138,12 @@ export function inWordsOfTheSecondDecoder(operation: Operation): DecodedOperatio
         acceptedLoss: operation.acceptedLoss,
       };
     case 'epoch-end':
-      return { kind: 'epoch-end', targetNodeId: operation.targetNodeId, nextNumber: operation.nextEpoch.number, nextId: operation.nextEpoch.id };
+      return {
+        kind: 'epoch-end',
+        targetNodeId: operation.targetNodeId,
+        nextNumber: operation.nextEpoch.number,
+        nextId: operation.nextEpoch.id,
+      };
     default:
       return unreachable(operation);
   }

@@ -7,7 +7,10 @@ const segment = (firstLsn: number): Segment => ({ firstLsn }) as unknown as Segm
 
 describe('WalTail', () => {
   it('has the newest groups, each as it was added, however their sizes fall into the ring', () => {
-    const sizes = fc.array(fc.record({ size: fc.integer({ min: 1, max: 130 }), failedSize: fc.nat(130), rotates: fc.boolean() }), { maxLength: 60 });
+    const sizes = fc.array(
+      fc.record({ size: fc.integer({ min: 1, max: 130 }), failedSize: fc.nat(130), rotates: fc.boolean() }),
+      { maxLength: 60 },
+    );
     fc.assert(
       fc.property(sizes, (groups) => {
         const tail = new WalTail(100);

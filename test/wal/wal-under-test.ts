@@ -79,7 +79,16 @@ export function del(key: string): DataOperation {
 export function nextEpoch(wal: Wal, epoch: EpochRef): TestFrame {
   const { number, id } = wal.history.current!;
   return frame(
-    [{ kind: 'epoch-begin', begin: 'failover', epoch, parent: { number, id }, parentEnd: wal.end, acceptedLoss: 0 }],
+    [
+      {
+        kind: 'epoch-begin',
+        begin: 'failover',
+        epoch,
+        parent: { number, id },
+        parentEnd: wal.end,
+        acceptedLoss: 0,
+      },
+    ],
     epoch,
   );
 }

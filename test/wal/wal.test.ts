@@ -15,7 +15,17 @@ import { makeTemporaryDirectory } from '../env/temporary-directory.ts';
 import { type DiskCall, MemoryDisk } from '../support/memory-disk.ts';
 import { type DecodedLog, decodeFiles, decodeLog, foldLog } from '../support/second-decoder.ts';
 import { WalStory, allBatches, expectSameBatches, tellStory } from './wal-story.ts';
-import { DIRECTORY, EPOCH, FIRST_EPOCH, del, frame, makeWalDirectory, nextEpoch, openWal, put } from './wal-under-test.ts';
+import {
+  DIRECTORY,
+  EPOCH,
+  FIRST_EPOCH,
+  del,
+  frame,
+  makeWalDirectory,
+  nextEpoch,
+  openWal,
+  put,
+} from './wal-under-test.ts';
 
 interface Place {
   readonly disk: Disk;
@@ -30,14 +40,24 @@ const PLACES: readonly [string, () => Promise<Place>][] = [
     async () => {
       const disk = new MemoryDisk({ seed: 1, shortWrites: 0.3 });
       await makeWalDirectory(disk);
-      return { disk, directory: DIRECTORY, decode: (options) => decodeFiles(disk.contents(DIRECTORY), options), dispose: () => Promise.resolve() };
+      return {
+        disk,
+        directory: DIRECTORY,
+        decode: (options) => decodeFiles(disk.contents(DIRECTORY), options),
+        dispose: () => Promise.resolve(),
+      };
     },
   ],
   [
     'the real disk',
     async () => {
       const { path, remove } = await makeTemporaryDirectory();
-      return { disk: new RealDisk(), directory: path, decode: (options) => decodeLog(path, options), dispose: remove };
+      return {
+        disk: new RealDisk(),
+        directory: path,
+        decode: (options) => decodeLog(path, options),
+        dispose: remove,
+      };
     },
   ],
 ];
@@ -59,7 +79,10 @@ for (const [name, makePlace] of PLACES) {
       await wal.append([FIRST_EPOCH]);
       const table = new Map<string, string>();
       for (let group = 0; group < 60; group += 1) {
-        const sources = [frame([put(`key ${group % 7}`, `value ${group}`.repeat(10))]), frame([put('\0😀', String(group)), del(`key ${(group + 3) % 7}`)])];
+        const sources = [
+          frame([put(`key ${group % 7}`, `value ${group}`.repeat(10))]),
+          frame([put('\0😀', String(group)), del(`key ${(group + 3) % 7}`)]),
+        ];
         for (const operation of sources.flatMap((source) => source.operations)) {
           if (operation.kind === 'put') table.set(operation.key, operation.value);
           if (operation.kind === 'delete') table.delete(operation.key);
@@ -70,7 +93,11 @@ for (const [name, makePlace] of PLACES) {
         if (group % 20 === 19) {
           const { end, history } = wal;
           await wal.close();
-          expect(place.decode().marks.at(-1)).to.include({ kind: 'clean-stop', lsn: end.lsn, chain: end.chain });
+          expect(place.decode().marks.at(-1)).to.include({
+            kind: 'clean-stop',
+            lsn: end.lsn,
+            chain: end.chain,
+          });
           wal = await open();
           expect(wal.end).to.deep.equal(end);
           expect(wal.history).to.deep.equal(history);
@@ -80,7 +107,9 @@ for (const [name, makePlace] of PLACES) {
       const decoded = place.decode();
       expect(decoded.end.kind).to.equal('clean');
       expectSameBatches(await allBatches(wal), decoded);
-      expect(new Map([...foldLog(decoded.frames)].map(([key, row]) => [key, row.value]))).to.deep.equal(table);
+      expect(new Map([...foldLog(decoded.frames)].map(([key, row]) => [key, row.value]))).to.deep.equal(
+        table,
+      );
       await wal.close();
     });
 
@@ -90,7 +119,12 @@ for (const [name, makePlace] of PLACES) {
       const points: { lsn: number; chain: number; history: EpochHistory }[] = [];
       for (let group = 0; group < 30; group += 1) {
         if (group === 15) await wal.append([nextEpoch(wal, { number: 5, id: '5e'.repeat(16) })]);
-        await wal.append([frame([put('k', 'v'.repeat(150)), put('l', 'w')], group < 15 ? EPOCH : { number: 5, id: '5e'.repeat(16) })]);
+        await wal.append([
+          frame(
+            [put('k', 'v'.repeat(150)), put('l', 'w')],
+            group < 15 ? EPOCH : { number: 5, id: '5e'.repeat(16) },
+          ),
+        ]);
         points.push({ ...wal.end, history: wal.history });
       }
       const all = await allBatches(wal);
@@ -99,7 +133,9 @@ for (const [name, makePlace] of PLACES) {
         const reopened = await open(applied);
         expect(reopened.end).to.deep.equal(wal.end);
         expect(reopened.history).to.deep.equal(wal.history);
-        expect(await allBatches(reopened, applied.lsn)).to.deep.equal(all.filter((batch) => batch.firstLsn > applied.lsn));
+        expect(await allBatches(reopened, applied.lsn)).to.deep.equal(
+          all.filter((batch) => batch.firstLsn > applied.lsn),
+        );
         expect(await allBatches(reopened)).to.deep.equal(all);
         await reopened.close();
       }
@@ -119,7 +155,9 @@ for (const [name, makePlace] of PLACES) {
       expect(wal.end).to.deep.equal(primaryWal.end);
       expect(wal.history).to.deep.equal(primaryWal.history);
       const copy = place.decode();
-      expect(copy.frames.map((frame) => withoutHeaderChecksum(frame.bytes))).to.deep.equal(original.frames.map((frame) => withoutHeaderChecksum(frame.bytes)));
+      expect(copy.frames.map((frame) => withoutHeaderChecksum(frame.bytes))).to.deep.equal(
+        original.frames.map((frame) => withoutHeaderChecksum(frame.bytes)),
+      );
       await wal.close();
     });
 
@@ -162,13 +200,23 @@ describe('the log', () => {
       calls.length = 0;
       await wal.append([frame([put('k', 'v'.repeat(100))])]);
     }
-    const order = calls.filter((call) => !call.path.endsWith('reserve.spare')).map((call) => `${call.name} ${call.path.split('/').at(-1)}`);
+    const order = calls
+      .filter((call) => !call.path.endsWith('reserve.spare'))
+      .map((call) => `${call.name} ${call.path.split('/').at(-1)}`);
     // Every segment was made as a spare, so its handle bears that name.
     expect(order).to.deep.equal([
-      'truncate next.spare', 'writeAt next.spare', 'sync next.spare', // the seal
-      'remove next.spare', 'open next.spare', 'writeAt next.spare', 'sync next.spare', // the header
-      'rename next.spare', 'syncDirectory wal', 'close next.spare',
-      'writeAt next.spare', 'sync next.spare', // the group, and zeros behind it
+      'truncate next.spare',
+      'writeAt next.spare',
+      'sync next.spare', // the seal
+      'remove next.spare',
+      'open next.spare',
+      'writeAt next.spare',
+      'sync next.spare', // the header
+      'rename next.spare',
+      'syncDirectory wal',
+      'close next.spare',
+      'writeAt next.spare',
+      'sync next.spare', // the group, and zeros behind it
     ]);
     expect(calls.find((call) => call.name === 'rename')).to.include({ to: wal.segments[1]!.path });
   });
@@ -177,14 +225,24 @@ describe('the log', () => {
     const wal = await openWal(disk);
     await wal.append([FIRST_EPOCH]);
     const { bytes } = decodeFiles(disk.contents(DIRECTORY)).frames[0]!;
-    const header = decodeFrameHeader(bytes, 0, saltSeed(decodeFiles(disk.contents(DIRECTORY)).segments[0]!.frameSalt))!;
+    const header = decodeFrameHeader(
+      bytes,
+      0,
+      saltSeed(decodeFiles(disk.contents(DIRECTORY)).segments[0]!.frameSalt),
+    )!;
     const before = segmentBytes(disk);
     const again = { type: 'frame', header, bytes, control: FIRST_EPOCH.control } as const;
     expect(await rejectionOf(wal.append([again]))).to.include({ code: 'peer-protocol' });
     const otherChain = { ...header, firstLsn: 2, chain: header.chain ^ 1 };
-    expect(await rejectionOf(wal.append([{ ...again, header: otherChain }]))).to.include({ code: 'peer-protocol' });
-    expect(await rejectionOf(wal.append([frame([put('k', 'v')], { number: 2, id: '2e'.repeat(16) })]))).to.include({ code: 'history-diverged' });
-    expect(await rejectionOf(wal.append([frame(FIRST_EPOCH.operations)]))).to.include({ code: 'history-diverged' });
+    expect(await rejectionOf(wal.append([{ ...again, header: otherChain }]))).to.include({
+      code: 'peer-protocol',
+    });
+    expect(
+      await rejectionOf(wal.append([frame([put('k', 'v')], { number: 2, id: '2e'.repeat(16) })])),
+    ).to.include({ code: 'history-diverged' });
+    expect(await rejectionOf(wal.append([frame(FIRST_EPOCH.operations)]))).to.include({
+      code: 'history-diverged',
+    });
     expect(segmentBytes(disk)).to.deep.equal(before);
     await wal.append([frame([put('k', 'v')])]);
     expect(wal.end.lsn).to.equal(2);
@@ -194,13 +252,19 @@ describe('the log', () => {
     const wal = await openWal(disk);
     await wal.append([FIRST_EPOCH]);
     const begin = (change: object): FrameSource => {
-      const operation = { ...nextEpoch(wal, { number: 2, id: '2e'.repeat(16) }).operations[0]!, ...change } as Operation;
+      const operation = {
+        ...nextEpoch(wal, { number: 2, id: '2e'.repeat(16) }).operations[0]!,
+        ...change,
+      } as Operation;
       return frame([operation], operation.kind === 'epoch-begin' ? operation.epoch : EPOCH);
     };
     const cases: [string, object][] = [
       ['no parent', { parent: null }],
       ['another parent', { parent: { number: 1, id: 'ff'.repeat(16) } }],
-      ['another parent number', { parent: { number: 0, id: EPOCH.id }, epoch: { number: 1, id: '2e'.repeat(16) } }],
+      [
+        'another parent number',
+        { parent: { number: 0, id: EPOCH.id }, epoch: { number: 1, id: '2e'.repeat(16) } },
+      ],
       ['another end', { parentEnd: { lsn: 7, chain: wal.end.chain } }],
       ['another chain', { parentEnd: { lsn: wal.end.lsn, chain: (wal.end.chain ^ 1) >>> 0 } }],
     ];
@@ -242,7 +306,9 @@ describe('the log', () => {
     }
     const sizes = wal.segments.map((segment) => segment.sizeBytes);
     expect(wal.sizeBytes).to.equal(sizes.reduce((sum, size) => sum + size, 0));
-    for (const segment of wal.segments.slice(0, -1)) expect(contentOf(segment).length).to.equal(segment.sizeBytes);
+    for (const segment of wal.segments.slice(0, -1)) {
+      expect(contentOf(segment).length).to.equal(segment.sizeBytes);
+    }
   });
 
   describe('writes zeros ahead', () => {
@@ -279,7 +345,7 @@ describe('the log', () => {
       await wal.append([FIRST_EPOCH]);
       let groups = 0;
       const error = await (async () => {
-        for (;; groups += 1) await wal.append([frame([put('k', 'v'.repeat(100))])]);
+        for (; ; groups += 1) await wal.append([frame([put('k', 'v'.repeat(100))])]);
       })().catch((reason: unknown) => reason);
       expect(error).to.have.property('code', 'disk-full');
       const [segment] = wal.segments;
@@ -296,7 +362,11 @@ describe('the log', () => {
       for (const segment of wal.segments) expect(contentOf(segment).length).to.equal(segment.sizeBytes);
       const decoded = decodeFiles(disk.crash({ survives: 'nothing' }).contents(DIRECTORY));
       expect(decoded.end.kind).to.equal('clean');
-      expect(decoded.marks.map((mark) => mark.kind).filter((kind) => kind !== 'sync')).to.deep.equal(['seal', 'seal', 'clean-stop']);
+      expect(decoded.marks.map((mark) => mark.kind).filter((kind) => kind !== 'sync')).to.deep.equal([
+        'seal',
+        'seal',
+        'clean-stop',
+      ]);
     });
 
     it('and a log that stops waits for the group that is on its way', async () => {
@@ -314,10 +384,15 @@ describe('the log', () => {
       await wal.append([frame([put('k', 'v')])]);
       const restarted = disk.crash({ survives: 'nothing' });
       const warnings: string[] = [];
-      const recovered = await openWal(restarted, { segmentBytes: 1 << 16, logger: { ...SILENT_LOGGER, warn: (message) => void warnings.push(message) } });
+      const recovered = await openWal(restarted, {
+        segmentBytes: 1 << 16,
+        logger: { ...SILENT_LOGGER, warn: (message) => void warnings.push(message) },
+      });
       expect(recovered.end).to.deep.equal(wal.end);
       expect(recovered.segments[0]!.sizeBytes).to.equal(wal.segments[0]!.sizeBytes);
-      expect(restarted.contents(DIRECTORY).get('00000000000000000001.wal')!.length).to.equal(wal.segments[0]!.sizeBytes);
+      expect(restarted.contents(DIRECTORY).get('00000000000000000001.wal')!.length).to.equal(
+        wal.segments[0]!.sizeBytes,
+      );
       expect(warnings).to.deep.equal([]);
     });
   });
@@ -332,5 +407,7 @@ function withoutHeaderChecksum(bytes: Buffer): string {
 }
 
 function segmentBytes(disk: MemoryDisk): string[] {
-  return [...disk.contents(DIRECTORY)].filter(([name]) => name.endsWith('.wal')).map(([name, content]) => `${name} ${content.toString('hex')}`);
+  return [...disk.contents(DIRECTORY)]
+    .filter(([name]) => name.endsWith('.wal'))
+    .map(([name, content]) => `${name} ${content.toString('hex')}`);
 }

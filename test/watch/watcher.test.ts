@@ -11,15 +11,24 @@ describe('a watcher', () => {
   let replica: Machine;
   afterEach(() => cluster.stopAll());
 
-  const begin = async (...options: Parameters<typeof MemoryCluster.pair>): Promise<void> => void ({ cluster, primary, replica } = await MemoryCluster.pair(...options));
-  const open = ({ node }: Machine, request: Partial<WatchRequest> = {}): Promise<Watch> => cluster.clock.until(node.watch({ prefixes: [], keys: [], start: 'now', hasValues: true, ...request }, new AbortController().signal));
+  const begin = async (...options: Parameters<typeof MemoryCluster.pair>): Promise<void> =>
+    void ({ cluster, primary, replica } = await MemoryCluster.pair(...options));
+  const open = ({ node }: Machine, request: Partial<WatchRequest> = {}): Promise<Watch> =>
+    cluster.clock.until(
+      node.watch(
+        { prefixes: [], keys: [], start: 'now', hasValues: true, ...request },
+        new AbortController().signal,
+      ),
+    );
   const next = (watch: Watch): Promise<readonly WatchEvent[]> => cluster.clock.until(watch.next(100));
   const put = (key: string, value = 'v'): Promise<unknown> => cluster.clock.until(primary.put(key, value));
 
   /** All changes up to the next position alone. */
   async function changesOf(watch: Watch): Promise<readonly WatchEvent[]> {
     const changes: WatchEvent[] = [];
-    for (let events = await next(watch); events[0]!.key !== undefined; events = await next(watch)) changes.push(...events);
+    for (let events = await next(watch); events[0]!.key !== undefined; events = await next(watch)) {
+      changes.push(...events);
+    }
     return changes;
   }
 
@@ -35,10 +44,17 @@ describe('a watcher', () => {
     await begin();
     const watch = await open(primary, { prefixes: ['k'] });
     await next(watch);
-    const writes = ['k1', 'k2', 'k3', 'other'].map((key) => ({ operation: { kind: 'put', key, value: 'v'.repeat(300_000) } as const, condition: {} }));
+    const writes = ['k1', 'k2', 'k3', 'other'].map((key) => ({
+      operation: { kind: 'put', key, value: 'v'.repeat(300_000) } as const,
+      condition: {},
+    }));
     await cluster.clock.until(primary.node.writeBatch(writes));
     const pieces = [await next(watch), await next(watch), await next(watch)];
-    expect(pieces.map((events) => events.map(({ key, position }) => [key, position]))).to.deep.equal([[['k1', undefined]], [['k2', undefined]], [['k3', primary.node.visiblePosition()]]]);
+    expect(pieces.map((events) => events.map(({ key, position }) => [key, position]))).to.deep.equal([
+      [['k1', undefined]],
+      [['k2', undefined]],
+      [['k3', primary.node.visiblePosition()]],
+    ]);
   });
 
   it('has the rows of its first position, though they change between pages', async () => {
@@ -56,7 +72,9 @@ describe('a watcher', () => {
       else rows.delete(key!);
     }
     const { entries } = await cluster.clock.until(primary.node.listKeys({ limit: 10_000, detail: 'value' }));
-    expect(Object.fromEntries(rows)).to.deep.equal(Object.fromEntries(entries.map(({ key, value }) => [key, value])));
+    expect(Object.fromEntries(rows)).to.deep.equal(
+      Object.fromEntries(entries.map(({ key, value }) => [key, value])),
+    );
     expect(await changesOf(watch)).to.deep.equal([]);
   });
 
@@ -69,7 +87,9 @@ describe('a watcher', () => {
     await primary.fill(200, 'key', 60_000);
     await cluster.clock.advance(70_000);
     await put('rare');
-    expect(await rejectionOf(next(stalled))).to.include({ code: 'position-compacted' }).and.have.nested.property('extra.oldest');
+    expect(await rejectionOf(next(stalled)))
+      .to.include({ code: 'position-compacted' })
+      .and.have.nested.property('extra.oldest');
     expect(await rejectionOf(open(primary, { start }))).to.include({ code: 'position-compacted' });
     expect((await changesOf(idle)).map(({ key }) => key)).to.deep.equal(['rare']);
   });
@@ -86,7 +106,10 @@ describe('a watcher', () => {
     const start = (await next(watch))[0]!.position!;
     await cluster.clock.advance(15_000);
     expect(await promote(cluster, replica)).to.include({ type: 'promoted' });
-    expect(await rejectionOf(open(replica, { start }))).to.nested.include({ code: 'position-lost', 'extra.fork': fork });
+    expect(await rejectionOf(open(replica, { start }))).to.nested.include({
+      code: 'position-lost',
+      'extra.fork': fork,
+    });
     cluster.network.heal();
     await untilEqual(cluster, replica, primary);
     expect(await rejectionOf(next(watch))).to.include({ code: 'not-ready' });
@@ -102,13 +125,23 @@ describe('a watcher', () => {
   });
 
   it('gets no change before all nodes in step show it', async () => {
-    await begin({ live: { readyLagMs: 5_000, forwardTimeoutMs: 5_000, queueBytesMax: 1 << 26, ackDefault: 'step', ackMinimum: 'local' } });
+    await begin({
+      live: {
+        readyLagMs: 5_000,
+        forwardTimeoutMs: 5_000,
+        queueBytesMax: 1 << 26,
+        ackDefault: 'step',
+        ackMinimum: 'local',
+      },
+    });
     await cluster.clock.untilTrue(() => primary.node.step.isSure && replica.node.step.isSure);
     const watch = await open(primary);
     await next(watch);
     cluster.network.latencyMs = () => 20;
     const writing = primary.put('key', 'v');
-    expect(await cluster.clock.until(watch.next(1_000).then(([event]) => replica.get(event!.key!)))).to.equal('v');
+    expect(await cluster.clock.until(watch.next(1_000).then(([event]) => replica.get(event!.key!)))).to.equal(
+      'v',
+    );
     await cluster.clock.until(writing);
   });
 });

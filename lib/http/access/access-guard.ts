@@ -8,8 +8,8 @@ import { scopeOf } from './route-scopes.ts';
 
 export class AccessGuard {
   /**
-   * By the digest of their secret, so that a request costs the same however many there are. How long a look-up takes tells something of
-   * digests at most, from which no secret follows.
+   * By the digest of their secret, so that a request costs the same however many there are. How long a
+   * look-up takes tells something of digests at most, from which no secret follows.
    */
   readonly #tokens: ReadonlyMap<string, readonly AccessToken[]> | undefined;
 
@@ -22,11 +22,21 @@ export class AccessGuard {
   check(authorization: string | undefined, needed: Scope | 'open'): void {
     if (this.#tokens === undefined || needed === 'open') return;
     const secret = /^Bearer +([\x21-\x7e]+)$/i.exec(authorization ?? '')?.[1];
-    if (secret === undefined) throw new ShiplogError('token-required', 'the request bears no access token, expected Authorization: Bearer TOKEN');
+    if (secret === undefined) {
+      throw new ShiplogError(
+        'token-required',
+        'the request bears no access token, expected Authorization: Bearer TOKEN',
+      );
+    }
     const held = this.#tokens.get(digestOf(secret));
-    if (held === undefined) throw new ShiplogError('token-required', 'this node does not know the access token of the request');
+    if (held === undefined) {
+      throw new ShiplogError('token-required', 'this node does not know the access token of the request');
+    }
     if (held.some(({ scope }) => covers(scope, needed))) return;
-    throw new ShiplogError('scope-required', `the access token is for ${held.map(({ scope }) => scope).join(' and ')}, expected one for ${needed}`);
+    throw new ShiplogError(
+      'scope-required',
+      `the access token is for ${held.map(({ scope }) => scope).join(' and ')}, expected one for ${needed}`,
+    );
   }
 
   /** Of a request that the application has let in, after which only the route is left of its URL. */

@@ -1,7 +1,8 @@
 /**
- * Bounds what a connection may be used for, by the certificate that its client has shown: that names scopes, as URIs
- * among its alternative names. It grants nothing by itself; a token is asked for all the same. The subject's name or department would
- * be simpler to fill in, but other CAs use those, too, with another meaning.
+ * Bounds what a connection may be used for, by the certificate that its client has shown: that names scopes,
+ * as URIs among its alternative names. It grants nothing by itself; a token is asked for all the same. The
+ * subject's name or department would be simpler to fill in, but other CAs use those, too, with another
+ * meaning.
  */
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -24,7 +25,10 @@ export class CertificateGuard {
   /** @throws ShiplogError `certificate-required`. */
   check(socket: Socket, needed: Scope | 'open'): void {
     if (this.allows(socket, needed)) return;
-    throw new ShiplogError('certificate-required', `${describe(this.#scopesOf(socket))}, expected one for ${needed}`);
+    throw new ShiplogError(
+      'certificate-required',
+      `${describe(this.#scopesOf(socket))}, expected one for ${needed}`,
+    );
   }
 
   allows(socket: Socket, needed: Scope | 'open'): boolean {
@@ -53,5 +57,7 @@ function scopesIn(socket: Socket, nowMs: number): readonly Scope[] {
 }
 
 function describe(scopes: readonly Scope[]): string {
-  return scopes.length === 0 ? 'the client has shown no valid certificate that names a scope' : `the certificate of the client is for ${scopes.join(' and ')}`;
+  return scopes.length === 0
+    ? 'the client has shown no valid certificate that names a scope'
+    : `the certificate of the client is for ${scopes.join(' and ')}`;
 }

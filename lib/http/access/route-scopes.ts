@@ -59,6 +59,11 @@ export function scopeOf(method: string, route: string): Scope | 'open' | undefin
 /** A route that nobody thought of must not be open by oversight. */
 export function assertScopes(router: Router<HttpState>): void {
   for (const { path, methods } of router.stack) {
-    for (const method of methods) assert(scopeOf(method, String(path)) !== undefined, `${method} ${String(path)} is not in the table of scopes`);
+    for (const method of methods) {
+      assert(
+        scopeOf(method, String(path)) !== undefined,
+        `${method} ${String(path)} is not in the table of scopes`,
+      );
+    }
   }
 }

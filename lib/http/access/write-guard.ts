@@ -31,24 +31,40 @@ export class WriteGuard {
 
     const site = headers['sec-fetch-site'];
     if (site === 'cross-site' || site === 'same-site') {
-      throw new ShiplogError('foreign-origin', `Sec-Fetch-Site is ${site}, expected same-origin or none: pages of other sites may not change data`);
+      throw new ShiplogError(
+        'foreign-origin',
+        `Sec-Fetch-Site is ${site}, expected same-origin or none: pages of other sites may not change data`,
+      );
     }
   }
 
   #checkHost(host: string): void {
     const parsed = parseHostName(host);
     if (parsed !== undefined) {
-      if (isLoopback(parsed.name) || this.#allowed.has(parsed.name) || this.#allowed.has(host.toLowerCase())) return;
+      if (
+        isLoopback(parsed.name) ||
+        this.#allowed.has(parsed.name) ||
+        this.#allowed.has(host.toLowerCase())
+      ) {
+        return;
+      }
     }
     throw new ShiplogError(
       'foreign-host',
-      `the Host is ${JSON.stringify(host.slice(0, 100))}, expected a loopback name or one that this node knows as its own; others have to be listed in allowedHosts`,
+      `the Host is ${JSON.stringify(host.slice(0, 100))}, ` +
+        'expected a loopback name or one that this node knows as its own; ' +
+        'others have to be listed in allowedHosts',
     );
   }
 }
 
 function isLoopback(name: string): boolean {
-  return name === 'localhost' || name === '[::1]' || name.endsWith('.localhost') || /^127\.\d{1,3}\.\d{1,3}\.\d{1,3}$/.test(name);
+  return (
+    name === 'localhost' ||
+    name === '[::1]' ||
+    name.endsWith('.localhost') ||
+    /^127\.\d{1,3}\.\d{1,3}\.\d{1,3}$/.test(name)
+  );
 }
 
 function checkOrigin(origin: string, host: string): void {
@@ -59,5 +75,9 @@ function checkOrigin(origin: string, host: string): void {
     const defaultPort = match[1]!.toLowerCase() === 'https' ? '443' : '80';
     if (foreign.name === own.name && (foreign.port ?? defaultPort) === (own.port ?? defaultPort)) return;
   }
-  throw new ShiplogError('foreign-origin', `the Origin is ${JSON.stringify(origin.slice(0, 100))}, expected none or that of ${host}: pages of other origins may not change data`);
+  throw new ShiplogError(
+    'foreign-origin',
+    `the Origin is ${JSON.stringify(origin.slice(0, 100))}, expected none or that of ${host}: ` +
+      'pages of other origins may not change data',
+  );
 }

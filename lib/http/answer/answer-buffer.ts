@@ -60,8 +60,12 @@ export class AnswerBuffer {
     const second = Math.floor(wallMs / 1_000);
     if (second === this.#second) return;
     this.#second = second;
-    const ending = (connection: string): Buffer => Buffer.from(`\r\nDate: ${new Date(second * 1_000).toUTCString()}\r\nConnection: ${connection}\r\n\r\n`);
-    this.#endings = { open: ending(`keep-alive\r\nKeep-Alive: timeout=${this.#keepAliveS}`), last: ending('close') };
+    const ending = (connection: string): Buffer =>
+      Buffer.from(`\r\nDate: ${new Date(second * 1_000).toUTCString()}\r\nConnection: ${connection}\r\n\r\n`);
+    this.#endings = {
+      open: ending(`keep-alive\r\nKeep-Alive: timeout=${this.#keepAliveS}`),
+      last: ending('close'),
+    };
   }
 
   #addHead({ kind, position, keyPosition, expiresAtMs, body }: UsualAnswer): void {

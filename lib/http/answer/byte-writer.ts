@@ -5,7 +5,10 @@ const ZERO = 0x30;
 const DOT = 0x2e;
 const DASH = 0x2d;
 
-/** Puts answers together without making strings: V8 keeps the text of each number for a while, and LSNs are all different. */
+/**
+ * Puts answers together without making strings: V8 keeps the text of each number for a while, and LSNs are
+ * all different.
+ */
 export class ByteWriter implements ByteRange {
   readonly bytes: Buffer;
   readonly start = 0;
@@ -48,7 +51,9 @@ export class ByteWriter implements ByteRange {
     const { bytes, end: start } = this;
     let end = start + 1;
     for (let bound = 10; bound <= value; bound *= 10) end += 1;
-    for (let at = end - 1, rest = value | 0; at >= start; at -= 1, rest = (rest / 10) | 0) bytes[at] = ZERO + (rest % 10);
+    for (let at = end - 1, rest = value | 0; at >= start; at -= 1, rest = (rest / 10) | 0) {
+      bytes[at] = ZERO + (rest % 10);
+    }
     this.end = end;
   }
 }

@@ -13,18 +13,27 @@ import { ClientGoneError } from '../request/request-chunks.ts';
 /** From so many on. */
 export const LARGE_ANSWER_BYTES = 64 * KIB;
 
-/** JSON of the largest value takes most of a second: who asks for many at once must not keep everybody waiting for all of them. */
+/**
+ * JSON of the largest value takes most of a second: who asks for many at once must not keep everybody waiting
+ * for all of them.
+ */
 export async function untilTurn(client: Client, clock: PacedClock): Promise<void> {
   await new Promise<void>((resolve) => clock.inTurn(resolve));
   if (client.isGone) throw new ClientGoneError();
 }
 
-/** In JSON, a character can take six bytes. Asked before it is made, which takes far longer. @throws ShiplogError `overloaded`. */
+/**
+ * In JSON, a character can take six bytes. Asked before it is made, which takes far longer.
+ * @throws ShiplogError `overloaded`.
+ */
 export function checkRoomForJson({ usedBytes, bytesMax }: BodyBudget, length: number): void {
   if (usedBytes > 0 && usedBytes + JSON_BYTES_MAX * length > bytesMax) throw noRoom();
 }
 
-/** @returns undefined for what is not large. @throws ShiplogError `overloaded`. */
+/**
+ * @returns undefined for what is not large.
+ * @throws ShiplogError `overloaded`.
+ */
 export function reserveIfLarge(budget: BodyBudget, { start, end }: ByteRange): BodyReservation | undefined {
   if (end - start < LARGE_ANSWER_BYTES) return undefined;
   const reservation = budget.open();
@@ -35,5 +44,9 @@ export function reserveIfLarge(budget: BodyBudget, { start, end }: ByteRange): B
 const JSON_BYTES_MAX = 6;
 
 function noRoom(): ShiplogError {
-  return new ShiplogError('overloaded', 'answers that their clients do not read fill the memory that is set aside for them; try again shortly', { retryAfterS: 1 });
+  return new ShiplogError(
+    'overloaded',
+    'answers that their clients do not read fill the memory that is set aside for them; try again shortly',
+    { retryAfterS: 1 },
+  );
 }

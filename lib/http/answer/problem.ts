@@ -30,18 +30,37 @@ export function problemOf(error: unknown): Problem {
 
 function asKnown(error: unknown): ShiplogError {
   if (error instanceof ShiplogError) return error;
-  return error instanceof DiskFullError ? new ShiplogError('disk-full', FULL_DISK_DETAIL, { retryAfterS: 5 }) : new ShiplogError('internal', INTERNAL_DETAIL);
+  return error instanceof DiskFullError
+    ? new ShiplogError('disk-full', FULL_DISK_DETAIL, { retryAfterS: 5 })
+    : new ShiplogError('internal', INTERNAL_DETAIL);
 }
 
-/** Clients learn nothing of this node's own failures but that there was one. The log names neither key nor value: the route tells enough. */
-export function logIfInternal(logger: Logger, { method, route }: { readonly method: string; readonly route: string | undefined }, error: unknown): void {
-  if (!isShiplogError(error) || error.status === 500) logger.error('a request failed', { method, route, error: messageOf(error), ...(error instanceof Error && { stack: error.stack }) });
+/**
+ * Clients learn nothing of this node's own failures but that there was one. The log names neither key nor
+ * value: the route tells enough.
+ */
+export function logIfInternal(
+  logger: Logger,
+  { method, route }: { readonly method: string; readonly route: string | undefined },
+  error: unknown,
+): void {
+  if (!isShiplogError(error) || error.status === 500) {
+    logger.error('a request failed', {
+      method,
+      route,
+      error: messageOf(error),
+      ...(error instanceof Error && { stack: error.stack }),
+    });
+  }
 }
 
 /** A problem as a whole answer, for where there is no response object. The connection ends with it. */
 export function problemAsHttp(error: unknown): string {
   const { status, headers, body } = problemOf(error);
-  return `${headOf({ status, headers })}\r\nContent-Length: ${Buffer.byteLength(body)}\r\nConnection: close\r\n\r\n${body}`;
+  return (
+    `${headOf({ status, headers })}\r\nContent-Length: ${Buffer.byteLength(body)}\r\nConnection: ` +
+    `close\r\n\r\n${body}`
+  );
 }
 
 const INTERNAL_DETAIL = 'an internal error; the log of this node says more';

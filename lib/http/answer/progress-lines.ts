@@ -1,4 +1,7 @@
-/** An answer that grows while work goes on. Its head goes out with its first line: what fails before that has a status of its own. */
+/**
+ * An answer that grows while work goes on. Its head goes out with its first line: what fails before that has
+ * a status of its own.
+ */
 import { type Position, formatPosition } from '../../base/position.ts';
 import type { Clock } from '../../env/clock.ts';
 import type { NodeApi } from '../../node/node-api.ts';

@@ -12,7 +12,11 @@ export interface WatchFormat {
   readonly problem: (line: string) => string;
 }
 
-const LINES: WatchFormat = { contentType: NDJSON_TYPE, event: (json) => `${json}\n`, problem: (line) => line };
+const LINES: WatchFormat = {
+  contentType: NDJSON_TYPE,
+  event: (json) => `${json}\n`,
+  problem: (line) => line,
+};
 const EVENTS: WatchFormat = {
   contentType: 'text/event-stream',
   event: (json, position) => `${position === undefined ? '' : `id: ${position}\n`}data: ${json}\n\n`,
@@ -38,8 +42,15 @@ export function problemAsEvent(problem: Problem, accept: string | undefined): Pr
 }
 
 /** @param doubt goes into the line: a node that is cut off must not look like one that has every change. */
-export function watchLine(format: WatchFormat, { key, value, expiresAtMs, deleted, position }: WatchEvent, doubt: StepDoubt | undefined): string {
+export function watchLine(
+  format: WatchFormat,
+  { key, value, expiresAtMs, deleted, position }: WatchEvent,
+  doubt: StepDoubt | undefined,
+): string {
   const shown = position && formatPosition(position);
   const expires = expiresAtMs == null ? undefined : formatDeadline(expiresAtMs);
-  return format.event(JSON.stringify({ key, value: value?.toString(), expires, deleted, position: shown, step: doubt }), shown);
+  return format.event(
+    JSON.stringify({ key, value: value?.toString(), expires, deleted, position: shown, step: doubt }),
+    shown,
+  );
 }

@@ -8,20 +8,27 @@ const CAPACITY_MIN = 256;
 const PIECE_BYTES = 256;
 
 /**
- * A request whose body takes about as much memory as it has bytes while nobody reads it. Node keeps the pieces in which it came, and counts
- * their bytes alone: of a body in chunks of one byte, 64 KiB would be 20 MB. So behind the first piece that waits, small ones are put together.
+ * A request whose body takes about as much memory as it has bytes while nobody reads it. Node keeps the
+ * pieces in which it came, and counts their bytes alone: of a body in chunks of one byte, 64 KiB would be 20
+ * MB. So behind the first piece that waits, small ones are put together.
  */
 export class CompactRequest extends http.IncomingMessage {
   #gathered: Buffer = EMPTY;
   #gatheredBytes = 0;
   #gatheredPieces = 0;
 
-  /** Called by Node's parser. @returns false to have no more for now. */
+  /**
+   * Called by Node's parser.
+   * @returns false to have no more for now.
+   */
   override push(chunk: Buffer | null, encoding?: BufferEncoding): boolean {
     // Whoever waits for a body is told of its first piece, and then reads.
     if (chunk !== null && chunk.length < SMALL_BYTES && this.readableLength > 0) {
       this.#gather(chunk);
-      return this.readableLength + Math.max(this.#gatheredBytes, PIECE_BYTES * this.#gatheredPieces) < this.readableHighWaterMark;
+      return (
+        this.readableLength + Math.max(this.#gatheredBytes, PIECE_BYTES * this.#gatheredPieces) <
+        this.readableHighWaterMark
+      );
     }
     this.#passOn();
     return super.push(chunk, encoding);

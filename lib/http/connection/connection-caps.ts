@@ -1,4 +1,7 @@
-/** Which connections are closed as soon as they are open. All of those are counted, and the log says now and then that there are some. */
+/**
+ * Which connections are closed as soon as they are open. All of those are counted, and the log says now and
+ * then that there are some.
+ */
 import type { Socket } from 'node:net';
 
 import type { Clock } from '../../env/clock.ts';
@@ -11,7 +14,9 @@ const LOG_INTERVAL_MS = 60_000;
 const DESCRIPTORS_KEPT = 64;
 
 const MESSAGES = {
-  descriptors: 'refusing connections, since there are no file descriptors for them: raise the limit (ulimit -n, LimitNOFILE=)',
+  descriptors:
+    'refusing connections, since there are no file descriptors for them: raise the limit (ulimit -n, ' +
+    'LimitNOFILE=)',
   total: 'refusing connections, since there are connectionsMax already',
   address: 'refusing connections of an address that has connectionsPerAddressMax already',
 } as const;
@@ -24,7 +29,9 @@ export class ConnectionCaps {
   readonly #loggedMs = new Map<keyof typeof MESSAGES, number>();
   #refusedCount = 0;
 
-  /** @param perAddressMax has to leave room for a load balancer, behind which all clients have one address. */
+  /**
+   * @param perAddressMax has to leave room for a load balancer, behind which all clients have one address.
+   */
   constructor(options: { readonly clock: Clock; readonly logger: Logger }, perAddressMax: number) {
     this.#options = options;
     this.#perAddressMax = perAddressMax;
@@ -34,9 +41,14 @@ export class ConnectionCaps {
     return this.#refusedCount;
   }
 
-  /** Counts a connection until it is closed. @returns false where it is refused. */
+  /**
+   * Counts a connection until it is closed.
+   * @returns false where it is refused.
+   */
   admit(socket: Socket): boolean {
-    if (!isWithinDescriptorCap(socket, this.#descriptorLimit)) return this.refuse('descriptors', { descriptorLimit: this.#descriptorLimit });
+    if (!isWithinDescriptorCap(socket, this.#descriptorLimit)) {
+      return this.refuse('descriptors', { descriptorLimit: this.#descriptorLimit });
+    }
     // Undefined where it is gone already.
     const origin = originOf(socket.remoteAddress ?? '');
     const count = this.#byOrigin.get(origin) ?? 0;
@@ -61,8 +73,9 @@ export class ConnectionCaps {
 }
 
 /**
- * If connections could take all descriptors, the next ones would be closed below Node, which neither counts them nor says so.
- * The system gives a connection the lowest number that is free: a high one says that nearly all are taken.
+ * If connections could take all descriptors, the next ones would be closed below Node, which neither counts
+ * them nor says so. The system gives a connection the lowest number that is free: a high one says that nearly
+ * all are taken.
  */
 export function isWithinDescriptorCap(socket: Socket, limit = Infinity): boolean {
   return descriptorOf(socket) < limit - Math.min(DESCRIPTORS_KEPT, Math.ceil(limit / 8));
@@ -74,7 +87,10 @@ export function originOf(address: string): string {
   if (mapped !== undefined) return mapped;
   if (!address.includes(':')) return address;
   const [before = '', after = ''] = address.split('%')[0]!.split('::');
-  const [head, tail] = [before, after].map((part) => (part === '' ? [] : part.split(':'))) as [string[], string[]];
+  const [head, tail] = [before, after].map((part) => (part === '' ? [] : part.split(':'))) as [
+    string[],
+    string[],
+  ];
   const zeros = Array.from({ length: 8 - head.length - tail.length }, () => '0');
   return [...head, ...zeros, ...tail].slice(0, 4).join(':');
 }

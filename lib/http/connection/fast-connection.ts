@@ -4,7 +4,8 @@
  *   bytes ─▶ RequestReader ─▶ DataCalls ─▶ answers, in the order of the requests
  *                      └───▶ anything else: lent to node:http, as soon as all before it is answered, until that is done with it
  *
- * What it holds is bounded: it reads on only while the system takes its answers, and fewer than `PENDING_MAX` requests wait.
+ * What it holds is bounded: it reads on only while the system takes its answers, and fewer than `PENDING_MAX`
+ * requests wait.
  */
 import type { Socket } from 'node:net';
 
@@ -39,7 +40,9 @@ export class FastConnection implements Requester {
   #restPieces = 0;
   /** Where `#rest` stands, with room for all of its request. */
   #memory: Buffer | undefined;
-  /** Of the request that `#rest` is the beginning of; 0 where that is not known, undefined where it is none. */
+  /**
+   * Of the request that `#rest` is the beginning of; 0 where that is not known, undefined where it is none.
+   */
   #wantedBytes: number | undefined;
   /** That request, where its body is counted in the budget. */
   #reservedFor: DataRequest | undefined;
@@ -80,7 +83,10 @@ export class FastConnection implements Requester {
     this.#endInput = path.input.open(socket, this.#onData);
   }
 
-  /** For those who let it wait, it is gone with its last byte, as in node:http; what is under way then is answered. */
+  /**
+   * For those who let it wait, it is gone with its last byte, as in node:http; what is under way then is
+   * answered.
+   */
   get isGone(): boolean {
     return this.#isGone || this.#hasEnded;
   }
@@ -165,14 +171,20 @@ export class FastConnection implements Requester {
   /** @param isOwn its bytes do not change when this returns */
   #keep(rest: Buffer, isOwn: boolean): void {
     const wantedBytes = this.#wantedBytes ?? 0;
-    if (this.#memory !== undefined && rest.buffer === this.#memory.buffer && rest.byteOffset === 0 && wantedBytes <= this.#memory.length) {
+    if (
+      this.#memory !== undefined &&
+      rest.buffer === this.#memory.buffer &&
+      rest.byteOffset === 0 &&
+      wantedBytes <= this.#memory.length
+    ) {
       this.#rest = rest;
       return;
     }
     if (this.#memory !== undefined && rest.length === 0) this.#path.spare.give(this.#memory);
     this.#memory = wantedBytes > rest.length ? this.#path.spare.take(wantedBytes) : undefined;
     if (this.#memory !== undefined) rest.copy(this.#memory);
-    this.#rest = this.#memory?.subarray(0, rest.length) ?? (isOwn || rest.length === 0 ? rest : Buffer.from(rest));
+    this.#rest =
+      this.#memory?.subarray(0, rest.length) ?? (isOwn || rest.length === 0 ? rest : Buffer.from(rest));
   }
 
   readonly #onEnd = (): void => {
@@ -223,7 +235,10 @@ export class FastConnection implements Requester {
     ];
   }
 
-  /** While answers wait for the client to read. The socket sees it when any of their bytes are taken, and begins anew. */
+  /**
+   * While answers wait for the client to read. The socket sees it when any of their bytes are taken, and
+   * begins anew.
+   */
   #limitReading(isLimited: boolean): void {
     if (isLimited === this.#isReadingLimited) return;
     this.#isReadingLimited = isLimited;
@@ -255,8 +270,8 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * As in lingering-close: a connection that is closed with unread bytes takes answers with it that the client has not read.
-   * There may be such bytes where it was paused, while the last answers were made.
+   * As in lingering-close: a connection that is closed with unread bytes takes answers with it that the
+   * client has not read. There may be such bytes where it was paused, while the last answers were made.
    */
   #end(): void {
     if (!this.#socket.isPaused() || this.#hasEnded) return this.#socket.destroySoon();
@@ -312,9 +327,18 @@ export class FastConnection implements Requester {
     this.#reservedFor = undefined;
     this.#pending.push(request);
     this.#path.noteRequest();
-    // A read waits for those of other connections, unless it is pipelined. Writes begin at once: their group may close in this turn.
-    if (request.head.route === '/get/' && this.#rest.length === 0 && index === 0 && request.end === bytes.length) this.#path.reads.add(request);
-    else calls.carryOut(request);
+    // A read waits for those of other connections, unless it is pipelined. Writes begin at once: their group
+    // may close in this turn.
+    if (
+      request.head.route === '/get/' &&
+      this.#rest.length === 0 &&
+      index === 0 &&
+      request.end === bytes.length
+    ) {
+      this.#path.reads.add(request);
+    } else {
+      calls.carryOut(request);
+    }
     return request.end;
   }
 
@@ -326,7 +350,9 @@ export class FastConnection implements Requester {
   }
 
   #giveBack(request: DataRequest | undefined): void {
-    if (request !== undefined && request.bodyBytes > 0) this.#host.calls.budgetOf(request.call).take(-request.bodyBytes);
+    if (request !== undefined && request.bodyBytes > 0) {
+      this.#host.calls.budgetOf(request.call).take(-request.bodyBytes);
+    }
   }
 
   /** Only answers to queued writes can come before their turn. Their bodies are short, and do not change. */
@@ -337,7 +363,9 @@ export class FastConnection implements Requester {
     // Its client has left while it waited.
     if (answer === undefined) return void this.#socket.destroy();
     request.answer = answer;
-    while (this.#isBusy() && this.#pending[0]!.answer !== undefined) this.#send(this.#pending.length === 1 ? this.#pending.pop()! : this.#pending.shift()!);
+    while (this.#isBusy() && this.#pending[0]!.answer !== undefined) {
+      this.#send(this.#pending.length === 1 ? this.#pending.pop()! : this.#pending.shift()!);
+    }
     if (this.#isProceedPlanned || !(this.#isClosing || this.#socket.isPaused())) return;
     this.#isProceedPlanned = true;
     this.#host.clock.defer(() => {
@@ -348,7 +376,12 @@ export class FastConnection implements Requester {
 
   #send({ answer, head }: DataRequest): void {
     this.#path.noteAnswer();
-    this.#path.answers.add(this.#outlet, answer!, head.method !== 'HEAD', head.isLast || (this.#isClosing && !this.#isBusy() && this.#rest.length === 0));
+    this.#path.answers.add(
+      this.#outlet,
+      answer!,
+      head.method !== 'HEAD',
+      head.isLast || (this.#isClosing && !this.#isBusy() && this.#rest.length === 0),
+    );
     if (answer!.memory === undefined) return;
     this.#largeAnswers.push(answer!.memory);
     if (!this.#outlet.isBusy) this.#releaseLargeAnswers();

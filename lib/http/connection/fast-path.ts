@@ -1,6 +1,7 @@
 /**
- * The fast path in front of Koa: takes every connection first, and answers data calls itself. Of anything else it lends the
- * connection to node:http, and takes it back when that has answered. So nothing is refused here but what a call refuses.
+ * The fast path in front of Koa: takes every connection first, and answers data calls itself. Of anything
+ * else it lends the connection to node:http, and takes it back when that has answered. So nothing is refused
+ * here but what a call refuses.
  */
 import type { Socket } from 'node:net';
 
@@ -124,7 +125,10 @@ export class FastPath {
     this.#planEndOfTurn();
   }
 
-  /** When the system has said all that it has to say now. Answers then leave close together: a client with many connections is woken once. */
+  /**
+   * When the system has said all that it has to say now. Answers then leave close together: a client with
+   * many connections is woken once.
+   */
   #planEndOfTurn(): void {
     if (this.#isTurnPlanned) return;
     this.#isTurnPlanned = true;
@@ -143,7 +147,11 @@ export class FastPath {
   }
 
   /** Gives a connection away; `rest` is what was received and not taken. */
-  handOver(connection: FastConnection, socket: Socket, { reason, rest, hasEnded }: { reason: HandOverReason; rest: Buffer; hasEnded: boolean }): void {
+  handOver(
+    connection: FastConnection,
+    socket: Socket,
+    { reason, rest, hasEnded }: { reason: HandOverReason; rest: Buffer; hasEnded: boolean },
+  ): void {
     this.handOvers.set(reason, this.handOvers.get(reason)! + 1);
     socket.pause();
     if (!hasEnded && rest.length > 0) socket.unshift(rest);
@@ -166,10 +174,15 @@ export class FastPath {
   #planTick(): void {
     this.#isTicking = this.#connections.size > 0;
     if (!this.#isTicking) return;
-    this.host.clock.setTimer(Math.min(TICK_MS_MAX, this.host.limits.headersTimeoutMs), () => this.#tick(this.#connections.values()));
+    this.host.clock.setTimer(Math.min(TICK_MS_MAX, this.host.limits.headersTimeoutMs), () =>
+      this.#tick(this.#connections.values()),
+    );
   }
 
-  /** Some at a time, and one that has to go: many that are given away in one turn would hold up everybody else. */
+  /**
+   * Some at a time, and one that has to go: many that are given away in one turn would hold up everybody
+   * else.
+   */
   #tick(connections: Iterator<FastConnection>): void {
     const nowMs = this.host.clock.monotonicMs();
     for (let count = 0; count < TICK_CONNECTIONS_MAX; count += 1) {

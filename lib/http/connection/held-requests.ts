@@ -1,7 +1,7 @@
 /**
- * Requests that came before their turn, each behind another one of its connection. Node has read them and keeps them, many times as
- * large as they came. So a connection is read no further while it has many, or where there is no memory for them; and where
- * all together have too many, the one with the most is cut.
+ * Requests that came before their turn, each behind another one of its connection. Node has read them and
+ * keeps them, many times as large as they came. So a connection is read no further while it has many, or
+ * where there is no memory for them; and where all together have too many, the one with the most is cut.
  */
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
@@ -24,7 +24,10 @@ interface Held {
 
 export class HeldRequests {
   readonly #totalMax: number;
-  /** Not that of all bodies: nobody has judged yet whether they may send any, and whoever finds no room here is only read later. */
+  /**
+   * Not that of all bodies: nobody has judged yet whether they may send any, and whoever finds no room here
+   * is only read later.
+   */
   readonly #memory: BodyBudget;
   /** Until the connection closes, also where it has none at the moment. */
   readonly #bySocket = new Map<Socket, Held>();
@@ -83,7 +86,9 @@ export class HeldRequests {
   #cutLargest(): void {
     let largest: Socket | undefined;
     let countMax = SHARE;
-    for (const [socket, { count }] of this.#bySocket) if (count > countMax) [largest, countMax] = [socket, count];
+    for (const [socket, { count }] of this.#bySocket) {
+      if (count > countMax) [largest, countMax] = [socket, count];
+    }
     if (largest === undefined) return;
     // It closes in a later turn only.
     this.#forget(largest);
@@ -99,7 +104,9 @@ export class HeldRequests {
 /** What Node keeps of it while nobody reads its body. */
 function keptBytes(request: IncomingMessage): number {
   const { headers, rawHeaders, readableHighWaterMark } = request;
-  const bodyBytes = announcesBody(request) ? Math.min(Number(headers['content-length'] ?? Infinity), readableHighWaterMark) : 0;
+  const bodyBytes = announcesBody(request)
+    ? Math.min(Number(headers['content-length'] ?? Infinity), readableHighWaterMark)
+    : 0;
   return rawHeaders.length * HEADER_PART_BYTES + bodyBytes;
 }
 

@@ -30,7 +30,10 @@ export class InFlightRequests {
     return this.#givenUp.has(socket);
   }
 
-  /** Until its answer is closed. @returns the one before it over the same connection, where that is in flight. */
+  /**
+   * Until its answer is closed.
+   * @returns the one before it over the same connection, where that is in flight.
+   */
   add(res: ServerResponse): ServerResponse | undefined {
     const { socket } = res.req;
     const others = this.#bySocket.get(socket) ?? [];

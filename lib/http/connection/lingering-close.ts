@@ -1,8 +1,8 @@
 /**
- * Answers that come before the end of the request. To close a socket that still holds unread bytes
- * makes the kernel send a reset, and a reset makes the client's kernel throw away an answer that was
- * not read yet. So: answer, close our half, read on for a while and drop what comes, then close
- * (RFC 9112, 9.6). Requests that follow over such a connection wait for that answer's end, which is the connection's.
+ * Answers that come before the end of the request. To close a socket that still holds unread bytes makes the
+ * kernel send a reset, and a reset makes the client's kernel throw away an answer that was not read yet. So:
+ * answer, close our half, read on for a while and drop what comes, then close (RFC 9112, 9.6). Requests that
+ * follow over such a connection wait for that answer's end, which is the connection's.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -16,8 +16,15 @@ export interface Lingering {
 }
 
 /** Sends `body` with the status and headers that `res` has, and ends the connection. */
-export function answerAndClose(res: ServerResponse, body: string | Buffer, { clock, lingerMs }: Lingering): void {
-  const { req, req: { socket } } = res;
+export function answerAndClose(
+  res: ServerResponse,
+  body: string | Buffer,
+  { clock, lingerMs }: Lingering,
+): void {
+  const {
+    req,
+    req: { socket },
+  } = res;
   res.setHeader('Connection', 'close');
   res.setHeader('Content-Length', Buffer.byteLength(body));
   res.flushHeaders();
@@ -29,7 +36,10 @@ export function answerAndClose(res: ServerResponse, body: string | Buffer, { clo
   req.resume();
 }
 
-/** For an answer that is complete: gives the rest of the request a while to end, so that the connection can be used again, then drops it. */
+/**
+ * For an answer that is complete: gives the rest of the request a while to end, so that the connection can be
+ * used again, then drops it.
+ */
 export function drainAfter(req: IncomingMessage, { clock, lingerMs }: Lingering): void {
   const { socket } = req;
   const timer = clock.setTimer(lingerMs, () => socket.destroy());

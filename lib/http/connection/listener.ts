@@ -101,8 +101,15 @@ export class HttpListener {
     this.#options = options;
     this.#limits = { ...DEFAULT_LIMITS, ...options.limits };
     this.#pacedClock = new PacedClock(options.clock);
-    this.#unreadable = new UnreadableRequests({ inFlight: this.#inFlight, pacedClock: this.#pacedClock, limits: this.#limits });
-    this.#held = new HeldRequests({ totalMax: this.#limits.waitingRequestsMax, bytesMax: this.#limits.readAheadBytesMax });
+    this.#unreadable = new UnreadableRequests({
+      inFlight: this.#inFlight,
+      pacedClock: this.#pacedClock,
+      limits: this.#limits,
+    });
+    this.#held = new HeldRequests({
+      totalMax: this.#limits.waitingRequestsMax,
+      bytesMax: this.#limits.readAheadBytesMax,
+    });
     options.streams.onOpened = () => this.#onProgress();
     const serverOptions = {
       IncomingMessage: CompactRequest,
@@ -117,23 +124,31 @@ export class HttpListener {
       requireHostHeader: false,
       noDelay: true,
     };
-    this.#secureServer = options.tls?.identity === undefined ? undefined : createSecureServer(serverOptions, options.tls);
+    this.#secureServer =
+      options.tls?.identity === undefined ? undefined : createSecureServer(serverOptions, options.tls);
     this.#server = this.#secureServer ?? http.createServer(serverOptions);
     this.#secureServer?.on('connection', (socket: Socket) => {
       this.#rawSockets.add(socket);
       socket.once('close', () => this.#rawSockets.delete(socket));
     });
-    this.#caps = new ConnectionCaps(options, this.#limits.connectionsPerAddressMax ?? Math.ceil(this.#limits.connectionsMax / 2));
+    this.#caps = new ConnectionCaps(
+      options,
+      this.#limits.connectionsPerAddressMax ?? Math.ceil(this.#limits.connectionsMax / 2),
+    );
     allowHalfOpen(this.#server);
     this.#server.maxHeadersCount = LIMITS.requestHeadersMax;
     this.#server.maxConnections = this.#limits.connectionsMax;
-    this.#server.on('drop', () => this.#caps.refuse('total', { connectionsMax: this.#limits.connectionsMax }));
+    this.#server.on('drop', () =>
+      this.#caps.refuse('total', { connectionsMax: this.#limits.connectionsMax }),
+    );
     // Node would write `100 Continue` by itself; here it is written when the body is really wanted.
     for (const event of ['request', 'checkContinue', 'checkExpectation'] as const) {
       this.#server.on(event, (req: IncomingMessage, res: ServerResponse) => this.#handle(req, res));
     }
     this.#server.on('connect', (_req: IncomingMessage, socket: Socket) => this.#refuseTunnel(socket));
-    this.#server.on('clientError', (error: NodeJS.ErrnoException, socket: Socket) => this.#unreadable.refuse(error, socket));
+    this.#server.on('clientError', (error: NodeJS.ErrnoException, socket: Socket) =>
+      this.#unreadable.refuse(error, socket),
+    );
     if (options.fast !== undefined) this.#fast = this.#putInFront(options.fast);
     this.#capConnections();
   }
@@ -144,21 +159,35 @@ export class HttpListener {
   }
 
   #isFull(): boolean {
-    return this.#inFlight.connectionCount + (this.#fast?.pendingCount ?? 0) >= this.#limits.waitingRequestsMax;
+    return (
+      this.#inFlight.connectionCount + (this.#fast?.pendingCount ?? 0) >= this.#limits.waitingRequestsMax
+    );
   }
 
   /** Since the start. */
   get counts(): RequestCounts {
-    return { fastRequests: this.#fast?.requestCount ?? 0, koaRequests: this.#handledCount, handOvers: this.#fast?.handOvers ?? new Map(), refusedConnections: this.#caps.refusedCount };
+    return {
+      fastRequests: this.#fast?.requestCount ?? 0,
+      koaRequests: this.#handledCount,
+      handOvers: this.#fast?.handOvers ?? new Map(),
+      refusedConnections: this.#caps.refusedCount,
+    };
   }
 
-  /** @throws ShiplogError `port-in-use`, `no-such-address`, or `bad-config` where the port is not for this user. */
+  /**
+   * @throws ShiplogError `port-in-use`, `no-such-address`, or `bad-config` where the port is not for this
+   * user.
+   */
   async listen(): Promise<{ readonly host: string; readonly port: number }> {
     const { host, port } = this.#options;
-    await once(this.#server.listen({ host, port, backlog: BACKLOG }), 'listening').catch((error: NodeJS.ErrnoException) => {
-      throw listenError(error, host, port);
-    });
-    this.#server.on('error', (error) => this.#options.logger.error('the listener reported an error', { error: error.message }));
+    await once(this.#server.listen({ host, port, backlog: BACKLOG }), 'listening').catch(
+      (error: NodeJS.ErrnoException) => {
+        throw listenError(error, host, port);
+      },
+    );
+    this.#server.on('error', (error) =>
+      this.#options.logger.error('the listener reported an error', { error: error.message }),
+    );
     const address = this.#server.address() as AddressInfo;
     return { host: address.address, port: address.port };
   }
@@ -168,9 +197,14 @@ export class HttpListener {
     if (this.#secureServer !== undefined) replaceCredentials(this.#secureServer, credentials);
   }
 
-  /** Breaks off requests that are not allowed any more and have not arrived as a whole: a body may take as long as its client likes. */
+  /**
+   * Breaks off requests that are not allowed any more and have not arrived as a whole: a body may take as
+   * long as its client likes.
+   */
   cutUnless(isAllowed: (request: IncomingMessage) => boolean): void {
-    for (const res of this.#inFlight.queues.flat()) if (!res.req.complete && !isAllowed(res.req)) res.destroy();
+    for (const res of this.#inFlight.queues.flat()) {
+      if (!res.req.complete && !isAllowed(res.req)) res.destroy();
+    }
   }
 
   /**
@@ -240,7 +274,8 @@ export class HttpListener {
   }
 
   #handle(req: IncomingMessage, res: ServerResponse): void {
-    // The client is told that a head came too late, or that the connection ends: nothing may come of what it sends then.
+    // The client is told that a head came too late, or that the connection ends: nothing may come of what it
+    // sends then.
     if (this.#inFlight.isGivenUp(req.socket)) {
       // It has to be read, so that its client reads the last answers, but no more requests are made of it.
       req.socket.removeAllListeners('data').on('data', () => {});
@@ -251,7 +286,8 @@ export class HttpListener {
     this.#unreadable.noteHead(req.socket);
     const isFull = this.#isFull();
     const before = this.#inFlight.add(res);
-    // Called when nothing has moved for so long. Streams have rules of their own; an answer may take its time to come.
+    // Called when nothing has moved for so long. Streams have rules of their own; an answer may take its time
+    // to come.
     res.setTimeout(this.#limits.answerIdleMs, () => {
       this.#pacedClock.inTurn(() => {
         if (!this.#options.streams.has(res) && (res.socket?.writableLength ?? 0) > 0) res.destroy();
@@ -260,17 +296,24 @@ export class HttpListener {
     const { socket } = req;
     res.once('close', () => {
       this.#onProgress();
-      if (this.#inFlight.over(socket).length === 0 && !this.#inFlight.isGivenUp(socket)) this.#fast?.takeBack(socket);
+      if (this.#inFlight.over(socket).length === 0 && !this.#inFlight.isGivenUp(socket)) {
+        this.#fast?.takeBack(socket);
+      }
     });
-    // Node drops what comes in the same bytes as a request for another protocol, and would take up in the middle of the next one.
+    // Node drops what comes in the same bytes as a request for another protocol, and would take up in the
+    // middle of the next one.
     if (this.#closing || req.headers.upgrade !== undefined) this.#makeLast(res);
     if (before !== undefined) return this.#handleAfter(before, req, res);
     if (!isFull) return this.#begin(req, res);
     this.#makeLast(res);
-    const plain = problemOf(new ShiplogError('overloaded', 'too many requests are waiting already; try again shortly'));
+    const plain = problemOf(
+      new ShiplogError('overloaded', 'too many requests are waiting already; try again shortly'),
+    );
     const isWatch = req.url?.split('?', 1)[0] === '/watch';
     const problem = (isWatch ? problemAsEvent(plain, req.headers.accept) : undefined) ?? plain;
-    res.writeHead(problem.status, { ...problem.headers, 'Content-Length': Buffer.byteLength(problem.body) }).end(problem.body);
+    res
+      .writeHead(problem.status, { ...problem.headers, 'Content-Length': Buffer.byteLength(problem.body) })
+      .end(problem.body);
   }
 
   #begin(req: IncomingMessage, res: ServerResponse): void {
@@ -283,7 +326,10 @@ export class HttpListener {
     this.#inFlight.giveUp(res.req.socket);
   }
 
-  /** Requests of one connection happen one after another (RFC 9112, 9.3.2): what was pipelined behind a write has to see it. */
+  /**
+   * Requests of one connection happen one after another (RFC 9112, 9.3.2): what was pipelined behind a write
+   * has to see it.
+   */
   #handleAfter(before: ServerResponse, req: IncomingMessage, res: ServerResponse): void {
     const endWait = this.#held.add(req);
     const proceed = (): void => {
@@ -294,7 +340,10 @@ export class HttpListener {
     before.once('close', () => (announcesBody(req) ? proceed() : this.#options.clock.defer(proceed)));
   }
 
-  /** Node leaves a connection to whoever takes its CONNECT, and tells nobody there any more that it is gone: so it goes at once. */
+  /**
+   * Node leaves a connection to whoever takes its CONNECT, and tells nobody there any more that it is gone:
+   * so it goes at once.
+   */
   #refuseTunnel(socket: Socket): void {
     socket.destroy();
     for (const res of this.#inFlight.over(socket)) {
@@ -307,7 +356,9 @@ export class HttpListener {
   #hasOnlyStreams(): boolean {
     // Each of its connections has something to answer: the others end when the listener begins to close.
     if (this.#fast !== undefined && this.#fast.connectionCount > 0) return false;
-    return this.#inFlight.queues.every(([res]) => this.#options.streams.has(res!) && !this.#options.streams.hasWrites(res!));
+    return this.#inFlight.queues.every(
+      ([res]) => this.#options.streams.has(res!) && !this.#options.streams.hasWrites(res!),
+    );
   }
 
   #until(condition: () => boolean): Promise<void> {
@@ -320,5 +371,8 @@ export class HttpListener {
   }
 }
 
-/** Connections that wait to be accepted; the kernel has a bound of its own. With Node's 511, a burst waits for seconds. */
+/**
+ * Connections that wait to be accepted; the kernel has a bound of its own. With Node's 511, a burst waits for
+ * seconds.
+ */
 const BACKLOG = 4_096;

@@ -1,6 +1,7 @@
 /**
- * All that reaches past what Node documents, to make connections cheaper. It holds for Node 24, and each part looks first
- * whether it is so: where a version is made differently, the documented way is taken, which is slower and does the same.
+ * All that reaches past what Node documents, to make connections cheaper. It holds for Node 24, and each part
+ * looks first whether it is so: where a version is made differently, the documented way is taken, which is
+ * slower and does the same.
  */
 import { writeSync } from 'node:fs';
 import type { Server } from 'node:http';
@@ -36,15 +37,18 @@ const SIZE_BYTES = 64 * KIB;
 /** Requests are rarely longer. */
 const KEPT_VIEW_BYTES_MAX = 4 * KIB;
 
-/** Told that `length` bytes stand in the buffer, from the first on. @returns false to stop reading. */
+/**
+ * Told that `length` bytes stand in the buffer, from the first on.
+ * @returns false to stop reading.
+ */
 type OnRead = (length: number) => boolean;
 
 /**
- * The memory that many sockets receive into. For every chunk Node makes a buffer of 64 KiB, cuts it to size and
- * wraps it, which costs an eighth of what a short request does. The option `onread` of net.Socket avoids that: the
- * system reads into the caller's own buffer. A server has no such option for the sockets that it accepts, so they
- * are given here what the constructor would have made of it. That has private names, which a socket tells that is
- * made with the option.
+ * The memory that many sockets receive into. For every chunk Node makes a buffer of 64 KiB, cuts it to size
+ * and wraps it, which costs an eighth of what a short request does. The option `onread` of net.Socket avoids
+ * that: the system reads into the caller's own buffer. A server has no such option for the sockets that it
+ * accepts, so they are given here what the constructor would have made of it. That has private names, which a
+ * socket tells that is made with the option.
  */
 export class InputBuffer {
   readonly #bytes = Buffer.allocUnsafeSlow(SIZE_BYTES);
@@ -52,8 +56,8 @@ export class InputBuffer {
   readonly #views: Buffer[] = [];
 
   /**
-   * From here on `socket` gives what it receives to `onBytes` instead of its stream; the bytes are valid until that
-   * returns. Where that can't be, and for what is put back, it tells of `data` as ever.
+   * From here on `socket` gives what it receives to `onBytes` instead of its stream; the bytes are valid
+   * until that returns. Where that can't be, and for what is put back, it tells of `data` as ever.
    * @returns what gives further bytes to the stream.
    */
   open(socket: Socket, onBytes: (bytes: Buffer) => void): () => void {
@@ -85,7 +89,8 @@ function namesOfOnRead(): { readonly buffer: symbol; readonly onRead: symbol } |
   const option = { buffer: Buffer.alloc(1), callback: () => true };
   const socket = new Socket({ onread: option });
   const insides = insidesOf(socket);
-  const nameOf = (value: unknown): symbol | undefined => Object.getOwnPropertySymbols(socket).find((name) => insides[name] === value);
+  const nameOf = (value: unknown): symbol | undefined =>
+    Object.getOwnPropertySymbols(socket).find((name) => insides[name] === value);
   const buffer = nameOf(option.buffer);
   const onRead = nameOf(option.callback);
   return buffer === undefined || onRead === undefined ? undefined : { buffer, onRead };
@@ -94,8 +99,9 @@ function namesOfOnRead(): { readonly buffer: symbol; readonly onRead: symbol } |
 // ——— writing ———
 
 /**
- * Writes to a socket's descriptor: the stream's own bookkeeping costs a tenth of what a short request does. The stream gets a copy of
- * what the system does not take at once, and all that follows until that has left. With TLS, and on Windows, it gets everything.
+ * Writes to a socket's descriptor: the stream's own bookkeeping costs a tenth of what a short request does.
+ * The stream gets a copy of what the system does not take at once, and all that follows until that has left.
+ * With TLS, and on Windows, it gets everything.
  */
 export class SocketOutlet implements Outlet {
   readonly #socket: Socket;
@@ -111,9 +117,14 @@ export class SocketOutlet implements Outlet {
     this.#onWritten = this.#isEncrypted ? undefined : () => this.isBusy || onDrain();
   }
 
-  /** The client has to read first. TLS takes no write at once, so there the stream's own bound counts, until it ends. */
+  /**
+   * The client has to read first. TLS takes no write at once, so there the stream's own bound counts, until
+   * it ends.
+   */
   get isBusy(): boolean {
-    return this.#isEncrypted && !this.#socket.writableEnded ? this.#socket.writableNeedDrain : this.#socket.writableLength > 0;
+    return this.#isEncrypted && !this.#socket.writableEnded
+      ? this.#socket.writableNeedDrain
+      : this.#socket.writableLength > 0;
   }
 
   write(bytes: Buffer, start: number, end: number): void {
@@ -147,13 +158,15 @@ export function allowHalfOpen(server: Server): void {
 
 /**
  * Gives a connection to a server of node:http, as if it had accepted it.
- * @returns what takes it back. That works between two requests: it returns false, and changes nothing, where another one has
- * begun, and where this Node does not say so.
+ * @returns what takes it back. That works between two requests: it returns false, and changes nothing, where
+ * another one has begun, and where this Node does not say so.
  */
 export function lend(socket: Socket, accept: (socket: Socket) => void): () => boolean {
   const before = listenersOf(socket);
   accept(socket);
-  const added = listenersOf(socket).filter(([event, listener]) => !before.some((each) => each[0] === event && each[1] === listener));
+  const added = listenersOf(socket).filter(
+    ([event, listener]) => !before.some((each) => each[0] === event && each[1] === listener),
+  );
   return () => {
     const { parser, _httpMessage: answer } = insidesOf(socket);
     if (parser?.finish === undefined || answer != null || !socket.readable || !socket.writable) return false;
@@ -170,5 +183,11 @@ export function lend(socket: Socket, accept: (socket: Socket) => void): () => bo
 type Listener = (this: Socket, ...values: unknown[]) => void;
 
 function listenersOf(socket: Socket): readonly (readonly [event: string, listener: Listener])[] {
-  return socket.eventNames().flatMap((event) => socket.rawListeners(event as string).map((listener) => [event as string, listener as Listener] as const));
+  return socket
+    .eventNames()
+    .flatMap((event) =>
+      socket
+        .rawListeners(event as string)
+        .map((listener) => [event as string, listener as Listener] as const),
+    );
 }

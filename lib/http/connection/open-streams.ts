@@ -4,15 +4,18 @@ import { ShiplogError } from '../../base/errors.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 
 /**
- * The answers that have no end of their own. The listener finishes everything else before it asks
- * these to end; each hears of that, and of a client that left, by the signal it was given. Its reason is what a request fails with that has
- * no answer yet.
+ * The answers that have no end of their own. The listener finishes everything else before it asks these to
+ * end; each hears of that, and of a client that left, by the signal it was given. Its reason is what a
+ * request fails with that has no answer yet.
  */
 export class OpenStreams {
   /** Told of each that is opened: whoever waits for all other answers need not wait for this one any more. */
   onOpened: () => void = () => {};
   /** Those over which clients' writes come end with the requests, while the node still takes writes. */
-  readonly #open = new Map<ServerResponse, { readonly controller: AbortController; readonly hasWrites: boolean }>();
+  readonly #open = new Map<
+    ServerResponse,
+    { readonly controller: AbortController; readonly hasWrites: boolean }
+  >();
   #areWritesEnded = false;
   #ended = false;
   #isAllowed: (request: IncomingMessage) => boolean = () => true;

@@ -1,6 +1,6 @@
 /**
- * What Node can't read as a request: bytes that are no HTTP, and heads that are too large, or late. A connection that brings such a
- * thing is told so once, and ends.
+ * What Node can't read as a request: bytes that are no HTTP, and heads that are too large, or late. A
+ * connection that brings such a thing is told so once, and ends.
  */
 import type { Socket } from 'node:net';
 
@@ -46,7 +46,8 @@ export class UnreadableRequests {
     }
     this.#refused.add(socket);
     const { inFlight, pacedClock } = this.#options;
-    // The last answer does not depend on what comes behind its request, but on the rest of the request itself.
+    // The last answer does not depend on what comes behind its request, but on the rest of the request
+    // itself.
     if (inFlight.isGivenUp(socket) && inFlight.over(socket).every((res) => res.req.complete)) return;
     inFlight.giveUp(socket);
     // Node looks for heads that are late once in a second, and tells of all that it finds.
@@ -100,10 +101,20 @@ export class UnreadableRequests {
 function problemWith(error: NodeJS.ErrnoException, limits: ListenerLimits): ShiplogError {
   switch (error.code) {
     case 'HPE_HEADER_OVERFLOW':
-      return new ShiplogError('head-too-large', `the request line and headers take more than ${limits.headBytesMax} bytes together, or there are more than ${LIMITS.requestHeadersMax} headers`);
+      return new ShiplogError(
+        'head-too-large',
+        `the request line and headers take more than ${limits.headBytesMax} bytes together, ` +
+          `or there are more than ${LIMITS.requestHeadersMax} headers`,
+      );
     case 'ERR_HTTP_REQUEST_TIMEOUT':
-      return new ShiplogError('head-timeout', `the head of the request was not complete after ${limits.headersTimeoutMs} ms`);
+      return new ShiplogError(
+        'head-timeout',
+        `the head of the request was not complete after ${limits.headersTimeoutMs} ms`,
+      );
     default:
-      return new ShiplogError('bad-request', `this is not valid HTTP/1.1: ${(error as { reason?: string }).reason ?? error.message}`);
+      return new ShiplogError(
+        'bad-request',
+        `this is not valid HTTP/1.1: ${(error as { reason?: string }).reason ?? error.message}`,
+      );
   }
 }

@@ -4,10 +4,30 @@ import { LIMITS } from '../../base/limits.ts';
 import type { ByteRange, EncodedPuts } from '../../base/operation-codec.ts';
 import { type Position, formatPosition, parsePosition } from '../../base/position.ts';
 import { EXPIRY_FIELDS, putIn } from '../../base/wanted-operation.ts';
-import type { BatchResult, BatchWrite, NodeApi, WantedOperation, WriteCondition } from '../../node/node-api.ts';
-import { type DataAnswer, UsualAnswer, positionAfterWrite, problemAnswer, withReplay, writtenKind } from '../answer/data-answer.ts';
+import type {
+  BatchResult,
+  BatchWrite,
+  NodeApi,
+  WantedOperation,
+  WriteCondition,
+} from '../../node/node-api.ts';
+import {
+  type DataAnswer,
+  UsualAnswer,
+  positionAfterWrite,
+  problemAnswer,
+  withReplay,
+  writtenKind,
+} from '../answer/data-answer.ts';
 import { ByteWriter } from '../answer/byte-writer.ts';
-import { type DocumentShape, type JsonObject, checkFields, checkKey, checkValue, kindOf } from '../../base/json-document.ts';
+import {
+  type DocumentShape,
+  type JsonObject,
+  checkFields,
+  checkKey,
+  checkValue,
+  kindOf,
+} from '../../base/json-document.ts';
 import { UNCONDITIONAL } from '../request/conditions.ts';
 import { COUNTING_PARAMETERS, countIn, lifetimeIn } from '../request/counting.ts';
 import { plainSetsIn } from '../request/plain-sets.ts';
@@ -23,7 +43,10 @@ export function batch(request: DataRequest, calls: DataCalls): void {
   new Write(request, calls).begin(read, BOUNDS);
 }
 
-/** Judges all but the body. @throws ShiplogError */
+/**
+ * Judges all but the body.
+ * @throws ShiplogError
+ */
 export function admitBatch({ head }: DataRequest): void {
   void [head.writing, checkIdempotencyKey(head), head.bodyKind];
 }
@@ -31,7 +54,10 @@ export function admitBatch({ head }: DataRequest): void {
 function read(request: DataRequest, body: ByteRange | undefined): CarryOut {
   const writes = plainSetsIn(body!) ?? batchIn(body!);
   return (node, write) => {
-    const repeatable = request.idempotencyKey === undefined ? undefined : repeatableRequest(request, body!.bytes.subarray(body!.start, body!.end));
+    const repeatable =
+      request.idempotencyKey === undefined
+        ? undefined
+        : repeatableRequest(request, body!.bytes.subarray(body!.start, body!.end));
     node.writeBatch(writes, request.head.writing.durability, { request: repeatable }).then(
       (result) => write.tell(withReplay(answerTo(result, writes, node), result)),
       (error: unknown) => write.onFailed(error),
@@ -39,13 +65,25 @@ function read(request: DataRequest, body: ByteRange | undefined): CarryOut {
   };
 }
 
-function answerTo(result: BatchResult, writes: readonly BatchWrite[] | EncodedPuts, node: NodeApi): DataAnswer {
+function answerTo(
+  result: BatchResult,
+  writes: readonly BatchWrite[] | EncodedPuts,
+  node: NodeApi,
+): DataAnswer {
   const visible = node.visiblePosition();
   switch (result.outcome) {
     case 'written':
-      return new UsualAnswer(writtenKind(result.ack, 'json'), positionAfterWrite(result, visible), undefined, documentOf(result));
+      return new UsualAnswer(
+        writtenKind(result.ack, 'json'),
+        positionAfterWrite(result, visible),
+        undefined,
+        documentOf(result),
+      );
     case 'precondition-failed':
-      return problemAnswer(conditionFailed(result.index, result.current, writes as readonly BatchWrite[]), result.decidedAt ?? visible);
+      return problemAnswer(
+        conditionFailed(result.index, result.current, writes as readonly BatchWrite[]),
+        result.decidedAt ?? visible,
+      );
     default:
       return unreachable(result);
   }
@@ -56,10 +94,21 @@ const WRITTEN = Buffer.from('{"outcome":"written","position":');
 const FIXED_BYTES_MAX = 52;
 
 /** As JSON: no position needs an escape, nor does a number. */
-function documentOf({ position, ack, results }: Extract<BatchResult, { readonly outcome: 'written' }>): ByteRange {
+function documentOf({
+  position,
+  ack,
+  results,
+}: Extract<BatchResult, { readonly outcome: 'written' }>): ByteRange {
   // No position is longer than the last one.
   const bytesEach = FIXED_BYTES_MAX + (position === null ? 0 : formatPosition(position).length);
-  const json = new ByteWriter(Buffer.allocUnsafe(results.reduce((bytes, result) => bytes + bytesEach + ('count' in result ? result.count.length : 0), bytesEach)));
+  const json = new ByteWriter(
+    Buffer.allocUnsafe(
+      results.reduce(
+        (bytes, result) => bytes + bytesEach + ('count' in result ? result.count.length : 0),
+        bytesEach,
+      ),
+    ),
+  );
   json.addAscii('{"position":');
   addPosition(json, position);
   json.addAscii(`,"ack":${typeof ack === 'number' ? ack : `"${ack}"`},"results":[`);
@@ -68,7 +117,13 @@ function documentOf({ position, ack, results }: Extract<BatchResult, { readonly 
       json.add(WRITTEN);
       addPosition(json, result.position);
     }
-    json.addAscii(result.outcome === 'absent' ? '{"outcome":"absent"},' : result.count === undefined ? '},' : `,"value":"${result.count}"},`);
+    json.addAscii(
+      result.outcome === 'absent'
+        ? '{"outcome":"absent"},'
+        : result.count === undefined
+          ? '},'
+          : `,"value":"${result.count}"},`,
+    );
   }
   // In place of the last comma.
   json.end -= 1;
@@ -83,12 +138,23 @@ function addPosition(json: ByteWriter, position: Position | null): void {
   json.addAscii('"');
 }
 
-function conditionFailed(index: number, current: Position | null, writes: readonly BatchWrite[]): ShiplogError {
+function conditionFailed(
+  index: number,
+  current: Position | null,
+  writes: readonly BatchWrite[],
+): ShiplogError {
   const { key } = writes[index]!.operation;
-  const state = current === null ? 'the key does not exist' : `the last write of the key has the position ${formatPosition(current)}`;
-  return new ShiplogError('precondition-failed', `nothing is written: the condition of operation ${index} (the first is 0) does not hold, ${state}`, {
-    extra: { operation: index, key, position: current === null ? null : formatPosition(current) },
-  });
+  const state =
+    current === null
+      ? 'the key does not exist'
+      : `the last write of the key has the position ${formatPosition(current)}`;
+  return new ShiplogError(
+    'precondition-failed',
+    `nothing is written: the condition of operation ${index} (the first is 0) does not hold, ${state}`,
+    {
+      extra: { operation: index, key, position: current === null ? null : formatPosition(current) },
+    },
+  );
 }
 
 const SHAPE: DocumentShape = { depthMax: 3, entriesMax: ENTRIES_PER_ITEM * LIMITS.batchOperationsMax };
@@ -96,30 +162,58 @@ const EXAMPLE = '{"operations":[{"set":"key","value":"text"},{"del":"key"}]}';
 
 /** @throws ShiplogError saying which operation is wrong, and how. */
 function batchIn(body: ByteRange): readonly BatchWrite[] {
-  return checkEach(listOf(body, SHAPE, 'operations', LIMITS.batchOperationsMax, EXAMPLE), 'operations', writeOf);
+  return checkEach(
+    listOf(body, SHAPE, 'operations', LIMITS.batchOperationsMax, EXAMPLE),
+    'operations',
+    writeOf,
+  );
 }
 
 const CONDITION_FIELDS = ['ifMatch', 'ifAbsent'];
 /** By the field that names the key. */
 const KINDS = {
-  set: { fields: ['set', 'value', ...EXPIRY_FIELDS, ...CONDITION_FIELDS], read: (key, fields, where) => putIn(fields, { key, value: checkValue(fields['value'], `${where}.value`) }, `${where}.`) },
+  set: {
+    fields: ['set', 'value', ...EXPIRY_FIELDS, ...CONDITION_FIELDS],
+    read: (key, fields, where) =>
+      putIn(fields, { key, value: checkValue(fields['value'], `${where}.value`) }, `${where}.`),
+  },
   del: { fields: ['del', ...CONDITION_FIELDS], read: (key) => ({ kind: 'delete', key }) },
   incr: {
     fields: ['incr', ...COUNTING_PARAMETERS, ...CONDITION_FIELDS],
     read: incrementOf,
   },
-} as const satisfies Readonly<Record<string, { readonly fields: readonly string[]; readonly read: (key: string, fields: JsonObject, where: string) => WantedOperation }>>;
+} as const satisfies Readonly<
+  Record<
+    string,
+    {
+      readonly fields: readonly string[];
+      readonly read: (key: string, fields: JsonObject, where: string) => WantedOperation;
+    }
+  >
+>;
 const KIND_NAMES = Object.keys(KINDS) as (keyof typeof KINDS)[];
 const OPERATIONS_EXPECTED = '{"set":"key","value":"text"}, {"del":"key"} or {"incr":"key","by":1}';
 
 function writeOf(each: unknown, where: string): BatchWrite {
-  if (typeof each !== 'object' || each === null || Array.isArray(each)) throw new ShiplogError('bad-request', `${where} is ${kindOf(each)}, expected ${OPERATIONS_EXPECTED}`);
+  if (typeof each !== 'object' || each === null || Array.isArray(each)) {
+    throw new ShiplogError('bad-request', `${where} is ${kindOf(each)}, expected ${OPERATIONS_EXPECTED}`);
+  }
   const fields = each as JsonObject;
   const [name, other] = KIND_NAMES.filter((known) => fields[known] !== undefined);
-  if (name === undefined || other !== undefined) throw new ShiplogError('bad-request', `${where} has ${name === undefined ? 'none of set, del and incr' : `both ${name} and ${other}`}, expected ${OPERATIONS_EXPECTED}`);
+  if (name === undefined || other !== undefined) {
+    throw new ShiplogError(
+      'bad-request',
+      `${where} has ` +
+        `${name === undefined ? 'none of set, del and incr' : `both ${name} and ${other}`}, ` +
+        `expected ${OPERATIONS_EXPECTED}`,
+    );
+  }
   const kind = KINDS[name];
   checkFields(fields, kind.fields, where);
-  return { operation: kind.read(checkKey(fields[name], where && `${where}.${name}`), fields, where), condition: conditionOf(fields, where) };
+  return {
+    operation: kind.read(checkKey(fields[name], where && `${where}.${name}`), fields, where),
+    condition: conditionOf(fields, where),
+  };
 }
 
 function incrementOf(key: string, { by, max, ttl, window }: JsonObject, where: string): WantedOperation {
@@ -135,26 +229,45 @@ function incrementOf(key: string, { by, max, ttl, window }: JsonObject, where: s
 
 function textIn(value: unknown, where: string): string | undefined {
   if (value === undefined) return undefined;
-  if (typeof value !== 'string') throw new ShiplogError('bad-request', `${where} is ${kindOf(value)}, expected a text like "30m"`);
+  if (typeof value !== 'string') {
+    throw new ShiplogError('bad-request', `${where} is ${kindOf(value)}, expected a text like "30m"`);
+  }
   return value;
 }
 
 /** Numbers that programs would round come as text. */
 function countOf(value: unknown, where: string): bigint {
-  if (typeof value === 'number' && !Number.isSafeInteger(value)) throw new ShiplogError('bad-request', `${where} is ${value}, expected a whole number; beyond 9007199254740991 in quotes`);
-  if (typeof value !== 'number' && typeof value !== 'string') throw new ShiplogError('bad-request', `${where} is ${kindOf(value)}, expected a whole number`);
+  if (typeof value === 'number' && !Number.isSafeInteger(value)) {
+    throw new ShiplogError(
+      'bad-request',
+      `${where} is ${value}, expected a whole number; beyond 9007199254740991 in quotes`,
+    );
+  }
+  if (typeof value !== 'number' && typeof value !== 'string') {
+    throw new ShiplogError('bad-request', `${where} is ${kindOf(value)}, expected a whole number`);
+  }
   return countIn(where, String(value));
 }
 
 function conditionOf({ ifMatch, ifAbsent }: JsonObject, where: string): WriteCondition {
   if (ifMatch === undefined && ifAbsent === undefined) return UNCONDITIONAL;
-  if (ifAbsent !== undefined && ifAbsent !== true) throw new ShiplogError('bad-request', `${where}.ifAbsent is ${JSON.stringify(ifAbsent).slice(0, 100)}, expected true or no such field`);
+  if (ifAbsent !== undefined && ifAbsent !== true) {
+    throw new ShiplogError(
+      'bad-request',
+      `${where}.ifAbsent is ${JSON.stringify(ifAbsent).slice(0, 100)}, expected true or no such field`,
+    );
+  }
   const position = typeof ifMatch === 'string' ? parsePosition(ifMatch) : undefined;
   if (ifMatch !== undefined && ifMatch !== '*' && position === undefined) {
-    throw new ShiplogError('bad-request', `${where}.ifMatch is ${typeof ifMatch === 'string' ? JSON.stringify(ifMatch.slice(0, 100)) : kindOf(ifMatch)}, expected the position of the key's last write, like "1.c04d-42", or "*"`);
+    throw new ShiplogError(
+      'bad-request',
+      `${where}.ifMatch is ` +
+        `${typeof ifMatch === 'string' ? JSON.stringify(ifMatch.slice(0, 100)) : kindOf(ifMatch)}, ` +
+        `expected the position of the key's last write, like "1.c04d-42", or "*"`,
+    );
   }
   return {
-    ...(ifMatch !== undefined && { ifMatch: position === undefined ? '*' as const : [position] }),
+    ...(ifMatch !== undefined && { ifMatch: position === undefined ? ('*' as const) : [position] }),
     ...(ifAbsent === true && { ifNoneMatch: '*' as const }),
   };
 }

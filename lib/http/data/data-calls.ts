@@ -1,5 +1,6 @@
 /**
- * What data calls mean. A request comes in as plain data, an answer goes out: nothing here knows of Koa or of sockets.
+ * What data calls mean. A request comes in as plain data, an answer goes out: nothing here knows of Koa or of
+ * sockets.
  *
  *   node:http ─▶ Koa ─▶ routes/data ─┐                  ┌─▶ get, mget, keys ─▶ node
  *                                    ├─▶ DataCalls ─────┤
@@ -38,7 +39,10 @@ export interface DataCall {
   /** Whose bodies share a budget. Whoever only reads must not be able to keep writes out. */
   readonly bodies: 'none' | 'of writes' | 'of reads';
   readonly isRead?: true;
-  /** Judges all but the body, before the call begins. @throws ShiplogError */
+  /**
+   * Judges all but the body, before the call begins.
+   * @throws ShiplogError
+   */
   readonly admit?: (request: DataRequest) => unknown;
   /** Reads return their answers. Writes `tell` theirs, which costs less than a promise. */
   readonly answer: (request: DataRequest, calls: DataCalls) => DataAnswer | Promise<DataAnswer> | void;
@@ -50,12 +54,48 @@ export interface DataCall {
 
 export const DATA_CALLS: readonly DataCall[] = [
   { route: '/get/', methods: ['GET'], bodies: 'none', isRead: true, answer: get },
-  { route: '/set/', methods: ['POST', 'PUT'], bodies: 'of writes', admit: admitWrite, answer: set, parameters: ['ttl'], mayQueue: isPlainSet },
+  {
+    route: '/set/',
+    methods: ['POST', 'PUT'],
+    bodies: 'of writes',
+    admit: admitWrite,
+    answer: set,
+    parameters: ['ttl'],
+    mayQueue: isPlainSet,
+  },
   { route: '/del/', methods: ['DELETE'], bodies: 'none', admit: admitWrite, answer: del },
-  { route: '/touch/', methods: ['POST'], bodies: 'none', admit: admitTouch, answer: touch, parameters: ['ttl'] },
-  { route: '/incr/', methods: ['POST'], bodies: 'none', admit: admitIncrement, answer: incr, parameters: COUNTING_PARAMETERS },
-  { route: '/mget', methods: ['POST'], bodies: 'of reads', isRead: true, admit: ({ head }) => [head.reading, head.bodyKind], answer: mget },
-  { route: '/keys', methods: ['GET'], bodies: 'none', isRead: true, answer: keys, parameters: KEYS_PARAMETERS },
+  {
+    route: '/touch/',
+    methods: ['POST'],
+    bodies: 'none',
+    admit: admitTouch,
+    answer: touch,
+    parameters: ['ttl'],
+  },
+  {
+    route: '/incr/',
+    methods: ['POST'],
+    bodies: 'none',
+    admit: admitIncrement,
+    answer: incr,
+    parameters: COUNTING_PARAMETERS,
+  },
+  {
+    route: '/mget',
+    methods: ['POST'],
+    bodies: 'of reads',
+    isRead: true,
+    admit: ({ head }) => [head.reading, head.bodyKind],
+    answer: mget,
+  },
+  {
+    route: '/keys',
+    methods: ['GET'],
+    bodies: 'none',
+    isRead: true,
+    answer: keys,
+    parameters: KEYS_PARAMETERS,
+  },
   { route: '/batch', methods: ['POST'], bodies: 'of writes', admit: admitBatch, answer: batch },
 ];
 
@@ -85,7 +125,9 @@ export class DataCalls {
     this.clock = new PacedClock(options.clock);
     this.largeAnswers = options.largeAnswers ?? new BodyBudget(LIMITS.requestBodiesBytesMax);
     this.#logger = options.logger;
-    this.#seconds = new Map(DATA_CALLS.map((call) => [call, options.metrics?.callSeconds(call.route.replaceAll('/', ''))]));
+    this.#seconds = new Map(
+      DATA_CALLS.map((call) => [call, options.metrics?.callSeconds(call.route.replaceAll('/', ''))]),
+    );
     this.#writeBodies = options.requestBodies;
   }
 
@@ -120,10 +162,16 @@ export class DataCalls {
       return this.fail(request, error);
     }
     if (!(answering instanceof Promise)) return answering && this.tell(request, answering);
-    answering.then((answer) => this.tell(request, answer), (error: unknown) => this.fail(request, error));
+    answering.then(
+      (answer) => this.tell(request, answer),
+      (error: unknown) => this.fail(request, error),
+    );
   }
 
-  /** Carries out a group of requests of one call. The metrics record the duration of the group for each request that did not have to wait. */
+  /**
+   * Carries out a group of requests of one call. The metrics record the duration of the group for each
+   * request that did not have to wait.
+   */
   carryOutAll(requests: readonly DataRequest[]): void {
     const beganMs = this.clock.monotonicMs();
     this.#answeredTogether = 0;

@@ -20,16 +20,26 @@ export interface Client {
 
 /** The way by which a data request came, and its answer goes. */
 export interface Requester extends Client {
-  /** Where bodies don't come with their heads. @throws ShiplogError `length-required`, `overloaded`, `body-timeout` or what `tooLarge` says; ClientGoneError. */
+  /**
+   * Where bodies don't come with their heads.
+   * @throws ShiplogError `length-required`, `overloaded`, `body-timeout` or what `tooLarge` says;
+   * ClientGoneError.
+   */
   readonly readBody?: (bounds: BodyBounds) => Promise<ByteRange>;
-  /** Called once. @param answer undefined where the client has left; its body is valid until this returns. */
+  /**
+   * Called once.
+   * @param answer undefined where the client has left; its body is valid until this returns.
+   */
   onAnswer(request: DataRequest, answer: DataAnswer | undefined): void;
 }
 
 /** What a body may have at most. */
 export interface BodyBounds {
   readonly bytesMax: number;
-  /** Says that there is more. @param got how much */
+  /**
+   * Says that there is more.
+   * @param got how much
+   */
   readonly tooLarge: (got: string) => ShiplogError;
 }
 
@@ -64,8 +74,19 @@ export class DataRequest implements WaitingRequest {
   #bodyStart: number;
   #key: ByteRange | undefined;
 
-  /** The places are those in `bytes`. The key is still percent-encoded, and empty where the route takes none. */
-  constructor(call: DataCall, head: RequestHead, requester: Requester, bytes: Buffer, keyStart: number, keyEnd: number, bodyStart: number, end: number) {
+  /**
+   * The places are those in `bytes`. The key is still percent-encoded, and empty where the route takes none.
+   */
+  constructor(
+    call: DataCall,
+    head: RequestHead,
+    requester: Requester,
+    bytes: Buffer,
+    keyStart: number,
+    keyEnd: number,
+    bodyStart: number,
+    end: number,
+  ) {
     this.call = call;
     this.head = head;
     this.requester = requester;
@@ -82,7 +103,10 @@ export class DataRequest implements WaitingRequest {
     return this.call.isRead === true;
   }
 
-  /** As UTF-8. @throws ShiplogError `bad-key`. */
+  /**
+   * As UTF-8.
+   * @throws ShiplogError `bad-key`.
+   */
   get key(): ByteRange {
     return (this.#key ??= decodeKey({ bytes: this.#bytes, start: this.#keyStart, end: this.#keyEnd }));
   }
@@ -94,7 +118,13 @@ export class DataRequest implements WaitingRequest {
 
   /** A promise only where the requester has to read it. */
   body(bounds: BodyBounds): ByteRange | Promise<ByteRange> {
-    return this.requester.readBody?.(bounds) ?? { bytes: this.#bytes, start: this.#bodyStart, end: this.#bodyStart + this.bodyBytes };
+    return (
+      this.requester.readBody?.(bounds) ?? {
+        bytes: this.#bytes,
+        start: this.#bodyStart,
+        end: this.#bodyStart + this.bodyBytes,
+      }
+    );
   }
 
   /** To be called before anything is waited for: the next request may come into the same bytes. */
@@ -103,11 +133,20 @@ export class DataRequest implements WaitingRequest {
     this.#isKept = true;
   }
 
-  /** Copies key and body to `memory`, and reads them from there. @returns where the copy ends. */
+  /**
+   * Copies key and body to `memory`, and reads them from there.
+   * @returns where the copy ends.
+   */
   moveTo(memory: Buffer, at: number): number {
     const keyEnd = at + this.#keyEnd - this.#keyStart;
     copyBytes({ bytes: this.#bytes, start: this.#keyStart, end: this.#keyEnd }, memory, at);
-    if (this.bodyBytes > 0) copyBytes({ bytes: this.#bytes, start: this.#bodyStart, end: this.#bodyStart + this.bodyBytes }, memory, keyEnd);
+    if (this.bodyBytes > 0) {
+      copyBytes(
+        { bytes: this.#bytes, start: this.#bodyStart, end: this.#bodyStart + this.bodyBytes },
+        memory,
+        keyEnd,
+      );
+    }
     this.#bytes = memory;
     this.#keyStart = at;
     this.#keyEnd = this.#bodyStart = keyEnd;

@@ -4,7 +4,17 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { ByteRange } from '../../base/operation-codec.ts';
 import { type Position, formatPosition, parsePosition } from '../../base/position.ts';
 import type { ForwardedResponse, PassedWrite } from '../../node/node-api.ts';
-import { ACK_HEADER, DATA_HEADERS, type DataAnswer, ETAG_HEADER, OK, POSITION_HEADER, REPLAYED_HEADER, STEP_HEADER, writtenAnswer } from '../answer/data-answer.ts';
+import {
+  ACK_HEADER,
+  DATA_HEADERS,
+  type DataAnswer,
+  ETAG_HEADER,
+  OK,
+  POSITION_HEADER,
+  REPLAYED_HEADER,
+  STEP_HEADER,
+  writtenAnswer,
+} from '../answer/data-answer.ts';
 import { rangeOf } from '../answer/json-value.ts';
 import { IDEMPOTENCY_HEADER } from '../request/repeatable-request.ts';
 import type { DataRequest } from './data-request.ts';
@@ -16,25 +26,50 @@ export const CLUSTER_HEADER = 'shiplog-cluster';
 
 /** Host is the transport's business: it has to name the primary. Browser headers were judged here. */
 export function passedHeadersOf(headers: IncomingHttpHeaders): Readonly<Record<string, string>> {
-  return Object.fromEntries(REQUEST_HEADERS.flatMap((name) => (typeof headers[name] === 'string' ? [[name, headers[name]]] : [])));
+  return Object.fromEntries(
+    REQUEST_HEADERS.flatMap((name) => (typeof headers[name] === 'string' ? [[name, headers[name]]] : [])),
+  );
 }
 
-export function passedWrite({ head, target, idempotencyKey }: DataRequest, body: ByteRange | undefined): PassedWrite {
-  const headers = idempotencyKey === undefined ? head.passedHeaders : { ...head.passedHeaders, [IDEMPOTENCY_HEADER]: idempotencyKey };
+export function passedWrite(
+  { head, target, idempotencyKey }: DataRequest,
+  body: ByteRange | undefined,
+): PassedWrite {
+  const headers =
+    idempotencyKey === undefined
+      ? head.passedHeaders
+      : { ...head.passedHeaders, [IDEMPOTENCY_HEADER]: idempotencyKey };
   return { method: head.method, target, headers, body: body?.bytes.subarray(body.start, body.end) };
 }
 
-/** The primary's answer, without what belongs to one connection. @param visible for an answer that names no position. */
+/**
+ * The primary's answer, without what belongs to one connection.
+ * @param visible for an answer that names no position.
+ */
 export function relayedAnswer({ status, headers, body }: ForwardedResponse, visible: Position): DataAnswer {
   const position = parsePosition(headers['shiplog-position'] ?? '');
   const ack = headers['shiplog-ack'] ?? '';
-  // Nearly all are as this node would say it of its own. Another node may say anything: what it reached is remembered, so it is bounded.
-  if (status === 200 && position !== undefined && headers['etag'] !== undefined && headers['shiplog-replayed'] === undefined && headers['shiplog-step'] === undefined && OK.bytes.equals(body) && /^(?:local|\d{1,4})$/.test(ack)) {
+  // Nearly all are as this node would say it of its own. Another node may say anything: what it reached is
+  // remembered, so it is bounded.
+  if (
+    status === 200 &&
+    position !== undefined &&
+    headers['etag'] !== undefined &&
+    headers['shiplog-replayed'] === undefined &&
+    headers['shiplog-step'] === undefined &&
+    OK.bytes.equals(body) &&
+    /^(?:local|\d{1,4})$/.test(ack)
+  ) {
     return writtenAnswer({ position, ack: ack === 'local' ? ack : Number(ack) }, true, position);
   }
-  const named = (headers['connection'] ?? '').toLowerCase().split(',').map((name) => name.trim());
+  const named = (headers['connection'] ?? '')
+    .toLowerCase()
+    .split(',')
+    .map((name) => name.trim());
   const relayed: Record<string, string> = { ...DATA_HEADERS, [POSITION_HEADER]: formatPosition(visible) };
-  for (const [name, value] of Object.entries(headers)) if (!NOT_RELAYED.has(name) && !named.includes(name)) relayed[SPELLED.get(name) ?? name] = value;
+  for (const [name, value] of Object.entries(headers)) {
+    if (!NOT_RELAYED.has(name) && !named.includes(name)) relayed[SPELLED.get(name) ?? name] = value;
+  }
   const bytes = Buffer.from(body.buffer, body.byteOffset, body.length);
   return { status, headers: { ...relayed, 'Content-Length': String(bytes.length) }, body: rangeOf(bytes) };
 }
@@ -66,4 +101,16 @@ const NOT_RELAYED: ReadonlySet<string> = new Set([
   FORWARDED_HEADER,
 ]);
 
-const SPELLED = new Map([...Object.keys(DATA_HEADERS), POSITION_HEADER, ACK_HEADER, ETAG_HEADER, REPLAYED_HEADER, STEP_HEADER, 'Content-Type', 'Retry-After', 'WWW-Authenticate'].map((name) => [name.toLowerCase(), name]));
+const SPELLED = new Map(
+  [
+    ...Object.keys(DATA_HEADERS),
+    POSITION_HEADER,
+    ACK_HEADER,
+    ETAG_HEADER,
+    REPLAYED_HEADER,
+    STEP_HEADER,
+    'Content-Type',
+    'Retry-After',
+    'WWW-Authenticate',
+  ].map((name) => [name.toLowerCase(), name]),
+);

@@ -1,4 +1,7 @@
-/** Holds `GET /get/KEY` requests until the turn of the event loop ends: their rows are found faster together (`RowCache.prefetch`). */
+/**
+ * Holds `GET /get/KEY` requests until the turn of the event loop ends: their rows are found faster together
+ * (`RowCache.prefetch`).
+ */
 import { LIMITS } from '../../base/limits.ts';
 import type { DataCalls } from './data-calls.ts';
 import type { DataRequest } from './data-request.ts';

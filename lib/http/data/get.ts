@@ -2,7 +2,15 @@
 import { type ByteRange, textOf } from '../../base/operation-codec.ts';
 import type { Position } from '../../base/position.ts';
 import type { NodeApi } from '../../node/node-api.ts';
-import { type DataAnswer, FOUND, NOT_MODIFIED, NO_BODY, UsualAnswer, missingAnswer, preconditionFailed } from '../answer/data-answer.ts';
+import {
+  type DataAnswer,
+  FOUND,
+  NOT_MODIFIED,
+  NO_BODY,
+  UsualAnswer,
+  missingAnswer,
+  preconditionFailed,
+} from '../answer/data-answer.ts';
 import { jsonOf, rangeOf } from '../answer/json-value.ts';
 import { LARGE_ANSWER_BYTES, checkRoomForJson, reserveIfLarge, untilTurn } from '../answer/large-answer.ts';
 import { judgeRead } from '../request/conditions.ts';
@@ -14,46 +22,85 @@ type Answering = DataAnswer | Promise<DataAnswer>;
 
 export function get(request: DataRequest, calls: DataCalls): Answering {
   const { node } = calls;
-  const { head: { reading }, key } = request;
+  const {
+    head: { reading },
+    key,
+  } = request;
   if (!isFresh(node, reading)) return readAfter(untilShown(request, node, reading), request, calls, false);
   const cached = cachedRow(node, key);
-  return whenEverywhere(cached === undefined ? node.read(textOf(key)) : (cached ?? undefined), request, calls, false);
+  return whenEverywhere(
+    cached === undefined ? node.read(textOf(key)) : (cached ?? undefined),
+    request,
+    calls,
+    false,
+  );
 }
 
-/** Not from the rows in memory: until a promised answer leaves, one of them may become another. @param hasTurn what takes long to answer has waited for others. */
-async function readAfter(waiting: Promise<void>, request: DataRequest, calls: DataCalls, hasTurn: boolean): Promise<DataAnswer> {
+/**
+ * Not from the rows in memory: until a promised answer leaves, one of them may become another.
+ * @param hasTurn what takes long to answer has waited for others.
+ */
+async function readAfter(
+  waiting: Promise<void>,
+  request: DataRequest,
+  calls: DataCalls,
+  hasTurn: boolean,
+): Promise<DataAnswer> {
   request.keep();
   await waiting;
   return whenEverywhere(calls.node.read(textOf(request.key)), request, calls, hasTurn);
 }
 
 /** Whoever comes later may find another row here, and what it finds is to be shown by all nodes, too. */
-function whenEverywhere(row: Row | undefined, request: DataRequest, calls: DataCalls, hasTurn: boolean): Answering {
+function whenEverywhere(
+  row: Row | undefined,
+  request: DataRequest,
+  calls: DataCalls,
+  hasTurn: boolean,
+): Answering {
   // The position is taken with the row: a client that watches from a later one would miss a change.
   const visible = calls.node.visiblePosition();
   const waiting = untilEverywhere(request, calls.node, row?.position.lsn, request.key);
   if (waiting === undefined) return answerWith(row, visible, request, calls, hasTurn);
   request.keep();
-  const kept = row === undefined || typeof row.value === 'string' ? row : { ...row, value: textOf(row.value) };
+  const kept =
+    row === undefined || typeof row.value === 'string' ? row : { ...row, value: textOf(row.value) };
   return waiting.then(() => answerWith(kept, visible, request, calls, hasTurn));
 }
 
-function answerWith(row: Row | undefined, visible: Position, request: DataRequest, calls: DataCalls, hasTurn: boolean): Answering {
+function answerWith(
+  row: Row | undefined,
+  visible: Position,
+  request: DataRequest,
+  calls: DataCalls,
+  hasTurn: boolean,
+): Answering {
   const { method, headers, format, isConditional } = request.head;
   if (row === undefined) return missingAnswer(request.key, visible);
   const { value, position, expiresAtMs = null } = row;
   const verdict = isConditional ? judgeRead(headers, position, format) : 'send';
-  if (verdict === 'not-modified') return new UsualAnswer(NOT_MODIFIED[format], visible, position, NO_BODY, undefined, expiresAtMs);
+  if (verdict === 'not-modified') {
+    return new UsualAnswer(NOT_MODIFIED[format], visible, position, NO_BODY, undefined, expiresAtMs);
+  }
   if (verdict === 'precondition-failed') return preconditionFailed(position, format, visible);
 
   const length = typeof value === 'string' ? value.length : value.end - value.start;
   if (format === 'json' && length >= LARGE_ANSWER_BYTES) {
-    if (method === 'HEAD') return unmeasured(new UsualAnswer(FOUND.json, visible, position, NO_BODY, undefined, expiresAtMs));
+    if (method === 'HEAD') {
+      return unmeasured(new UsualAnswer(FOUND.json, visible, position, NO_BODY, undefined, expiresAtMs));
+    }
     if (!hasTurn) return readAfter(untilTurn(request.requester, calls.clock), request, calls, true);
     checkRoomForJson(calls.largeAnswers, length);
   }
   const body = format === 'json' ? jsonOf(value) : typeof value === 'string' ? rangeOf(value) : value;
-  return new UsualAnswer(FOUND[format], visible, position, body, method === 'HEAD' ? undefined : reserveIfLarge(calls.largeAnswers, body), expiresAtMs);
+  return new UsualAnswer(
+    FOUND[format],
+    visible,
+    position,
+    body,
+    method === 'HEAD' ? undefined : reserveIfLarge(calls.largeAnswers, body),
+    expiresAtMs,
+  );
 }
 
 interface Row {
@@ -62,7 +109,9 @@ interface Row {
   readonly expiresAtMs?: number | null;
 }
 
-/** A row that was read lately costs no string. Null where there is none, undefined where it has to be read. */
+/**
+ * A row that was read lately costs no string. Null where there is none, undefined where it has to be read.
+ */
 function cachedRow(node: NodeApi, key: ByteRange): Row | null | undefined {
   const hot = node.hotReads();
   const place = hot?.rows.find(key.bytes, key.start, key.end);
@@ -70,7 +119,11 @@ function cachedRow(node: NodeApi, key: ByteRange): Row | null | undefined {
   const { rows, history } = hot;
   hot.noteRead();
   if (rows.isAbsentAt(place)) return null;
-  return { value: { bytes: rows.bytes, start: rows.valueStartAt(place), end: rows.valueEndAt(place) }, position: history.positionOf(rows.lsnAt(place)), expiresAtMs: rows.expiresAtMsAt(place) };
+  return {
+    value: { bytes: rows.bytes, start: rows.valueStartAt(place), end: rows.valueEndAt(place) },
+    position: history.positionOf(rows.lsnAt(place)),
+    expiresAtMs: rows.expiresAtMsAt(place),
+  };
 }
 
 /** The length of costly JSON is known only when it is made. */

@@ -1,4 +1,7 @@
-/** `GET /keys`: which keys there are, a page at a time. The cursor is a key, so it works on any node and never expires. */
+/**
+ * `GET /keys`: which keys there are, a page at a time. The cursor is a key, so it works on any node and never
+ * expires.
+ */
 import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { type Position, formatPosition } from '../../base/position.ts';
@@ -20,25 +23,58 @@ export async function keys(request: DataRequest, { node, largeAnswers }: DataCal
   const wanted = pageOf(asked, format);
   const isCount = asked.flag('count');
   const other = isCount ? PAGE_PARAMETERS.find((name) => asked.has(name)) : undefined;
-  if (other !== undefined) throw new ShiplogError('bad-request', `count and ${other} don't go together: count is of all keys in a range`);
-  if (asked.flag('values') && format !== 'json') throw new ShiplogError('bad-request', 'values come as JSON only: send Accept: application/json');
+  if (other !== undefined) {
+    throw new ShiplogError(
+      'bad-request',
+      `count and ${other} don't go together: count is of all keys in a range`,
+    );
+  }
+  if (asked.flag('values') && format !== 'json') {
+    throw new ShiplogError('bad-request', 'values come as JSON only: send Accept: application/json');
+  }
   await untilShown(request, node, reading);
   const answer = (position: Position, lines: () => string, document: () => object): DataAnswer =>
-    documentAnswer(format, position, format === 'json' ? `${JSON.stringify({ position: formatPosition(position), ...document() })}\n` : lines(), largeAnswers);
+    documentAnswer(
+      format,
+      position,
+      format === 'json'
+        ? `${JSON.stringify({ position: formatPosition(position), ...document() })}\n`
+        : lines(),
+      largeAnswers,
+    );
   if (isCount) {
     const { position, count } = await node.countKeys(wanted);
     await untilEverywhere(request, node, position.lsn, '');
-    return answer(position, () => `${count}`, () => ({ count }));
+    return answer(
+      position,
+      () => `${count}`,
+      () => ({ count }),
+    );
   }
   const page = await node.listKeys(wanted);
   await untilEverywhere(request, node, page.position.lsn, '');
   const next = page.isLast ? undefined : page.entries.at(-1)!.key;
-  const listed = answer(page.position, () => page.entries.map(({ key }) => `${encodeKey(key)}\n`).join(''), () => documentOf(page, wanted, next));
+  const listed = answer(
+    page.position,
+    () => page.entries.map(({ key }) => `${encodeKey(key)}\n`).join(''),
+    () => documentOf(page, wanted, next),
+  );
   return next === undefined ? listed : withHeader(listed, 'Link', `<${nextTarget(asked, next)}>; rel="next"`);
 }
 
 function documentOf({ entries }: KeyList, { delimiter }: KeyListRequest, next: string | undefined): object {
-  const found = entries.flatMap(({ isFolded, key, position, value, expiresAtMs }) => (isFolded ? [] : [{ key, ...(value !== undefined && { value }), position: formatPosition(position!), ...(typeof expiresAtMs === 'number' && { expires: formatDeadline(expiresAtMs) }) }]));
+  const found = entries.flatMap(({ isFolded, key, position, value, expiresAtMs }) =>
+    isFolded
+      ? []
+      : [
+          {
+            key,
+            ...(value !== undefined && { value }),
+            position: formatPosition(position!),
+            ...(typeof expiresAtMs === 'number' && { expires: formatDeadline(expiresAtMs) }),
+          },
+        ],
+  );
   const prefixes = entries.flatMap(({ isFolded, key }) => (isFolded ? [key] : []));
   return { keys: found, ...(delimiter !== undefined && { prefixes }), ...(next !== undefined && { next }) };
 }
@@ -51,13 +87,22 @@ function nextTarget(asked: Query, after: string): string {
 
 /** @throws ShiplogError `bad-request`, `bad-key`. */
 function pageOf(asked: Query, format: ValueFormat): KeyListRequest {
-  if (asked.get('delimiter') === '') throw new ShiplogError('bad-request', 'delimiter is empty, expected text like /');
-  return { ...asked.keyTexts([...RANGE_PARAMETERS, 'after', 'delimiter']), limit: limitOf(asked.get('limit')), isReverse: asked.flag('reverse'), detail: asked.flag('values') ? 'value' : format === 'json' ? 'position' : 'key' };
+  if (asked.get('delimiter') === '') {
+    throw new ShiplogError('bad-request', 'delimiter is empty, expected text like /');
+  }
+  return {
+    ...asked.keyTexts([...RANGE_PARAMETERS, 'after', 'delimiter']),
+    limit: limitOf(asked.get('limit')),
+    isReverse: asked.flag('reverse'),
+    detail: asked.flag('values') ? 'value' : format === 'json' ? 'position' : 'key',
+  };
 }
 
 function limitOf(text: string | undefined): number {
   if (text === undefined) return LIMITS.listedKeys;
   const limit = /^\d{1,9}$/.test(text) ? Number(text) : 0;
-  if (limit < 1 || limit > LIMITS.listedKeysMax) throw unexpectedText('limit', text, `1 to ${LIMITS.listedKeysMax}; the answer says where to go on`);
+  if (limit < 1 || limit > LIMITS.listedKeysMax) {
+    throw unexpectedText('limit', text, `1 to ${LIMITS.listedKeysMax}; the answer says where to go on`);
+  }
   return limit;
 }

@@ -8,22 +8,52 @@ import type { BodyBounds } from './data-request.ts';
 export const ENTRIES_PER_ITEM = 16;
 
 export function boundsOf(bytesMax: number): BodyBounds {
-  return { bytesMax, tooLarge: (got) => new ShiplogError('batch-too-large', `the body has ${got}, expected at most ${bytesMax} bytes: send several requests, or use POST /import`) };
+  return {
+    bytesMax,
+    tooLarge: (got) =>
+      new ShiplogError(
+        'batch-too-large',
+        `the body has ${got}, expected at most ${bytesMax} bytes: send several requests, or use POST /import`,
+      ),
+  };
 }
 
-/** Reads the list that is the only field of a body. @throws ShiplogError `bad-request`, `batch-too-large`, or as `parseJsonObject`. */
-export function listOf({ bytes, start, end }: ByteRange, shape: DocumentShape, name: string, countMax: number, example: string): readonly unknown[] {
+/**
+ * Reads the list that is the only field of a body.
+ * @throws ShiplogError `bad-request`, `batch-too-large`, or as `parseJsonObject`.
+ */
+export function listOf(
+  { bytes, start, end }: ByteRange,
+  shape: DocumentShape,
+  name: string,
+  countMax: number,
+  example: string,
+): readonly unknown[] {
   const document = parseJsonObject(bytes.subarray(start, end), 'the body', shape);
   checkFields(document, [name], 'the body');
   const list = document[name];
-  if (!Array.isArray(list)) throw new ShiplogError('bad-request', `${name} is ${kindOf(list)}, expected ${example}`);
+  if (!Array.isArray(list)) {
+    throw new ShiplogError('bad-request', `${name} is ${kindOf(list)}, expected ${example}`);
+  }
   if (list.length === 0) throw new ShiplogError('bad-request', `${name} is empty, expected ${example}`);
-  if (list.length > countMax) throw new ShiplogError('batch-too-large', `${name} has ${list.length} entries, expected at most ${countMax}: send several requests`);
+  if (list.length > countMax) {
+    throw new ShiplogError(
+      'batch-too-large',
+      `${name} has ${list.length} entries, expected at most ${countMax}: send several requests`,
+    );
+  }
   return list as readonly unknown[];
 }
 
-/** Only a message needs the place of an item, and its text would cost more than the checks. @throws as `check`. */
-export function checkEach<Item>(list: readonly unknown[], name: string, check: (item: unknown, where: string) => Item): readonly Item[] {
+/**
+ * Only a message needs the place of an item, and its text would cost more than the checks.
+ * @throws as `check`.
+ */
+export function checkEach<Item>(
+  list: readonly unknown[],
+  name: string,
+  check: (item: unknown, where: string) => Item,
+): readonly Item[] {
   try {
     return list.map((item) => check(item, ''));
   } catch {

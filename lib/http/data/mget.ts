@@ -20,25 +20,44 @@ export async function mget(request: DataRequest, calls: DataCalls): Promise<Data
   return answerWith(keys, request, calls);
 }
 
-/** In one turn: the values and the position are of one state. @param hasTurn what takes long to answer has waited for others. */
-function answerWith(keys: readonly string[], request: DataRequest, calls: DataCalls, hasTurn = false): DataAnswer | Promise<DataAnswer> {
+/**
+ * In one turn: the values and the position are of one state.
+ * @param hasTurn what takes long to answer has waited for others.
+ */
+function answerWith(
+  keys: readonly string[],
+  request: DataRequest,
+  calls: DataCalls,
+  hasTurn = false,
+): DataAnswer | Promise<DataAnswer> {
   const { node, clock, largeAnswers } = calls;
   const values = readWithin(node, keys);
   const length = values.reduce((sum, found) => sum + (found?.value.length ?? 0), 0);
   if (length >= LARGE_ANSWER_BYTES) {
-    if (!hasTurn) return untilTurn(request.requester, clock).then(() => answerWith(keys, request, calls, true));
+    if (!hasTurn) {
+      return untilTurn(request.requester, clock).then(() => answerWith(keys, request, calls, true));
+    }
     checkRoomForJson(largeAnswers, length);
   }
   const position = node.visiblePosition();
-  const waiting = keys.map((key, index) => untilEverywhere(request, node, values[index]?.position.lsn, key)).filter((each) => each !== undefined);
-  const answer = (): DataAnswer => documentAnswer('json', position, `{"position":"${formatPosition(position)}","values":[${values.map((found, index) => shownText(keys[index]!, found)).join(',')}]}\n`, largeAnswers);
+  const waiting = keys
+    .map((key, index) => untilEverywhere(request, node, values[index]?.position.lsn, key))
+    .filter((each) => each !== undefined);
+  const answer = (): DataAnswer =>
+    documentAnswer(
+      'json',
+      position,
+      `{"position":"${formatPosition(position)}","values":[${values.map((found, index) => shownText(keys[index]!, found)).join(',')}]}\n`,
+      largeAnswers,
+    );
   return waiting.length === 0 ? answer() : Promise.all(waiting).then(answer);
 }
 
 /** The parts of an object each, since most are short: to build them all first takes half as long again. */
 function shownText(key: string, found: ReadResult | undefined): string {
   if (found === undefined) return `{"key":${JSON.stringify(key)},"value":null}`;
-  const expires = typeof found.expiresAtMs !== 'number' ? '' : `,"expires":"${formatDeadline(found.expiresAtMs)}"`;
+  const expires =
+    typeof found.expiresAtMs !== 'number' ? '' : `,"expires":"${formatDeadline(found.expiresAtMs)}"`;
   return `{"key":${JSON.stringify(key)},"value":${JSON.stringify(found.value)}${expires},"position":"${formatPosition(found.position)}"}`;
 }
 
@@ -48,9 +67,16 @@ function readWithin(node: NodeApi, keys: readonly string[]): readonly (ReadResul
   return node.readAll(keys, (value, index) => {
     bytes += Buffer.byteLength(value);
     if (index > 0 && bytes > LIMITS.readBytesMax) {
-      throw new ShiplogError('answer-too-large', `the values of the first ${index + 1} keys take ${bytes} bytes, expected at most ${LIMITS.readBytesMax}: ask for the first ${index} keys now and for the others in another request, with the position as min`, {
-        extra: { fits: index },
-      });
+      throw new ShiplogError(
+        'answer-too-large',
+        `the values of the first ${index + 1} keys take ${bytes} bytes, ` +
+          `expected at most ${LIMITS.readBytesMax}: ` +
+          `ask for the first ${index} keys now and for the others in another request, ` +
+          'with the position as min',
+        {
+          extra: { fits: index },
+        },
+      );
     }
   });
 }

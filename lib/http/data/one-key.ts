@@ -1,22 +1,49 @@
 /** What the writes of one key have in common. */
 import { ShiplogError, unreachable } from '../../base/errors.ts';
 import type { NodeApi, WantedOperation, WriteResult } from '../../node/node-api.ts';
-import { type DataAnswer, countedAnswer, noSuchKey, preconditionFailed, problemAnswer, withReplay, writtenAnswer } from '../answer/data-answer.ts';
+import {
+  type DataAnswer,
+  countedAnswer,
+  noSuchKey,
+  preconditionFailed,
+  problemAnswer,
+  withReplay,
+  writtenAnswer,
+} from '../answer/data-answer.ts';
 import { checkIdempotencyKey, repeatableRequest } from '../request/repeatable-request.ts';
 import type { RequestHead } from '../request/request-head.ts';
 import type { BodyBounds, DataRequest } from './data-request.ts';
 import type { CarryOut } from './write.ts';
 
-/** Judges all but the body, in the order in which it is told. @throws ShiplogError */
+/**
+ * Judges all but the body, in the order in which it is told.
+ * @throws ShiplogError
+ */
 export function admitWrite(request: DataRequest): void {
   const { head } = request;
   // It was meant as a part of the key, and another key would be written.
-  if (head.search !== '' && head.query.size === 0) throw new ShiplogError('unknown-parameter', 'the target ends with a question mark and has no parameter; a question mark inside a key is written %3F');
-  void [head.writing, head.expiry, request.key, head.method !== 'DELETE' && head.bodyKind, head.writeCondition];
+  if (head.search !== '' && head.query.size === 0) {
+    throw new ShiplogError(
+      'unknown-parameter',
+      'the target ends with a question mark and has no parameter; ' +
+        'a question mark inside a key is written %3F',
+    );
+  }
+  void [
+    head.writing,
+    head.expiry,
+    request.key,
+    head.method !== 'DELETE' && head.bodyKind,
+    head.writeCondition,
+  ];
   checkIdempotencyKey(head);
 }
 
-/** Refuses a body that the head announces. @param hint where its content belongs. @throws ShiplogError */
+/**
+ * Refuses a body that the head announces.
+ * @param hint where its content belongs.
+ * @throws ShiplogError
+ */
 export function refuseBody({ headers }: RequestHead, hint: string): void {
   if ((headers['content-length'] ?? '0') !== '0') throw unexpectedBody(hint);
 }
@@ -37,18 +64,32 @@ function unexpectedBody(hint: string): ShiplogError {
 export function carryingOut(request: DataRequest, operation: WantedOperation): CarryOut {
   const { head } = request;
   return (node, write) => {
-    const onOther = (result: WriteResult): void => write.tell(withReplay(answerTo(result, operation, head, node), result));
+    const onOther = (result: WriteResult): void =>
+      write.tell(withReplay(answerTo(result, operation, head, node), result));
     const content = `${operation.kind} ${operation.key}\0${'value' in operation ? operation.value : ''}`;
-    node.tell(operation, head.writeCondition, { onOther, onFailed: (error) => write.onFailed(error) }, head.writing.durability, repeatableRequest(request, content));
+    node.tell(
+      operation,
+      head.writeCondition,
+      { onOther, onFailed: (error) => write.onFailed(error) },
+      head.writing.durability,
+      repeatableRequest(request, content),
+    );
   };
 }
 
-function answerTo(result: WriteResult, operation: WantedOperation, head: RequestHead, node: NodeApi): DataAnswer {
+function answerTo(
+  result: WriteResult,
+  operation: WantedOperation,
+  head: RequestHead,
+  node: NodeApi,
+): DataAnswer {
   const visible = (result.outcome === 'written' ? undefined : result.decidedAt) ?? node.visiblePosition();
   const isPut = operation.kind !== 'delete';
   switch (result.outcome) {
     case 'written':
-      return result.count === undefined ? writtenAnswer(result, isPut, visible) : countedAnswer(result, result.count, head.format, visible);
+      return result.count === undefined
+        ? writtenAnswer(result, isPut, visible)
+        : countedAnswer(result, result.count, head.format, visible);
     case 'precondition-failed':
       // Conditions count only where the request would succeed without them (RFC 9110, 13.2.1).
       if (result.current !== null || isPut) return preconditionFailed(result.current, 'text', visible);

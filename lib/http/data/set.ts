@@ -11,9 +11,17 @@ export function set(request: DataRequest, calls: DataCalls): void {
   new Write(request, calls).begin(read, VALUE_BOUNDS[request.head.bodyKind]);
 }
 
-/** Asks for nothing but to be stored: nearly all do. Several of one connection may be under way, and happen in their order. */
+/**
+ * Asks for nothing but to be stored: nearly all do. Several of one connection may be under way, and happen in
+ * their order.
+ */
 export function isPlainSet(head: RequestHead): boolean {
-  return !head.isConditional && head.idempotencyKey === undefined && head.expiry !== 'keep' && head.writing.min === undefined;
+  return (
+    !head.isConditional &&
+    head.idempotencyKey === undefined &&
+    head.expiry !== 'keep' &&
+    head.writing.min === undefined
+  );
 }
 
 function read(request: DataRequest, body: ByteRange | undefined): CarryOut {
@@ -21,6 +29,13 @@ function read(request: DataRequest, body: ByteRange | undefined): CarryOut {
   const { expiry } = head;
   const value = valueBytesOf(head.bodyKind, body!);
   // Of such a write no string is made.
-  if (expiry !== 'keep' && isPlainSet(head)) return (node, write) => node.put(key, value, write, head.writing.durability, expiry?.ttlMs);
-  return carryingOut(request, expiry === undefined ? { kind: 'put', key: textOf(key), value: textOf(value) } : { kind: 'timed-put', key: textOf(key), value: textOf(value), expiry });
+  if (expiry !== 'keep' && isPlainSet(head)) {
+    return (node, write) => node.put(key, value, write, head.writing.durability, expiry?.ttlMs);
+  }
+  return carryingOut(
+    request,
+    expiry === undefined
+      ? { kind: 'put', key: textOf(key), value: textOf(value) }
+      : { kind: 'timed-put', key: textOf(key), value: textOf(value), expiry },
+  );
 }

@@ -18,6 +18,11 @@ export function touch(request: DataRequest, calls: DataCalls): void {
 /** As `admitWrite`. */
 export function admitTouch(request: DataRequest): void {
   admitWrite(request);
-  if (!request.head.query.has('ttl')) throw new ShiplogError('bad-request', 'the request does not say how long to keep the key, expected ttl=30m or ttl=never');
+  if (!request.head.query.has('ttl')) {
+    throw new ShiplogError(
+      'bad-request',
+      'the request does not say how long to keep the key, expected ttl=30m or ttl=never',
+    );
+  }
   refuseBody(request.head, BODY_HINT);
 }

@@ -18,17 +18,27 @@ export function isFresh(node: NodeApi, { min, isSure }: Freshness): boolean {
 }
 
 /**
- * Resolves once the node shows what the request asks for: a position, or all that was answered. Whoever leaves meanwhile waits no longer, and
- * nothing comes of the request: a client that gave up has looked what became of its write, and must not find it minutes later.
- * @throws ClientGoneError; ShiplogError as `NodeApi.waitFor`, `StepReadsApi.untilSure` and `RequestHead.checkAccess`.
+ * Resolves once the node shows what the request asks for: a position, or all that was answered. Whoever
+ * leaves meanwhile waits no longer, and nothing comes of the request: a client that gave up has looked what
+ * became of its write, and must not find it minutes later.
+ * @throws ClientGoneError; ShiplogError as `NodeApi.waitFor`, `StepReadsApi.untilSure` and
+ * `RequestHead.checkAccess`.
  */
-export async function untilShown(request: WaitingRequest, node: NodeApi, freshness: Freshness): Promise<void> {
+export async function untilShown(
+  request: WaitingRequest,
+  node: NodeApi,
+  freshness: Freshness,
+): Promise<void> {
   if (!isFresh(node, freshness)) await waitUntilFresh(request, node, freshness);
   // A read that begins out of step may be old, even if the node is back in step when the answer leaves.
   if (request.isRead) noteDoubt(request, node.step);
 }
 
-async function waitUntilFresh({ head, requester }: WaitingRequest, node: NodeApi, freshness: Freshness): Promise<void> {
+async function waitUntilFresh(
+  { head, requester }: WaitingRequest,
+  node: NodeApi,
+  freshness: Freshness,
+): Promise<void> {
   const { min, waitMs, isSure } = freshness;
   const leaving = new AbortController();
   const stay = requester.onGone(() => leaving.abort(new ClientGoneError()));
@@ -45,16 +55,25 @@ async function waitUntilFresh({ head, requester }: WaitingRequest, node: NodeApi
 /**
  * Undefined where all nodes in step show what was read, else resolves once they do.
  * @param lsn undefined for a key that has no row
- * @throws ShiplogError `not-in-step` where the request wants to be sure, and this node has fallen out of step meanwhile.
+ * @throws ShiplogError `not-in-step` where the request wants to be sure, and this node has fallen out of step
+ * meanwhile.
  */
-export function untilEverywhere(request: WaitingRequest, node: NodeApi, lsn: number | undefined, key: string | ByteRange): Promise<void> | undefined {
+export function untilEverywhere(
+  request: WaitingRequest,
+  node: NodeApi,
+  lsn: number | undefined,
+  key: string | ByteRange,
+): Promise<void> | undefined {
   const waiting = node.step.untilEverywhere(lsn, key);
   if (waiting !== undefined) return waiting.then(() => verifyStep(request, node));
   verifyStep(request, node);
   return undefined;
 }
 
-/** Call this once the data is read. @throws ShiplogError `not-in-step` if `read=step` can't be honoured. */
+/**
+ * Call this once the data is read.
+ * @throws ShiplogError `not-in-step` if `read=step` can't be honoured.
+ */
 export function verifyStep(request: WaitingRequest, node: NodeApi): void {
   if (!request.head.reading.isSure) return;
   request.isVerified = node.step.isSure;

@@ -1,12 +1,19 @@
 /**
- * The way of every write: it is read, then carried out here, passed on to the primary, or its client is sent there.
- * Nearly all take that way in one turn, without a promise.
+ * The way of every write: it is read, then carried out here, passed on to the primary, or its client is sent
+ * there. Nearly all take that way in one turn, without a promise.
  */
 import type { EpochHistory } from '../../base/epoch-history.ts';
 import { assert } from '../../base/errors.ts';
 import type { ByteRange } from '../../base/operation-codec.ts';
 import type { Position } from '../../base/position.ts';
-import type { ForwardListener, ForwardedResponse, NodeApi, WriteListener, WriteResult, WriteRoute } from '../../node/node-api.ts';
+import type {
+  ForwardListener,
+  ForwardedResponse,
+  NodeApi,
+  WriteListener,
+  WriteResult,
+  WriteRoute,
+} from '../../node/node-api.ts';
 import { type DataAnswer, putAnswer, writtenAnswer } from '../answer/data-answer.ts';
 import type { DataCalls } from './data-calls.ts';
 import type { BodyBounds, DataRequest } from './data-request.ts';
@@ -16,7 +23,11 @@ import { checkForwarded, redirectTo, routeAtOnce, routeOfWrite } from './write-r
 
 /** Carries a write out on this node, and has `write` told what became of it. Does not throw. */
 export type CarryOut = (node: NodeApi, write: Write) => void;
-/** Also on a replica, which passes on nothing that makes no sense. @param body undefined where the call takes none. @throws ShiplogError */
+/**
+ * Also on a replica, which passes on nothing that makes no sense.
+ * @param body undefined where the call takes none.
+ * @throws ShiplogError
+ */
 export type ReadWrite = (request: DataRequest, body: ByteRange | undefined) => CarryOut;
 
 export class Write implements WriteListener, ForwardListener {
@@ -29,13 +40,21 @@ export class Write implements WriteListener, ForwardListener {
     this.#calls = calls;
   }
 
-  /** @param bounds undefined where the call takes no body. @throws ShiplogError where it is refused at once. */
+  /**
+   * @param bounds undefined where the call takes no body.
+   * @throws ShiplogError where it is refused at once.
+   */
   begin(read: ReadWrite, bounds?: BodyBounds): void {
     const request = this.#request;
     const { head, requester, call } = request;
-    const route = requester.readBody === undefined && head.writing.min === undefined ? routeAtOnce(this.#calls.node) : undefined;
+    const route =
+      requester.readBody === undefined && head.writing.min === undefined
+        ? routeAtOnce(this.#calls.node)
+        : undefined;
     if (route?.kind !== 'local') request.keep();
-    if (route === undefined || route.kind === 'redirect') return void this.#inSteps(read, bounds).catch((error: unknown) => this.onFailed(error));
+    if (route === undefined || route.kind === 'redirect') {
+      return void this.#inSteps(read, bounds).catch((error: unknown) => this.onFailed(error));
+    }
     checkForwarded(head, route, this.#calls.node);
     const body = bounds && (request.body(bounds) as ByteRange);
     this.#carryOut = read(request, body);
@@ -60,8 +79,11 @@ export class Write implements WriteListener, ForwardListener {
     const request = this.#request;
     const { node } = this.#calls;
     if (route.kind === 'local') this.#carryOut(node, this);
-    else if (route.kind === 'forward') node.forward(route.primaryUrl, passedWrite(request, body), this, request.head.writing.durability);
-    else this.tell(redirectTo(route.primaryUrl, request.target, node));
+    else if (route.kind === 'forward') {
+      node.forward(route.primaryUrl, passedWrite(request, body), this, request.head.writing.durability);
+    } else {
+      this.tell(redirectTo(route.primaryUrl, request.target, node));
+    }
   }
 
   tell(answer: DataAnswer): void {

@@ -13,7 +13,9 @@ export function admission({ access, certificates }: RouteOptions, writes: WriteG
     let target: RequestTarget;
     try {
       target = parseRequestTarget(req.url ?? '');
-      if (target.route === '/' && ctx.accepts('text', 'html') === 'html') target = { ...target, route: CONSOLE_ROUTE };
+      if (target.route === '/' && ctx.accepts('text', 'html') === 'html') {
+        target = { ...target, route: CONSOLE_ROUTE };
+      }
       ctx.state.target = target;
       checkHostCount(req);
       checkFraming(req);
@@ -38,22 +40,32 @@ export function admission({ access, certificates }: RouteOptions, writes: WriteG
 function checkHostCount(req: IncomingMessage): void {
   const count = req.headersDistinct['host']?.length ?? 0;
   if (count > 1) throw new ShiplogError('bad-request', `the request has ${count} Host headers, expected one`);
-  if (count === 0 && req.httpVersion === '1.1') throw new ShiplogError('bad-request', 'the request has no Host header, which HTTP/1.1 requires');
+  if (count === 0 && req.httpVersion === '1.1') {
+    throw new ShiplogError('bad-request', 'the request has no Host header, which HTTP/1.1 requires');
+  }
 }
 
-/** What two readers could take for two different lengths, nobody gets to read. Node refuses most of it itself. */
+/**
+ * What two readers could take for two different lengths, nobody gets to read. Node refuses most of it itself.
+ */
 function checkFraming(req: IncomingMessage): void {
   const coding = req.headers['transfer-encoding'];
   if (coding === undefined) return;
   if (coding.toLowerCase() !== 'chunked') throw unexpectedText('Transfer-Encoding', coding, 'chunked alone');
   if (req.headers['content-length'] !== undefined || req.httpVersion !== '1.1') {
-    throw new ShiplogError('bad-request', 'Transfer-Encoding comes with Content-Length or with HTTP/1.0, expected either alone');
+    throw new ShiplogError(
+      'bad-request',
+      'Transfer-Encoding comes with Content-Length or with HTTP/1.0, expected either alone',
+    );
   }
 }
 
 function checkExpectation(req: IncomingMessage): void {
   const { expect } = req.headers;
   if (expect !== undefined && expect.toLowerCase() !== '100-continue') {
-    throw new ShiplogError('expectation-failed', `Expect is ${JSON.stringify(expect.slice(0, 100))}, expected 100-continue or no such header`);
+    throw new ShiplogError(
+      'expectation-failed',
+      `Expect is ${JSON.stringify(expect.slice(0, 100))}, expected 100-continue or no such header`,
+    );
   }
 }

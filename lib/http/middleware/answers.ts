@@ -16,7 +16,13 @@ export function answers(options: RouteOptions): HttpMiddleware {
     try {
       await next();
     } catch (error) {
-      if (!(error instanceof ClientGoneError)) logIfInternal(logger, { method: ctx.method, route: (ctx.state.target as RequestTarget | undefined)?.route }, error);
+      if (!(error instanceof ClientGoneError)) {
+        logIfInternal(
+          logger,
+          { method: ctx.method, route: (ctx.state.target as RequestTarget | undefined)?.route },
+          error,
+        );
+      }
       if (error instanceof ClientGoneError || ctx.res.headersSent) {
         // Nobody left to tell, or half an answer is out: only the end of the connection can tell the truth.
         ctx.respond = false;
@@ -25,7 +31,10 @@ export function answers(options: RouteOptions): HttpMiddleware {
       }
       showProblem(ctx, error, node);
     }
-    if (ctx.respond !== false && (ctx.state.isAmbiguous === true || (!ctx.req.complete && announcesBody(ctx.req)))) {
+    if (
+      ctx.respond !== false &&
+      (ctx.state.isAmbiguous === true || (!ctx.req.complete && announcesBody(ctx.req)))
+    ) {
       ctx.respond = false;
       answerAndClose(ctx.res, (ctx.body as string | Buffer | null | undefined) ?? '', options);
     }
@@ -36,12 +45,16 @@ function showProblem(ctx: HttpContext, error: unknown, node: NodeApi): void {
   // The target is undefined if the request was refused before it was understood.
   const target = ctx.state.target as RequestTarget | undefined;
   const plain = problemOf(error);
-  const problem = (target?.route === '/watch' ? problemAsEvent(plain, ctx.req.headers.accept) : undefined) ?? plain;
+  const problem =
+    (target?.route === '/watch' ? problemAsEvent(plain, ctx.req.headers.accept) : undefined) ?? plain;
   ctx.respond = true;
   ctx.status = problem.status;
   ctx.set(problem.headers);
-  // It was that of a representation which is not sent after all. A failed condition does name the current one.
+  // It was that of a representation which is not sent after all. A failed condition does name the current
+  // one.
   if (problem.status !== 412) ctx.remove(ETAG_HEADER);
   ctx.body = problem.body;
-  if (target !== undefined && isDataTarget(target)) ctx.set(POSITION_HEADER, formatPosition(positionAfterProblem(error, node.visiblePosition())));
+  if (target !== undefined && isDataTarget(target)) {
+    ctx.set(POSITION_HEADER, formatPosition(positionAfterProblem(error, node.visiblePosition())));
+  }
 }

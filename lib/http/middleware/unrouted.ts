@@ -12,5 +12,8 @@ export function unrouted(ctx: HttpContext): never {
   }
   const allowed = [...new Set(matched.flatMap((layer) => layer.methods))].toSorted().join(', ');
   ctx.set('Allow', allowed);
-  throw new ShiplogError('method-not-allowed', `${ctx.method} is not possible at ${path}, expected ${allowed}`);
+  throw new ShiplogError(
+    'method-not-allowed',
+    `${ctx.method} is not possible at ${path}, expected ${allowed}`,
+  );
 }

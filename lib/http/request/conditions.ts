@@ -24,7 +24,9 @@ export function writeConditionOf(headers: IncomingHttpHeaders): WriteCondition {
   if (ifMatch === undefined && ifNoneMatch === undefined) return UNCONDITIONAL;
   return {
     ...(ifMatch === undefined ? {} : { ifMatch: positionsOf(parseETags('If-Match', ifMatch)) }),
-    ...(ifNoneMatch === undefined ? {} : { ifNoneMatch: positionsOf(parseETags('If-None-Match', ifNoneMatch)) }),
+    ...(ifNoneMatch === undefined
+      ? {}
+      : { ifNoneMatch: positionsOf(parseETags('If-None-Match', ifNoneMatch)) }),
   };
 }
 
@@ -35,11 +37,17 @@ export type ReadVerdict = 'send' | 'not-modified' | 'precondition-failed';
  * there the ETag of the other form does not count: a copy in the other form is none of this one.
  * @throws ShiplogError `bad-request` where a header is not a list of ETags.
  */
-export function judgeRead(headers: IncomingHttpHeaders, position: Position, format: ValueFormat): ReadVerdict {
+export function judgeRead(
+  headers: IncomingHttpHeaders,
+  position: Position,
+  format: ValueFormat,
+): ReadVerdict {
   const ifMatch = headers['if-match'];
   if (ifMatch !== undefined) {
     const wanted = positionsOf(parseETags('If-Match', ifMatch));
-    if (wanted !== '*' && !wanted.some((each) => formatPosition(each) === formatPosition(position))) return 'precondition-failed';
+    if (wanted !== '*' && !wanted.some((each) => formatPosition(each) === formatPosition(position))) {
+      return 'precondition-failed';
+    }
   }
   const ifNoneMatch = headers['if-none-match'];
   if (ifNoneMatch !== undefined) {
@@ -68,7 +76,8 @@ function parseETags(header: string, text: string): '*' | readonly string[] {
     if (match === null) {
       throw new ShiplogError(
         'bad-request',
-        `${header} has ${JSON.stringify(text.slice(at, at + 40))} at position ${at}, expected * or ETags in double quotes, like "1.c04d-42"`,
+        `${header} has ${JSON.stringify(text.slice(at, at + 40))} at position ${at}, ` +
+          'expected * or ETags in double quotes, like "1.c04d-42"',
       );
     }
     if (match[1] !== undefined) tags.push(match[1].replace(COMPRESSION_SUFFIX, ''));
@@ -78,5 +87,7 @@ function parseETags(header: string, text: string): '*' | readonly string[] {
 
 function positionsOf(tags: '*' | readonly string[]): '*' | readonly Position[] {
   if (tags === '*') return '*';
-  return tags.map((tag) => parsePosition(tag.endsWith(JSON_SUFFIX) ? tag.slice(0, -JSON_SUFFIX.length) : tag)).filter((position) => position !== undefined);
+  return tags
+    .map((tag) => parsePosition(tag.endsWith(JSON_SUFFIX) ? tag.slice(0, -JSON_SUFFIX.length) : tag))
+    .filter((position) => position !== undefined);
 }

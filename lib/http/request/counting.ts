@@ -29,7 +29,10 @@ export function lifetimeIn(
   where = '',
 ): Pick<Increment, 'ttlMs' | 'windowMs'> {
   if (ttl !== undefined && window !== undefined) {
-    throw new ShiplogError('bad-request', `${where}ttl and ${where}window are both there, expected one of them`);
+    throw new ShiplogError(
+      'bad-request',
+      `${where}ttl and ${where}window are both there, expected one of them`,
+    );
   }
   if (window !== undefined) return { windowMs: parseWindow(`${where}window`, window) };
   const expiry = ttl === undefined ? undefined : parseTtl(`${where}ttl`, ttl);

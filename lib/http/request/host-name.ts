@@ -8,5 +8,7 @@ export interface HostName {
 /** Undefined for anything but `name` or `name:port`. */
 export function parseHostName(text: string): HostName | undefined {
   const match = /^(\[[0-9a-f:.]+\]|[\w.~-]+)(?::(\d{0,5}))?$/i.exec(text);
-  return match === null ? undefined : { name: match[1]!.toLowerCase(), port: match[2] === '' ? undefined : match[2] };
+  return match === null
+    ? undefined
+    : { name: match[1]!.toLowerCase(), port: match[2] === '' ? undefined : match[2] };
 }

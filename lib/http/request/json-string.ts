@@ -12,27 +12,46 @@ export function parseJsonString(text: string): string {
   try {
     parsed = JSON.parse(text);
   } catch (error) {
-    throw new ShiplogError('bad-json', text.length > DIAGNOSED_LENGTH_MAX ? `the body is not JSON: ${complaintOf(error)}` : diagnose(text));
+    throw new ShiplogError(
+      'bad-json',
+      text.length > DIAGNOSED_LENGTH_MAX ? `the body is not JSON: ${complaintOf(error)}` : diagnose(text),
+    );
   }
   if (typeof parsed !== 'string') throw noString(kindOf(parsed));
   if (!parsed.isWellFormed()) {
     const index = parsed.search(/\p{Surrogate}/u);
     const escape = `\\u${parsed.charCodeAt(index).toString(16)}`;
-    throw new ShiplogError('bad-utf8', `the string holds the lone surrogate ${escape} as character ${index}, which no UTF-8 text can hold`);
+    throw new ShiplogError(
+      'bad-utf8',
+      `the string holds the lone surrogate ${escape} as character ${index}, which no UTF-8 text can hold`,
+    );
   }
   return parsed;
 }
 
-/** Megabytes of brackets would become most of a gigabyte of objects: what is no string, and long, is not parsed only to be named. */
+/**
+ * Megabytes of brackets would become most of a gigabyte of objects: what is no string, and long, is not
+ * parsed only to be named.
+ */
 function refuseOthers(beginning: string): void {
   const first = beginning[skipSpace(beginning, 0)];
   if (first === '"') return;
   if (first === '{' || first === '[') throw noString(first === '{' ? 'an object' : 'an array');
-  throw new ShiplogError('bad-json', first === undefined ? `the body begins with ${beginning.length} characters of white space, expected one string like ${EXAMPLE}` : diagnose(beginning));
+  throw new ShiplogError(
+    'bad-json',
+    first === undefined
+      ? `the body begins with ${beginning.length} characters of white space, ` +
+          `expected one string like ${EXAMPLE}`
+      : diagnose(beginning),
+  );
 }
 
 function noString(kind: string): ShiplogError {
-  return new ShiplogError('bad-json', `the body is ${kind}, expected one string like ${EXAMPLE}; to store JSON as it is, send it with Content-Type: text/plain`);
+  return new ShiplogError(
+    'bad-json',
+    `the body is ${kind}, expected one string like ${EXAMPLE}; to store JSON as it is, ` +
+      'send it with Content-Type: text/plain',
+  );
 }
 
 const OTHERS_LENGTH_MAX = 4 * KIB;
@@ -40,7 +59,7 @@ const OTHERS_LENGTH_MAX = 4 * KIB;
 const DIAGNOSED_LENGTH_MAX = MIB;
 const EXAMPLE = '"value"';
 const TYPOGRAPHIC_QUOTES = '“”„‟«»';
-const SINGLE_QUOTES = '\'‘’`';
+const SINGLE_QUOTES = "'‘’`";
 
 /**
  * Finds what is wrong with something that should have been a JSON string. JSON.parse words its
@@ -52,18 +71,32 @@ function diagnose(text: string): string {
 
   const first = text[start]!;
   if (TYPOGRAPHIC_QUOTES.includes(first)) {
-    return `the body begins with the typographic quote ${first} at position ${start}, expected a straight one ("): type the command again instead of pasting it`;
+    return (
+      `the body begins with the typographic quote ${first} at position ${start}, ` +
+      'expected a straight one ("): type the command again instead of pasting it'
+    );
   }
-  if (SINGLE_QUOTES.includes(first)) return `the body begins with ${first} at position ${start}, expected a double quote (")`;
-  if (first === '\ufeff') return `the body begins with a byte order mark, expected one string like ${EXAMPLE}`;
+  if (SINGLE_QUOTES.includes(first)) {
+    return `the body begins with ${first} at position ${start}, expected a double quote (")`;
+  }
+  if (first === '\ufeff') {
+    return `the body begins with a byte order mark, expected one string like ${EXAMPLE}`;
+  }
   if (first !== '"') {
-    return `the body has ${JSON.stringify(first)} at position ${start}, expected one string like ${EXAMPLE} (a shell takes the quotes away: write -d '${EXAMPLE}')`;
+    return (
+      `the body has ${JSON.stringify(first)} at position ${start}, ` +
+      `expected one string like ${EXAMPLE} (a shell takes the quotes away: write -d '${EXAMPLE}')`
+    );
   }
 
   const end = endOfString(text, start);
   if (typeof end === 'string') return end;
   const rest = skipSpace(text, end);
-  return `the string ends at position ${end - 1}, but ${JSON.stringify(text.slice(rest, rest + 1))} follows at position ${rest}, expected nothing more`;
+  return (
+    `the string ends at position ${end - 1}, ` +
+    `but ${JSON.stringify(text.slice(rest, rest + 1))} follows at position ${rest}, ` +
+    'expected nothing more'
+  );
 }
 
 /** Index after the closing quote, or what is wrong inside. */
@@ -71,10 +104,17 @@ function endOfString(text: string, start: number): number | string {
   for (let index = start + 1; index < text.length; index += 1) {
     const char = text[index]!;
     if (char === '"') return index + 1;
-    if (char < ' ') return `the string has the control character ${JSON.stringify(char)} at position ${index}, expected an escape like \\n`;
+    if (char < ' ') {
+      return (
+        `the string has the control character ${JSON.stringify(char)} at position ${index}, ` +
+        `expected an escape like \\n`
+      );
+    }
     if (char !== '\\') continue;
     const escape = /^\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4})/.exec(text.slice(index, index + 6));
-    if (escape === null) return `the string has the bad escape ${JSON.stringify(text.slice(index, index + 2))} at position ${index}`;
+    if (escape === null) {
+      return `the string has the bad escape ${JSON.stringify(text.slice(index, index + 2))} at position ${index}`;
+    }
     index += escape[0].length - 1;
   }
   return `the string that begins at position ${start} has no closing quote`;

@@ -15,24 +15,33 @@ import { firstNoUtf8 } from '../../base/utf8.ts';
  */
 export function decodeKey(raw: ByteRange): ByteRange {
   const { bytes: encoded, start, end } = raw;
-  if (start === end) throw new ShiplogError('bad-key', 'the key is empty, expected at least one byte after the last /');
+  if (start === end) {
+    throw new ShiplogError('bad-key', 'the key is empty, expected at least one byte after the last /');
+  }
   if (isPlain(raw)) return raw;
 
   const decoded = percentDecode(encoded.subarray(start, end), { plusIsSpace: false });
   if (!decoded.ok) {
     throw new ShiplogError(
       'bad-key',
-      `the key has ${JSON.stringify(decoded.escape)} at position ${decoded.index}, expected % and two hex digits (a percent sign itself is %25)`,
+      `the key has ${JSON.stringify(decoded.escape)} at position ${decoded.index}, ` +
+        'expected % and two hex digits (a percent sign itself is %25)',
     );
   }
   const { bytes } = decoded;
   if (bytes.length > LIMITS.keyBytesMax) {
-    throw new ShiplogError('bad-key', `the key is ${bytes.length} bytes long, expected at most ${LIMITS.keyBytesMax}`);
+    throw new ShiplogError(
+      'bad-key',
+      `the key is ${bytes.length} bytes long, expected at most ${LIMITS.keyBytesMax}`,
+    );
   }
   const wrongIndex = firstNoUtf8(bytes);
   if (wrongIndex !== undefined) {
     const byte = bytes[wrongIndex]!.toString(16).padStart(2, '0');
-    throw new ShiplogError('bad-key', `the key is not valid UTF-8: byte 0x${byte} at position ${wrongIndex} of the decoded key`);
+    throw new ShiplogError(
+      'bad-key',
+      `the key is not valid UTF-8: byte 0x${byte} at position ${wrongIndex} of the decoded key`,
+    );
   }
   return { bytes, start: 0, end: bytes.length };
 }

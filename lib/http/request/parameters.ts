@@ -24,11 +24,23 @@ export interface DataParameters extends Freshness {
 export const READ_PARAMETERS = ['min', 'wait', 'read'];
 export const WRITE_PARAMETERS = ['min', 'wait', 'ack', 'timeout'];
 
-/** @param known all parameters of the route. @throws ShiplogError `unknown-parameter`, `bad-request`. */
-export function parametersOf(query: Query, headers: IncomingHttpHeaders, known: readonly string[]): DataParameters {
+/**
+ * @param known all parameters of the route.
+ * @throws ShiplogError `unknown-parameter`, `bad-request`.
+ */
+export function parametersOf(
+  query: Query,
+  headers: IncomingHttpHeaders,
+  known: readonly string[],
+): DataParameters {
   for (const name of query.keys()) if (!known.includes(name)) throw unknownParameter(name);
   const minHeader = headers['shiplog-min-position'];
-  if (query.has('min') && minHeader !== undefined) throw new ShiplogError('bad-request', 'min comes both in the query and as Shiplog-Min-Position, expected one of them');
+  if (query.has('min') && minHeader !== undefined) {
+    throw new ShiplogError(
+      'bad-request',
+      'min comes both in the query and as Shiplog-Min-Position, expected one of them',
+    );
+  }
   const min = query.get('min') ?? minHeader;
   const ack = query.get('ack');
   const isSure = query.matching('read', /^step$/, 'step') !== undefined;
@@ -37,20 +49,36 @@ export function parametersOf(query: Query, headers: IncomingHttpHeaders, known: 
     min: typeof min === 'string' ? positionOf('min', min) : undefined,
     waitMs: query.durationMs('wait', LIMITS.requestWaitMsMax) ?? LIMITS.positionWaitMs,
     isSure,
-    durability: { ...(ack !== undefined && { ack: levelOf(ack) }), ...(timeoutMs !== undefined && { timeoutMs }) },
+    durability: {
+      ...(ack !== undefined && { ack: levelOf(ack) }),
+      ...(timeoutMs !== undefined && { timeoutMs }),
+    },
   };
 }
 
 function unknownParameter(name: string): ShiplogError {
-  if (WRITE_PARAMETERS.includes(name)) return new ShiplogError('unknown-parameter', `the parameter ${name} is for writes; reads take min, wait and read=step`);
-  if (name === 'read') return new ShiplogError('unknown-parameter', 'the parameter read is for reads; writes take ack=step');
-  return new ShiplogError('unknown-parameter', `there is no parameter ${JSON.stringify(name.slice(0, 100))}; a question mark inside a key is written %3F`);
+  if (WRITE_PARAMETERS.includes(name)) {
+    return new ShiplogError(
+      'unknown-parameter',
+      `the parameter ${name} is for writes; reads take min, wait and read=step`,
+    );
+  }
+  if (name === 'read') {
+    return new ShiplogError('unknown-parameter', 'the parameter read is for reads; writes take ack=step');
+  }
+  return new ShiplogError(
+    'unknown-parameter',
+    `there is no parameter ${JSON.stringify(name.slice(0, 100))}; ` +
+      'a question mark inside a key is written %3F',
+  );
 }
 
 /** @throws ShiplogError `bad-request`. */
 export function positionOf(name: string, text: string): Position {
   const position = parsePosition(text);
-  if (position === undefined) throw unexpectedText(name, text, 'a position as answers carry it, like 1.c04d-42');
+  if (position === undefined) {
+    throw unexpectedText(name, text, 'a position as answers carry it, like 1.c04d-42');
+  }
   return position;
 }
 

@@ -14,7 +14,11 @@ export function percentDecode(encoded: Buffer, options: { readonly plusIsSpace: 
       const high = hexDigit(encoded[index + 1]);
       const low = hexDigit(encoded[index + 2]);
       if (high === -1 || low === -1) {
-        return { ok: false, index, escape: encoded.toString('latin1', index, Math.min(index + 3, encoded.length)) };
+        return {
+          ok: false,
+          index,
+          escape: encoded.toString('latin1', index, Math.min(index + 3, encoded.length)),
+        };
       }
       byte = (high << 4) | low;
       index += 2;

@@ -1,23 +1,42 @@
 /**
- * Turns the body of a batch that only sets keys into the bytes of the log, without making a string or an object:
+ * Turns the body of a batch that only sets keys into the bytes of the log, without making a string or an
+ * object:
  *
  *   {"operations":[{"set":"key","value":"text"}, …]}      with any white space, and any escape but \u
  *
  * It refuses nothing. Whatever else a body has, or is wrong with it, is left to data/batch and `JSON.parse`.
  */
 import { LIMITS } from '../../base/limits.ts';
-import { type ByteRange, type EncodedPuts, OPERATION_HEADER_BYTES, encodePutHeader, isText } from '../../base/operation-codec.ts';
+import {
+  type ByteRange,
+  type EncodedPuts,
+  OPERATION_HEADER_BYTES,
+  encodePutHeader,
+  isText,
+} from '../../base/operation-codec.ts';
 
 const SPACE = 0x20;
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 /** A space stands for any white space, or none. */
-const [BEGINNING, BEFORE_KEY, BEFORE_VALUE, BETWEEN, END] = [' { "operations" : [', ' { "set" : "', ' , "value" : "', ' } ,', ' } ] } '].map((text) => Buffer.from(text)) as [Buffer, Buffer, Buffer, Buffer, Buffer];
+const [BEGINNING, BEFORE_KEY, BEFORE_VALUE, BETWEEN, END] = [
+  ' { "operations" : [',
+  ' { "set" : "',
+  ' , "value" : "',
+  ' } ,',
+  ' } ] } ',
+].map((text) => Buffer.from(text)) as [Buffer, Buffer, Buffer, Buffer, Buffer];
 /** By the letter behind a backslash, the byte that is meant. */
-const ESCAPES = new Map(Object.entries({ '"': '"', '\\': '\\', '/': '/', 'b': '\b', 'f': '\f', 'n': '\n', 'r': '\r', 't': '\t' }).map(([letter, meant]) => [letter.charCodeAt(0), meant.charCodeAt(0)]));
+const ESCAPES = new Map(
+  Object.entries({ '"': '"', '\\': '\\', '/': '/', b: '\b', f: '\f', n: '\n', r: '\r', t: '\t' }).map(
+    ([letter, meant]) => [letter.charCodeAt(0), meant.charCodeAt(0)],
+  ),
+);
 
 export function plainSetsIn(body: ByteRange): EncodedPuts | undefined {
-  return body.end - body.start <= LIMITS.batchBytesMax && isText(body.bytes, body.start, body.end) ? new Scanner(body).scan() : undefined;
+  return body.end - body.start <= LIMITS.batchBytesMax && isText(body.bytes, body.start, body.end)
+    ? new Scanner(body).scan()
+    : undefined;
 }
 
 class Scanner {
@@ -39,10 +58,15 @@ class Scanner {
       const start = this.#length;
       this.#length += OPERATION_HEADER_BYTES;
       const keyBytes = this.#skip(BEFORE_KEY) ? this.#copyString() : -1;
-      const valueBytes = keyBytes > 0 && keyBytes <= LIMITS.keyBytesMax && this.#skip(BEFORE_VALUE) ? this.#copyString() : -1;
+      const valueBytes =
+        keyBytes > 0 && keyBytes <= LIMITS.keyBytesMax && this.#skip(BEFORE_VALUE) ? this.#copyString() : -1;
       if (valueBytes === -1) return undefined;
       encodePutHeader(this.#payload, start, keyBytes, valueBytes);
-      if (!this.#skip(BETWEEN)) return this.#skip(END) && this.#index === this.#body.end ? { payload: this.#payload.subarray(0, this.#length), operationCount } : undefined;
+      if (!this.#skip(BETWEEN)) {
+        return this.#skip(END) && this.#index === this.#body.end
+          ? { payload: this.#payload.subarray(0, this.#length), operationCount }
+          : undefined;
+      }
     }
     return undefined;
   }
@@ -60,7 +84,10 @@ class Scanner {
     return true;
   }
 
-  /** Goes behind the closing quote. @returns the number of bytes; -1 where it can't. */
+  /**
+   * Goes behind the closing quote.
+   * @returns the number of bytes; -1 where it can't.
+   */
   #copyString(): number {
     const { bytes, end } = this.#body;
     const payload = this.#payload;

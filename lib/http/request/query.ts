@@ -1,4 +1,7 @@
-/** The parameters of a request. Whatever reads one throws a ShiplogError that says what stands there, and what was expected. */
+/**
+ * The parameters of a request. Whatever reads one throws a ShiplogError that says what stands there, and what
+ * was expected.
+ */
 import { parseDuration } from '../../base/duration.ts';
 import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -7,7 +10,10 @@ import { LIMITS } from '../../base/limits.ts';
 export const RANGE_PARAMETERS = ['prefix', 'from', 'before'] as const;
 
 export class Query extends Map<string, string> {
-  /** @param encoded what follows the question mark. A name that comes twice is refused: which one counts would be a guess. */
+  /**
+   * @param encoded what follows the question mark. A name that comes twice is refused: which one counts would
+   * be a guess.
+   */
   constructor(encoded: string) {
     super();
     for (const field of encoded.split('&')) {
@@ -36,7 +42,9 @@ export class Query extends Map<string, string> {
     if (text === undefined) return undefined;
     const ms = parseDuration(text);
     if (typeof ms === 'string') throw unexpectedText(name, text, `a duration like 500ms, 5s or 2m${ms}`);
-    if (ms > msMax) throw new ShiplogError('bad-request', `${name} is ${text}, expected at most ${msMax / 1_000}s`);
+    if (ms > msMax) {
+      throw new ShiplogError('bad-request', `${name} is ${text}, expected at most ${msMax / 1_000}s`);
+    }
     return Math.ceil(ms);
   }
 
@@ -45,7 +53,12 @@ export class Query extends Map<string, string> {
     const present = names.filter((name) => this.has(name));
     for (const name of present) {
       const bytes = Buffer.byteLength(this.get(name)!);
-      if (bytes > LIMITS.keyBytesMax) throw new ShiplogError('bad-key', `${name} is ${bytes} bytes long, expected at most ${LIMITS.keyBytesMax}, as keys are`);
+      if (bytes > LIMITS.keyBytesMax) {
+        throw new ShiplogError(
+          'bad-key',
+          `${name} is ${bytes} bytes long, expected at most ${LIMITS.keyBytesMax}, as keys are`,
+        );
+      }
     }
     return Object.fromEntries(present.map((name) => [name, this.get(name)])) as Partial<Record<Name, string>>;
   }
@@ -55,7 +68,10 @@ function decodeField(field: string): string {
   try {
     return decodeURIComponent(field.replaceAll('+', ' '));
   } catch {
-    throw new ShiplogError('bad-request', `the query holds ${quoted(field)}, which is not percent-encoded UTF-8`);
+    throw new ShiplogError(
+      'bad-request',
+      `the query holds ${quoted(field)}, which is not percent-encoded UTF-8`,
+    );
   }
 }
 

@@ -1,6 +1,7 @@
 /**
- * `Idempotency-Key`: the client may send the request again, and it is carried out once. What tells it from another request under the same
- * key is all that decides on what is written; how durable that has to be may change from one attempt to the next.
+ * `Idempotency-Key`: the client may send the request again, and it is carried out once. What tells it from
+ * another request under the same key is all that decides on what is written; how durable that has to be may
+ * change from one attempt to the next.
  *
  * A key comes bare, or in quotes as a String of RFC 8941, and both spellings are the same key. The log has
  * the id of the spelling that was sent, where nodes up to 0.10.2 also store and find it. So a request carries
@@ -28,11 +29,20 @@ export function checkIdempotencyKey({ idempotencyKey: key }: RequestHead): void 
   throw new ShiplogError('bad-request', `Idempotency-Key has ${got}, expected ${expected}`);
 }
 
-/** Undefined where it does not have such a key. @param content what it wants to be written, and where. */
-export function repeatableRequest({ head, idempotencyKey }: DataRequest, content: string | Buffer): AliasedRequest | undefined {
+/**
+ * Undefined where it does not have such a key.
+ * @param content what it wants to be written, and where.
+ */
+export function repeatableRequest(
+  { head, idempotencyKey }: DataRequest,
+  content: string | Buffer,
+): AliasedRequest | undefined {
   if (idempotencyKey === undefined) return undefined;
   const terms = `["${head.method}",${head.terms}]`;
-  const fingerprint = typeof content === 'string' ? hash('sha256', terms + content) : createHash('sha256').update(terms).update(content).digest('hex');
+  const fingerprint =
+    typeof content === 'string'
+      ? hash('sha256', terms + content)
+      : createHash('sha256').update(terms).update(content).digest('hex');
   const alias = otherSpellingOf(idempotencyKey);
   return {
     requestId: idOf(idempotencyKey),

@@ -32,7 +32,11 @@ export function announcesBody(req: IncomingMessage): boolean {
  * and before a byte is read; after a rejection the rest of the body is still unread.
  * @throws ShiplogError `length-required`, `value-too-large`, `overloaded` or `body-timeout`; ClientGoneError.
  */
-export async function readRequestBody(req: IncomingMessage, res: ServerResponse, options: RequestBodyOptions & BodyBounds): Promise<Buffer> {
+export async function readRequestBody(
+  req: IncomingMessage,
+  res: ServerResponse,
+  options: RequestBodyOptions & BodyBounds,
+): Promise<Buffer> {
   const { reservation, bytesMax, tooLarge } = options;
   const announcedBytes = announcedLength(req);
   if (announcedBytes !== undefined) {
@@ -49,16 +53,32 @@ function announcedLength(req: IncomingMessage): number | undefined {
   const length = req.headers['content-length'];
   if (length !== undefined) return Number(length);
   if (req.headers['transfer-encoding'] !== undefined) return undefined;
-  throw new ShiplogError('length-required', `the request has neither Content-Length nor a chunked body, expected the value as its body (with curl: -d value, or -d '' for an empty one)`);
+  throw new ShiplogError(
+    'length-required',
+    'the request has neither Content-Length nor a chunked body, ' +
+      `expected the value as its body (with curl: -d value, or -d '' for an empty one)`,
+  );
 }
 
 function outOfBudget(): ShiplogError {
-  return new ShiplogError('overloaded', 'the bodies of other requests fill the memory that is set aside for them; try again shortly', { retryAfterS: 1 });
+  return new ShiplogError(
+    'overloaded',
+    'the bodies of other requests fill the memory that is set aside for them; try again shortly',
+    { retryAfterS: 1 },
+  );
 }
 
-async function collect(req: IncomingMessage, announcedBytes: number | undefined, options: RequestBodyOptions & BodyBounds): Promise<Buffer> {
+async function collect(
+  req: IncomingMessage,
+  announcedBytes: number | undefined,
+  options: RequestBodyOptions & BodyBounds,
+): Promise<Buffer> {
   const { reservation, bytesMax, tooLarge, clock, idleMs } = options;
-  const chunks = new RequestChunks(req, { clock, idleMs, progressBytesMin: Math.ceil((announcedBytes ?? 0) / PERIODS_MAX) });
+  const chunks = new RequestChunks(req, {
+    clock,
+    idleMs,
+    progressBytesMin: Math.ceil((announcedBytes ?? 0) / PERIODS_MAX),
+  });
   let buffer: Buffer = EMPTY;
   let size = 0;
   try {
@@ -69,7 +89,8 @@ async function collect(req: IncomingMessage, announcedBytes: number | undefined,
         // The usual case: all of it in one piece, which is taken as it is.
         buffer = chunk;
       } else if (newSize > buffer.length) {
-        // What is announced is set aside, but taken only as it comes: a thousand clients may announce much and send a byte.
+        // What is announced is set aside, but taken only as it comes: a thousand clients may announce much
+        // and send a byte.
         const capacity = Math.min(announcedBytes ?? bytesMax, Math.max(newSize, 2 * buffer.length, 4 * KIB));
         if (!reservation.growTo(capacity)) throw outOfBudget();
         const grown = Buffer.allocUnsafeSlow(capacity);

@@ -1,4 +1,6 @@
-/** A request body, pulled chunk by chunk: while nobody asks, the socket is paused and the client has to wait. */
+/**
+ * A request body, pulled chunk by chunk: while nobody asks, the socket is paused and the client has to wait.
+ */
 import type { IncomingMessage } from 'node:http';
 
 import { ShiplogError } from '../../base/errors.ts';
@@ -44,7 +46,10 @@ export class RequestChunks {
     req.on('data', this.#onData).on('end', this.#onEnd).on('close', this.#onClose).on('error', this.#onClose);
   }
 
-  /** Undefined at the end. @throws ClientGoneError, ShiplogError `body-timeout`, or what `stop` was called with. */
+  /**
+   * Undefined at the end.
+   * @throws ClientGoneError, ShiplogError `body-timeout`, or what `stop` was called with.
+   */
   async next(): Promise<Buffer | undefined> {
     while (this.#queue.length === 0 && !this.#hasEnded && this.#failure === undefined) await this.#more();
     const chunk = this.#queue.shift();
@@ -57,7 +62,11 @@ export class RequestChunks {
   stop(reason: Error): void {
     this.#failure ??= reason;
     this.#queue.length = 0;
-    this.#req.off('data', this.#onData).off('end', this.#onEnd).off('close', this.#onClose).off('error', this.#onClose);
+    this.#req
+      .off('data', this.#onData)
+      .off('end', this.#onEnd)
+      .off('close', this.#onClose)
+      .off('error', this.#onClose);
     this.#req.pause();
     this.#wake();
   }
@@ -65,7 +74,11 @@ export class RequestChunks {
   async #more(): Promise<void> {
     const begunMs = this.#clock.monotonicMs();
     const timer = this.#clock.setTimer(Math.max(0, this.#idleMs - this.#waitedMs), () => {
-      this.#failure ??= new ShiplogError('body-timeout', `the body brought ${this.#bytesSince} bytes within ${this.#idleMs} ms, expected at least ${this.#progressBytesMin} or its end`);
+      this.#failure ??= new ShiplogError(
+        'body-timeout',
+        `the body brought ${this.#bytesSince} bytes within ${this.#idleMs} ms, ` +
+          `expected at least ${this.#progressBytesMin} or its end`,
+      );
       this.#wake();
     });
     await new Promise<void>((resolve) => {

@@ -15,8 +15,9 @@ import { IDEMPOTENCY_HEADER } from './repeatable-request.ts';
 import { type BodyKind, bodyKindOf } from './value.ts';
 
 /**
- * A data request without its key and body. What they mean is worked out when somebody asks, and once: a client sends the same head
- * again and again, and a connection that notices keeps this one. Each part throws a ShiplogError where it can't be understood.
+ * A data request without its key and body. What they mean is worked out when somebody asks, and once: a
+ * client sends the same head again and again, and a connection that notices keeps this one. Each part throws
+ * a ShiplogError where it can't be understood.
  */
 export class RequestHead {
   readonly method: string;
@@ -45,7 +46,12 @@ export class RequestHead {
   #admittedBy: AccessGuard | undefined;
   #allowedBy: WriteGuard | undefined;
 
-  constructor(method: string, { route, parameters = [] }: { readonly route: string; readonly parameters?: readonly string[] }, search: string, headers: IncomingHttpHeaders) {
+  constructor(
+    method: string,
+    { route, parameters = [] }: { readonly route: string; readonly parameters?: readonly string[] },
+    search: string,
+    headers: IncomingHttpHeaders,
+  ) {
     this.method = method;
     this.route = route;
     this.#ownParameters = parameters;
@@ -58,13 +64,20 @@ export class RequestHead {
 
   /** @throws ShiplogError `token-required` or `scope-required`. */
   checkAccess(guard: AccessGuard): void {
-    if (guard !== this.#admittedBy) guard.check(this.headers.authorization, scopeOf(this.method, this.route)!);
+    if (guard !== this.#admittedBy) {
+      guard.check(this.headers.authorization, scopeOf(this.method, this.route)!);
+    }
     this.#admittedBy = guard;
   }
 
-  /** Of a request whose target names no host. @throws ShiplogError `foreign-host` or `foreign-origin`. */
+  /**
+   * Of a request whose target names no host.
+   * @throws ShiplogError `foreign-host` or `foreign-origin`.
+   */
   checkOrigin(guard: WriteGuard): void {
-    if (guard !== this.#allowedBy && this.method !== 'GET' && this.method !== 'HEAD') guard.check(this.headers, undefined);
+    if (guard !== this.#allowedBy && this.method !== 'GET' && this.method !== 'HEAD') {
+      guard.check(this.headers, undefined);
+    }
     this.#allowedBy = guard;
   }
 
@@ -74,12 +87,18 @@ export class RequestHead {
 
   /** What a read asks for beside its key. */
   get reading(): DataParameters {
-    return (this.#reading ??= parametersOf(this.query, this.headers, [...READ_PARAMETERS, ...this.#ownParameters]));
+    return (this.#reading ??= parametersOf(this.query, this.headers, [
+      ...READ_PARAMETERS,
+      ...this.#ownParameters,
+    ]));
   }
 
   /** What a write asks for beside key, value and condition. */
   get writing(): DataParameters {
-    return (this.#writing ??= parametersOf(this.query, this.headers, [...WRITE_PARAMETERS, ...this.#ownParameters]));
+    return (this.#writing ??= parametersOf(this.query, this.headers, [
+      ...WRITE_PARAMETERS,
+      ...this.#ownParameters,
+    ]));
   }
 
   /** What becomes of the key's deadline with this write; undefined = the key never expires. */
@@ -96,7 +115,11 @@ export class RequestHead {
   /** All in the head that decides what a write stores, as the elements of a JSON array. */
   get terms(): string {
     const own = (name: string): string[] => (this.query.has(name) ? [`${name}=${this.query.get(name)}`] : []);
-    return (this.#terms ??= JSON.stringify([this.#ownParameters.flatMap(own).join('&'), this.headers['if-match'], this.headers['if-none-match']]).slice(1, -1));
+    return (this.#terms ??= JSON.stringify([
+      this.#ownParameters.flatMap(own).join('&'),
+      this.headers['if-match'],
+      this.headers['if-none-match'],
+    ]).slice(1, -1));
   }
 
   /** In which a value is wanted. */

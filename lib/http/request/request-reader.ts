@@ -5,9 +5,10 @@
  *   field   = name ":" *( SP / HTAB ) value *( SP / HTAB ) CRLF
  *   body    = as many bytes as Content-Length says
  *
- * It takes whatever it can frame beyond doubt, exactly as Node's parser would. What could be read in two ways, however harmless, is
- * left to node:http: other line ends, folded lines, lengths that are written strangely or come twice, chunked bodies, upgrades. So
- * no request can be smuggled past either. What a request means is not asked here.
+ * It takes whatever it can frame beyond doubt, exactly as Node's parser would. What could be read in two
+ * ways, however harmless, is left to node:http: other line ends, folded lines, lengths that are written
+ * strangely or come twice, chunked bodies, upgrades. So no request can be smuggled past either. What a
+ * request means is not asked here.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 
@@ -38,7 +39,10 @@ export type ForeignReason = (typeof FOREIGN_REASONS)[number];
 export const HEAD_BYTES_MAX = 8 * KIB;
 export const BODY_BYTES_MAX = 1 * MIB;
 
-/** Heads that any connection has brought lately, by their text: a program sends few different ones, though its bodies have many lengths. */
+/**
+ * Heads that any connection has brought lately, by their text: a program sends few different ones, though its
+ * bodies have many lengths.
+ */
 export type KnownHeads = Map<string, Remembered>;
 const KNOWN_HEADS_MAX = 512;
 
@@ -52,7 +56,12 @@ export class RequestReader {
   /** By the beginning of their requests. */
   readonly #remembered: (Remembered | undefined)[] = [];
 
-  constructor(headBytesMax: number, requester: Requester, guard: () => WriteGuard, known: KnownHeads = new Map()) {
+  constructor(
+    headBytesMax: number,
+    requester: Requester,
+    guard: () => WriteGuard,
+    known: KnownHeads = new Map(),
+  ) {
     this.#headBytesMax = Math.min(HEAD_BYTES_MAX, headBytesMax);
     this.#requester = requester;
     this.#guard = guard;
@@ -82,18 +91,40 @@ export class RequestReader {
     if (head.isLast && bodyStart + fields.bodyBytes < bytes.length) return 'connection';
     const refusal = this.#refusal(head);
     if (refusal !== undefined) return refusal;
-    const request = new DataRequest(start.call, head, this.#requester, bytes, keyStart, keyEnd, bodyStart, bodyStart + fields.bodyBytes);
-    if (remembered.behindName !== undefined) request.idempotencyKey = bytes.toString('latin1', keyEnd + remembered.rest.length, bodyStart - remembered.behindName.length);
+    const request = new DataRequest(
+      start.call,
+      head,
+      this.#requester,
+      bytes,
+      keyStart,
+      keyEnd,
+      bodyStart,
+      bodyStart + fields.bodyBytes,
+    );
+    if (remembered.behindName !== undefined) {
+      request.idempotencyKey = bytes.toString(
+        'latin1',
+        keyEnd + remembered.rest.length,
+        bodyStart - remembered.behindName.length,
+      );
+    }
     return request;
   }
 
   /** What stands between the key and the body. */
-  #readRest(bytes: Buffer, index: number, keyEnd: number, start: Start): Remembered | ForeignReason | 'partial' {
+  #readRest(
+    bytes: Buffer,
+    index: number,
+    keyEnd: number,
+    start: Start,
+  ): Remembered | ForeignReason | 'partial' {
     const searchEnd = bytes[keyEnd] === QUESTION_MARK ? endOf(IN_QUERY, bytes, keyEnd) : keyEnd;
     if (searchEnd === bytes.length) return this.#unfinished(bytes, index);
     if (bytes[searchEnd] !== SPACE) return 'target';
     const fieldsStart = searchEnd + VERSION.length;
-    if (!standsAt(bytes, searchEnd, VERSION)) return fieldsStart > bytes.length ? this.#unfinished(bytes, index) : 'version';
+    if (!standsAt(bytes, searchEnd, VERSION)) {
+      return fieldsStart > bytes.length ? this.#unfinished(bytes, index) : 'version';
+    }
     // The empty line may be all there is.
     const lastLineEnd = bytes.indexOf(EMPTY_LINE, fieldsStart - CRLF.length);
     if (lastLineEnd === -1) return this.#unfinished(bytes, index);
@@ -108,10 +139,18 @@ export class RequestReader {
     if (known !== undefined) return known;
 
     const before = this.#remembered[start.index]?.fields;
-    const fields = before !== undefined && standsAt(bytes, fieldsStart, before.bytes) ? before : parseFields(bytes.subarray(fieldsStart, end), start.takesBody);
+    const fields =
+      before !== undefined && standsAt(bytes, fieldsStart, before.bytes)
+        ? before
+        : parseFields(bytes.subarray(fieldsStart, end), start.takesBody);
     if (typeof fields === 'string') return fields;
     const head = new RequestHead(start.method, start.call, text.slice(0, searchEnd - keyEnd), fields.headers);
-    const read = { rest: Buffer.from(rest, 'latin1'), behindName: behindName === undefined ? undefined : Buffer.from(behindName, 'latin1'), head, fields };
+    const read = {
+      rest: Buffer.from(rest, 'latin1'),
+      behindName: behindName === undefined ? undefined : Buffer.from(behindName, 'latin1'),
+      head,
+      fields,
+    };
     if (this.#known.size >= KNOWN_HEADS_MAX) this.#known.clear();
     this.#known.set(name, read);
     return read;
@@ -123,7 +162,9 @@ export class RequestReader {
       head.checkOrigin(this.#guard());
       return undefined;
     } catch (error) {
-      return isShiplogError(error, 'token-required') || isShiplogError(error, 'scope-required') ? 'token' : 'host';
+      return isShiplogError(error, 'token-required') || isShiplogError(error, 'scope-required')
+        ? 'token'
+        : 'host';
     }
   }
 
@@ -147,9 +188,21 @@ interface Start {
   readonly bytes: Buffer;
 }
 
-const STARTS: readonly Start[] = DATA_CALLS.flatMap((call) => call.methods.flatMap((method) => (method === 'GET' ? ['GET', 'HEAD'] : [method])).map((method) => ({ call, method }))).map(({ call, method }, index) => {
+const STARTS: readonly Start[] = DATA_CALLS.flatMap((call) =>
+  call.methods
+    .flatMap((method) => (method === 'GET' ? ['GET', 'HEAD'] : [method]))
+    .map((method) => ({ call, method })),
+).map(({ call, method }, index) => {
   const text = `${method} ${call.route}`;
-  return { index, call, method, takesKey: call.route.endsWith('/'), takesBody: call.bodies !== 'none', text, bytes: Buffer.from(text) };
+  return {
+    index,
+    call,
+    method,
+    takesKey: call.route.endsWith('/'),
+    takesBody: call.bodies !== 'none',
+    text,
+    bytes: Buffer.from(text),
+  };
 });
 const START_LENGTH_MAX = Math.max(...STARTS.map(({ text }) => text.length));
 
@@ -164,7 +217,9 @@ const IN_QUERY = allBut('#');
 const VISIBLE = allBut('');
 
 function allBut(characters: string): Uint8Array {
-  return Uint8Array.from({ length: 256 }, (_, byte) => (byte > SPACE && byte < 0x7f && !characters.includes(String.fromCharCode(byte)) ? 1 : 0));
+  return Uint8Array.from({ length: 256 }, (_, byte) =>
+    byte > SPACE && byte < 0x7f && !characters.includes(String.fromCharCode(byte)) ? 1 : 0,
+  );
 }
 
 function startAt(bytes: Buffer, index: number): Start | undefined {
@@ -186,7 +241,10 @@ function endOf(set: Uint8Array, bytes: Buffer, index: number): number {
 }
 
 interface Remembered {
-  /** From the end of the key to the beginning of the body, or to the value of `Idempotency-Key`: that is another one in each request. */
+  /**
+   * From the end of the key to the beginning of the body, or to the value of `Idempotency-Key`: that is
+   * another one in each request.
+   */
   readonly rest: Buffer;
   /** From the end of that value on. */
   readonly behindName: Buffer | undefined;
@@ -197,7 +255,11 @@ interface Remembered {
 const IDEMPOTENCY_KEY = /(\r\nidempotency-key:[ \t]*)[\x21-\x7e]{1,255}(?=\r\n)/i;
 
 /** @returns where the body begins; -1 where the head is another one. */
-function endOfHead(bytes: Buffer, keyEnd: number, { rest, behindName }: Pick<Remembered, 'rest' | 'behindName'>): number {
+function endOfHead(
+  bytes: Buffer,
+  keyEnd: number,
+  { rest, behindName }: Pick<Remembered, 'rest' | 'behindName'>,
+): number {
   if (!standsAt(bytes, keyEnd, rest)) return -1;
   const valueStart = keyEnd + rest.length;
   if (behindName === undefined) return valueStart;
@@ -213,10 +275,17 @@ interface Fields {
   readonly bodyBytes: number;
 }
 
-const FIELD = /^([!#$%&'*+.^_`|~0-9A-Za-z-]+):[ \t]*([\x21-\x7e\x80-\xff](?:[\t\x20-\x7e\x80-\xff]*[\x21-\x7e\x80-\xff])?)?[ \t]*$/;
+const FIELD =
+  /^([!#$%&'*+.^_`|~0-9A-Za-z-]+):[ \t]*([\x21-\x7e\x80-\xff](?:[\t\x20-\x7e\x80-\xff]*[\x21-\x7e\x80-\xff])?)?[ \t]*$/;
 const LENGTH = /^(?:0|[1-9]\d{0,8})$/;
 /** Fields that change how a request or what follows it is read. */
-const FRAMING: ReadonlySet<string> = new Set(['transfer-encoding', 'expect', 'upgrade', 'proxy-connection', 'http2-settings']);
+const FRAMING: ReadonlySet<string> = new Set([
+  'transfer-encoding',
+  'expect',
+  'upgrade',
+  'proxy-connection',
+  'http2-settings',
+]);
 /** Fields that may come several times, and mean nothing here. */
 const REPEATED = /^(?:x-.*|cookie|via|forwarded)$/;
 
@@ -242,7 +311,9 @@ function parseFields(bytes: Buffer, takesBody: boolean): Fields | ForeignReason 
   const { host, connection = 'keep-alive', 'content-length': length } = headers;
   if (host === undefined || host === '') return 'host';
   if (!/^(?:keep-alive|close)$/i.test(connection)) return 'connection';
-  if (takesBody ? length === undefined || !LENGTH.test(length) : length !== undefined && length !== '0') return 'length';
+  if (takesBody ? length === undefined || !LENGTH.test(length) : length !== undefined && length !== '0') {
+    return 'length';
+  }
   const bodyBytes = Number(length ?? 0);
   if (bodyBytes > BODY_BYTES_MAX) return 'large-body';
   return { bytes: Buffer.from(bytes), headers, bodyBytes };

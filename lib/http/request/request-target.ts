@@ -27,11 +27,17 @@ export function parseRequestTarget(target: string): RequestTarget {
 
   const absolute = /^https?:\/\/([^/?#]*)([^]*)$/i.exec(target);
   if (absolute === null) {
-    throw new ShiplogError('bad-request', `the request target is ${quoted(target)}, expected a path like /get/key or an http:// URL`);
+    throw new ShiplogError(
+      'bad-request',
+      `the request target is ${quoted(target)}, expected a path like /get/key or an http:// URL`,
+    );
   }
   const [, authority, rest] = absolute as unknown as [string, string, string];
   if (parseHostName(authority) === undefined) {
-    throw new ShiplogError('bad-request', `the URL of the request names ${quoted(authority)} as its host, expected host or host:port`);
+    throw new ShiplogError(
+      'bad-request',
+      `the URL of the request names ${quoted(authority)} as its host, expected host or host:port`,
+    );
   }
   return fromPath(rest.startsWith('/') ? rest : `/${rest}`, authority);
 }
@@ -52,20 +58,32 @@ export function targetForRedirect(target: string): string {
 const SLASH = 0x2f;
 const DATA_ROUTES: ReadonlySet<string> = new Set(['/get/', '/set/', '/del/', '/touch/', '/incr/']);
 /** Many keys in one request. */
-const BULK_ROUTES: ReadonlySet<string> = new Set(['/batch', '/mget', '/keys', '/import', '/export', '/watch']);
+const BULK_ROUTES: ReadonlySet<string> = new Set([
+  '/batch',
+  '/mget',
+  '/keys',
+  '/import',
+  '/export',
+  '/watch',
+]);
 const PEER_ROUTE = '/peer/';
 export const CONSOLE_ROUTE = '/console/';
 
 function fromPath(raw: string, authority: string | undefined): RequestTarget {
   if (raw.includes('#')) {
-    throw new ShiplogError('bad-request', `the request target has a # at position ${raw.indexOf('#')}; in a key it is written %23`);
+    throw new ShiplogError(
+      'bad-request',
+      `the request target has a # at position ${raw.indexOf('#')}; in a key it is written %23`,
+    );
   }
   const mark = raw.indexOf('?');
   const path = mark === -1 ? raw : raw.slice(0, mark);
   const search = raw.slice(path.length);
 
   const prefix = path.slice(0, path.indexOf('/', 1) + 1);
-  if (DATA_ROUTES.has(prefix)) return { raw, route: prefix, rawKey: path.slice(prefix.length), search, authority };
+  if (DATA_ROUTES.has(prefix)) {
+    return { raw, route: prefix, rawKey: path.slice(prefix.length), search, authority };
+  }
   return { raw, route: routeOf(path), rawKey: undefined, search, authority };
 }
 

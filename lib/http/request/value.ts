@@ -21,23 +21,36 @@ export type BodyKind = 'json' | 'form' | 'text';
 export function bodyKindOf(headers: IncomingHttpHeaders): BodyKind {
   const encoding = headers['content-encoding'];
   if (encoding !== undefined && encoding.trim().toLowerCase() !== 'identity') {
-    throw new ShiplogError('unsupported-media-type', `the body has Content-Encoding ${quoted(encoding)}, expected none: send it uncompressed`);
+    throw new ShiplogError(
+      'unsupported-media-type',
+      `the body has Content-Encoding ${quoted(encoding)}, expected none: send it uncompressed`,
+    );
   }
   const header = headers['content-type'];
   if (header === undefined) return 'text';
 
   const { essence, charset } = parseMediaType(header);
   if (essence.startsWith('multipart/')) {
-    throw new ShiplogError('unsupported-media-type', `the body is ${quoted(essence)}, expected text or JSON (with curl, instead of -F: -T FILE or --data-binary @FILE for a file, -d TEXT for a text)`);
+    throw new ShiplogError(
+      'unsupported-media-type',
+      `the body is ${quoted(essence)}, expected text or JSON (with curl, instead of -F: ` +
+        '-T FILE or --data-binary @FILE for a file, -d TEXT for a text)',
+    );
   }
   if (charset !== undefined && charset !== 'utf-8' && charset !== 'utf8') {
-    throw new ShiplogError('unsupported-media-type', `the body has the charset ${quoted(charset)}, expected utf-8`);
+    throw new ShiplogError(
+      'unsupported-media-type',
+      `the body has the charset ${quoted(charset)}, expected utf-8`,
+    );
   }
   if (essence === 'application/json') return 'json';
   return essence === 'application/x-www-form-urlencoded' ? 'form' : 'text';
 }
 
-/** The longest body that can hold an acceptable value: JSON writes a byte as up to six (`\\u0000`), a form as up to three (`%00`). */
+/**
+ * The longest body that can hold an acceptable value: JSON writes a byte as up to six (`\\u0000`), a form as
+ * up to three (`%00`).
+ */
 export const VALUE_BOUNDS: Readonly<Record<BodyKind, BodyBounds>> = {
   text: { bytesMax: LIMITS.valueBytesMax, tooLarge: valueTooLarge },
   json: { bytesMax: 6 * LIMITS.valueBytesMax + KIB, tooLarge: bodyTooLarge },
@@ -45,7 +58,10 @@ export const VALUE_BOUNDS: Readonly<Record<BodyKind, BodyBounds>> = {
 };
 
 function bodyTooLarge(got: string): ShiplogError {
-  return new ShiplogError('value-too-large', `the body has ${got}, more than any value of at most ${LIMITS.valueBytesMax} bytes takes`);
+  return new ShiplogError(
+    'value-too-large',
+    `the body has ${got}, more than any value of at most ${LIMITS.valueBytesMax} bytes takes`,
+  );
 }
 
 /** @throws ShiplogError `bad-json`, `bad-form`, `bad-utf8` or `value-too-large`, saying what and where. */
@@ -63,7 +79,13 @@ export function decodeValue(kind: BodyKind, body: Buffer): string {
  */
 export function valueBytesOf(kind: BodyKind, body: ByteRange): ByteRange {
   // Most bodies are the value: then nothing is decoded, nor copied.
-  if (kind === 'text' && body.end - body.start <= LIMITS.valueBytesMax && isText(body.bytes, body.start, body.end)) return body;
+  if (
+    kind === 'text' &&
+    body.end - body.start <= LIMITS.valueBytesMax &&
+    isText(body.bytes, body.start, body.end)
+  ) {
+    return body;
+  }
   const bytes = Buffer.from(decodeValue(kind, body.bytes.subarray(body.start, body.end)));
   return { bytes, start: 0, end: bytes.length };
 }
@@ -72,5 +94,8 @@ function decodeText(bytes: Buffer): string {
   const decoded = decodeUtf8(bytes);
   if (decoded.ok) return decoded.text;
   const byte = bytes[decoded.index]!.toString(16).padStart(2, '0');
-  throw new ShiplogError('bad-utf8', `the body is not valid UTF-8: byte 0x${byte} at position ${decoded.index}`);
+  throw new ShiplogError(
+    'bad-utf8',
+    `the body is not valid UTF-8: byte 0x${byte} at position ${decoded.index}`,
+  );
 }

@@ -18,13 +18,25 @@ export interface WatchParameters extends WatchRequest {
 
 /** @throws ShiplogError `unknown-parameter`, `bad-request`, `bad-key`. */
 export function watchParametersOf(query: string, headers: IncomingHttpHeaders): WatchParameters {
-  const { prefix = [], key = [], other = [] } = Object.groupBy(query.split('&'), (field) => /^(prefix|key)=/.exec(field)?.[1] ?? 'other');
-  if (prefix.length + key.length > LIMITS.watchedRangesMax) throw new ShiplogError('bad-request', `the query has ${prefix.length + key.length} prefixes and keys, expected at most ${LIMITS.watchedRangesMax}`);
+  const {
+    prefix = [],
+    key = [],
+    other = [],
+  } = Object.groupBy(query.split('&'), (field) => /^(prefix|key)=/.exec(field)?.[1] ?? 'other');
+  if (prefix.length + key.length > LIMITS.watchedRangesMax) {
+    throw new ShiplogError(
+      'bad-request',
+      `the query has ${prefix.length + key.length} prefixes and keys, ` +
+        `expected at most ${LIMITS.watchedRangesMax}`,
+    );
+  }
   const asked = new Query(other.join('&'));
   const freshness = parametersOf(asked, headers, [...READ_PARAMETERS, 'after', 'initial', 'values', 'limit']);
   const limit = asked.matching('limit', /^[1-9]\d{0,14}$/, 'a number from 1 on');
   return {
-    prefixes: prefix.map((field) => new Query(field).get('prefix')!).map((text) => text && checkKey(text, 'prefix')),
+    prefixes: prefix
+      .map((field) => new Query(field).get('prefix')!)
+      .map((text) => text && checkKey(text, 'prefix')),
     keys: key.map((field) => checkKey(new Query(field).get('key'), 'key')),
     start: startOf(asked, headers['last-event-id']),
     hasValues: asked.flag('values', true),
@@ -38,7 +50,9 @@ export function watchParametersOf(query: string, headers: IncomingHttpHeaders): 
 function startOf(asked: Query, lastEventId: string | string[] | undefined): WatchRequest['start'] {
   const after = asked.get('after');
   const isInitial = asked.flag('initial');
-  if (isInitial && after !== undefined) throw new ShiplogError('bad-request', "initial and after don't go together: the rows are those of now");
+  if (isInitial && after !== undefined) {
+    throw new ShiplogError('bad-request', "initial and after don't go together: the rows are those of now");
+  }
   if (typeof lastEventId === 'string' && lastEventId !== '') return positionOf('Last-Event-ID', lastEventId);
   if (after !== undefined) return positionOf('after', after);
   return isInitial ? 'initial' : 'now';

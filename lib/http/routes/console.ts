@@ -1,4 +1,6 @@
-/** The console's page and its files. They are the same on all nodes and hold no data, so they need no token. */
+/**
+ * The console's page and its files. They are the same on all nodes and hold no data, so they need no token.
+ */
 import { extname } from 'node:path';
 import type { Router } from '@koa/router';
 
@@ -8,7 +10,9 @@ import type { HttpContext, HttpState } from '../http-context.ts';
 import { CONSOLE_ROUTE } from '../request/request-target.ts';
 
 const HEADERS = {
-  'Content-Security-Policy': "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
+  'Content-Security-Policy':
+    "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; " +
+    "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
   'X-Content-Type-Options': 'nosniff',
   'Cache-Control': 'no-store',
 } as const;

@@ -11,15 +11,22 @@ import { readRequestBody } from '../request/request-body.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 import { requestOf, show } from './koa-request.ts';
 
-export function addDataRoutes(router: Router<HttpState>, { calls, clock, bodyIdleMs, stallMs }: RouteOptions): void {
+export function addDataRoutes(
+  router: Router<HttpState>,
+  { calls, clock, bodyIdleMs, stallMs }: RouteOptions,
+): void {
   for (const call of DATA_CALLS) {
     router.register(call.route, [...call.methods], async (ctx: HttpContext): Promise<void> => {
       const reservation = calls.budgetOf(call).open();
       const { promise, resolve } = Promise.withResolvers<DataAnswer | undefined>();
       const { head, requester: client } = requestOf(ctx, call.parameters);
       const requester = Object.assign(client, {
-        readBody: async (bounds: BodyBounds) => rangeOf(await readRequestBody(ctx.req, ctx.res, { reservation, clock, idleMs: bodyIdleMs, ...bounds })),
-        onAnswer: (_request: DataRequest, answer: DataAnswer | undefined) => resolve(answer && copyOf(answer)),
+        readBody: async (bounds: BodyBounds) =>
+          rangeOf(
+            await readRequestBody(ctx.req, ctx.res, { reservation, clock, idleMs: bodyIdleMs, ...bounds }),
+          ),
+        onAnswer: (_request: DataRequest, answer: DataAnswer | undefined) =>
+          resolve(answer && copyOf(answer)),
       });
       const key = Buffer.from(ctx.state.target.rawKey ?? '', 'latin1');
       try {
@@ -41,7 +48,11 @@ function copyOf({ status, headers, body, memory }: DataAnswer): DataAnswer {
 }
 
 /** A client that takes nothing of it for a while is dropped. */
-async function sendLarge(ctx: HttpContext, { status, headers, body, memory }: DataAnswer, writer: ResponseWriter): Promise<void> {
+async function sendLarge(
+  ctx: HttpContext,
+  { status, headers, body, memory }: DataAnswer,
+  writer: ResponseWriter,
+): Promise<void> {
   const { res } = ctx;
   // It left while it waited, and has closed already: nobody would give the memory back.
   if (res.destroyed) {

@@ -1,4 +1,7 @@
-/** `GET /export`: all keys at one position, as lines of JSON that `POST /import` takes. See base/export-document.ts. */
+/**
+ * `GET /export`: all keys at one position, as lines of JSON that `POST /import` takes. See
+ * base/export-document.ts.
+ */
 import type { Router } from '@koa/router';
 
 import { isShiplogError, messageOf, ShiplogError } from '../../base/errors.ts';
@@ -44,19 +47,39 @@ export function addExportRoute(router: Router<HttpState>, options: RouteOptions)
   });
 }
 
-async function send(ctx: HttpContext, table: TableExport, { prefix, signal, clock, stallMs, logger }: RouteOptions & { readonly prefix: string; readonly signal: AbortSignal }): Promise<void> {
+async function send(
+  ctx: HttpContext,
+  table: TableExport,
+  {
+    prefix,
+    signal,
+    clock,
+    stallMs,
+    logger,
+  }: RouteOptions & { readonly prefix: string; readonly signal: AbortSignal },
+): Promise<void> {
   const { res } = ctx;
   const writer = new ResponseWriter(res, { clock, stallMs });
-  const header = { clusterId: table.clusterId, position: formatPosition(table.position), keys: table.rowCount, ...(prefix !== '' && { prefix }) };
+  const header = {
+    clusterId: table.clusterId,
+    position: formatPosition(table.position),
+    keys: table.rowCount,
+    ...(prefix !== '' && { prefix }),
+  };
   try {
     for await (const chunk of exportChunks(header, table.rows(prefix))) {
-      if (signal.aborted) throw new ShiplogError('stopping', 'this node is stopping: the export is not complete');
+      if (signal.aborted) {
+        throw new ShiplogError('stopping', 'this node is stopping: the export is not complete');
+      }
       if (!(await writer.write(Buffer.from(chunk)))) return;
     }
   } catch (error) {
     if (res.destroyed) return;
     logger.warn('an export broke off', { error: messageOf(error) });
-    const { code, message } = isShiplogError(error) && error.status !== 500 ? error : { code: 'internal', message: 'the node failed; its log says why' };
+    const { code, message } =
+      isShiplogError(error) && error.status !== 500
+        ? error
+        : { code: 'internal', message: 'the node failed; its log says why' };
     await writer.write(Buffer.from(exportLine({ type: 'failed', code, message })));
   }
   res.end();

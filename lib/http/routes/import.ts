@@ -1,6 +1,7 @@
 /**
- * `POST /import`: lines of JSON, as many as there are. The answer grows while the body is read, and says at its
- * end how many of the lines are in the cluster: exactly the first so many. `GET /import?id=…` says it again.
+ * `POST /import`: lines of JSON, as many as there are. The answer grows while the body is read, and says at
+ * its end how many of the lines are in the cluster: exactly the first so many. `GET /import?id=…` says it
+ * again.
  */
 import type { Router } from '@koa/router';
 
@@ -22,12 +23,26 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
   router.post('/import', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
     const request = stampedRequestOf(ctx, node, ['skip', 'id']);
-    const { writing: { durability }, query } = request.head;
+    const {
+      writing: { durability },
+      query,
+    } = request.head;
     const skip = Number(query.matching('skip', /^\d{1,15}$/, 'a number of lines') ?? 0);
     const id = idIn(query);
-    if (durability.ack === 'memory') throw new ShiplogError('bad-request', 'ack is memory, expected local, step, all, or a number of replicas: what an import counts as done is synced');
+    if (durability.ack === 'memory') {
+      throw new ShiplogError(
+        'bad-request',
+        'ack is memory, expected local, step, all, or a number of replicas: ' +
+          'what an import counts as done is synced',
+      );
+    }
     bodyKindOf(ctx.req.headers);
-    if (!announcesBody(ctx.req) && ctx.req.headers['content-length'] === undefined) throw new ShiplogError('length-required', 'the request has no body, expected lines of JSON (with curl: -T FILE -X POST)');
+    if (!announcesBody(ctx.req) && ctx.req.headers['content-length'] === undefined) {
+      throw new ShiplogError(
+        'length-required',
+        'the request has no body, expected lines of JSON (with curl: -T FILE -X POST)',
+      );
+    }
     if (await redirectsToPrimary(ctx, request, node)) return;
     if (id !== undefined) await node.imports.supersede(id);
 
@@ -35,21 +50,44 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
     if (ctx.req.headers.expect !== undefined) ctx.res.writeContinue();
     const progress = new ProgressLines(ctx, { node, request, clock, stallMs: bodyIdleMs });
     const body = new RequestChunks(ctx.req, { clock, idleMs: bodyIdleMs });
-    const run = node.imports.begin({ id, durability, skip, body, budget: requestBodies, onProgress: ({ durableLines, position }) => progress.show({ lines: durableLines, position }) });
-    signal.addEventListener('abort', () => run.stop(ctx.res.destroyed ? new ClientGoneError() : new ShiplogError('stopping', 'this node is stopping; go on at another one')));
+    const run = node.imports.begin({
+      id,
+      durability,
+      skip,
+      body,
+      budget: requestBodies,
+      onProgress: ({ durableLines, position }) => progress.show({ lines: durableLines, position }),
+    });
+    signal.addEventListener('abort', () =>
+      run.stop(
+        ctx.res.destroyed
+          ? new ClientGoneError()
+          : new ShiplogError('stopping', 'this node is stopping; go on at another one'),
+      ),
+    );
     if (signal.aborted) run.stop(new ShiplogError('stopping', 'this node is stopping; ask another one'));
     const failure = await run.ended;
     body.stop(new Error('the import has ended'));
 
     const { durableLines: lines, position } = run;
-    logger.info(failure === undefined ? 'an import is done' : 'an import broke off', { lines, position: formatPosition(position), ...(failure !== undefined && { reason: messageOf(failure.cause) }) });
+    logger.info(failure === undefined ? 'an import is done' : 'an import broke off', {
+      lines,
+      position: formatPosition(position),
+      ...(failure !== undefined && { reason: messageOf(failure.cause) }),
+    });
     if (ctx.res.destroyed) throw new ClientGoneError();
     if (failure === undefined) {
       await progress.end({ type: 'done', lines, position });
       return;
     }
     if (!progress.hasBegun) throw failure;
-    await progress.end({ ...failure.extra, position, type: 'failed', code: failure.code, message: failure.message });
+    await progress.end({
+      ...failure.extra,
+      position,
+      type: 'failed',
+      code: failure.code,
+      message: failure.message,
+    });
     if (!ctx.req.complete) drainAfter(ctx.req, options);
   });
 
@@ -57,9 +95,16 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
     ctx.set(DATA_HEADERS);
     const parameters = stampedRequestOf(ctx, node).head.query;
     const id = idIn(parameters);
-    if (id === undefined || parameters.size !== 1) throw new ShiplogError('bad-request', 'name the import: /import?id=ID');
+    if (id === undefined || parameters.size !== 1) {
+      throw new ShiplogError('bad-request', 'name the import: /import?id=ID');
+    }
     const account = node.imports.account(id);
-    if (account === undefined) throw new ShiplogError('not-found', `there is no import ${JSON.stringify(id)}: this node has not seen it, or was started anew`);
+    if (account === undefined) {
+      throw new ShiplogError(
+        'not-found',
+        `there is no import ${JSON.stringify(id)}: this node has not seen it, or was started anew`,
+      );
+    }
     ctx.set(POSITION_HEADER, formatPosition(node.visiblePosition()));
     ctx.set('Content-Type', 'application/json');
     ctx.body = `${JSON.stringify(account)}\n`;

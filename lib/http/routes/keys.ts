@@ -11,22 +11,43 @@ import { RANGE_PARAMETERS } from '../request/query.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 import { redirectsToPrimary, stampedRequestOf } from './koa-request.ts';
 
-export function addKeysRoute(router: Router<HttpState>, { node, clock, streams, logger, stallMs }: RouteOptions): void {
+export function addKeysRoute(
+  router: Router<HttpState>,
+  { node, clock, streams, logger, stallMs }: RouteOptions,
+): void {
   router.delete('/keys', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
     const request = stampedRequestOf(ctx, node, [...RANGE_PARAMETERS, 'all']);
-    const { writing: { durability }, query: asked } = request.head;
+    const {
+      writing: { durability },
+      query: asked,
+    } = request.head;
     const range = asked.keyTexts(RANGE_PARAMETERS);
     const isNarrow = Object.values(range).some((text) => text !== '');
-    if (!isNarrow && asked.get('all') !== 'yes') throw new ShiplogError('bad-request', 'this would delete all keys: say so with all=yes, or name a prefix');
-    if (isNarrow && asked.has('all')) throw new ShiplogError('bad-request', 'all goes with no prefix and no range: it means all keys');
-    if (durability.ack === 'memory') throw new ShiplogError('bad-request', 'ack is memory, expected local, step, all, or a number of replicas: what counts as deleted is synced');
+    if (!isNarrow && asked.get('all') !== 'yes') {
+      throw new ShiplogError(
+        'bad-request',
+        'this would delete all keys: say so with all=yes, or name a prefix',
+      );
+    }
+    if (isNarrow && asked.has('all')) {
+      throw new ShiplogError('bad-request', 'all goes with no prefix and no range: it means all keys');
+    }
+    if (durability.ack === 'memory') {
+      throw new ShiplogError(
+        'bad-request',
+        'ack is memory, expected local, step, all, or a number of replicas: what counts as deleted is synced',
+      );
+    }
     if (await redirectsToPrimary(ctx, request, node)) return;
 
     const signal = streams.open(ctx.res, { hasWrites: true });
     const progress = new ProgressLines(ctx, { node, request, clock, stallMs });
     let removal: KeyRemoval = { deleted: 0, position: null };
-    const document = (): Progress => ({ deleted: removal.deleted, position: removal.position ?? node.visiblePosition() });
+    const document = (): Progress => ({
+      deleted: removal.deleted,
+      position: removal.position ?? node.visiblePosition(),
+    });
     try {
       for await (removal of node.deleteKeys(range, durability)) {
         signal.throwIfAborted();
@@ -34,11 +55,33 @@ export function addKeysRoute(router: Router<HttpState>, { node, clock, streams, 
       }
     } catch (error) {
       if (ctx.res.destroyed) throw new ClientGoneError();
-      const known = isShiplogError(error) && error.status !== 500 ? error : new ShiplogError('internal', 'the node failed; its log says why', { cause: error });
-      logger.info('a deletion of many keys broke off', { deleted: removal.deleted, reason: messageOf(error) });
-      const extra = { ...known.extra, deleted: removal.deleted, position: formatPosition(document().position) };
-      if (!progress.hasBegun) throw new ShiplogError(known.code, known.message, { cause: error, extra, ...(known.retryAfterS !== undefined && { retryAfterS: known.retryAfterS }) });
-      await progress.end({ ...known.extra, type: 'failed', ...document(), code: known.code, message: known.message });
+      const known =
+        isShiplogError(error) && error.status !== 500
+          ? error
+          : new ShiplogError('internal', 'the node failed; its log says why', { cause: error });
+      logger.info('a deletion of many keys broke off', {
+        deleted: removal.deleted,
+        reason: messageOf(error),
+      });
+      const extra = {
+        ...known.extra,
+        deleted: removal.deleted,
+        position: formatPosition(document().position),
+      };
+      if (!progress.hasBegun) {
+        throw new ShiplogError(known.code, known.message, {
+          cause: error,
+          extra,
+          ...(known.retryAfterS !== undefined && { retryAfterS: known.retryAfterS }),
+        });
+      }
+      await progress.end({
+        ...known.extra,
+        type: 'failed',
+        ...document(),
+        code: known.code,
+        message: known.message,
+      });
       return;
     }
     await progress.end({ type: 'done', ...document() });

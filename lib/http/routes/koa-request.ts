@@ -9,7 +9,10 @@ import type { HttpContext } from '../http-context.ts';
 import { RequestHead } from '../request/request-head.ts';
 
 /** @param parameters those that only its route has */
-export function requestOf({ method, req, res, state: { target, access } }: HttpContext, parameters: readonly string[] = []): WaitingRequest {
+export function requestOf(
+  { method, req, res, state: { target, access } }: HttpContext,
+  parameters: readonly string[] = [],
+): WaitingRequest {
   const requester: Client = {
     get isGone() {
       return res.destroyed;
@@ -29,7 +32,11 @@ export function requestOf({ method, req, res, state: { target, access } }: HttpC
  * Like `requestOf`, for a route that sends its answer itself. Whichever code sends the head of that answer,
  * be it a success or a problem, the head is stamped with `Shiplog-Step` at that moment.
  */
-export function stampedRequestOf(ctx: HttpContext, node: NodeApi, parameters?: readonly string[]): WaitingRequest {
+export function stampedRequestOf(
+  ctx: HttpContext,
+  node: NodeApi,
+  parameters?: readonly string[],
+): WaitingRequest {
   const request = requestOf(ctx, parameters);
   const { res } = ctx;
   // node:http has no event for a head that is about to leave, but sends every head through this method.
@@ -42,8 +49,15 @@ export function stampedRequestOf(ctx: HttpContext, node: NodeApi, parameters?: r
   return request;
 }
 
-/** For a write that may take any time, which a replica does not pass on. @returns true where it is answered: the client is sent to the primary. */
-export async function redirectsToPrimary(ctx: HttpContext, request: WaitingRequest, node: NodeApi): Promise<boolean> {
+/**
+ * For a write that may take any time, which a replica does not pass on.
+ * @returns true where it is answered: the client is sent to the primary.
+ */
+export async function redirectsToPrimary(
+  ctx: HttpContext,
+  request: WaitingRequest,
+  node: NodeApi,
+): Promise<boolean> {
   await untilShown(request, node, request.head.writing);
   const route = await routeOfWrite(request, node);
   if (route.kind !== 'local') show(ctx, redirectTo(route.primaryUrl, ctx.state.target.raw, node));

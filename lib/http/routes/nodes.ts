@@ -10,7 +10,10 @@ import { type NodeRoute, transportRoute } from './transport-adapter.ts';
 export function addNodeRoutes(router: Router<HttpState>, options: RouteOptions): void {
   const { node, certificates } = options;
   const passedWrites = new PassedWrites(options);
-  router.get('/wal', transportRoute(options, (request) => node.serveLog(request)));
+  router.get(
+    '/wal',
+    transportRoute(options, (request) => node.serveLog(request)),
+  );
   router.get('/snapshot', async (ctx: HttpContext) => {
     const request = stampedRequestOf(ctx, node);
     const freshness = request.head.reading;
@@ -23,8 +26,19 @@ export function addNodeRoutes(router: Router<HttpState>, options: RouteOptions):
   const routes: Readonly<Record<string, NodeRoute>> = {
     'POST /peer/confirm': transportRoute(options, (request) => node.servePeer(request), 'endless'),
     // What the connection may do is asked for each write, too.
-    'POST /peer/writes': (ctx) => transportRoute(options, async (request) => node.serveWrites(request, passedWrites.from((needed) => certificates?.check(ctx.req.socket, needed))), 'writes')(ctx),
+    'POST /peer/writes': (ctx) =>
+      transportRoute(
+        options,
+        async (request) =>
+          node.serveWrites(
+            request,
+            passedWrites.from((needed) => certificates?.check(ctx.req.socket, needed)),
+          ),
+        'writes',
+      )(ctx),
   };
   const other = transportRoute(options, (request) => node.servePeer(request));
-  router.register('/peer/', ['GET', 'POST', 'PUT', 'DELETE'], (ctx: HttpContext) => (routes[`${ctx.method} ${ctx.state.target.raw.split('?', 1)[0]}`] ?? other)(ctx));
+  router.register('/peer/', ['GET', 'POST', 'PUT', 'DELETE'], (ctx: HttpContext) =>
+    (routes[`${ctx.method} ${ctx.state.target.raw.split('?', 1)[0]}`] ?? other)(ctx),
+  );
 }

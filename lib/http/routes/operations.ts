@@ -11,12 +11,17 @@ import { transportRoute } from './transport-adapter.ts';
 
 export function addOperationRoutes(router: Router<HttpState>, options: RouteOptions): void {
   const { node } = options;
-  router.post('/promote', transportRoute(options, async (request) => promote(node, request)));
+  router.post(
+    '/promote',
+    transportRoute(options, async (request) => promote(node, request)),
+  );
 
   router.post('/forget', async (ctx: HttpContext) => {
     const parameters = new Query(ctx.state.target.search.slice(1));
     const name = parameters.get('node');
-    if (name === undefined || parameters.size !== 1) throw new ShiplogError('bad-request', 'name the node: /forget?node=NAME');
+    if (name === undefined || parameters.size !== 1) {
+      throw new ShiplogError('bad-request', 'name the node: /forget?node=NAME');
+    }
     await node.forget(name);
     ctx.body = 'OK';
   });
@@ -29,8 +34,14 @@ export function addOperationRoutes(router: Router<HttpState>, options: RouteOpti
 
 /** One event a line, each sent when it happens. The promotion runs on where nobody listens any more. */
 function promote(node: NodeApi, { body }: TransportRequest): TransportResponse {
-  const events = node.promote(promoteOptionsIn(Buffer.from((body as Uint8Array | undefined) ?? []).toString('utf8')));
-  return { status: 200, headers: { 'content-type': 'application/x-ndjson', 'cache-control': 'no-store' }, body: lines(events) };
+  const events = node.promote(
+    promoteOptionsIn(Buffer.from((body as Uint8Array | undefined) ?? []).toString('utf8')),
+  );
+  return {
+    status: 200,
+    headers: { 'content-type': 'application/x-ndjson', 'cache-control': 'no-store' },
+    body: lines(events),
+  };
 }
 
 async function* lines(events: AsyncIterable<unknown>): AsyncGenerator<Uint8Array> {

@@ -1,11 +1,16 @@
 /**
- * Data calls that replicas pass on over lasting connections. Each is judged as if its client had sent it here: by its own access
- * token, and by what the certificate of the connection allows.
+ * Data calls that replicas pass on over lasting connections. Each is judged as if its client had sent it
+ * here: by its own access token, and by what the certificate of the connection allows.
  */
 import type { Scope } from '../../base/access-token.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { CarryOutWrite, ForwardedResponse, PassedWriteSender, ReceivedWrite } from '../../node/node-api.ts';
+import type {
+  CarryOutWrite,
+  ForwardedResponse,
+  PassedWriteSender,
+  ReceivedWrite,
+} from '../../node/node-api.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
 import { DATA_HEADERS, type DataAnswer, positionOfPut, problemAnswer } from '../answer/data-answer.ts';
 import { DATA_CALLS } from '../data/data-calls.ts';
@@ -35,7 +40,12 @@ export class PassedWrites {
         checkCertificate('client-write');
         request = this.#requestOf(write, new Replica(this, sender));
         request.head.checkAccess(access());
-        if (this.#underWayCount >= LIMITS.waitingRequestsMax || !calls.budgetOf(request.call).take(request.bodyBytes)) throw new ShiplogError('overloaded', 'too many requests are waiting already; try again shortly');
+        if (
+          this.#underWayCount >= LIMITS.waitingRequestsMax ||
+          !calls.budgetOf(request.call).take(request.bodyBytes)
+        ) {
+          throw new ShiplogError('overloaded', 'too many requests are waiting already; try again shortly');
+        }
       } catch (error) {
         return sender.onAnswer(responseOf(problemAnswer(error, node.visiblePosition())));
       }
@@ -45,10 +55,17 @@ export class PassedWrites {
   }
 
   /** @throws ShiplogError `no-such-route` where it is no write, or as `parseRequestTarget`. */
-  #requestOf({ method, target: { bytes, start, end }, headers, body }: ReceivedWrite, requester: Requester): DataRequest {
+  #requestOf(
+    { method, target: { bytes, start, end }, headers, body }: ReceivedWrite,
+    requester: Requester,
+  ): DataRequest {
     const { route, rawKey = '', search } = parseRequestTarget(bytes.toString('latin1', start, end));
-    const call = DATA_CALLS.find((each) => each.route === route && each.isRead !== true && each.methods.includes(method));
-    if (call === undefined) throw new ShiplogError('no-such-route', `${method} ${route} is no write that could be passed on`);
+    const call = DATA_CALLS.find(
+      (each) => each.route === route && each.isRead !== true && each.methods.includes(method),
+    );
+    if (call === undefined) {
+      throw new ShiplogError('no-such-route', `${method} ${route} is no write that could be passed on`);
+    }
     let head = this.#last?.headers === headers ? this.#last.head : undefined;
     if (head?.method !== method || head.route !== route || head.search !== search) {
       // Should this node not be the primary any more, the write must not go on from here.
@@ -56,7 +73,16 @@ export class PassedWrites {
       this.#last = { headers, head };
     }
     const keyEnd = end - search.length;
-    return new DataRequest(call, head, requester, bytes, keyEnd - rawKey.length, keyEnd, body.start, body.end);
+    return new DataRequest(
+      call,
+      head,
+      requester,
+      bytes,
+      keyEnd - rawKey.length,
+      keyEnd,
+      body.start,
+      body.end,
+    );
   }
 
   noteAnswer({ call, bodyBytes }: DataRequest): void {
@@ -90,7 +116,12 @@ class Replica implements Requester {
 
   onAnswer(request: DataRequest, answer: DataAnswer | undefined): void {
     this.#writes.noteAnswer(request);
-    const known = answer ?? problemAnswer(new ShiplogError('timeout', 'the replica does not wait for this write any more'), this.#writes.options.node.visiblePosition());
+    const known =
+      answer ??
+      problemAnswer(
+        new ShiplogError('timeout', 'the replica does not wait for this write any more'),
+        this.#writes.options.node.visiblePosition(),
+      );
     const position = positionOfPut(known);
     if (position === undefined) this.#sender.onAnswer(responseOf(known));
     else this.#sender.onPut(position, () => responseOf(known));
@@ -100,6 +131,8 @@ class Replica implements Requester {
 /** Without what the replica says itself with every answer. */
 function responseOf({ status, headers, body }: DataAnswer): ForwardedResponse {
   const own: Record<string, string> = {};
-  for (const name in headers) if (!(name in DATA_HEADERS) && name !== 'Content-Length') own[name.toLowerCase()] = headers[name]!;
+  for (const name in headers) {
+    if (!(name in DATA_HEADERS) && name !== 'Content-Length') own[name.toLowerCase()] = headers[name]!;
+  }
   return { status, headers: own, body: body.bytes.subarray(body.start, body.end) };
 }

@@ -30,7 +30,9 @@ export function addStatusRoutes(router: Router<HttpState>, { node }: RouteOption
   function readiness(ctx: HttpContext): Verdict {
     const { lagMsMax, mustBeInStep } = demandsOf(ctx);
     const verdict = node.readiness(lagMsMax);
-    return verdict.ok && mustBeInStep && !node.status().inStep ? { ok: false, reason: 'this replica is not in step' } : verdict;
+    return verdict.ok && mustBeInStep && !node.status().inStep
+      ? { ok: false, reason: 'this replica is not in step' }
+      : verdict;
   }
 
   function roleVerdict(wanted: NodeRole, verdict: Verdict): Verdict {
@@ -52,10 +54,18 @@ function showText(ctx: HttpContext, status: number, text: string): void {
 }
 
 /** `lagMsMax` is undefined where the request doesn't say: then the node's own bound counts. */
-function demandsOf(ctx: HttpContext): { readonly lagMsMax: number | undefined; readonly mustBeInStep: boolean } {
+function demandsOf(ctx: HttpContext): {
+  readonly lagMsMax: number | undefined;
+  readonly mustBeInStep: boolean;
+} {
   const parameters = new Query(ctx.state.target.search.slice(1));
   for (const name of parameters.keys()) {
-    if (name !== 'max_lag' && name !== 'step') throw new ShiplogError('unknown-parameter', `there is no parameter ${JSON.stringify(name.slice(0, 100))}, expected max_lag or step`);
+    if (name !== 'max_lag' && name !== 'step') {
+      throw new ShiplogError(
+        'unknown-parameter',
+        `there is no parameter ${JSON.stringify(name.slice(0, 100))}, expected max_lag or step`,
+      );
+    }
   }
   return { lagMsMax: parameters.durationMs('max_lag'), mustBeInStep: parameters.has('step') };
 }

@@ -14,13 +14,20 @@ import type { HttpContext, RouteOptions } from '../http-context.ts';
 import { announcesBody, readRequestBody } from '../request/request-body.ts';
 import { ResponseWriter, UNBUFFERED } from '../answer/response-writer.ts';
 
-/** An `endless` body is handed on as it comes, also one of `writes`; any other is there, and within its bounds, before the node hears of it. */
+/**
+ * An `endless` body is handed on as it comes, also one of `writes`; any other is there, and within its
+ * bounds, before the node hears of it.
+ */
 export type RequestBodyKind = 'whole' | 'endless' | 'writes';
 
 export type NodeRoute = (ctx: HttpContext) => Promise<void>;
 
 /** Makes a route of what a node offers to others. */
-export function transportRoute(options: RouteOptions, handler: TransportHandler, bodyKind: RequestBodyKind = 'whole'): NodeRoute {
+export function transportRoute(
+  options: RouteOptions,
+  handler: TransportHandler,
+  bodyKind: RequestBodyKind = 'whole',
+): NodeRoute {
   const { streams, logger, requestBodies } = options;
   return async (ctx) => {
     const signal = streams.open(ctx.res, { hasWrites: bodyKind === 'writes' });
@@ -41,7 +48,12 @@ export function transportRoute(options: RouteOptions, handler: TransportHandler,
       await send(ctx, response);
     } catch (error) {
       // Half an answer is out. A connection that breaks is the only way left to say that it is not whole.
-      if (!signal.aborted) logger.warn('an answer to a node broke off', { route: ctx.state.target.route, error: messageOf(error) });
+      if (!signal.aborted) {
+        logger.warn('an answer to a node broke off', {
+          route: ctx.state.target.route,
+          error: messageOf(error),
+        });
+      }
       ctx.res.destroy();
       return;
     }
@@ -49,22 +61,46 @@ export function transportRoute(options: RouteOptions, handler: TransportHandler,
   };
 }
 
-function toTransportRequest({ req, method, state }: HttpContext, signal: AbortSignal, body: TransportRequest['body']): TransportRequest {
-  const headers = Object.fromEntries(Object.entries(req.headers).map(([name, value]) => [name, [value].flat().join(', ')]));
+function toTransportRequest(
+  { req, method, state }: HttpContext,
+  signal: AbortSignal,
+  body: TransportRequest['body'],
+): TransportRequest {
+  const headers = Object.fromEntries(
+    Object.entries(req.headers).map(([name, value]) => [name, [value].flat().join(', ')]),
+  );
   return { method, target: state.target.raw, headers, signal, ...(body !== undefined && { body }) };
 }
 
-async function bodyOf({ req, res }: HttpContext, kind: RequestBodyKind, reservation: BodyReservation, { clock, bodyIdleMs }: RouteOptions): Promise<TransportRequest['body']> {
+async function bodyOf(
+  { req, res }: HttpContext,
+  kind: RequestBodyKind,
+  reservation: BodyReservation,
+  { clock, bodyIdleMs }: RouteOptions,
+): Promise<TransportRequest['body']> {
   if (!announcesBody(req)) return undefined;
-  if (req.headers['content-encoding'] !== undefined) throw new ShiplogError('unsupported-media-type', 'the body has a Content-Encoding, expected none');
-  if (kind === 'whole') return await readRequestBody(req, res, { reservation, bytesMax: LIMITS.controlPayloadBytesMax, tooLarge: documentTooLarge, clock, idleMs: bodyIdleMs });
+  if (req.headers['content-encoding'] !== undefined) {
+    throw new ShiplogError('unsupported-media-type', 'the body has a Content-Encoding, expected none');
+  }
+  if (kind === 'whole') {
+    return await readRequestBody(req, res, {
+      reservation,
+      bytesMax: LIMITS.controlPayloadBytesMax,
+      tooLarge: documentTooLarge,
+      clock,
+      idleMs: bodyIdleMs,
+    });
+  }
   if (req.headers.expect !== undefined) res.writeContinue();
   // A handler that has read enough still wants to answer: leaving the loop must not close the connection.
   return req.iterator({ destroyOnReturn: false }) as AsyncIterable<Uint8Array>;
 }
 
 function documentTooLarge(got: string): ShiplogError {
-  return new ShiplogError('bad-request', `the body has ${got}, expected at most ${LIMITS.controlPayloadBytesMax}`);
+  return new ShiplogError(
+    'bad-request',
+    `the body has ${got}, expected at most ${LIMITS.controlPayloadBytesMax}`,
+  );
 }
 
 async function send(ctx: HttpContext, response: TransportResponse): Promise<void> {

@@ -33,7 +33,9 @@ export function addWatchRoute(router: Router<HttpState>, options: RouteOptions):
     const format = watchFormatOf(req.headers.accept);
     ctx.respond = false;
     res.writeHead(200, { 'Content-Type': format.contentType, ...UNBUFFERED });
-    if (ctx.method !== 'HEAD') await new WatchAnswer(res, { ...options, asked, format, largePieces }).send(watch);
+    if (ctx.method !== 'HEAD') {
+      await new WatchAnswer(res, { ...options, asked, format, largePieces }).send(watch);
+    }
     res.end();
   });
 }
@@ -63,7 +65,11 @@ class WatchAnswer {
     const { format, logger } = this.#options;
     try {
       // No variable holds the events while the client reads: they refer to whole batches.
-      while (!this.#isOver) await watch.next(Math.min(LIMITS.watchHeartbeatMs, this.#quietLeftMs)).then((events) => this.#write(events));
+      while (!this.#isOver) {
+        await watch
+          .next(Math.min(LIMITS.watchHeartbeatMs, this.#quietLeftMs))
+          .then((events) => this.#write(events));
+      }
     } catch (error) {
       if (this.#res.destroyed) return;
       logIfInternal(logger, { method: 'GET', route: '/watch' }, error);
@@ -73,7 +79,9 @@ class WatchAnswer {
 
   get #quietLeftMs(): number {
     const { asked, clock } = this.#options;
-    return this.#activeMs === undefined ? Number.POSITIVE_INFINITY : this.#activeMs + asked.quietMs - clock.monotonicMs();
+    return this.#activeMs === undefined
+      ? Number.POSITIVE_INFINITY
+      : this.#activeMs + asked.quietMs - clock.monotonicMs();
   }
 
   /** @returns a promise where the client has to read first. */
@@ -81,7 +89,9 @@ class WatchAnswer {
     const { largePieces } = this.#options;
     // Before any text is made: thousands may watch one large value.
     const valueBytes = events.reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
-    if (valueBytes > OWN_BYTES && largePieces.usedBytes + valueBytes > LIMITS.watchPiecesBytesMax) throw overloaded();
+    if (valueBytes > OWN_BYTES && largePieces.usedBytes + valueBytes > LIMITS.watchPiecesBytesMax) {
+      throw overloaded();
+    }
     const text = this.#textOf(events);
     if (this.#res.writableLength + text.length <= OWN_BYTES) return void this.#res.write(text);
     const bytes = Buffer.from(text);
@@ -109,5 +119,8 @@ class WatchAnswer {
 }
 
 function overloaded(): ShiplogError {
-  return new ShiplogError('overloaded', 'too many large values wait for watchers: continue after the last position in a moment');
+  return new ShiplogError(
+    'overloaded',
+    'too many large values wait for watchers: continue after the last position in a moment',
+  );
 }

@@ -20,9 +20,12 @@ for (const [name, Keyv] of Object.entries({ 'keyv 5': Keyv5, 'keyv 6': Keyv6 }))
   });
 }
 
-test.describe('keyv 6 on a Map', () => keyvTestSuite(test, Keyv6, () => Object.assign(new Map(), { opts: {} })));
+test.describe('keyv 6 on a Map', () =>
+  keyvTestSuite(test, Keyv6, () => Object.assign(new Map(), { opts: {} })));
 
 test.it('cache-manager computes a value once', async ({ expect }) => {
   const cache = createCache({ stores: [new Keyv5({ store: store() })] });
-  expect([await cache.wrap('key', () => 1, 60_000), await cache.wrap('key', () => 2, 60_000)]).toEqual([1, 1]);
+  expect([await cache.wrap('key', () => 1, 60_000), await cache.wrap('key', () => 2, 60_000)]).toEqual([
+    1, 1,
+  ]);
 });

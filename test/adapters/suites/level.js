@@ -7,4 +7,7 @@ import { connect } from '../../../lib/connect/index.ts';
 const client = connect(process.env.URLS.split(','));
 let count = 0;
 
-suite({ test, factory: (options) => new ShiplogLevel(client, { ...options, prefix: `level-${(count += 1)}/` }) });
+suite({
+  test,
+  factory: (options) => new ShiplogLevel(client, { ...options, prefix: `level-${(count += 1)}/` }),
+});

@@ -38,7 +38,9 @@ export async function measureBootstrap(rig: Rig): Promise<readonly BootstrapRoun
     onStep('a new replica');
     const bootstrapMs = await bootstrapReplica(rig, primary.url);
     const { tag, bytes } = await newestSnapshot(primary.url);
-    if (tags.has(tag)) throw new Error(`snapshot ${tag} was there already: what was measured did not include making it`);
+    if (tags.has(tag)) {
+      throw new Error(`snapshot ${tag} was there already: what was measured did not include making it`);
+    }
     tags.add(tag);
     onStep(`write + fdatasync of ${bytes} bytes`);
     return { snapshotBytes: bytes, bootstrapMs, diskMs: await writeInOrder(rig, bytes) };
@@ -48,13 +50,19 @@ export async function measureBootstrap(rig: Rig): Promise<readonly BootstrapRoun
 /** Another position is another snapshot. */
 async function writeOne(url: string): Promise<void> {
   const response = await fetch(`${url}/set/${keyAt(0)}`, { method: 'POST', body: 'v' });
-  if (response.status !== 200) throw new Error(`POST /set/${keyAt(0)} answered ${response.status}: ${await response.text()}`);
+  if (response.status !== 200) {
+    throw new Error(`POST /set/${keyAt(0)} answered ${response.status}: ${await response.text()}`);
+  }
 }
 
 async function bootstrapReplica(rig: Rig, primaryUrl: string): Promise<number> {
   const dataDirectory = rig.newPath('replica');
   const startMs = performance.now();
-  const replica = await rig.startNode({ dataDirectory, core: GENERATOR_CORE, flags: ['--follow', primaryUrl] });
+  const replica = await rig.startNode({
+    dataDirectory,
+    core: GENERATOR_CORE,
+    flags: ['--follow', primaryUrl],
+  });
   await untilReady(replica.url, POLL_MS);
   const tookMs = performance.now() - startMs;
   await rig.stop(replica);
@@ -72,8 +80,15 @@ async function newestSnapshot(url: string): Promise<{ readonly tag: string; read
 
 async function writeInOrder(rig: Rig, bytes: number): Promise<number> {
   const path = rig.newPath('written');
-  const { tookMs } = await rig.start([process.execPath, join(import.meta.dirname, 'disk-write.ts'), path, String(bytes)], GENERATOR_CORE).result<{ tookMs: number }>();
-  if (statSync(path).size !== bytes) throw new Error(`${path} holds ${statSync(path).size} bytes, expected ${bytes}`);
+  const { tookMs } = await rig
+    .start(
+      [process.execPath, join(import.meta.dirname, 'disk-write.ts'), path, String(bytes)],
+      GENERATOR_CORE,
+    )
+    .result<{ tookMs: number }>();
+  if (statSync(path).size !== bytes) {
+    throw new Error(`${path} holds ${statSync(path).size} bytes, expected ${bytes}`);
+  }
   rig.remove(path);
   return tookMs;
 }
@@ -83,8 +98,13 @@ export function renderBootstrap(rounds: readonly BootstrapRound[], { keys }: Row
   const diskRates = rounds.map(({ snapshotBytes, diskMs }) => mbPerS(snapshotBytes, diskMs));
   const bound = Math.min(BOUND_MB_PER_S, BOUND_OF_DISK * median(diskRates));
   const method = [
-    `A table of ${whole(TABLE * keys)} keys, a snapshot of ${(median(rounds.map(({ snapshotBytes }) => snapshotBytes)) / MB).toFixed(1)} MB. From the start of the replica's process until its /readyz is 200, so that making the snapshot and checking it count, too. The primary has core 0, the replica core 1.`,
-    `The bound is ${BOUND_MB_PER_S} MB/s or half of what the disk writes in order (a file of the same size with one fdatasync at its end), whichever is less.`,
+    `A table of ${whole(TABLE * keys)} keys, ` +
+      `a snapshot of ${(median(rounds.map(({ snapshotBytes }) => snapshotBytes)) / MB).toFixed(1)} MB. ` +
+      `From the start of the replica's process until its /readyz is 200, ` +
+      'so that making the snapshot and checking it count, too. The primary has core 0, ' +
+      'the replica core 1.',
+    `The bound is ${BOUND_MB_PER_S} MB/s or half of what the disk writes in order (a file of the same ` +
+      'size with one fdatasync at its end), whichever is less.',
   ];
   const rows = [
     ['bootstrap', bootstrapRates, rounds.map(({ bootstrapMs }) => bootstrapMs)],
@@ -99,7 +119,18 @@ export function renderBootstrap(rounds: readonly BootstrapRound[], { keys }: Row
         aim: null,
       },
     ],
-    text: [...method, '', ...table(['', 'MB/s', 'took'], rows.map(([name, rates, tookMs]) => [name, withRange(rates), `${(median(tookMs) / 1_000).toFixed(2)} s`]))].join('\n'),
+    text: [
+      ...method,
+      '',
+      ...table(
+        ['', 'MB/s', 'took'],
+        rows.map(([name, rates, tookMs]) => [
+          name,
+          withRange(rates),
+          `${(median(tookMs) / 1_000).toFixed(2)} s`,
+        ]),
+      ),
+    ].join('\n'),
   };
 }
 

@@ -13,7 +13,10 @@ export const consoles: Row = { name: 'consoles', run: measureConsoles };
 async function measureConsoles(rig: Rig): Promise<RowReport> {
   const { url, process } = await rig.serve({ dataDirectory: rig.newPath('consoles'), core: null });
   const spanS = SPAN_FACTOR * rig.options.seconds;
-  await using browser = await chromium.launch({ executablePath: '/usr/bin/chromium', args: ['--renderer-process-limit=2'] });
+  await using browser = await chromium.launch({
+    executablePath: '/usr/bin/chromium',
+    args: ['--renderer-process-limit=2'],
+  });
   const context = await browser.newContext({ viewport: { width: 360, height: 300 } });
   let requestCount = 0;
   context.on('request', () => (requestCount += 1));
@@ -27,10 +30,21 @@ async function measureConsoles(rig: Rig): Promise<RowReport> {
   };
   const idle = await percentWith(0);
   const findings = [];
-  for (const [count, bound] of [[1, 1], [Math.ceil(rig.options.clients / 10), 10]] as const) {
+  for (const [count, bound] of [
+    [1, 1],
+    [Math.ceil(rig.options.clients / 10), 10],
+  ] as const) {
     const percent = (await percentWith(count)) - idle;
-    findings.push({ what: `open consoles: ${count}`, measured: `${percent.toFixed(1)} % of a core`, atLeast: atMost([percent], bound, '% of a core'), aim: null });
+    findings.push({
+      what: `open consoles: ${count}`,
+      measured: `${percent.toFixed(1)} % of a core`,
+      atLeast: atMost([percent], bound, '% of a core'),
+      aim: null,
+    });
   }
-  const text = `Processor time of the node in ${spanS} s, beyond the ${idle.toFixed(1)} % that it takes alone. The pages are visible tabs of Chromium; all of them together sent ${requestCount} requests in that time.`;
+  const text =
+    `Processor time of the node in ${spanS} s, beyond the ${idle.toFixed(1)} % that it takes alone. ` +
+    'The pages are visible tabs of Chromium; ' +
+    `all of them together sent ${requestCount} requests in that time.`;
   return { findings, text, isSingleRun: true };
 }

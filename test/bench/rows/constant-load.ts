@@ -14,15 +14,25 @@ export interface ConstantLoad {
 const LATE_MS_MAX = 1_000;
 
 /** @throws Error if a request failed, or the rate was not kept: what was to be measured at it was not. */
-export async function loadConstantly({ url, what, keys, durationMs }: ConstantLoad, { connections, valueBytes, writesPerS }: RowsOptions): Promise<LoadFigures> {
+export async function loadConstantly(
+  { url, what, keys, durationMs }: ConstantLoad,
+  { connections, valueBytes, writesPerS }: RowsOptions,
+): Promise<LoadFigures> {
   const plan = { connections, pipeline: 1, durationMs, requestsPerS: writesPerS };
   const { load } = await generateLoad({ url, protocol: 'http', what, keys, valueBytes, plan, spinMs: 0 });
   assertRateKept(load, durationMs, `${writesPerS} requests/s (${what}) to ${url}`);
   return load;
 }
 
-/** @param wanted the rate, in words @throws Error where it was not kept. */
-export function assertRateKept({ unsent, elapsedMs, requestsPerS }: Pick<LoadFigures, 'unsent' | 'elapsedMs' | 'requestsPerS'>, durationMs: number, wanted: string): void {
+/**
+ * @param wanted the rate, in words
+ * @throws Error where it was not kept.
+ */
+export function assertRateKept(
+  { unsent, elapsedMs, requestsPerS }: Pick<LoadFigures, 'unsent' | 'elapsedMs' | 'requestsPerS'>,
+  durationMs: number,
+  wanted: string,
+): void {
   if (unsent === 0 && elapsedMs <= durationMs + LATE_MS_MAX) return;
   throw new Error(`${wanted} were not kept: ${Math.round(requestsPerS)}/s, and ${unsent} never sent`);
 }

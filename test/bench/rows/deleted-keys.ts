@@ -1,4 +1,6 @@
-/** Keys that are written and deleted again: what of their space the disk gets back, and what reads feel of it. */
+/**
+ * Keys that are written and deleted again: what of their space the disk gets back, and what reads feel of it.
+ */
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
@@ -63,21 +65,41 @@ export async function measureDeletedKeys(rig: Rig): Promise<DeletedKeysResult> {
 }
 
 /** Of its first keys, at a rate that any node keeps. */
-export async function readP99Ms(url: string, { connections, valueBytes }: RowsOptions, seconds: number): Promise<number> {
+export async function readP99Ms(
+  url: string,
+  { connections, valueBytes }: RowsOptions,
+  seconds: number,
+): Promise<number> {
   const plan = { connections, pipeline: 1, durationMs: seconds * 1_000, requestsPerS: READS_PER_S };
-  const { load } = await generateLoad({ url, protocol: 'http', what: 'get', keys: READ_KEYS, valueBytes, plan, spinMs: 0 });
+  const { load } = await generateLoad({
+    url,
+    protocol: 'http',
+    what: 'get',
+    keys: READ_KEYS,
+    valueBytes,
+    plan,
+    spinMs: 0,
+  });
   return load.reads.latencyMs!.p99;
 }
 
 function bytesWithoutLog(directory: string): number {
-  const files = readdirSync(directory, { recursive: true, encoding: 'utf8' }).filter((name) => !name.endsWith('.wal'));
-  return files.reduce((sum, name) => sum + (statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0), 0);
+  const files = readdirSync(directory, { recursive: true, encoding: 'utf8' }).filter(
+    (name) => !name.endsWith('.wal'),
+  );
+  return files.reduce(
+    (sum, name) => sum + (statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0),
+    0,
+  );
 }
 
 /** The table follows the log within a second or some, the file follows the table with the next checkpoint. */
 async function sizeWhenDone(url: string, directory: string): Promise<number> {
   for (const endMs = performance.now() + DONE_MS_MAX; performance.now() < endMs; await wait(POLL_MS)) {
-    const { durable, checkpointed } = (await statusOf(url)).positions as { readonly durable: string; readonly checkpointed?: string };
+    const { durable, checkpointed } = (await statusOf(url)).positions as {
+      readonly durable: string;
+      readonly checkpointed?: string;
+    };
     if (durable === checkpointed) break;
   }
   await wait(POLL_MS);
@@ -89,17 +111,26 @@ const LINES_PER_PIECE = 200;
 async function* deleteLines(from: number, to: number): AsyncGenerator<Buffer> {
   for (let first = from; first < to; first += LINES_PER_PIECE) {
     let piece = '';
-    for (let index = first; index < Math.min(to, first + LINES_PER_PIECE); index += 1) piece += `{"del":"${keyAt(index)}"}\n`;
+    for (let index = first; index < Math.min(to, first + LINES_PER_PIECE); index += 1) {
+      piece += `{"del":"${keyAt(index)}"}\n`;
+    }
     yield Buffer.from(piece, 'latin1');
     await wait((LINES_PER_PIECE / DELETES_PER_S) * 1_000);
   }
 }
 
-export function renderDeletedKeys(result: DeletedKeysResult, { keys, connections, valueBytes }: RowsOptions): RowReport {
+export function renderDeletedKeys(
+  result: DeletedKeysResult,
+  { keys, connections, valueBytes }: RowsOptions,
+): RowReport {
   const { emptyBytes, fullBytes, endBytes, idleP99Ms, deletingP99Ms, afterP99Ms } = result;
   const times = endBytes / emptyBytes;
   const slower = deletingP99Ms / idleP99Ms;
-  const method = `${whole(DELETED * keys)} keys with values of ${valueBytes} bytes are imported, and all but ${READ_KEYS} deleted by another import, at most ${whole(DELETES_PER_S)} in a second. Meanwhile ${connections} connections read the ${READ_KEYS} at ${whole(READS_PER_S)} requests/s. The size is that of all files but the log's.`;
+  const method =
+    `${whole(DELETED * keys)} keys with values of ${valueBytes} bytes are imported, ` +
+    `and all but ${READ_KEYS} deleted by another import, at most ${whole(DELETES_PER_S)} in a second. ` +
+    `Meanwhile ${connections} connections read the ${READ_KEYS} at ${whole(READS_PER_S)} requests/s. ` +
+    `The size is that of all files but the log's.`;
   const rows = [
     ['before', `${(emptyBytes / MIB).toFixed(2)} MiB`, ms(idleP99Ms)],
     ['with all keys', `${(fullBytes / MIB).toFixed(2)} MiB`, ''],
@@ -108,8 +139,18 @@ export function renderDeletedKeys(result: DeletedKeysResult, { keys, connections
   ];
   return {
     findings: [
-      { what: `data directory without its log after ${whole(DELETED * keys)} keys were written and deleted`, measured: `${times.toFixed(2)} × that before`, atLeast: atMost([times], BYTES_AT_MOST, '×'), aim: null },
-      { what: 'p99 of GET while they are deleted', measured: `${slower.toFixed(2)} × idle`, atLeast: atMost([slower], P99_AT_MOST, '×'), aim: null },
+      {
+        what: `data directory without its log after ${whole(DELETED * keys)} keys were written and deleted`,
+        measured: `${times.toFixed(2)} × that before`,
+        atLeast: atMost([times], BYTES_AT_MOST, '×'),
+        aim: null,
+      },
+      {
+        what: 'p99 of GET while they are deleted',
+        measured: `${slower.toFixed(2)} × idle`,
+        atLeast: atMost([slower], P99_AT_MOST, '×'),
+        aim: null,
+      },
     ],
     isSingleRun: true,
     text: [method, '', ...table(['', 'size', 'p99 of GET'], rows)].join('\n'),

@@ -11,7 +11,9 @@ const block = Buffer.alloc(1024 * 1024, 'w');
 
 const descriptor = openSync(path, 'w');
 const startMs = performance.now();
-for (let offset = 0; offset < bytes; ) offset += writeSync(descriptor, block, 0, Math.min(block.length, bytes - offset), offset);
+for (let offset = 0; offset < bytes;) {
+  offset += writeSync(descriptor, block, 0, Math.min(block.length, bytes - offset), offset);
+}
 fdatasyncSync(descriptor);
 const tookMs = performance.now() - startMs;
 closeSync(descriptor);

@@ -1,4 +1,7 @@
-/** What one more follower costs the primary: its processor time with followers and without, at the same rate of writes. */
+/**
+ * What one more follower costs the primary: its processor time with followers and without, at the same rate
+ * of writes.
+ */
 import { setTimeout as wait } from 'node:timers/promises';
 import { fill } from '../generated-load.ts';
 import { table, whole, withRange } from '../markdown.ts';
@@ -43,27 +46,59 @@ export async function measureFollowerCost(rig: Rig): Promise<readonly FollowerCo
     const load = await writeAndCount(primary, rig.options);
     const streams = await endReaders(rig, readers, load.answered);
     const followed = { ...load, framesPerS: streams[0]!.frames / load.elapsedS };
-    return { alone, followed, perFrameAndFollowerUs: ((followed.cpuShare - alone.cpuShare) * 1e6) / (followed.framesPerS * followers) };
+    return {
+      alone,
+      followed,
+      perFrameAndFollowerUs: ((followed.cpuShare - alone.cpuShare) * 1e6) / (followed.framesPerS * followers),
+    };
   });
 }
 
-async function writeAndCount({ url, process }: RunningNode, options: RowsOptions): Promise<LoadOnPrimary & { readonly answered: number; readonly elapsedS: number }> {
+async function writeAndCount(
+  { url, process }: RunningNode,
+  options: RowsOptions,
+): Promise<LoadOnPrimary & { readonly answered: number; readonly elapsedS: number }> {
   const before = cpuSeconds(process.pid);
-  const load = await loadConstantly({ url, what: 'set', keys: options.keys, durationMs: LOADS * options.seconds * 1_000 }, options);
+  const load = await loadConstantly(
+    { url, what: 'set', keys: options.keys, durationMs: LOADS * options.seconds * 1_000 },
+    options,
+  );
   await wait(REST_MS);
   const elapsedS = load.elapsedMs / 1_000;
-  return { cpuShare: (cpuSeconds(process.pid) - before) / elapsedS, writesPerS: load.requestsPerS, answered: load.answered, elapsedS };
+  return {
+    cpuShare: (cpuSeconds(process.pid) - before) / elapsedS,
+    writesPerS: load.requestsPerS,
+    answered: load.answered,
+    elapsedS,
+  };
 }
 
-export function renderFollowerCost(rounds: readonly FollowerCostRound[], { followers, writesPerS, connections }: RowsOptions): RowReport {
+export function renderFollowerCost(
+  rounds: readonly FollowerCostRound[],
+  { followers, writesPerS, connections }: RowsOptions,
+): RowReport {
   const of = (figure: (round: FollowerCostRound) => number): number => median(rounds.map(figure));
   const perFrameUs = rounds.map(({ perFrameAndFollowerUs }) => perFrameAndFollowerUs);
   const percent = (share: number): string => `${(100 * share).toFixed(1)} %`;
   const share = of(({ alone, followed }) => followed.cpuShare - alone.cpuShare);
-  const method = `SET at ${whole(writesPerS)}/s, ${connections} connections. The followers read the stream and confirm nothing; they share core 1 with the generator. Processor time of the primary, all threads, from /proc; what the followers add is divided by frames and followers.`;
+  const method =
+    `SET at ${whole(writesPerS)}/s, ${connections} connections. ` +
+    'The followers read the stream and confirm nothing; they share core 1 with the generator. ' +
+    'Processor time of the primary, all threads, from /proc; ' +
+    'what the followers add is divided by frames and followers.';
   const rows = [
-    ['no followers', whole(of(({ alone }) => alone.writesPerS)), '', percent(of(({ alone }) => alone.cpuShare))],
-    [`${followers} followers`, whole(of(({ followed }) => followed.writesPerS)), whole(of(({ followed }) => followed.framesPerS)), percent(of(({ followed }) => followed.cpuShare))],
+    [
+      'no followers',
+      whole(of(({ alone }) => alone.writesPerS)),
+      '',
+      percent(of(({ alone }) => alone.cpuShare)),
+    ],
+    [
+      `${followers} followers`,
+      whole(of(({ followed }) => followed.writesPerS)),
+      whole(of(({ followed }) => followed.framesPerS)),
+      percent(of(({ followed }) => followed.cpuShare)),
+    ],
   ];
   return {
     findings: [

@@ -11,16 +11,25 @@ export interface StreamFigures {
 
 /** Resolves when all streams have begun. */
 export async function startReaders(rig: Rig, url: string, count: number): Promise<BenchProcess> {
-  const readers = rig.start([process.execPath, join(import.meta.dirname, 'stream-readers.ts'), url, String(count)], GENERATOR_CORE);
+  const readers = rig.start(
+    [process.execPath, join(import.meta.dirname, 'stream-readers.ts'), url, String(count)],
+    GENERATOR_CORE,
+  );
   await readers.readyUrl();
   return readers;
 }
 
 /** @throws Error unless each of them has read exactly so many operations. */
-export async function endReaders(rig: Rig, readers: BenchProcess, operations: number): Promise<readonly StreamFigures[]> {
+export async function endReaders(
+  rig: Rig,
+  readers: BenchProcess,
+  operations: number,
+): Promise<readonly StreamFigures[]> {
   await rig.stop({ process: readers });
   const streams = await readers.result<readonly StreamFigures[]>();
   const behind = streams.find((stream) => stream.operations !== operations);
-  if (behind !== undefined) throw new Error(`a stream brought ${behind.operations} operations, ${operations} were answered`);
+  if (behind !== undefined) {
+    throw new Error(`a stream brought ${behind.operations} operations, ${operations} were answered`);
+  }
   return streams;
 }

@@ -1,4 +1,6 @@
-/** GET from a table of millions of keys against a small one, both without a cache: what SQLite's depth costs. */
+/**
+ * GET from a table of millions of keys against a small one, both without a cache: what SQLite's depth costs.
+ */
 import { setTimeout as wait } from 'node:timers/promises';
 import { type GeneratedFigures, generateLoad } from '../generated-load.ts';
 import { ms, table, whole } from '../markdown.ts';
@@ -45,7 +47,14 @@ async function serveTable(rig: Rig, keys: number): Promise<() => Promise<Generat
   const { url } = await rig.serve({ dataDirectory: await rig.table(keys), flags: ['--cache-bytes', '0'] });
   await tableRead(url);
   return async () => {
-    const figures = await generateLoad({ url, protocol: 'http', what: 'get', keys, valueBytes, plan: { connections, pipeline: 1, durationMs: seconds * 1_000 } });
+    const figures = await generateLoad({
+      url,
+      protocol: 'http',
+      what: 'get',
+      keys,
+      valueBytes,
+      plan: { connections, pipeline: 1, durationMs: seconds * 1_000 },
+    });
     await wait(REST_MS);
     return figures;
   };
@@ -54,7 +63,8 @@ async function serveTable(rig: Rig, keys: number): Promise<() => Promise<Generat
 export function renderHugeTable(rounds: readonly HugeTableRound[], options: RowsOptions): RowReport {
   const sizes = sizesOf(options);
   const rows = (['small', 'huge'] as const).map((name) => {
-    const of = (figure: (figures: GeneratedFigures) => number): number => median(rounds.map((round) => figure(round[name])));
+    const of = (figure: (figures: GeneratedFigures) => number): number =>
+      median(rounds.map((round) => figure(round[name])));
     return [
       `${whole(sizes[name])} keys`,
       whole(of(({ load }) => load.requestsPerS)),
@@ -63,10 +73,20 @@ export function renderHugeTable(rounds: readonly HugeTableRound[], options: Rows
       `${Math.round(100 * of(({ cpuShare }) => cpuShare))} %`,
     ];
   });
-  const method = `The generator of \`shiplog bench\`, ${options.connections} connections, \`cacheBytes\` 0 for both. The tables were imported in the order of their keys, are in the memory of the operating system, and both nodes have read through them, as each does after its start.`;
+  const method =
+    `The generator of \`shiplog bench\`, ${options.connections} connections, \`cacheBytes\` 0 for both. ` +
+    'The tables were imported in the order of their keys, are in the memory of the operating system, ' +
+    'and both nodes have read through them, as each does after its start.';
   const ratios = rounds.map(({ small, huge }) => huge.load.requestsPerS / small.load.requestsPerS);
   return {
-    findings: [ratioFinding(`GET, ${whole(sizes.huge)} keys, \`cacheBytes\` 0`, ratios, `× ${whole(sizes.small)} keys`, { atLeast: 0.6, aim: 0.8 })],
+    findings: [
+      ratioFinding(
+        `GET, ${whole(sizes.huge)} keys, \`cacheBytes\` 0`,
+        ratios,
+        `× ${whole(sizes.small)} keys`,
+        { atLeast: 0.6, aim: 0.8 },
+      ),
+    ],
     text: [method, '', ...table(['', 'requests/s', 'p50', 'p99', "generator's core"], rows)].join('\n'),
   };
 }

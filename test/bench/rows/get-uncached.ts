@@ -38,7 +38,13 @@ export async function measureUncached(rig: Rig): Promise<readonly UncachedRound[
     const figures: Partial<Record<ServerName, LoadFigures>> = {};
     for (const name of UNCACHED_SERVERS) {
       onStep(`get on ${name}`);
-      figures[name] = await runLoad(generator, { ...servers[name], method: 'get', connections, valueBytes, seconds });
+      figures[name] = await runLoad(generator, {
+        ...servers[name],
+        method: 'get',
+        connections,
+        valueBytes,
+        seconds,
+      });
       await wait(REST_MS);
     }
     return figures as UncachedRound;
@@ -50,7 +56,10 @@ const REST_MS = 300;
 
 async function startServers(rig: Rig): Promise<Readonly<Record<ServerName, Server>>> {
   const { keys, valueBytes } = rig.options;
-  const bare = (script: string): Promise<string> => rig.start([process.execPath, join(import.meta.dirname, '..', script), String(valueBytes)], SERVER_CORE).readyUrl();
+  const bare = (script: string): Promise<string> =>
+    rig
+      .start([process.execPath, join(import.meta.dirname, '..', script), String(valueBytes)], SERVER_CORE)
+      .readyUrl();
   const uncached = await rig.serve({ dataDirectory: await rig.table(keys), flags: ['--cache-bytes', '0'] });
   const many = await rig.serve({ dataDirectory: await rig.table(MANY_KEYS * keys) });
   for (const { url } of [uncached, many]) await tableRead(url);
@@ -62,7 +71,10 @@ async function startServers(rig: Rig): Promise<Readonly<Record<ServerName, Serve
   };
 }
 
-export function renderUncached(rounds: readonly UncachedRound[], { keys, generator, connections }: RowsOptions): RowReport {
+export function renderUncached(
+  rounds: readonly UncachedRound[],
+  { keys, generator, connections }: RowsOptions,
+): RowReport {
   const findings = [
     findingOf(`GET, \`cacheBytes\` 0, ${whole(keys)} keys`, 'cacheBytes 0', rounds),
     findingOf(`GET, default \`cacheBytes\`, ${whole(MANY_KEYS * keys)} keys`, 'many keys', rounds),
@@ -71,12 +83,15 @@ export function renderUncached(rounds: readonly UncachedRound[], { keys, generat
     const of = (figure: keyof LoadFigures): number => median(rounds.map((round) => round[name][figure]));
     return [name, whole(of('requestsPerS')), ms(of('p50Ms')), ms(of('p99Ms'))];
   });
-  const method = `${generator}, ${connections} connections; the servers take turns within a round. SQLite's files are in the memory of the operating system.`;
+  const method =
+    `${generator}, ${connections} connections; the servers take turns within a round. ` +
+    `SQLite's files are in the memory of the operating system.`;
   return { findings, text: [method, '', ...table(['', 'requests/s', 'p50', 'p99'], rows)].join('\n') };
 }
 
 function findingOf(what: string, name: ServerName, rounds: readonly UncachedRound[]): Finding {
-  const against = (other: ServerName): readonly number[] => rounds.map((round) => round[name].requestsPerS / round[other].requestsPerS);
+  const against = (other: ServerName): readonly number[] =>
+    rounds.map((round) => round[name].requestsPerS / round[other].requestsPerS);
   const [ofHttp, ofNet] = [against('bare node:http'), against('bare net socket')];
   return {
     what,

@@ -10,7 +10,9 @@ export async function* importLines(keys: number, valueBytes: number): AsyncGener
   const value = 'v'.repeat(valueBytes);
   for (let first = 0; first < keys; first += LINES_PER_PIECE) {
     let piece = '';
-    for (let index = first; index < Math.min(keys, first + LINES_PER_PIECE); index += 1) piece += `{"key":"${keyAt(index)}","value":"${value}"}\n`;
+    for (let index = first; index < Math.min(keys, first + LINES_PER_PIECE); index += 1) {
+      piece += `{"key":"${keyAt(index)}","value":"${value}"}\n`;
+    }
     yield Buffer.from(piece, 'latin1');
   }
 }
@@ -24,7 +26,14 @@ export function importKeys(url: string, keys: number, valueBytes: number): Promi
 export async function importAll(url: string, count: number, lines: AsyncIterable<Buffer>): Promise<void> {
   const { transport, clock, random } = createRealEnvironment();
   try {
-    const { account, error } = await new ImportUpload({ transport, clock, url, id: randomId(random), skip: 0, lines }).run();
+    const { account, error } = await new ImportUpload({
+      transport,
+      clock,
+      url,
+      id: randomId(random),
+      skip: 0,
+      lines,
+    }).run();
     if (error !== undefined) throw error;
     if (account.lines !== count) throw new Error(`${account.lines} of ${count} lines were imported`);
   } finally {

@@ -54,7 +54,9 @@ async function measureCommand(rig: Rig, file: string, rows: number): Promise<num
 
 async function measureUpserts(rig: Rig, file: string): Promise<number> {
   const path = rig.newPath('upserts.sqlite');
-  const { rowsPerS } = await rig.start([process.execPath, join(import.meta.dirname, 'sqlite-upserts.ts'), path, file], undefined).result<{ rowsPerS: number }>();
+  const { rowsPerS } = await rig
+    .start([process.execPath, join(import.meta.dirname, 'sqlite-upserts.ts'), path, file], undefined)
+    .result<{ rowsPerS: number }>();
   for (const suffix of ['', '-wal', '-shm']) rig.remove(`${path}${suffix}`);
   return rowsPerS;
 }
@@ -63,11 +65,25 @@ export function renderImport(rounds: readonly ImportRound[], { keys }: RowsOptio
   const of = (figure: keyof ImportRound): string => whole(median(rounds.map((round) => round[figure])));
   const ratios = rounds.map(({ importedPerS, upsertedPerS }) => importedPerS / upsertedPerS);
   const method = [
-    `${whole(ROWS * keys)} rows in the order of their keys, from a file, into a node without data; nothing is pinned to a core. An import counts from the start of the command to its account: all is in the log by then, and synced.`,
-    'SQLite: better-sqlite3 in one process, the same upserts with the schema of the store, transactions of 1,000, `journal_mode` WAL, `synchronous` NORMAL; the rows were read and parsed before, and a commit syncs nothing.',
+    `${whole(ROWS * keys)} rows in the order of their keys, from a file, into a node without data; ` +
+      'nothing is pinned to a core. An import counts from the start of the command to its account: ' +
+      'all is in the log by then, and synced.',
+    'SQLite: better-sqlite3 in one process, the same upserts with the schema of the store, ' +
+      'transactions of 1,000, `journal_mode` WAL, `synchronous` NORMAL; ' +
+      'the rows were read and parsed before, and a commit syncs nothing.',
   ];
   return {
     findings: [ratioFinding('`shiplog import`', ratios, "× SQLite's upserts", { atLeast: 0.5, aim: 0.8 })],
-    text: [...method, '', ...table(['', 'rows/s'], [['shiplog import', of('importedPerS')], ["SQLite's upserts", of('upsertedPerS')]])].join('\n'),
+    text: [
+      ...method,
+      '',
+      ...table(
+        ['', 'rows/s'],
+        [
+          ['shiplog import', of('importedPerS')],
+          ["SQLite's upserts", of('upsertedPerS')],
+        ],
+      ),
+    ].join('\n'),
   };
 }

@@ -10,7 +10,12 @@ import { type Row, type RowReport, type RowsOptions, atMost, ratioFinding } from
 const [GET, SET] = CALLS as readonly [Call, Call];
 const IN_STEP = ['--ack-default', 'step'];
 const POLL_MS = 20;
-const DISTURBANCES = ['a replica is killed', 'a replica freezes', 'a replica restarts', 'a switchover'] as const;
+const DISTURBANCES = [
+  'a replica is killed',
+  'a replica freezes',
+  'a replica restarts',
+  'a switchover',
+] as const;
 
 /** Requests a second. */
 type Speeds = Readonly<Record<'setLocal' | 'setStep' | 'getPlain' | 'getInStep', number>>;
@@ -52,11 +57,26 @@ export async function measureInStep(rig: Rig): Promise<InStepResult> {
 async function startPair(rig: Rig, flags: readonly string[]): Promise<readonly [RunningNode, RunningNode]> {
   const primary = await rig.serve({ dataDirectory: rig.newPath('primary'), core: null, flags });
   await fill(primary.url, rig.options);
-  return [primary, await rig.serve({ dataDirectory: rig.newPath('replica'), core: null, flags: [...flags, '--follow', primary.url] })];
+  return [
+    primary,
+    await rig.serve({
+      dataDirectory: rig.newPath('replica'),
+      core: null,
+      flags: [...flags, '--follow', primary.url],
+    }),
+  ];
 }
 
-async function measurePauses(rig: Rig, primary: RunningNode, replica: RunningNode): Promise<readonly Pauses[]> {
-  const options = { dataDirectory: rig.newPath('third'), core: null, flags: [...IN_STEP, '--follow', primary.url] };
+async function measurePauses(
+  rig: Rig,
+  primary: RunningNode,
+  replica: RunningNode,
+): Promise<readonly Pauses[]> {
+  const options = {
+    dataDirectory: rig.newPath('third'),
+    core: null,
+    flags: [...IN_STEP, '--follow', primary.url],
+  };
   let third = await rig.serve(options);
   const untilAllInStep = (): Promise<unknown> => Promise.all([primary, replica, third].map(untilInStep));
   const restartAfter = async (ending: Promise<void>): Promise<void> => {
@@ -86,7 +106,10 @@ async function measurePauses(rig: Rig, primary: RunningNode, replica: RunningNod
   });
 }
 
-/** Writes one key again and again until `disturbance` is over. @throws Error where a write fails. */
+/**
+ * Writes one key again and again until `disturbance` is over.
+ * @throws Error where a write fails.
+ */
 async function longestWriteMs(url: string, disturbance: Promise<unknown>): Promise<number> {
   let isOver = false;
   let longestMs = 0;
@@ -109,21 +132,46 @@ async function promote({ url }: RunningNode): Promise<void> {
 }
 
 function untilInStep({ url }: RunningNode): Promise<void> {
-  return until(async () => (await fetch(`${url}/readyz?step`, { method: 'HEAD' })).ok, POLL_MS, `${url} is not in step`);
+  return until(
+    async () => (await fetch(`${url}/readyz?step`, { method: 'HEAD' })).ok,
+    POLL_MS,
+    `${url} is not in step`,
+  );
 }
 
 export function renderInStep({ speeds, pauses }: InStepResult, { connections }: RowsOptions): RowReport {
   const slower = speeds.map(({ setLocal, setStep }) => setLocal / setStep);
   const of = (name: keyof Speeds): number => median(speeds.map((round) => round[name]));
   const findings = [
-    { what: 'latency of SET at `ack=step`, one connection', measured: `${withRange(slower)} × \`ack=local\``, atLeast: atMost(slower, 2, '×'), aim: null },
-    ratioFinding('GET on a replica in step', speeds.map(({ getInStep, getPlain }) => getInStep / getPlain), '× without steps', { atLeast: 0.95, aim: 1 }),
+    {
+      what: 'latency of SET at `ack=step`, one connection',
+      measured: `${withRange(slower)} × \`ack=local\``,
+      atLeast: atMost(slower, 2, '×'),
+      aim: null,
+    },
+    ratioFinding(
+      'GET on a replica in step',
+      speeds.map(({ getInStep, getPlain }) => getInStep / getPlain),
+      '× without steps',
+      { atLeast: 0.95, aim: 1 },
+    ),
     ...DISTURBANCES.map((name) => {
       const seconds = pauses.map((round) => round[name] / 1_000);
-      return { what: `the longest write: ${name}`, measured: `${withRange(seconds)} s`, atLeast: atMost(seconds, 1, 's'), aim: null };
+      return {
+        what: `the longest write: ${name}`,
+        measured: `${withRange(seconds)} s`,
+        atLeast: atMost(seconds, 1, 's'),
+        aim: null,
+      };
     }),
   ];
-  const method = `wrk; reads with ${connections} connections. Both kinds of SET go to the same primary, which has one replica. For the pauses it has two, and one client writes without rest until all nodes are in step again. The nodes are not pinned.`;
-  const rows = [['mean time of a SET', ms(1_000 / of('setLocal')), ms(1_000 / of('setStep'))], ['GETs/s on a replica', whole(of('getPlain')), whole(of('getInStep'))]];
+  const method =
+    `wrk; reads with ${connections} connections. Both kinds of SET go to the same primary, ` +
+    'which has one replica. For the pauses it has two, ' +
+    'and one client writes without rest until all nodes are in step again. The nodes are not pinned.';
+  const rows = [
+    ['mean time of a SET', ms(1_000 / of('setLocal')), ms(1_000 / of('setStep'))],
+    ['GETs/s on a replica', whole(of('getPlain')), whole(of('getInStep'))],
+  ];
   return { findings, text: [method, '', ...table(['', 'without waiting', 'in step'], rows)].join('\n') };
 }

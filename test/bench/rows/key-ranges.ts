@@ -1,4 +1,7 @@
-/** Keys by their order: what a page of them takes in a small table and in a huge one, and what it takes to delete many. */
+/**
+ * Keys by their order: what a page of them takes in a small table and in a huge one, and what it takes to
+ * delete many.
+ */
 import { keyAt } from '../../../lib/bench/protocol.ts';
 import { ms, table, whole, withRange } from '../markdown.ts';
 import { median } from '../statistics.ts';
@@ -49,7 +52,10 @@ export async function measureKeyRanges(rig: Rig): Promise<KeyRangesResult> {
     onStep('reads, and nothing else');
     const idleP99Ms = await readP99Ms(node.url, rig.options, readS);
     onStep(`deleting ${DELETED * keys} keys`);
-    const [deletingS, deletingP99Ms] = await Promise.all([deleteFrom(node, keyAt(READ_KEYS)), readP99Ms(node.url, rig.options, readS)]);
+    const [deletingS, deletingP99Ms] = await Promise.all([
+      deleteFrom(node, keyAt(READ_KEYS)),
+      readP99Ms(node.url, rig.options, readS),
+    ]);
     readS = deletingS;
     return { deletingS, idleP99Ms, deletingP99Ms };
   });
@@ -63,7 +69,9 @@ async function pagesOf(rig: Rig, keys: number): Promise<readonly number[]> {
   const times: number[] = [];
   for (let page = 0; page < PAGES; page += 1) {
     const startMs = performance.now();
-    const response = await fetch(`${node.url}/keys?after=${keyAt(Math.floor((page / PAGES) * keys))}&limit=${PAGE_KEYS}`);
+    const response = await fetch(
+      `${node.url}/keys?after=${keyAt(Math.floor((page / PAGES) * keys))}&limit=${PAGE_KEYS}`,
+    );
     const body = await response.text();
     if (response.status !== 200) throw new Error(`a page was answered with ${response.status}: ${body}`);
     times.push(performance.now() - startMs);
@@ -74,7 +82,11 @@ async function pagesOf(rig: Rig, keys: number): Promise<readonly number[]> {
 
 /** The first list waits for the table to follow the log. */
 async function untilApplied({ url }: RunningNode): Promise<void> {
-  await until(async () => (await fetch(`${url}/keys?limit=1`)).status === 200, POLL_MS, `${url} lists no keys`);
+  await until(
+    async () => (await fetch(`${url}/keys?limit=1`)).status === 200,
+    POLL_MS,
+    `${url} lists no keys`,
+  );
 }
 
 async function deleteFrom({ url }: RunningNode, first: string): Promise<number> {
@@ -85,11 +97,17 @@ async function deleteFrom({ url }: RunningNode, first: string): Promise<number> 
   return (performance.now() - startMs) / 1_000;
 }
 
-export function renderKeyRanges({ smallMs, hugeMs, deletions }: KeyRangesResult, { keys, connections, valueBytes }: RowsOptions): RowReport {
+export function renderKeyRanges(
+  { smallMs, hugeMs, deletions }: KeyRangesResult,
+  { keys, connections, valueBytes }: RowsOptions,
+): RowReport {
   const larger = median(hugeMs) / median(smallMs);
   const slower = deletions.map(({ deletingP99Ms, idleP99Ms }) => deletingP99Ms / idleP99Ms);
   const all = (figure: keyof Deletion): readonly number[] => deletions.map((deletion) => deletion[figure]);
-  const method = `${PAGES} pages of ${whole(PAGE_KEYS)} keys each, from all over the table, one after the other. Then ${whole(DELETED * keys)} keys with values of ${valueBytes} bytes are deleted by one request, all but ${READ_KEYS}, which ${connections} connections read meanwhile.`;
+  const method =
+    `${PAGES} pages of ${whole(PAGE_KEYS)} keys each, from all over the table, one after the other. ` +
+    `Then ${whole(DELETED * keys)} keys with values of ${valueBytes} bytes are deleted by one request, ` +
+    `all but ${READ_KEYS}, which ${connections} connections read meanwhile.`;
   const rows = [
     [`a page, ${whole(SMALL * keys)} keys`, ms(median(smallMs))],
     [`a page, ${whole(HUGE * keys)} keys`, ms(median(hugeMs))],
@@ -98,9 +116,24 @@ export function renderKeyRanges({ smallMs, hugeMs, deletions }: KeyRangesResult,
   ];
   return {
     findings: [
-      { what: `a page of keys, ${whole(HUGE * keys)} in the table`, measured: `${larger.toFixed(2)} × ${whole(SMALL * keys)}`, atLeast: atMost([larger], 3, '×'), aim: null },
-      { what: `${whole(DELETED * keys)} keys deleted by one request`, measured: `${withRange(all('deletingS'))} s`, atLeast: atMost(all('deletingS'), 15, 's'), aim: null },
-      { what: 'p99 of GET while they are deleted', measured: `${withRange(slower)} × idle`, atLeast: atMost(slower, 2, '×'), aim: null },
+      {
+        what: `a page of keys, ${whole(HUGE * keys)} in the table`,
+        measured: `${larger.toFixed(2)} × ${whole(SMALL * keys)}`,
+        atLeast: atMost([larger], 3, '×'),
+        aim: null,
+      },
+      {
+        what: `${whole(DELETED * keys)} keys deleted by one request`,
+        measured: `${withRange(all('deletingS'))} s`,
+        atLeast: atMost(all('deletingS'), 15, 's'),
+        aim: null,
+      },
+      {
+        what: 'p99 of GET while they are deleted',
+        measured: `${withRange(slower)} × idle`,
+        atLeast: atMost(slower, 2, '×'),
+        aim: null,
+      },
     ],
     text: [method, '', ...table(['', 'took'], rows)].join('\n'),
   };

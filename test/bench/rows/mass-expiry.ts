@@ -16,22 +16,53 @@ export const massExpiry: Row = { name: 'mass-expiry', run: measureMassExpiry };
 async function measureMassExpiry(rig: Rig): Promise<RowReport> {
   const { keys, seconds, valueBytes } = rig.options;
   const primary = await rig.serve({ dataDirectory: rig.newPath('expiring'), core: null });
-  const replica = await rig.serve({ dataDirectory: rig.newPath('expiring-replica'), core: null, flags: ['--follow', primary.url] });
+  const replica = await rig.serve({
+    dataDirectory: rig.newPath('expiring-replica'),
+    core: null,
+    flags: ['--follow', primary.url],
+  });
   const [db, count, value] = [connect(primary.url), EXPIRING * keys, 'v'.repeat(valueBytes)];
   const deadlineMs = Date.now() + 2 * LEAD * seconds * 1_000;
   const expires = new Date(deadlineMs).toISOString();
-  for (let at = 0; at < count; at += BATCH_KEYS) await db.batch(Array.from({ length: Math.min(BATCH_KEYS, count - at) }, (_, index) => ({ set: `session/${at + index}`, value, expires })));
-  const longestUntil = (end: Promise<void>): Promise<number[]> => Promise.all([primary, replica].map(({ url }) => longestWriteMs(url, end)));
+  for (let at = 0; at < count; at += BATCH_KEYS) {
+    await db.batch(
+      Array.from({ length: Math.min(BATCH_KEYS, count - at) }, (_, index) => ({
+        set: `session/${at + index}`,
+        value,
+        expires,
+      })),
+    );
+  }
+  const longestUntil = (end: Promise<void>): Promise<number[]> =>
+    Promise.all([primary, replica].map(({ url }) => longestWriteMs(url, end)));
   await longestUntil(pause((deadlineMs - Date.now()) / 2));
   const before = await longestUntil(pause(deadlineMs - Date.now()));
   const during = await longestUntil(untilExpired(primary.url, count));
   const places = ['on the primary', 'through the replica'];
   const findings = places.map((place, index) => {
     const moreMs = during[index]! - before[index]!;
-    return { what: `the longest write ${place} while ${whole(count)} keys expire`, measured: `${whole(moreMs)} ms more`, atLeast: atMost([moreMs], 100, 'ms more'), aim: null };
+    return {
+      what: `the longest write ${place} while ${whole(count)} keys expire`,
+      measured: `${whole(moreMs)} ms more`,
+      atLeast: atMost([moreMs], 100, 'ms more'),
+      aim: null,
+    };
   });
-  const method = `One client on each node writes without a pause. All keys were deleted ${whole((Date.now() - deadlineMs) / 1_000)} s after their deadline.`;
-  return { findings, isSingleRun: true, text: [method, '', ...table(['the longest write', 'before', 'meanwhile'], places.map((place, index) => [place, ms(before[index]!), ms(during[index]!)]))].join('\n') };
+  const method =
+    'One client on each node writes without a pause. ' +
+    `All keys were deleted ${whole((Date.now() - deadlineMs) / 1_000)} s after their deadline.`;
+  return {
+    findings,
+    isSingleRun: true,
+    text: [
+      method,
+      '',
+      ...table(
+        ['the longest write', 'before', 'meanwhile'],
+        places.map((place, index) => [place, ms(before[index]!), ms(during[index]!)]),
+      ),
+    ].join('\n'),
+  };
 }
 
 async function longestWriteMs(url: string, end: Promise<void>): Promise<number> {
@@ -49,5 +80,9 @@ async function longestWriteMs(url: string, end: Promise<void>): Promise<number> 
 }
 
 async function untilExpired(url: string, count: number): Promise<void> {
-  while (!(await (await fetch(`${url}/metrics`)).text()).includes(`\nshiplog_keys_expired_total ${count}\n`)) await pause(500);
+  while (
+    !(await (await fetch(`${url}/metrics`)).text()).includes(`\nshiplog_keys_expired_total ${count}\n`)
+  ) {
+    await pause(500);
+  }
 }

@@ -44,31 +44,60 @@ export async function measureMemory(rig: Rig): Promise<MemoryResult> {
   await tableRead(url);
   onStep(`${streams} streams, ${clients} clients`);
   const readers = await startReaders(rig, url, streams);
-  const idle = rig.start([process.execPath, join(import.meta.dirname, 'idle-clients.ts'), url, String(clients), String(keys)], GENERATOR_CORE);
+  const idle = rig.start(
+    [process.execPath, join(import.meta.dirname, 'idle-clients.ts'), url, String(clients), String(keys)],
+    GENERATOR_CORE,
+  );
   await idle.readyUrl();
   const beforeLoad = memoryOf(node.pid);
 
   onStep('a mixed load');
   let anonymousBytesPeak = beforeLoad.anonymousBytes;
-  const sampling = setInterval(() => (anonymousBytesPeak = Math.max(anonymousBytesPeak, memoryOf(node.pid).anonymousBytes)), SAMPLE_MS);
+  const sampling = setInterval(
+    () => (anonymousBytesPeak = Math.max(anonymousBytesPeak, memoryOf(node.pid).anonymousBytes)),
+    SAMPLE_MS,
+  );
   const durationMs = LOADS * rig.options.seconds * 1_000;
-  const load = await loadConstantly({ url, what: 'mixed', keys, durationMs }, rig.options).finally(() => clearInterval(sampling));
+  const load = await loadConstantly({ url, what: 'mixed', keys, durationMs }, rig.options).finally(() =>
+    clearInterval(sampling),
+  );
   const atEnd = memoryOf(node.pid);
   await rig.stop({ process: idle });
   const { answered } = await idle.result<{ answered: readonly number[] }>();
   await endReaders(rig, readers, load.writes.answered);
-  return { afterStart, beforeLoad, atEnd, anonymousBytesPeak, requestsPerS: load.requestsPerS, clientReads: answered, streamedOperations: load.writes.answered };
+  return {
+    afterStart,
+    beforeLoad,
+    atEnd,
+    anonymousBytesPeak,
+    requestsPerS: load.requestsPerS,
+    clientReads: answered,
+    streamedOperations: load.writes.answered,
+  };
 }
 
-export function renderMemory(result: MemoryResult, { keys, streams, clients, connections, seconds }: RowsOptions): RowReport {
+export function renderMemory(
+  result: MemoryResult,
+  { keys, streams, clients, connections, seconds }: RowsOptions,
+): RowReport {
   const peakMib = result.atEnd.residentBytesPeak / MIB;
   const reads = result.clientReads.reduce((sum, each) => sum + each, 0);
   const method = [
-    `A primary with ${whole(HUGE_TABLE * keys)} keys and default configuration that has read through its table, ${streams} streams that are read as they come, ${whole(clients)} connections that read a key once in a second (${whole(reads)} reads), and for ${LOADS * seconds} s a load of ${whole(result.requestsPerS)} requests/s on ${connections} more connections, half of them writes. Each stream brought all ${whole(result.streamedOperations)} writes.`,
-    `Resident memory from /proc; its peak since the start of the process as the kernel keeps it, that of the anonymous part in samples of ${SAMPLE_MS} ms.`,
+    `A primary with ${whole(HUGE_TABLE * keys)} keys and default configuration that has read through ` +
+      `its table, ${streams} streams that are read as they come, ` +
+      `${whole(clients)} connections that read a key once in a second (${whole(reads)} reads), ` +
+      `and for ${LOADS * seconds} s a load of ${whole(result.requestsPerS)} requests/s on ` +
+      `${connections} more connections, half of them writes. ` +
+      `Each stream brought all ${whole(result.streamedOperations)} writes.`,
+    'Resident memory from /proc; its peak since the start of the process as the kernel keeps it, ' +
+      `that of the anonymous part in samples of ${SAMPLE_MS} ms.`,
   ];
   const mib = (bytes: number): string => `${(bytes / MIB).toFixed(0)} MiB`;
-  const rowOf = (name: string, { residentBytes, anonymousBytes }: MemoryFigures): readonly string[] => [name, mib(residentBytes), mib(anonymousBytes)];
+  const rowOf = (name: string, { residentBytes, anonymousBytes }: MemoryFigures): readonly string[] => [
+    name,
+    mib(residentBytes),
+    mib(anonymousBytes),
+  ];
   const rows = [
     rowOf('after the start', result.afterStart),
     rowOf('with streams and clients', result.beforeLoad),
@@ -78,7 +107,9 @@ export function renderMemory(result: MemoryResult, { keys, streams, clients, con
   return {
     findings: [
       {
-        what: `peak of resident memory, ${whole(HUGE_TABLE * keys)} keys, ${streams} streams, ${whole(clients)} clients`,
+        what:
+          `peak of resident memory, ${whole(HUGE_TABLE * keys)} keys, ${streams} streams, ` +
+          `${whole(clients)} clients`,
         measured: `${peakMib.toFixed(0)} MiB (${(peakMib / AT_MOST_MIB).toFixed(2)} × ${AT_MOST_MIB} MiB)`,
         atLeast: atMost([peakMib], AT_MOST_MIB, 'MiB'),
         aim: atMost([peakMib], AIM_MIB, 'MiB'),

@@ -5,7 +5,9 @@ import type { StatusDocument } from '../../../lib/client/status-document.ts';
 /** @throws Error where there is no answer, or another than 200. */
 export async function statusOf(url: string): Promise<StatusDocument> {
   const response = await fetch(`${url}/status`);
-  if (response.status !== 200) throw new Error(`${url}/status answered ${response.status}: ${await response.text()}`);
+  if (response.status !== 200) {
+    throw new Error(`${url}/status answered ${response.status}: ${await response.text()}`);
+  }
   return (await response.json()) as StatusDocument;
 }
 
@@ -28,5 +30,7 @@ export async function visibleLsn(url: string): Promise<number> {
 export async function tableRead(url: string): Promise<void> {
   const response = await fetch(`${url}/peer/digest?at=0`);
   const answer = await response.text();
-  if (response.status !== 200 || !answer.includes('"isSound":true')) throw new Error(`${url}/peer/digest answered ${response.status}: ${answer}`);
+  if (response.status !== 200 || !answer.includes('"isSound":true')) {
+    throw new Error(`${url}/peer/digest answered ${response.status}: ${answer}`);
+  }
 }

@@ -29,5 +29,9 @@ export function memoryOf(pid: number): MemoryFigures {
     if (kib === undefined) throw new Error(`/proc/${pid}/status has no ${name}`);
     return Number(kib) * 1_024;
   };
-  return { residentBytes: bytesOf('VmRSS'), anonymousBytes: bytesOf('RssAnon'), residentBytesPeak: bytesOf('VmHWM') };
+  return {
+    residentBytes: bytesOf('VmRSS'),
+    anonymousBytes: bytesOf('RssAnon'),
+    residentBytesPeak: bytesOf('VmHWM'),
+  };
 }

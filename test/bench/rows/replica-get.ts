@@ -1,6 +1,7 @@
 /**
- * GET on a replica that applies a constant rate of writes, against the same replica at rest. The replica has a core of its
- * own. The other one belongs to whoever reads: the writes were made before, and arrive over a link that lets so many pass.
+ * GET on a replica that applies a constant rate of writes, against the same replica at rest. The replica has
+ * a core of its own. The other one belongs to whoever reads: the writes were made before, and arrive over a
+ * link that lets so many pass.
  */
 import { join } from 'node:path';
 import { freePort } from '../../support/free-port.ts';
@@ -44,7 +45,11 @@ export async function measureReplicaGet(rig: Rig): Promise<readonly ReplicaGetRo
   const { keys, valueBytes, seconds, writesPerS } = rig.options;
   const linkPort = await freePort();
   const linkUrl = `http://127.0.0.1:${linkPort}`;
-  const primary = await rig.serve({ dataDirectory: rig.newPath('primary'), core: GENERATOR_CORE, flags: ['--advertise', linkUrl] });
+  const primary = await rig.serve({
+    dataDirectory: rig.newPath('primary'),
+    core: GENERATOR_CORE,
+    flags: ['--advertise', linkUrl],
+  });
   await fill(primary.url, rig.options);
   const link = [join(import.meta.dirname, 'slow-link.ts'), linkPort, new URL(primary.url).port, writesPerS];
   const slowLink = rig.start([process.execPath, ...link.map(String)], GENERATOR_CORE);
@@ -55,30 +60,54 @@ export async function measureReplicaGet(rig: Rig): Promise<readonly ReplicaGetRo
     onStep('get on a replica at rest');
     const idle = await readFrom(replica, rig.options);
     onStep(`get on it, with ${writesPerS} writes/s`);
-    const plan = { connections: WRITERS, pipeline: 1, requestsMax: Math.ceil(writesPerS * seconds * BACKLOG) };
+    const plan = {
+      connections: WRITERS,
+      pipeline: 1,
+      requestsMax: Math.ceil(writesPerS * seconds * BACKLOG),
+    };
     process.kill(slowLink.pid, 'SIGUSR2');
     await generateLoad({ url: primary.url, protocol: 'http', what: 'set', keys, valueBytes, plan });
     process.kill(slowLink.pid, 'SIGUSR2');
     const applying = await readFrom(replica, rig.options);
-    if (applying.appliedPerS < APPLIED_SHARE_MIN * writesPerS) throw new Error(`the replica applied ${applying.appliedPerS.toFixed(0)} writes/s, not ${writesPerS}`);
-    if ((await visibleLsn(replica.url)) >= (await durableLsn(primary.url))) throw new Error(`the replica had applied all before the last read, ${applying.appliedPerS.toFixed(0)} writes/s`);
+    if (applying.appliedPerS < APPLIED_SHARE_MIN * writesPerS) {
+      throw new Error(`the replica applied ${applying.appliedPerS.toFixed(0)} writes/s, not ${writesPerS}`);
+    }
+    if ((await visibleLsn(replica.url)) >= (await durableLsn(primary.url))) {
+      throw new Error(
+        `the replica had applied all before the last read, ${applying.appliedPerS.toFixed(0)} writes/s`,
+      );
+    }
     return { idle, applying };
   });
 }
 
 async function untilCaughtUp(primary: RunningNode, replica: RunningNode): Promise<void> {
   const lsn = await durableLsn(primary.url);
-  await until(async () => (await visibleLsn(replica.url)) >= lsn, POLL_MS, `the replica does not show LSN ${lsn}`);
+  await until(
+    async () => (await visibleLsn(replica.url)) >= lsn,
+    POLL_MS,
+    `the replica does not show LSN ${lsn}`,
+  );
 }
 
-async function readFrom({ url, process }: RunningNode, { generator, connections, keys, valueBytes, seconds }: RowsOptions): Promise<ReplicaGet> {
+async function readFrom(
+  { url, process }: RunningNode,
+  { generator, connections, keys, valueBytes, seconds }: RowsOptions,
+): Promise<ReplicaGet> {
   const [lsnBefore, cpuBefore, startMs] = [await visibleLsn(url), cpuSeconds(process.pid), performance.now()];
   const load = await runLoad(generator, { url, method: 'get', connections, keys, valueBytes, seconds });
   const elapsedS = (performance.now() - startMs) / 1_000;
-  return { load, cpuShare: (cpuSeconds(process.pid) - cpuBefore) / seconds, appliedPerS: ((await visibleLsn(url)) - lsnBefore) / elapsedS };
+  return {
+    load,
+    cpuShare: (cpuSeconds(process.pid) - cpuBefore) / seconds,
+    appliedPerS: ((await visibleLsn(url)) - lsnBefore) / elapsedS,
+  };
 }
 
-export function renderReplicaGet(rounds: readonly ReplicaGetRound[], { generator, connections, keys, writesPerS }: RowsOptions): RowReport {
+export function renderReplicaGet(
+  rounds: readonly ReplicaGetRound[],
+  { generator, connections, keys, writesPerS }: RowsOptions,
+): RowReport {
   const of = (figure: (round: ReplicaGetRound) => number): number => median(rounds.map(figure));
   const rows = (['idle', 'applying'] as const).map((name) => [
     name === 'idle' ? 'at rest' : 'applying',
@@ -89,12 +118,23 @@ export function renderReplicaGet(rounds: readonly ReplicaGetRound[], { generator
     `${Math.round(100 * of((round) => round[name].cpuShare))} %`,
   ]);
   const method = [
-    `${generator}, ${connections} connections, ${whole(keys)} keys. The replica has core 0 to itself, what reads has core 1: the writes were made before, in frames of a few each, and arrive over a link that lets some ${whole(writesPerS)} pass in a second.`,
+    `${generator}, ${connections} connections, ${whole(keys)} keys. The replica has core 0 to itself, ` +
+      'what reads has core 1: the writes were made before, in frames of a few each, ' +
+      `and arrive over a link that lets some ${whole(writesPerS)} pass in a second.`,
     'Where the replica did not use all of its core, it is the other core that was measured.',
   ];
   const ratios = rounds.map(({ idle, applying }) => applying.load.requestsPerS / idle.load.requestsPerS);
   return {
-    findings: [ratioFinding(`GET on a replica that applies ${whole(writesPerS)} writes/s`, ratios, '× at rest', { atLeast: 0.8, aim: 0.9 })],
-    text: [...method, '', ...table(['', 'requests/s', 'p50', 'p99', 'applied/s', "replica's core"], rows)].join('\n'),
+    findings: [
+      ratioFinding(`GET on a replica that applies ${whole(writesPerS)} writes/s`, ratios, '× at rest', {
+        atLeast: 0.8,
+        aim: 0.9,
+      }),
+    ],
+    text: [
+      ...method,
+      '',
+      ...table(['', 'requests/s', 'p50', 'p99', 'applied/s', "replica's core"], rows),
+    ].join('\n'),
   };
 }

@@ -1,4 +1,6 @@
-/** SET that waits for a replica, beside Redis's `SET` with `WAIT 1`; both replicas sync before they confirm. */
+/**
+ * SET that waits for a replica, beside Redis's `SET` with `WAIT 1`; both replicas sync before they confirm.
+ */
 import { freePort } from '../../support/free-port.ts';
 import { type GeneratedFigures, type GeneratedLoad, generateLoad } from '../generated-load.ts';
 import { ms, table, whole } from '../markdown.ts';
@@ -39,9 +41,14 @@ export async function measureReplicatedSet(rig: Rig): Promise<readonly Replicate
 
 async function startShiplog(rig: Rig): Promise<string> {
   const primary = await rig.serve({ dataDirectory: rig.newPath('primary'), core: null, flags: IN_STEP });
-  await rig.serve({ dataDirectory: rig.newPath('replica'), core: null, flags: [...IN_STEP, '--follow', primary.url] });
+  await rig.serve({
+    dataDirectory: rig.newPath('replica'),
+    core: null,
+    flags: [...IN_STEP, '--follow', primary.url],
+  });
   // Until all know each other, the replica doesn't count.
-  const isCounted = async (): Promise<boolean> => (await fetch(`${primary.url}/set/first?ack=1&wait=1s`, { method: 'POST', body: 'v' })).status === 200;
+  const isCounted = async (): Promise<boolean> =>
+    (await fetch(`${primary.url}/set/first?ack=1&wait=1s`, { method: 'POST', body: 'v' })).status === 200;
   await until(isCounted, POLL_MS, 'the replica confirms nothing');
   return primary.url;
 }
@@ -49,26 +56,61 @@ async function startShiplog(rig: Rig): Promise<string> {
 async function startRedis(rig: Rig): Promise<string> {
   const [port, replicaPort] = [await freePort(), await freePort()];
   await rig.start(redisCommand(rig.newPath('redis'), port), undefined).said(/ready to accept connections/i);
-  await rig.start(redisCommand(rig.newPath('redis-replica'), replicaPort, port), undefined).said(/Finished with success/i);
+  await rig
+    .start(redisCommand(rig.newPath('redis-replica'), replicaPort, port), undefined)
+    .said(/Finished with success/i);
   return `http://127.0.0.1:${port}`;
 }
 
-function loadOn(urls: Readonly<Record<PeerName, string>>, peer: PeerName, multiple: number, { connections, seconds, keys, valueBytes }: RowsOptions): GeneratedLoad {
+function loadOn(
+  urls: Readonly<Record<PeerName, string>>,
+  peer: PeerName,
+  multiple: number,
+  { connections, seconds, keys, valueBytes }: RowsOptions,
+): GeneratedLoad {
   const plan = { connections: connections * multiple, pipeline: 1, durationMs: seconds * 1_000 };
-  return { url: urls[peer], protocol: peer === 'redis' ? 'resp' : 'http', what: 'set', keys, valueBytes, plan, replicas: 1 };
+  return {
+    url: urls[peer],
+    protocol: peer === 'redis' ? 'resp' : 'http',
+    what: 'set',
+    keys,
+    valueBytes,
+    plan,
+    replicas: 1,
+  };
 }
 
-export function renderReplicatedSet(rounds: readonly ReplicatedSetRound[], { connections }: RowsOptions): RowReport {
+export function renderReplicatedSet(
+  rounds: readonly ReplicatedSetRound[],
+  { connections }: RowsOptions,
+): RowReport {
   const findings = CONNECTIONS.map((multiple, index) => {
-    const ratios = rounds.map((round) => round[index]!.shiplog.load.requestsPerS / round[index]!.redis.load.requestsPerS);
-    return ratioFinding(`SET with \`ack=1\`, ${whole(connections * multiple)} connections`, ratios, '× redis `SET` + `WAIT 1`', { atLeast: 1, aim: 1.5 });
+    const ratios = rounds.map(
+      (round) => round[index]!.shiplog.load.requestsPerS / round[index]!.redis.load.requestsPerS,
+    );
+    return ratioFinding(
+      `SET with \`ack=1\`, ${whole(connections * multiple)} connections`,
+      ratios,
+      '× redis `SET` + `WAIT 1`',
+      { atLeast: 1, aim: 1.5 },
+    );
   });
   const rows = CONNECTIONS.flatMap((multiple, index) =>
     PEERS.map((peer) => {
-      const of = (figure: (figures: GeneratedFigures) => number): number => median(rounds.map((round) => figure(round[index]![peer])));
-      return [`${peer}, ${whole(connections * multiple)} connections`, whole(of(({ load }) => load.requestsPerS)), ms(of(({ load }) => load.all.latencyMs!.p50)), ms(of(({ load }) => load.all.latencyMs!.p99))];
+      const of = (figure: (figures: GeneratedFigures) => number): number =>
+        median(rounds.map((round) => figure(round[index]![peer])));
+      return [
+        `${peer}, ${whole(connections * multiple)} connections`,
+        whole(of(({ load }) => load.requestsPerS)),
+        ms(of(({ load }) => load.all.latencyMs!.p50)),
+        ms(of(({ load }) => load.all.latencyMs!.p99)),
+      ];
     }),
   );
-  const method = 'The generator of `shiplog bench`; for Redis it sends `SET` and `WAIT 1 0` together. Both have `appendfsync always` on both nodes, and Shiplog has `ackDefault: "step"`: it also waits until the replica shows the write, as at `ack=step`. Nothing is pinned: primary, replica and generator share the cores.';
+  const method =
+    'The generator of `shiplog bench`; for Redis it sends `SET` and `WAIT 1 0` together. ' +
+    'Both have `appendfsync always` on both nodes, and Shiplog has `ackDefault: "step"`: ' +
+    'it also waits until the replica shows the write, as at `ack=step`. Nothing is pinned: primary, ' +
+    'replica and generator share the cores.';
   return { findings, text: [method, '', ...table(['', 'requests/s', 'p50', 'p99'], rows)].join('\n') };
 }

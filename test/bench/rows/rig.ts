@@ -1,4 +1,7 @@
-/** What all rows stand on: nodes and other processes that end with the row, directories, tables that are filled once. */
+/**
+ * What all rows stand on: nodes and other processes that end with the row, directories, tables that are
+ * filled once.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
@@ -53,7 +56,10 @@ export class Rig {
   async startNode({ dataDirectory, core = SERVER_CORE, flags = [] }: NodeOptions): Promise<RunningNode> {
     const command = await serveCommand(dataDirectory);
     const port = command[command.indexOf('--port') + 1];
-    return { process: this.start([...command, ...flags], core ?? undefined), url: `http://127.0.0.1:${port}` };
+    return {
+      process: this.start([...command, ...flags], core ?? undefined),
+      url: `http://127.0.0.1:${port}`,
+    };
   }
 
   /** Default configuration, but for where and the flags. Resolves when it is ready. */
@@ -90,7 +96,9 @@ export class Rig {
     return dataDirectory;
   }
 
-  rounds<Result>(round: (count: number, onStep: (step: string) => void) => Promise<Result>): Promise<readonly Result[]> {
+  rounds<Result>(
+    round: (count: number, onStep: (step: string) => void) => Promise<Result>,
+  ): Promise<readonly Result[]> {
     return eachRound(this.options, round);
   }
 
@@ -107,13 +115,28 @@ export class Rig {
   }
 }
 
-/** Resolves when `/readyz` is 200. While nobody listens, it is not. @throws Error after a minute. */
+/**
+ * Resolves when `/readyz` is 200. While nobody listens, it is not.
+ * @throws Error after a minute.
+ */
 export async function untilReady(url: string, pollMs: number): Promise<void> {
-  await until(async () => (await fetch(`${url}/readyz`).then(async (response) => (await response.text(), response.status), () => 0)) === 200, pollMs, `${url}/readyz is not 200`);
+  await until(
+    async () =>
+      (await fetch(`${url}/readyz`).then(
+        async (response) => (await response.text(), response.status),
+        () => 0,
+      )) === 200,
+    pollMs,
+    `${url}/readyz is not 200`,
+  );
 }
 
 /** @throws Error after a minute, with `otherwise`. */
-export async function until(isTrue: () => Promise<boolean>, pollMs: number, otherwise: string): Promise<void> {
+export async function until(
+  isTrue: () => Promise<boolean>,
+  pollMs: number,
+  otherwise: string,
+): Promise<void> {
   const endMs = performance.now() + READY_MS_MAX;
   while (!(await isTrue())) {
     if (performance.now() > endMs) throw new Error(`${otherwise} after ${READY_MS_MAX / 1_000} s`);

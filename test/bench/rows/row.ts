@@ -44,9 +44,16 @@ export interface Row {
   run(rig: Rig): Promise<RowReport>;
 }
 
-/** Higher is better. @param values one of each round; their median counts. @param unit what follows the figure */
+/**
+ * Higher is better.
+ * @param values one of each round; their median counts.
+ * @param unit what follows the figure
+ */
 export function atLeast(values: readonly number[], bound: number, unit: string): Goal {
-  return { text: `${Number.isInteger(bound) ? bound.toFixed(1) : bound} ${unit}`, isReached: median(values) >= bound };
+  return {
+    text: `${Number.isInteger(bound) ? bound.toFixed(1) : bound} ${unit}`,
+    isReached: median(values) >= bound,
+  };
 }
 
 /** Lower is better. */
@@ -55,6 +62,16 @@ export function atMost(values: readonly number[], bound: number, unit: string): 
 }
 
 /** A ratio to both bounds, of values within a round. */
-export function ratioFinding(what: string, ratios: readonly number[], unit: string, bounds: { readonly atLeast: number; readonly aim: number }): Finding {
-  return { what, measured: `${withRange(ratios)} ${unit}`, atLeast: atLeast(ratios, bounds.atLeast, unit), aim: atLeast(ratios, bounds.aim, unit) };
+export function ratioFinding(
+  what: string,
+  ratios: readonly number[],
+  unit: string,
+  bounds: { readonly atLeast: number; readonly aim: number },
+): Finding {
+  return {
+    what,
+    measured: `${withRange(ratios)} ${unit}`,
+    atLeast: atLeast(ratios, bounds.atLeast, unit),
+    aim: atLeast(ratios, bounds.aim, unit),
+  };
 }

@@ -20,12 +20,25 @@ interface RowText {
   readonly text: string;
 }
 
-/** @param before the section as it stands, empty where there is none. @param order of all rows that there are. */
-export function mergeRows(before: string, measured: readonly MeasuredRow[], order: readonly string[]): string {
-  const rows = new Map([...readRows(before), ...measured.map((each) => [each.name, renderRow(each)] as const)]);
+/**
+ * @param before the section as it stands, empty where there is none.
+ * @param order of all rows that there are.
+ */
+export function mergeRows(
+  before: string,
+  measured: readonly MeasuredRow[],
+  order: readonly string[],
+): string {
+  const rows = new Map([
+    ...readRows(before),
+    ...measured.map((each) => [each.name, renderRow(each)] as const),
+  ]);
   const names = order.filter((name) => rows.has(name));
   return [
-    ...table(HEAD, names.flatMap((name) => rows.get(name)!.findings)),
+    ...table(
+      HEAD,
+      names.flatMap((name) => rows.get(name)!.findings),
+    ),
     ...names.flatMap((name) => ['', `### ${name}`, '', rows.get(name)!.text]),
   ].join('\n');
 }
@@ -33,28 +46,52 @@ export function mergeRows(before: string, measured: readonly MeasuredRow[], orde
 /** The rows of a section that `mergeRows` has written. */
 function readRows(section: string): ReadonlyMap<string, RowText> {
   const [head = '', ...parts] = section.split(/^### /m);
-  const findings = head.split('\n').filter((line) => line.startsWith('| ')).slice(2).map(cellsOf);
+  const findings = head
+    .split('\n')
+    .filter((line) => line.startsWith('| '))
+    .slice(2)
+    .map(cellsOf);
   return new Map(
     parts.map((part) => {
       const name = part.slice(0, part.indexOf('\n'));
-      return [name, { findings: findings.filter(([row]) => row === name), text: part.slice(name.length).trim() }];
+      return [
+        name,
+        { findings: findings.filter(([row]) => row === name), text: part.slice(name.length).trim() },
+      ];
     }),
   );
 }
 
 function cellsOf(line: string): readonly string[] {
-  return line.slice(1, line.lastIndexOf('|')).split('|').map((cell) => cell.trim());
+  return line
+    .slice(1, line.lastIndexOf('|'))
+    .split('|')
+    .map((cell) => cell.trim());
 }
 
 function renderRow({ name, report, options, machine, loadAverageAtEnd }: MeasuredRow): RowText {
   const { runs, seconds, keys, valueBytes } = options;
   const text = [
     `Machine: ${machine.description}, ${loadAverageAtEnd.toFixed(1)} at the end. Commit: ${machine.commit}.`,
-    `${report.isSingleRun === true ? 'One run' : `Medians of ${runs} interleaved rounds of ${seconds} s per load, after one to warm up; in brackets the lowest and the highest`}. Values of ${valueBytes} bytes${CAN_PIN ? '' : '; nothing was pinned to a core (no taskset, or one core)'}.`,
-    ...(runs < RUNS_WANTED || seconds < SECONDS_WANTED || keys < KEYS_WANTED ? ['', '**This was a short run, to show the form; its figures say little.**', ''] : []),
+    `${report.isSingleRun === true ? 'One run' : `Medians of ${runs} interleaved rounds of ${seconds} s per load, after one to warm up; in brackets the lowest and the highest`}. ` +
+      `Values of ${valueBytes} ` +
+      `bytes${CAN_PIN ? '' : '; nothing was pinned to a core (no taskset, or one core)'}.`,
+    ...(runs < RUNS_WANTED || seconds < SECONDS_WANTED || keys < KEYS_WANTED
+      ? ['', '**This was a short run, to show the form; its figures say little.**', '']
+      : []),
     report.text,
   ].join('\n');
-  return { findings: report.findings.map((finding) => [name, finding.what, finding.measured, textOf(finding.atLeast), textOf(finding.aim), verdictOf(finding)]), text };
+  return {
+    findings: report.findings.map((finding) => [
+      name,
+      finding.what,
+      finding.measured,
+      textOf(finding.atLeast),
+      textOf(finding.aim),
+      verdictOf(finding),
+    ]),
+    text,
+  };
 }
 
 function textOf(goal: Goal | null): string {

@@ -68,7 +68,10 @@ describe('npm run bench -- --rows', () => {
   });
 
   /** Measures with a rig of its own. */
-  async function withRig<Result>(own: Partial<RowsOptions>, measure: (rig: Rig) => Promise<Result>): Promise<Result> {
+  async function withRig<Result>(
+    own: Partial<RowsOptions>,
+    measure: (rig: Rig) => Promise<Result>,
+  ): Promise<Result> {
     const rig = new Rig({ ...options, ...own });
     try {
       return await measure(rig);
@@ -121,8 +124,14 @@ describe('npm run bench -- --rows', () => {
       expect(round!.bootstrapMs).to.be.above(50);
       expect(round!.diskMs).to.be.above(0);
       expectReport(renderBootstrap([round!], options), 'MB/s', '5,000 keys');
-      const slowDisk = renderBootstrap([{ snapshotBytes: 100e6, bootstrapMs: 2_000, diskMs: 1_000 }], options);
-      expect(slowDisk.findings[0]).to.deep.include({ measured: '50.00 [50.00–50.00] MB/s', atLeast: { text: '50 MB/s', isReached: true } });
+      const slowDisk = renderBootstrap(
+        [{ snapshotBytes: 100e6, bootstrapMs: 2_000, diskMs: 1_000 }],
+        options,
+      );
+      expect(slowDisk.findings[0]).to.deep.include({
+        measured: '50.00 [50.00–50.00] MB/s',
+        atLeast: { text: '50 MB/s', isReached: true },
+      });
       const fastDisk = renderBootstrap([{ snapshotBytes: 100e6, bootstrapMs: 2_000, diskMs: 100 }], options);
       expect(fastDisk.findings[0]!.atLeast).to.deep.equal({ text: '100 MB/s', isReached: false });
     });
@@ -135,8 +144,14 @@ describe('npm run bench -- --rows', () => {
       }
       expect(round!.followed.framesPerS).to.be.within(1, 250);
       expectReport(renderFollowerCost([round!], options), '2 followers', 'µs');
-      const made = { alone: { cpuShare: 0.2, writesPerS: 1 }, followed: { cpuShare: 0.4, writesPerS: 1, framesPerS: 1_000 }, perFrameAndFollowerUs: 100 };
-      expect(renderFollowerCost([made], options).findings[0]!.measured).to.equal('100.00 [100.00–100.00] µs; 20.0 % of the core for 2 followers');
+      const made = {
+        alone: { cpuShare: 0.2, writesPerS: 1 },
+        followed: { cpuShare: 0.4, writesPerS: 1, framesPerS: 1_000 },
+        perFrameAndFollowerUs: 100,
+      };
+      expect(renderFollowerCost([made], options).findings[0]!.measured).to.equal(
+        '100.00 [100.00–100.00] µs; 20.0 % of the core for 2 followers',
+      );
     });
 
     it('memory: every stream and every client takes part', async () => {
@@ -202,7 +217,9 @@ describe('npm run bench -- --rows', () => {
     it('replicated-set: writes to both with a replica each', async function () {
       requires(this, 'redis-server');
       const rounds = await withRig({}, measureReplicatedSet);
-      for (const { shiplog, redis } of rounds[0]!) for (const { load } of [shiplog, redis]) expect(load.answered).to.be.above(0);
+      for (const { shiplog, redis } of rounds[0]!) {
+        for (const { load } of [shiplog, redis]) expect(load.answered).to.be.above(0);
+      }
       expectReport(renderReplicatedSet(rounds, options), '`ack=1`', 'WAIT 1', '1.0 × redis', '1.5 × redis');
     });
 
@@ -221,12 +238,20 @@ describe('npm run bench -- --rows', () => {
     });
 
     it('mass-expiry: writes on both nodes until all keys are deleted', async () => {
-      expectReport(await withRig({ seconds: 0.05, keys: 100 }, (rig) => massExpiry.run(rig)), 'while 1,000 keys expire', '≤ 100 ms more');
+      expectReport(
+        await withRig({ seconds: 0.05, keys: 100 }, (rig) => massExpiry.run(rig)),
+        'while 1,000 keys expire',
+        '≤ 100 ms more',
+      );
     });
 
     it('consoles: an idle node with open pages', async function () {
       requires(this, 'chromium');
-      expectReport(await withRig({ seconds: 0.05, clients: 20 }, (rig) => consoles.run(rig)), 'open consoles: 2', '≤ 10 % of a core');
+      expectReport(
+        await withRig({ seconds: 0.05, clients: 20 }, (rig) => consoles.run(rig)),
+        'open consoles: 2',
+        '≤ 10 % of a core',
+      );
     });
 
     it('client: beside fetch and ioredis', async function () {
@@ -245,10 +270,16 @@ describe('npm run bench -- --rows', () => {
 
     it('loads for longer where a short load was over before its first answer', async function () {
       requires(this, 'wrk');
-      const server = createServer((_request, response) => void setTimeout(() => response.end('late'), 300)).listen(0, '127.0.0.1');
+      const server = createServer(
+        (_request, response) => void setTimeout(() => response.end('late'), 300),
+      ).listen(0, '127.0.0.1');
       await once(server, 'listening');
       const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-      const { requests } = await loadByWrk(url, { name: 'late', method: 'GET', path: '/' }, { ...options, seconds: 0.1 });
+      const { requests } = await loadByWrk(
+        url,
+        { name: 'late', method: 'GET', path: '/' },
+        { ...options, seconds: 0.1 },
+      );
       expect(requests).to.be.above(0);
       server.closeAllConnections();
       server.close();
@@ -257,7 +288,9 @@ describe('npm run bench -- --rows', () => {
     it('guarded: with tokens and over TLS', async function () {
       requires(this, 'openssl', 'wrk');
       const [round] = await withRig({}, measureGuarded);
-      for (const requests of [...Object.values(round!.GET), ...Object.values(round!.SET)]) expect(requests).to.be.above(0);
+      for (const requests of [...Object.values(round!.GET), ...Object.values(round!.SET)]) {
+        expect(requests).to.be.above(0);
+      }
       expectReport(renderGuarded([round!], options), 'GET with a token', 'SET over TLS', '× bare node:tls');
     });
 
@@ -265,7 +298,13 @@ describe('npm run bench -- --rows', () => {
       const rounds = await withRig({}, measureUncached);
       expect(rounds).to.have.length(1);
       for (const name of UNCACHED_SERVERS) expect(rounds[0]![name].requestsPerS, name).to.be.above(0);
-      expectReport(renderUncached(rounds, options), '50 keys', '1,000 keys', '1.0 × bare node:http', '0.6 × bare socket');
+      expectReport(
+        renderUncached(rounds, options),
+        '50 keys',
+        '1,000 keys',
+        '1.0 × bare node:http',
+        '0.6 × bare socket',
+      );
     });
 
     it('replica-get: reads from a replica at rest, and while it applies what is written', async () => {
@@ -280,15 +319,28 @@ describe('npm run bench -- --rows', () => {
   });
 
   it('ends a run whose rate was not kept, or whose followers did not read all', async () => {
-    expect(() => assertRateKept({ unsent: 0, elapsedMs: 3_900, requestsPerS: 90 }, 3_000, '100/s')).not.to.throw();
-    expect(() => assertRateKept({ unsent: 1, elapsedMs: 3_000, requestsPerS: 99.9 }, 3_000, '100/s')).to.throw('100/s were not kept: 100/s, and 1 never sent');
-    expect(() => assertRateKept({ unsent: 0, elapsedMs: 4_100, requestsPerS: 73 }, 3_000, '100/s')).to.throw('100/s were not kept: 73/s');
+    expect(() =>
+      assertRateKept({ unsent: 0, elapsedMs: 3_900, requestsPerS: 90 }, 3_000, '100/s'),
+    ).not.to.throw();
+    expect(() =>
+      assertRateKept({ unsent: 1, elapsedMs: 3_000, requestsPerS: 99.9 }, 3_000, '100/s'),
+    ).to.throw('100/s were not kept: 100/s, and 1 never sent');
+    expect(() => assertRateKept({ unsent: 0, elapsedMs: 4_100, requestsPerS: 73 }, 3_000, '100/s')).to.throw(
+      '100/s were not kept: 73/s',
+    );
     await withRig({}, async (rig) => {
       const node = await rig.serve({ dataDirectory: rig.newPath('node') });
       const readers = await startReaders(rig, node.url, 1);
-      const written = await loadConstantly({ url: node.url, what: 'set', keys: 5, durationMs: 40 }, rig.options);
-      const error: unknown = await endReaders(rig, readers, written.answered + 1).catch((reason: unknown) => reason);
-      expect(String(error)).to.contain(`a stream brought ${written.answered} operations, ${written.answered + 1} were answered`);
+      const written = await loadConstantly(
+        { url: node.url, what: 'set', keys: 5, durationMs: 40 },
+        rig.options,
+      );
+      const error: unknown = await endReaders(rig, readers, written.answered + 1).catch(
+        (reason: unknown) => reason,
+      );
+      expect(String(error)).to.contain(
+        `a stream brought ${written.answered} operations, ${written.answered + 1} were answered`,
+      );
     });
   });
 
@@ -307,7 +359,9 @@ describe('npm run bench -- --rows', () => {
       },
       { name: 'never', run: async () => report },
     ];
-    const error: unknown = await runRows(rows, options, ({ name }) => measured.push(name)).catch((reason: unknown) => reason);
+    const error: unknown = await runRows(rows, options, ({ name }) => measured.push(name)).catch(
+      (reason: unknown) => reason,
+    );
     expect(String(error)).to.contain('a request failed');
     expect(measured).to.deep.equal(['good']);
     expect(() => process.kill(pid, 0)).to.throw('ESRCH');
@@ -329,7 +383,14 @@ describe('npm run bench -- --rows', () => {
     const measuredRow = (name: string, figure: string, own: Partial<RowsOptions> = {}): MeasuredRow => ({
       name,
       report: {
-        findings: [{ what: `what ${name} is`, measured: figure, atLeast: atLeast([0.9], 0.8, '× x'), aim: atMost([2], 1, 's') }],
+        findings: [
+          {
+            what: `what ${name} is`,
+            measured: figure,
+            atLeast: atLeast([0.9], 0.8, '× x'),
+            aim: atMost([2], 1, 's'),
+          },
+        ],
         text: ['a method', '', '| of | its own |', '| -- | ------: |', `| ${name} | ${figure} |`].join('\n'),
       },
       options: { ...options, runs: 5, seconds: 3, keys: 100_000, ...own },
@@ -339,7 +400,9 @@ describe('npm run bench -- --rows', () => {
 
     it('replaces the rows that were measured and keeps the others, each with its machine and commit', () => {
       const first = mergeRows('', [measuredRow('c', 'three'), measuredRow('a', 'one')], order);
-      expect(first.split('\n').slice(2, 4).join('')).to.match(/^\| a +\| +what a is +\| +one +\| +0\.8 × x +\| +≤ 1 s +\| +at least +\|\| c .* three /);
+      expect(first.split('\n').slice(2, 4).join('')).to.match(
+        /^\| a +\| +what a is +\| +one +\| +0\.8 × x +\| +≤ 1 s +\| +at least +\|\| c .* three /,
+      );
       const second = mergeRows(first, [measuredRow('b', 'two'), measuredRow('a', 'once more')], order);
       expect([...second.matchAll(/^### (.*)$/gm)].map(([, name]) => name)).to.deep.equal(order);
       expect(second.slice(second.indexOf('### c'))).to.equal(first.slice(first.indexOf('### c')));
@@ -349,9 +412,20 @@ describe('npm run bench -- --rows', () => {
 
     it('is what it was after a way through the document, with what stands around it', () => {
       const section = mergeRows('', [measuredRow('a', 'one')], order);
-      const document = withSection(withSection('# Title\n\n## Before\n\nx\n\n## The other rows\n\nold\n\n## After\n\ny\n', 'The other rows', section), 'The other rows', section);
+      const document = withSection(
+        withSection(
+          '# Title\n\n## Before\n\nx\n\n## The other rows\n\nold\n\n## After\n\ny\n',
+          'The other rows',
+          section,
+        ),
+        'The other rows',
+        section,
+      );
       expect(sectionOf(document, 'The other rows')).to.equal(section);
-      expect(document).to.contain('## Before\n\nx\n').and.to.contain('## After\n\ny\n').and.not.to.contain('old');
+      expect(document)
+        .to.contain('## Before\n\nx\n')
+        .and.to.contain('## After\n\ny\n')
+        .and.not.to.contain('old');
       expect(mergeRows(section, [], order)).to.equal(section);
       expect(sectionOf(document, 'Nothing')).to.equal(undefined);
     });
@@ -359,23 +433,37 @@ describe('npm run bench -- --rows', () => {
     it('says which bound is reached, and that a short run says little', () => {
       const cells = (atLeastReached: boolean, aimReached: boolean): string => {
         const row = measuredRow('a', 'x');
-        const finding = { what: 'w', measured: 'm', atLeast: { text: 'l', isReached: atLeastReached }, aim: { text: 'i', isReached: aimReached } };
-        return mergeRows('', [{ ...row, report: { ...row.report, findings: [finding] } }], order).split('\n')[2]!;
+        const finding = {
+          what: 'w',
+          measured: 'm',
+          atLeast: { text: 'l', isReached: atLeastReached },
+          aim: { text: 'i', isReached: aimReached },
+        };
+        return mergeRows('', [{ ...row, report: { ...row.report, findings: [finding] } }], order).split(
+          '\n',
+        )[2]!;
       };
       expect(cells(true, true)).to.match(/ aim \|$/);
       expect(cells(true, false)).to.match(/ at least \|$/);
       expect(cells(false, true)).to.match(/ no \|$/);
       expect(mergeRows('', [measuredRow('a', 'x')], order)).not.to.contain('short run');
-      for (const own of [{ runs: 4 }, { seconds: 2 }, { keys: 99_999 }]) expect(mergeRows('', [measuredRow('a', 'x', own)], order)).to.contain('short run');
+      for (const own of [{ runs: 4 }, { seconds: 2 }, { keys: 99_999 }]) {
+        expect(mergeRows('', [measuredRow('a', 'x', own)], order)).to.contain('short run');
+      }
     });
   });
 
   it('takes names with commas between them, and refuses others with exit code 2', () => {
     expect(rowsNamed(undefined)).to.equal(ROWS);
     expect(rowsNamed('memory,get-10m').map(({ name }) => name)).to.deep.equal(['get-10m', 'memory']);
-    const run = (...args: readonly string[]): ReturnType<typeof spawnSync> => spawnSync(process.execPath, [join(import.meta.dirname, '../main.ts'), ...args], { encoding: 'utf8' });
+    const run = (...args: readonly string[]): ReturnType<typeof spawnSync> =>
+      spawnSync(process.execPath, [join(import.meta.dirname, '../main.ts'), ...args], { encoding: 'utf8' });
     const { status, stderr } = run('--rows', 'memory,disk');
-    expect(stderr).to.equal("npm run bench: there is no row 'disk', expected some of calls,value-sizes,guarded,get-uncached,replica-get,replicated-set,in-step,get-10m,import,catch-up,bootstrap,follower-cost,memory,start,slow-clients,watched-table,deleted-keys,key-ranges,mass-expiry,watchers,client,consoles\n");
+    expect(stderr).to.equal(
+      "npm run bench: there is no row 'disk', " +
+        'expected some of ' +
+        'calls,value-sizes,guarded,get-uncached,replica-get,replicated-set,in-step,get-10m,import,catch-up,bootstrap,follower-cost,memory,start,slow-clients,watched-table,deleted-keys,key-ranges,mass-expiry,watchers,client,consoles\n',
+    );
     expect(status).to.equal(2);
     expect(run('memory').status).to.equal(2);
     expect(run('--help').stdout).to.contain('--rows [A,B]');

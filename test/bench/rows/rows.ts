@@ -26,7 +26,30 @@ import { valueSizes } from './value-sizes.ts';
 import { watchedTable } from './watched-table.ts';
 import { watchers } from './watchers.ts';
 
-export const ROWS: readonly Row[] = [calls, valueSizes, guarded, getUncached, replicaGet, replicatedSet, inStep, getHugeTable, importRow, catchUp, bootstrap, followerCost, memory, start, slowClients, watchedTable, deletedKeys, keyRanges, massExpiry, watchers, client, consoles];
+export const ROWS: readonly Row[] = [
+  calls,
+  valueSizes,
+  guarded,
+  getUncached,
+  replicaGet,
+  replicatedSet,
+  inStep,
+  getHugeTable,
+  importRow,
+  catchUp,
+  bootstrap,
+  followerCost,
+  memory,
+  start,
+  slowClients,
+  watchedTable,
+  deletedKeys,
+  keyRanges,
+  massExpiry,
+  watchers,
+  client,
+  consoles,
+];
 
 /** Every step has its own bound; this one is for those that nobody thought of. */
 const ROW_MS_MAX = 20 * 60_000;
@@ -39,18 +62,27 @@ export interface MeasuredRow {
   readonly loadAverageAtEnd: number;
 }
 
-/** @param list names with commas between them; all rows where it is missing. @throws Error naming what there is. */
+/**
+ * @param list names with commas between them; all rows where it is missing.
+ * @throws Error naming what there is.
+ */
 export function rowsNamed(list: string | undefined): readonly Row[] {
   if (list === undefined) return ROWS;
   const names = new Set(list.split(','));
   for (const name of names) {
-    if (!ROWS.some((row) => row.name === name)) throw new Error(`there is no row '${name}', expected some of ${ROWS.map((row) => row.name).join(',')}`);
+    if (!ROWS.some((row) => row.name === name)) {
+      throw new Error(`there is no row '${name}', expected some of ${ROWS.map((row) => row.name).join(',')}`);
+    }
   }
   return ROWS.filter((row) => names.has(row.name));
 }
 
 /** @param onMeasured is told each row as soon as it is there: a later one that fails takes nothing back. */
-export async function runRows(rows: readonly Row[], options: RowsOptions, onMeasured: (measured: MeasuredRow) => void): Promise<void> {
+export async function runRows(
+  rows: readonly Row[],
+  options: RowsOptions,
+  onMeasured: (measured: MeasuredRow) => void,
+): Promise<void> {
   assertRealDisk(options.directory);
   const rig = new Rig(options);
   try {
@@ -68,7 +100,10 @@ export async function runRows(rows: readonly Row[], options: RowsOptions, onMeas
 
 async function withinBound<Result>(name: string, measuring: Promise<Result>): Promise<Result> {
   const bound = Promise.withResolvers<never>();
-  const timer = setTimeout(() => bound.reject(new Error(`${name} took more than ${ROW_MS_MAX / 60_000} minutes`)), ROW_MS_MAX);
+  const timer = setTimeout(
+    () => bound.reject(new Error(`${name} took more than ${ROW_MS_MAX / 60_000} minutes`)),
+    ROW_MS_MAX,
+  );
   try {
     return await Promise.race([measuring, bound.promise]);
   } finally {

@@ -1,6 +1,6 @@
 /**
- * The way from a node to its follower, on which only so many writes pass in a second. What was written to the node at full
- * speed arrives like a constant load, and meanwhile the node leaves its core to others.
+ * The way from a node to its follower, on which only so many writes pass in a second. What was written to the
+ * node at full speed arrives like a constant load, and meanwhile the node leaves its core to others.
  *
  *   node slow-link.ts <port to listen on> <port of the node> <writes per second>
  *
@@ -22,8 +22,11 @@ const server = createServer((asked, answer) => {
   const { method, url, headers } = asked;
   const passedOn = request({ port: nodePort, host: '127.0.0.1', method, path: url, headers }, (response) => {
     answer.writeHead(response.statusCode!, response.headers);
-    if (url!.startsWith('/wal?') && response.statusCode === 200) passSlowly(response, (piece) => answer.write(piece)).catch(() => answer.destroy());
-    else response.on('error', () => answer.destroy()).pipe(answer);
+    if (url!.startsWith('/wal?') && response.statusCode === 200) {
+      passSlowly(response, (piece) => answer.write(piece)).catch(() => answer.destroy());
+    } else {
+      response.on('error', () => answer.destroy()).pipe(answer);
+    }
   });
   passedOn.on('error', () => answer.destroy());
   answer.once('close', () => passedOn.destroy());

@@ -16,16 +16,22 @@ interface ParsedRow {
 }
 
 const [path, file] = process.argv.slice(2) as [string, string];
-const rows = readFileSync(file, 'utf8').trimEnd().split('\n').map((line) => JSON.parse(line) as ParsedRow);
+const rows = readFileSync(file, 'utf8')
+  .trimEnd()
+  .split('\n')
+  .map((line) => JSON.parse(line) as ParsedRow);
 const database = new SqliteDatabase(path);
 database.pragma('journal_mode = WAL');
 database.pragma('synchronous = NORMAL');
 createSchema(database, '0'.repeat(32));
 const put = database.prepare<[string, string, number]>(
-  'INSERT INTO kv(key, value, lsn) VALUES (?, ?, ?) ON CONFLICT(key) DO UPDATE SET value = excluded.value, lsn = excluded.lsn',
+  'INSERT INTO kv(key, value, lsn) VALUES (?, ?, ' +
+    '?) ON CONFLICT(key) DO UPDATE SET value = excluded.value, lsn = excluded.lsn',
 );
 const putSome = database.transaction((first: number) => {
-  for (let index = first; index < Math.min(rows.length, first + TRANSACTION_ROWS); index += 1) put.run(rows[index]!.key, rows[index]!.value, index + 1);
+  for (let index = first; index < Math.min(rows.length, first + TRANSACTION_ROWS); index += 1) {
+    put.run(rows[index]!.key, rows[index]!.value, index + 1);
+  }
 });
 
 const startMs = performance.now();

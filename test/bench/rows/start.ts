@@ -1,4 +1,7 @@
-/** How long a node takes from its start until it is ready: after a clean stop, and after a kill under load. And how long a short command takes. */
+/**
+ * How long a node takes from its start until it is ready: after a clean stop, and after a kill under load.
+ * And how long a short command takes.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as wait } from 'node:timers/promises';
@@ -48,7 +51,10 @@ export async function measureStart(rig: Rig): Promise<readonly StartRound[]> {
   });
 }
 
-async function startAndTime(rig: Rig, dataDirectory: string): Promise<{ readonly node: RunningNode; readonly tookMs: number }> {
+async function startAndTime(
+  rig: Rig,
+  dataDirectory: string,
+): Promise<{ readonly node: RunningNode; readonly tookMs: number }> {
   const startMs = performance.now();
   const node = await rig.startNode({ dataDirectory });
   await untilReady(node.url, POLL_MS);
@@ -67,7 +73,10 @@ async function timeCommand({ url }: RunningNode): Promise<number> {
 async function killUnderLoad(rig: Rig, node: RunningNode): Promise<number> {
   const { connections, keys, valueBytes, seconds } = rig.options;
   const plan = { connections, pipeline: 1, durationMs: LOAD_MS_MAX };
-  const load = rig.start(loadCommand({ url: node.url, protocol: 'http', what: 'set', keys: TABLE * keys, valueBytes, plan }), GENERATOR_CORE);
+  const load = rig.start(
+    loadCommand({ url: node.url, protocol: 'http', what: 'set', keys: TABLE * keys, valueBytes, plan }),
+    GENERATOR_CORE,
+  );
   const written = async (): Promise<number> => (await readLogCounters(node.url)).operations;
   await until(async () => (await written()) > 0, LOAD_POLL_MS, 'nothing was written');
   await wait(seconds * 1_000);
@@ -78,10 +87,16 @@ async function killUnderLoad(rig: Rig, node: RunningNode): Promise<number> {
   return operations;
 }
 
-export function renderStart(rounds: readonly StartRound[], { keys, connections, seconds }: RowsOptions): RowReport {
+export function renderStart(
+  rounds: readonly StartRound[],
+  { keys, connections, seconds }: RowsOptions,
+): RowReport {
   const of = (figure: keyof StartRound): readonly number[] => rounds.map((round) => round[figure]);
   const method = [
-    `${whole(TABLE * keys)} keys. From the start of the process until /readyz is 200, asked every ${POLL_MS} ms. The kill (SIGKILL) comes after ${seconds} s of SET with ${connections} connections, in which a median of ${whole(median(of('operations')))} operations were written; they are keys of the table.`,
+    `${whole(TABLE * keys)} keys. From the start of the process until /readyz is 200, ` +
+      `asked every ${POLL_MS} ms. The kill (SIGKILL) comes after ${seconds} s of SET with ` +
+      `${connections} connections, in which a median of ${whole(median(of('operations')))} operations ` +
+      'were written; they are keys of the table.',
   ];
   const rows = [
     ['after a clean stop', ...rangeOf(of('afterStopMs'))],
@@ -89,17 +104,28 @@ export function renderStart(rounds: readonly StartRound[], { keys, connections, 
     ['`shiplog get`', ...rangeOf(of('commandMs'))],
   ];
   return {
-    findings: [findingOf('start after a clean stop', of('afterStopMs'), 1, 0.3), findingOf('start after kill -9 under load', of('afterKillMs'), 3, 1), findingOf('shiplog get, the whole process', of('commandMs'), 0.5, 0.2)],
+    findings: [
+      findingOf('start after a clean stop', of('afterStopMs'), 1, 0.3),
+      findingOf('start after kill -9 under load', of('afterKillMs'), 3, 1),
+      findingOf('shiplog get, the whole process', of('commandMs'), 0.5, 0.2),
+    ],
     text: [...method, '', ...table(['', 'median', 'lowest', 'highest'], rows)].join('\n'),
   };
 }
 
 function findingOf(what: string, tookMs: readonly number[], atMostS: number, aimS: number): Finding {
   const tookS = tookMs.map((each) => each / 1_000);
-  return { what, measured: `${withRange(tookS)} s`, atLeast: atMost(tookS, atMostS, 's'), aim: atMost(tookS, aimS, 's') };
+  return {
+    what,
+    measured: `${withRange(tookS)} s`,
+    atLeast: atMost(tookS, atMostS, 's'),
+    aim: atMost(tookS, aimS, 's'),
+  };
 }
 
 /** Median, lowest, highest. */
 function rangeOf(tookMs: readonly number[]): readonly string[] {
-  return [median(tookMs), Math.min(...tookMs), Math.max(...tookMs)].map((each) => `${(each / 1_000).toFixed(2)} s`);
+  return [median(tookMs), Math.min(...tookMs), Math.max(...tookMs)].map(
+    (each) => `${(each / 1_000).toFixed(2)} s`,
+  );
 }

@@ -26,11 +26,19 @@ console.log(`RESULT ${JSON.stringify(streams)}`);
 await transport.close();
 
 /** A stream that ends before SIGTERM fails, and this process with it. */
-function readStream(afterLsn: number): { readonly greeted: Promise<void>; readonly figures: Promise<StreamFigures> } {
+function readStream(afterLsn: number): {
+  readonly greeted: Promise<void>;
+  readonly figures: Promise<StreamFigures>;
+} {
   const greeted = Promise.withResolvers<void>();
   const figures = { frames: 0, operations: 0 };
   const read = async (): Promise<StreamFigures> => {
-    const { status, body } = await transport.request(url, { method: 'GET', target: `/wal?after=${afterLsn}`, headers: {}, signal: end.signal });
+    const { status, body } = await transport.request(url, {
+      method: 'GET',
+      target: `/wal?after=${afterLsn}`,
+      headers: {},
+      signal: end.signal,
+    });
     if (status !== 200) throw new Error(`GET /wal?after=${afterLsn} answered ${status}`);
     const decoder = new StreamDecoder();
     for await (const chunk of body) {

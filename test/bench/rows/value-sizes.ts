@@ -32,13 +32,23 @@ export const valueSizes: Row = {
 export async function measureValueSizes(rig: Rig): Promise<readonly SizeResult[]> {
   const port = await freePort();
   await rig.start(redisCommand(rig.newPath('redis'), port), undefined).said(/ready to accept connections/i);
-  const urls = { shiplog: (await rig.serve({ dataDirectory: rig.newPath('value-sizes'), core: null })).url, redis: `http://127.0.0.1:${port}` };
+  const urls = {
+    shiplog: (await rig.serve({ dataDirectory: rig.newPath('value-sizes'), core: null })).url,
+    redis: `http://127.0.0.1:${port}`,
+  };
   const results: SizeResult[] = [];
   for (const { bytes } of SIZES) {
     const loadOn = (peer: PeerName, what: GeneratedLoad['what']): GeneratedLoad => {
       const { connections, seconds, keys } = rig.options;
       const plan = { connections, pipeline: 1, ...(what !== 'fill' && { durationMs: seconds * 1_000 }) };
-      return { url: urls[peer], protocol: peer === 'redis' ? 'resp' : 'http', what, keys: Math.min(keys, TABLE_BYTES_MAX / bytes), valueBytes: bytes, plan };
+      return {
+        url: urls[peer],
+        protocol: peer === 'redis' ? 'resp' : 'http',
+        what,
+        keys: Math.min(keys, TABLE_BYTES_MAX / bytes),
+        valueBytes: bytes,
+        plan,
+      };
     };
     for (const peer of PEERS) await generateLoad(loadOn(peer, 'fill'));
     const rounds = await rig.rounds(async (count, onStep) => {
@@ -59,12 +69,25 @@ export async function measureValueSizes(rig: Rig): Promise<readonly SizeResult[]
 }
 
 export function renderValueSizes(results: readonly SizeResult[], { connections }: RowsOptions): RowReport {
-  const each = results.flatMap(({ bytes, rounds }) => (['get', 'set'] as const).map((what) => ({ bytes, what, loads: rounds.map((round) => round[what]) })));
+  const each = results.flatMap(({ bytes, rounds }) =>
+    (['get', 'set'] as const).map((what) => ({ bytes, what, loads: rounds.map((round) => round[what]) })),
+  );
   const findings = each.map(({ bytes, what, loads }) => {
     const ratios = loads.map(({ shiplog, redis }) => shiplog.load.requestsPerS / redis.load.requestsPerS);
-    return ratioFinding(`${what.toUpperCase()} of ${bytes / 1_000} KB`, ratios, '× redis', SIZES.find((size) => size.bytes === bytes)![what]);
+    return ratioFinding(
+      `${what.toUpperCase()} of ${bytes / 1_000} KB`,
+      ratios,
+      '× redis',
+      SIZES.find((size) => size.bytes === bytes)![what],
+    );
   });
-  const rows = each.map(({ bytes, what, loads }) => [`${what.toUpperCase()} of ${bytes / 1_000} KB`, ...PEERS.map((peer) => whole(median(loads.map((load) => load[peer].load.requestsPerS))))]);
-  const method = `The generator of \`shiplog bench\`, ${connections} connections; as many keys as make ${TABLE_BYTES_MAX / 1e6} MB. Redis has \`appendfsync always\`. Nothing is pinned.`;
+  const rows = each.map(({ bytes, what, loads }) => [
+    `${what.toUpperCase()} of ${bytes / 1_000} KB`,
+    ...PEERS.map((peer) => whole(median(loads.map((load) => load[peer].load.requestsPerS)))),
+  ]);
+  const method =
+    `The generator of \`shiplog bench\`, ${connections} connections; ` +
+    `as many keys as make ${TABLE_BYTES_MAX / 1e6} MB. Redis has \`appendfsync always\`. ` +
+    'Nothing is pinned.';
   return { findings, text: [method, '', ...table(['requests/s', ...PEERS], rows)].join('\n') };
 }

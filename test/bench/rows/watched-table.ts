@@ -1,6 +1,7 @@
 /**
- * What a table that is watched costs writes: SET on a node that watches nothing, on one that keeps its rolling digest, as
- * every node does, and on one that reads through log and table all the time, which others do every six hours.
+ * What a table that is watched costs writes: SET on a node that watches nothing, on one that keeps its
+ * rolling digest, as every node does, and on one that reads through log and table all the time, which others
+ * do every six hours.
  */
 import { type LoadFigures, runLoad } from '../load.ts';
 import { ms, table, whole, withRange } from '../markdown.ts';
@@ -50,14 +51,25 @@ async function writeTo(rig: Rig, dataDirectory: string, watch: Watch): Promise<W
   // The digest begins with a pass through the table, which must not fall into the load.
   if (watch !== 'nothing') await tableRead(node.url);
   const before = cpuSeconds(node.process.pid);
-  const load = await runLoad(generator, { url: node.url, method: 'set', connections, keys: TABLE * keys, valueBytes, seconds });
+  const load = await runLoad(generator, {
+    url: node.url,
+    method: 'set',
+    connections,
+    keys: TABLE * keys,
+    valueBytes,
+    seconds,
+  });
   const cpuUsPerWrite = ((cpuSeconds(node.process.pid) - before) * 1e6) / (load.requestsPerS * seconds);
   await rig.stop(node);
   return { ...load, cpuUsPerWrite };
 }
 
-export function renderWatchedTable(rounds: readonly WatchedTableRound[], { keys, generator, connections }: RowsOptions): RowReport {
-  const of = (watch: Watch, figure: keyof WatchedLoad): number => median(rounds.map((round) => round[watch][figure]));
+export function renderWatchedTable(
+  rounds: readonly WatchedTableRound[],
+  { keys, generator, connections }: RowsOptions,
+): RowReport {
+  const of = (watch: Watch, figure: keyof WatchedLoad): number =>
+    median(rounds.map((round) => round[watch][figure]));
   const rows = (Object.keys(WATCHES) as Watch[]).map((watch) => [
     watch,
     whole(of(watch, 'requestsPerS')),
@@ -65,13 +77,30 @@ export function renderWatchedTable(rounds: readonly WatchedTableRound[], { keys,
     ms(of(watch, 'p99Ms')),
     `${of(watch, 'cpuUsPerWrite').toFixed(1)} µs`,
   ]);
-  const method = `SET by ${generator}, ${connections} connections, ${whole(TABLE * keys)} keys. Each node starts anew; a digest begins with a pass, which is over before the load. The node has one core for all of its threads, so whatever the watch does is taken from writes.`;
+  const method =
+    `SET by ${generator}, ${connections} connections, ${whole(TABLE * keys)} keys. ` +
+    'Each node starts anew; a digest begins with a pass, which is over before the load. ' +
+    'The node has one core for all of its threads, so whatever the watch does is taken from writes.';
   return {
-    findings: [findingOf('SET while the table has a rolling digest', 'digest', rounds), findingOf('SET while log and table are also read through without a rest', 'digest and passes', rounds)],
-    text: [method, '', ...table(['watched by', 'writes/s', 'p50', 'p99', 'processor time per write'], rows)].join('\n'),
+    findings: [
+      findingOf('SET while the table has a rolling digest', 'digest', rounds),
+      findingOf('SET while log and table are also read through without a rest', 'digest and passes', rounds),
+    ],
+    text: [
+      method,
+      '',
+      ...table(['watched by', 'writes/s', 'p50', 'p99', 'processor time per write'], rows),
+    ].join('\n'),
   };
 }
 
 function findingOf(what: string, watch: Watch, rounds: readonly WatchedTableRound[]): Finding {
-  return { what, measured: `${withRange(rounds.map((round) => round[watch].requestsPerS / round.nothing.requestsPerS))} × without any`, atLeast: null, aim: null };
+  return {
+    what,
+    measured:
+      `${withRange(rounds.map((round) => round[watch].requestsPerS / round.nothing.requestsPerS))} × ` +
+      'without any',
+    atLeast: null,
+    aim: null,
+  };
 }

@@ -4,11 +4,22 @@ import { KIB } from '../../../lib/base/limits.ts';
 import { textOf } from '../../../lib/base/operation-codec.ts';
 import type { Position } from '../../../lib/base/position.ts';
 import { AnswerBuffer, type Outlet } from '../../../lib/http/answer/answer-buffer.ts';
-import { type DataAnswer, FOUND, NOT_MODIFIED, NO_BODY, UsualAnswer, missingAnswer, putAnswer, withHeader, writtenAnswer } from '../../../lib/http/answer/data-answer.ts';
+import {
+  type DataAnswer,
+  FOUND,
+  NOT_MODIFIED,
+  NO_BODY,
+  UsualAnswer,
+  missingAnswer,
+  putAnswer,
+  withHeader,
+  writtenAnswer,
+} from '../../../lib/http/answer/data-answer.ts';
 import { rangeOf } from '../../../lib/http/answer/json-value.ts';
 import { headOf } from '../../../lib/http/answer/problem.ts';
 
-const ENDING = '\r\nDate: Thu, 01 Jan 1970 00:00:00 GMT\r\nConnection: keep-alive\r\nKeep-Alive: timeout=75\r\n\r\n';
+const ENDING =
+  '\r\nDate: Thu, 01 Jan 1970 00:00:00 GMT\r\nConnection: keep-alive\r\nKeep-Alive: timeout=75\r\n\r\n';
 
 class Recorder implements Outlet {
   readonly writes: string[] = [];
@@ -55,14 +66,18 @@ describe('AnswerBuffer', () => {
     buffer.setDate(1_000);
     buffer.add(outlet, found('two'), false, true);
     buffer.flush();
-    expect(outlet.writes[1]).to.equal(`${headOf(found('two'))}\r\nDate: Thu, 01 Jan 1970 00:00:01 GMT\r\nConnection: close\r\n\r\n`);
+    expect(outlet.writes[1]).to.equal(
+      `${headOf(found('two'))}\r\nDate: Thu, 01 Jan 1970 00:00:01 GMT\r\nConnection: close\r\n\r\n`,
+    );
   });
 
   it('gives each connection its own answers in their order, however large heads and bodies are', () => {
     const outlets = [new Recorder(), new Recorder(), new Recorder()];
     const expected = ['', '', ''];
     const sizes = [0, 1, 300, 32 * KIB - 700, 64 * KIB - 300, 64 * KIB - 1, 64 * KIB, 300 * KIB];
-    for (const [index, [headBytes, bodyBytes]] of sizes.flatMap((head) => sizes.map((body) => [head, body] as const)).entries()) {
+    for (const [index, [headBytes, bodyBytes]] of sizes
+      .flatMap((head) => sizes.map((body) => [head, body] as const))
+      .entries()) {
       const plain = found(String(index % 10).repeat(bodyBytes));
       const answer = headBytes === 0 ? plain : withHeader(plain, 'Link', 'l'.repeat(headBytes));
       buffer.add(outlets[index % 3]!, answer, true, false);
@@ -70,7 +85,11 @@ describe('AnswerBuffer', () => {
       answer.body.bytes.fill('!');
     }
     buffer.flush();
-    expect(outlets.map(({ writes }, index) => writes.join('') === expected[index])).to.deep.equal([true, true, true]);
+    expect(outlets.map(({ writes }, index) => writes.join('') === expected[index])).to.deep.equal([
+      true,
+      true,
+      true,
+    ]);
   });
 });
 

@@ -1,4 +1,7 @@
-/** What common clients send by default: read off the wire; those of Go and hey as their documentation and habits have it. */
+/**
+ * What common clients send by default: read off the wire; those of Go and hey as their documentation and
+ * habits have it.
+ */
 
 export interface ClientHead {
   readonly client: string;
@@ -13,16 +16,38 @@ export const CLIENT_HEADS: readonly ClientHead[] = [
   {
     client: 'curl -d hello',
     get: lines(GET, `Host: ${HOST}`, 'User-Agent: curl/7.88.1', 'Accept: */*'),
-    set: lines('POST /set/key HTTP/1.1', `Host: ${HOST}`, 'User-Agent: curl/7.88.1', 'Accept: */*', 'Content-Length: 5', 'Content-Type: application/x-www-form-urlencoded'),
+    set: lines(
+      'POST /set/key HTTP/1.1',
+      `Host: ${HOST}`,
+      'User-Agent: curl/7.88.1',
+      'Accept: */*',
+      'Content-Length: 5',
+      'Content-Type: application/x-www-form-urlencoded',
+    ),
   },
   {
     client: 'curl -X PUT -H Content-Type: -d hello',
     get: lines(GET, `Host: ${HOST}`, 'User-Agent: curl/7.88.1', 'Accept: */*'),
-    set: lines('PUT /set/key HTTP/1.1', `Host: ${HOST}`, 'User-Agent: curl/7.88.1', 'Accept: */*', 'Content-Length: 5'),
+    set: lines(
+      'PUT /set/key HTTP/1.1',
+      `Host: ${HOST}`,
+      'User-Agent: curl/7.88.1',
+      'Accept: */*',
+      'Content-Length: 5',
+    ),
   },
   {
     client: 'fetch of Node',
-    get: lines(GET, `host: ${HOST}`, 'connection: keep-alive', 'accept: */*', 'accept-language: *', 'sec-fetch-mode: cors', 'user-agent: node', 'accept-encoding: gzip, deflate'),
+    get: lines(
+      GET,
+      `host: ${HOST}`,
+      'connection: keep-alive',
+      'accept: */*',
+      'accept-language: *',
+      'sec-fetch-mode: cors',
+      'user-agent: node',
+      'accept-encoding: gzip, deflate',
+    ),
     set: lines(
       'POST /set/key HTTP/1.1',
       `host: ${HOST}`,
@@ -43,7 +68,14 @@ export const CLIENT_HEADS: readonly ClientHead[] = [
   },
   {
     client: 'Python requests',
-    get: lines(GET, `Host: ${HOST}`, 'User-Agent: python-requests/2.34.2', 'Accept-Encoding: gzip, deflate', 'Accept: */*', 'Connection: keep-alive'),
+    get: lines(
+      GET,
+      `Host: ${HOST}`,
+      'User-Agent: python-requests/2.34.2',
+      'Accept-Encoding: gzip, deflate',
+      'Accept: */*',
+      'Connection: keep-alive',
+    ),
     set: lines(
       'POST /set/key HTTP/1.1',
       `Host: ${HOST}`,
@@ -62,7 +94,14 @@ export const CLIENT_HEADS: readonly ClientHead[] = [
   {
     client: 'Go net/http',
     get: lines(GET, `Host: ${HOST}`, 'User-Agent: Go-http-client/1.1', 'Accept-Encoding: gzip'),
-    set: lines('POST /set/key HTTP/1.1', `Host: ${HOST}`, 'User-Agent: Go-http-client/1.1', 'Content-Length: 5', 'Content-Type: text/plain', 'Accept-Encoding: gzip'),
+    set: lines(
+      'POST /set/key HTTP/1.1',
+      `Host: ${HOST}`,
+      'User-Agent: Go-http-client/1.1',
+      'Content-Length: 5',
+      'Content-Type: text/plain',
+      'Accept-Encoding: gzip',
+    ),
   },
   {
     client: 'wrk',
@@ -71,8 +110,21 @@ export const CLIENT_HEADS: readonly ClientHead[] = [
   },
   {
     client: 'hey',
-    get: lines(GET, `Host: ${HOST}`, 'User-Agent: hey/0.0.1', 'Content-Type: text/html', 'Accept-Encoding: gzip'),
-    set: lines('POST /set/key HTTP/1.1', `Host: ${HOST}`, 'User-Agent: hey/0.0.1', 'Content-Length: 5', 'Content-Type: text/html', 'Accept-Encoding: gzip'),
+    get: lines(
+      GET,
+      `Host: ${HOST}`,
+      'User-Agent: hey/0.0.1',
+      'Content-Type: text/html',
+      'Accept-Encoding: gzip',
+    ),
+    set: lines(
+      'POST /set/key HTTP/1.1',
+      `Host: ${HOST}`,
+      'User-Agent: hey/0.0.1',
+      'Content-Length: 5',
+      'Content-Type: text/html',
+      'Accept-Encoding: gzip',
+    ),
   },
   {
     client: 'autocannon',
@@ -82,7 +134,9 @@ export const CLIENT_HEADS: readonly ClientHead[] = [
 ];
 
 /** The fields of each client's reads. */
-export const CLIENT_FIELDS: readonly (readonly string[])[] = CLIENT_HEADS.map(({ get }) => get.split('\r\n').slice(1, -2));
+export const CLIENT_FIELDS: readonly (readonly string[])[] = CLIENT_HEADS.map(({ get }) =>
+  get.split('\r\n').slice(1, -2),
+);
 
 function lines(...all: readonly string[]): string {
   return `${all.join('\r\n')}\r\n\r\n`;

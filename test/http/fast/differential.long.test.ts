@@ -9,8 +9,15 @@ describe('the fast path, asked thousands of times', () => {
   it('answers as the application does, whatever the reason for which it hands over', async function () {
     requires(this, 'openssl');
     const { requests, odd, sums } = await compareFastPath(3_000);
-    console.log(`      handed over: ${[...sums.handOvers].map(([reason, count]) => `${reason} ${count}`).join(', ')}`);
-    console.log(`      statuses: ${[...sums.statuses].toSorted(([one], [other]) => one - other).map(([status, count]) => `${status} ${count}`).join(', ')}`);
+    console.log(
+      `      handed over: ${[...sums.handOvers].map(([reason, count]) => `${reason} ${count}`).join(', ')}`,
+    );
+    console.log(
+      `      statuses: ${[...sums.statuses]
+        .toSorted(([one], [other]) => one - other)
+        .map(([status, count]) => `${status} ${count}`)
+        .join(', ')}`,
+    );
     expect(requests).to.be.greaterThan(REQUESTS_MIN);
     expect(odd).to.be.greaterThan(requests * 0.35);
     expect(sums.fast).to.be.greaterThan(requests * 0.25);

@@ -28,7 +28,8 @@ const STATUS_LINE = /HTTP\/1\.1 \d{3} /;
 const BUDGET_BYTES = 1_000_000;
 
 /** What the node is like meanwhile. */
-type Circumstance = 'primary' | 'follower' | 'redirecting' | 'not ready' | 'no memory' | 'guarded' | 'client ends early';
+type Circumstance =
+  'primary' | 'follower' | 'redirecting' | 'not ready' | 'no memory' | 'guarded' | 'client ends early';
 
 /** Hot requests, then an odd one: with that the connection leaves the fast path. */
 interface Case {
@@ -42,28 +43,48 @@ interface Case {
   readonly circumstance: Circumstance;
 }
 
-const CUTS = fc.oneof(fc.constant([]), fc.array(fc.integer({ min: 0, max: 1_000 }), { minLength: 1, maxLength: 5 }));
+const CUTS = fc.oneof(
+  fc.constant([]),
+  fc.array(fc.integer({ min: 0, max: 1_000 }), { minLength: 1, maxLength: 5 }),
+);
 const PLAIN_CASES: fc.Arbitrary<Case> = fc.record({
-  hot: fc.oneof({ arbitrary: fc.array(hotRequest, { maxLength: 2 }), weight: 12 }, { arbitrary: fc.array(hotRequest, { maxLength: 30 }), weight: 1 }),
+  hot: fc.oneof(
+    { arbitrary: fc.array(hotRequest, { maxLength: 2 }), weight: 12 },
+    { arbitrary: fc.array(hotRequest, { maxLength: 30 }), weight: 1 },
+  ),
   odd: oddRequest,
   hotCuts: CUTS,
   oddCuts: CUTS,
   isOddAtOnce: fc.boolean(),
   circumstance: fc.oneof(
     { arbitrary: fc.constant<Circumstance>('primary'), weight: 20 },
-    ...(['follower', 'redirecting', 'not ready', 'no memory', 'guarded', 'client ends early'] as const).map((each) => ({ arbitrary: fc.constant<Circumstance>(each), weight: 1 })),
+    ...(['follower', 'redirecting', 'not ready', 'no memory', 'guarded', 'client ends early'] as const).map(
+      (each) => ({ arbitrary: fc.constant<Circumstance>(each), weight: 1 }),
+    ),
   ),
 });
 
 const READER: AccessToken = { scope: 'client-read', secret: 'r'.repeat(32) };
 const WRITER: AccessToken = { scope: 'client-write', secret: 'w'.repeat(32) };
-const SHOWN_TOKENS = [`Authorization: Bearer ${WRITER.secret}`, `authorization:bearer  ${WRITER.secret}`, `Authorization: Bearer ${READER.secret}`, `Authorization: Bearer ${'x'.repeat(32)}`, `Authorization: ${WRITER.secret}`, 'Via: nobody'];
+const SHOWN_TOKENS = [
+  `Authorization: Bearer ${WRITER.secret}`,
+  `authorization:bearer  ${WRITER.secret}`,
+  `Authorization: Bearer ${READER.secret}`,
+  `Authorization: Bearer ${'x'.repeat(32)}`,
+  `Authorization: ${WRITER.secret}`,
+  'Via: nobody',
+];
 
 /** Where the node asks for a token, each hot request shows some, right or wrong. */
-const CASES = fc.tuple(PLAIN_CASES, fc.infiniteStream(fc.constantFrom(...SHOWN_TOKENS))).map(([each, shown]): Case => {
-  if (each.circumstance !== 'guarded') return each;
-  return { ...each, hot: each.hot.map((request) => request.replace('\r\n', `\r\n${shown.next().value}\r\n`)) };
-});
+const CASES = fc
+  .tuple(PLAIN_CASES, fc.infiniteStream(fc.constantFrom(...SHOWN_TOKENS)))
+  .map(([each, shown]): Case => {
+    if (each.circumstance !== 'guarded') return each;
+    return {
+      ...each,
+      hot: each.hot.map((request) => request.replace('\r\n', `\r\n${shown.next().value}\r\n`)),
+    };
+  });
 
 /** Ends every case, unless something before has ended it. */
 const LAST_REQUEST = 'GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n';
@@ -74,12 +95,17 @@ export interface Comparison {
   readonly sums: Sums;
 }
 
-/** So many cases, to both, on several pairs of servers at a time. Fails with the first that is answered in two ways. */
+/**
+ * So many cases, to both, on several pairs of servers at a time. Fails with the first that is answered in two
+ * ways.
+ */
 export async function compareFastPath(caseCount: number): Promise<Comparison> {
   const directory = await mkdtemp(`${tmpdir()}/shiplog-differential-`);
   const tls = { ...NO_TLS, identity: identityIn(new TestCa(directory).issue('server')) };
   await rm(directory, { recursive: true });
-  const lanes = await Promise.all(Array.from({ length: LANES }, (_, index) => Lane.open(index < SECURE_LANES ? tls : NO_TLS)));
+  const lanes = await Promise.all(
+    Array.from({ length: LANES }, (_, index) => Lane.open(index < SECURE_LANES ? tls : NO_TLS)),
+  );
   try {
     const totals = { requests: 0, odd: 0 };
     const queue = fc.sample(CASES, { numRuns: caseCount, seed: SEED }).values();
@@ -93,7 +119,11 @@ export async function compareFastPath(caseCount: number): Promise<Comparison> {
       }),
     );
     const sums = sumOf(lanes);
-    console.log(`      seed ${SEED}: ${totals.requests} requests, ${totals.odd} odd: ${sums.fast} answered by the fast path, ${sums.hotReads} of them from memory; ${sums.kept} cases leave the connection open, ${sums.retries} sent again`);
+    console.log(
+      `      seed ${SEED}: ${totals.requests} requests, ${totals.odd} odd: ` +
+        `${sums.fast} answered by the fast path, ${sums.hotReads} of them from memory; ` +
+        `${sums.kept} cases leave the connection open, ${sums.retries} sent again`,
+    );
     expect(sums.retries).to.be.at.most(caseCount / 100);
     return { ...totals, sums };
   } finally {
@@ -133,8 +163,11 @@ class Lane {
     const [fastSide, plainSide] = this.#sides;
     for (let attempt = 1; ; attempt += 1) {
       const [fast, plain] = await Promise.all([fastSide.sendAll(each), plainSide.sendApart(each)]);
-      // A request that is refused by its head ends the connection on the side where its body was not there by then.
-      const isKept = keepsConnection(fast.answers, plain.answers) || (each.hotCuts.length > 0 && keepsConnection(plain.answers, fast.answers));
+      // A request that is refused by its head ends the connection on the side where its body was not there by
+      // then.
+      const isKept =
+        keepsConnection(fast.answers, plain.answers) ||
+        (each.hotCuts.length > 0 && keepsConnection(plain.answers, fast.answers));
       if ((isKept || fast.answers === plain.answers) && areParts(fast.written, plain.written)) {
         if (isKept) this.keptCount += 1;
         this.#count(fast);
@@ -166,7 +199,9 @@ interface Outcome {
   readonly written: readonly string[];
 }
 
-/** Requests behind the last answer may have been carried out or not; the application may change their order. */
+/**
+ * Requests behind the last answer may have been carried out or not; the application may change their order.
+ */
 function areParts(one: readonly string[], other: readonly string[]): boolean {
   const [few, many] = one.length < other.length ? [one, [...other]] : [other, [...one]];
   return few.every((each) => {
@@ -185,7 +220,9 @@ function keepsConnection(fast: string, plainly: string): boolean {
   // A last answer has a length also where it has no body.
   const plain = plainly.replace('Connection: close\r\nContent-Length: 0\r\nDate: now\r\n', ending);
   const at = plain.lastIndexOf(ending);
-  if (at === -1 || !/HTTP\/1\.1 \d{3} [^\r]+\r\n(?:[\w-]+: [^\r]*\r\n)*$/.test(plain.slice(0, at))) return false;
+  if (at === -1 || !/HTTP\/1\.1 \d{3} [^\r]+\r\n(?:[\w-]+: [^\r]*\r\n)*$/.test(plain.slice(0, at))) {
+    return false;
+  }
   // The second where 100 Continue was awaited, and not sent.
   return ['Connection: keep-alive\r\nKeep-Alive: timeout=75\r\n', 'Connection: close\r\n'].some((lines) =>
     fast.startsWith(`${plain.slice(0, at)}Date: now\r\n${lines}${plain.slice(at + ending.length)}`),
@@ -220,8 +257,11 @@ class Side {
     return this.#outcome(circumstance, async () => {
       const connection = await Connection.open(this.server);
       await connection.send(hot.join(''), circumstance === 'primary' ? hotCuts : []);
-      // Behind Koa, an odd request may end the connection before those that came earlier are answered; CONNECT always does.
-      if (!isOddAtOnce || circumstance !== 'primary' || odd.startsWith('CONNECT')) await connection.untilAnswers(hot.length);
+      // Behind Koa, an odd request may end the connection before those that came earlier are answered;
+      // CONNECT always does.
+      if (!isOddAtOnce || circumstance !== 'primary' || odd.startsWith('CONNECT')) {
+        await connection.untilAnswers(hot.length);
+      }
       return await connection.finish(odd, oddCuts, isEarly);
     });
   }
@@ -246,7 +286,15 @@ class Side {
     const restore = this.#arrange(circumstance);
     const answers = await send();
     restore();
-    return { answers: answers.replaceAll(/\r\nDate: [A-Z][a-z]{2}, \d\d [A-Z][a-z]{2} \d{4} \d\d:\d\d:\d\d GMT\r\n/g, '\r\nDate: now\r\n'), written: this.#node.written.map((each) => JSON.stringify(each, (_name, value: unknown) => (typeof value === 'bigint' ? String(value) : value))) };
+    return {
+      answers: answers.replaceAll(
+        /\r\nDate: [A-Z][a-z]{2}, \d\d [A-Z][a-z]{2} \d{4} \d\d:\d\d:\d\d GMT\r\n/g,
+        '\r\nDate: now\r\n',
+      ),
+      written: this.#node.written.map((each) =>
+        JSON.stringify(each, (_name, value: unknown) => (typeof value === 'bigint' ? String(value) : value)),
+      ),
+    };
   }
 
   #arrange(circumstance: Circumstance): () => void {
@@ -273,7 +321,9 @@ class Side {
   }
 }
 
-/** Of the last handshake with each port: to repeat it costs more than all else that a connection is used for. */
+/**
+ * Of the last handshake with each port: to repeat it costs more than all else that a connection is used for.
+ */
 const sessions = new Map<number, Buffer>();
 const SECURE_CONTEXT = createSecureContext();
 
@@ -300,7 +350,14 @@ class Connection {
   static async open({ port, url }: TestServer): Promise<Connection> {
     const address = { port, host: '127.0.0.1', allowHalfOpen: true, noDelay: true };
     const isSecure = url.startsWith('https:');
-    const socket = isSecure ? connectSecurely({ ...address, rejectUnauthorized: false, secureContext: SECURE_CONTEXT, session: sessions.get(port) }) : connect(address);
+    const socket = isSecure
+      ? connectSecurely({
+          ...address,
+          rejectUnauthorized: false,
+          secureContext: SECURE_CONTEXT,
+          session: sessions.get(port),
+        })
+      : connect(address);
     if (isSecure) socket.once('session', (session: Buffer) => sessions.set(port, session));
     const connection = new Connection(socket);
     await once(socket, isSecure ? 'secureConnect' : 'connect');
@@ -311,7 +368,11 @@ class Connection {
 
   async send(text: string, cuts: readonly number[]): Promise<void> {
     const bytes = Buffer.from(text, 'latin1');
-    const places = [0, ...cuts.map((each) => Math.floor((each * bytes.length) / 1_000)), bytes.length].toSorted((one, other) => one - other);
+    const places = [
+      0,
+      ...cuts.map((each) => Math.floor((each * bytes.length) / 1_000)),
+      bytes.length,
+    ].toSorted((one, other) => one - other);
     for (const [index, end] of places.slice(1).entries()) {
       if (end === places[index]) continue;
       if (this.#socket.writable) this.#socket.write(bytes.subarray(places[index], end));
@@ -365,15 +426,26 @@ interface Sums {
 }
 
 function sumOf(lanes: readonly Lane[]): Sums {
-  const sums = { fast: 0, hotReads: 0, retries: 0, kept: 0, handOvers: new Map<string, number>(), statuses: new Map<number, number>() };
+  const sums = {
+    fast: 0,
+    hotReads: 0,
+    retries: 0,
+    kept: 0,
+    handOvers: new Map<string, number>(),
+    statuses: new Map<number, number>(),
+  };
   for (const { fastServer, hotReads, statuses, retries, keptCount } of lanes) {
     const { fastRequests, handOvers } = fastServer.listener.counts;
     sums.fast += fastRequests;
     sums.hotReads += hotReads;
     sums.retries += retries;
     sums.kept += keptCount;
-    for (const [reason, count] of handOvers) sums.handOvers.set(reason, (sums.handOvers.get(reason) ?? 0) + count);
-    for (const [status, count] of statuses) sums.statuses.set(status, (sums.statuses.get(status) ?? 0) + count);
+    for (const [reason, count] of handOvers) {
+      sums.handOvers.set(reason, (sums.handOvers.get(reason) ?? 0) + count);
+    }
+    for (const [status, count] of statuses) {
+      sums.statuses.set(status, (sums.statuses.get(status) ?? 0) + count);
+    }
   }
   return sums;
 }

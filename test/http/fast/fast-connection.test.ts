@@ -58,10 +58,14 @@ describe('a connection on the fast path', () => {
       await client.send(SET.replace('/k', '/late'));
       await turns(3);
       release();
-      expect([await client.answer(), await client.answer()].map((answer) => answer!.headers['connection'])).to.deep.equal(['keep-alive', 'close']);
+      expect(
+        [await client.answer(), await client.answer()].map((answer) => answer!.headers['connection']),
+      ).to.deep.equal(['keep-alive', 'close']);
       expect(await client.ended()).to.equal('');
       expect(server.node.rows.has('late')).to.equal(false);
-      expect((await server.raw(GET.replace(HOST, `${HOST}Connection: close\r\n`)))!.headers['connection']).to.equal('close');
+      expect(
+        (await server.raw(GET.replace(HOST, `${HOST}Connection: close\r\n`)))!.headers['connection'],
+      ).to.equal('close');
       expect(server.listener.counts).to.include({ fastRequests: 3, koaRequests: 0 });
     });
 
@@ -69,7 +73,9 @@ describe('a connection on the fast path', () => {
       await start();
       for (let round = 1; round <= 3; round += 1) {
         await client.send(GET + SET + ODD_GET);
-        for (const body of [round === 1 ? 'v' : 'x', 'OK', 'x']) expect((await client.answer())!.body).to.equal(body);
+        for (const body of [round === 1 ? 'v' : 'x', 'OK', 'x']) {
+          expect((await client.answer())!.body).to.equal(body);
+        }
         await client.send(GET);
         expect((await client.answer())!.body).to.equal('x');
         expect(server.listener.counts).to.include({ fastRequests: 3 * round, koaRequests: round });
@@ -93,7 +99,9 @@ describe('a connection on the fast path', () => {
     it('and hands over a body of megabytes whole', async () => {
       await start();
       const value = 'm'.repeat(3_000_000);
-      await client.send(`${GET}POST /set/large HTTP/1.1\r\n${HOST}Content-Length: ${value.length}\r\n\r\n${value}`);
+      await client.send(
+        `${GET}POST /set/large HTTP/1.1\r\n${HOST}Content-Length: ${value.length}\r\n\r\n${value}`,
+      );
       expect((await client.answer())!.body).to.equal('v');
       expect((await client.answer())!.body).to.equal('OK');
       expect(server.node.rows.get('large')!.value).to.equal(value);
@@ -131,7 +139,8 @@ describe('a connection on the fast path', () => {
 
   describe('lets reads wait for the end of the turn', () => {
     const accepted: Socket[] = [];
-    const onSocket = (message: unknown): void => void accepted.push((message as { readonly socket: Socket }).socket);
+    const onSocket = (message: unknown): void =>
+      void accepted.push((message as { readonly socket: Socket }).socket);
 
     beforeEach(() => {
       accepted.length = 0;
@@ -146,7 +155,8 @@ describe('a connection on the fast path', () => {
       const [socket] = accepted as [Socket];
       socket.push(Buffer.from(GET));
       expect(server.listener.inFlightCount).to.equal(1);
-      // What the system does where a socket has more than one buffer full: one chunk after another, within one turn.
+      // What the system does where a socket has more than one buffer full: one chunk after another, within
+      // one turn.
       for (const count of [1, 1, 1, 100, 1]) {
         socket.push(Buffer.from(GET.repeat(count)));
         expect(server.listener.inFlightCount).to.be.at.most(1);
@@ -162,12 +172,19 @@ describe('a connection on the fast path', () => {
         await until(() => accepted.length === clients.length);
         const memory = Buffer.alloc(4 * KIB);
         for (const [index, socket] of accepted.entries()) {
-          server.node.rows.set(keyOf(index), { value: `of ${index}`, position: server.node.visiblePosition() });
-          socket.push(memory.subarray(0, memory.write(GET.replace('/k', `/${encodeURIComponent(keyOf(index))}`))));
+          server.node.rows.set(keyOf(index), {
+            value: `of ${index}`,
+            position: server.node.visiblePosition(),
+          });
+          socket.push(
+            memory.subarray(0, memory.write(GET.replace('/k', `/${encodeURIComponent(keyOf(index))}`))),
+          );
         }
         memory.fill(0);
         expect(server.listener.inFlightCount).to.be.within(1, 64);
-        for (const [index, each] of clients.entries()) expect((await each.answer())!.body).to.equal(`of ${index}`);
+        for (const [index, each] of clients.entries()) {
+          expect((await each.answer())!.body).to.equal(`of ${index}`);
+        }
         for (const each of clients) each.close();
       });
     }
@@ -185,7 +202,9 @@ describe('a connection on the fast path', () => {
       taken = server.listener.counts.fastRequests;
       await new Promise((resolve) => setTimeout(resolve, 100));
     }
-    expect(taken).to.be.greaterThan(0).and.lessThan(requests / 3);
+    expect(taken)
+      .to.be.greaterThan(0)
+      .and.lessThan(requests / 3);
 
     let bytes = 0;
     socket.on('data', (chunk: Buffer) => (bytes += chunk.length)).resume();
@@ -291,7 +310,8 @@ describe('a connection on the fast path', () => {
     await start();
     const oddSet = SET.replace(' /', ' http://localhost/');
     for (const code of Object.keys(ERROR_KINDS) as ErrorCode[]) {
-      server.node.beforeWrite = () => Promise.reject(new ShiplogError(code, `ž ${code}`, { extra: { position: '1.c04d-1' } }));
+      server.node.beforeWrite = () =>
+        Promise.reject(new ShiplogError(code, `ž ${code}`, { extra: { position: '1.c04d-1' } }));
       const answers = [];
       for (const request of [SET, oddSet]) {
         const each = await server.open();
@@ -302,10 +322,15 @@ describe('a connection on the fast path', () => {
         each.close();
         answers.push(text.replace(/\r\nDate: [^\r]+/, ''));
       }
-      expect(answers[0], code).to.match(/^HTTP\/1\.1 [45]\d\d [A-Z]/).and.to.equal(answers[1]);
+      expect(answers[0], code)
+        .to.match(/^HTTP\/1\.1 [45]\d\d [A-Z]/)
+        .and.to.equal(answers[1]);
     }
     const { fastRequests, koaRequests } = server.listener.counts;
-    expect([fastRequests, koaRequests]).to.deep.equal([Object.keys(ERROR_KINDS).length, Object.keys(ERROR_KINDS).length]);
+    expect([fastRequests, koaRequests]).to.deep.equal([
+      Object.keys(ERROR_KINDS).length,
+      Object.keys(ERROR_KINDS).length,
+    ]);
   });
 
   it('logs failures of the node as the application does', async () => {
@@ -313,9 +338,14 @@ describe('a connection on the fast path', () => {
     server.node.beforeWrite = () => Promise.reject(new Error('broken'));
     await client.send(SET);
     rawProblemOf(await client.answer(), 500, 'internal');
-    expect(server.errors.map(({ message, fields }) => ({ message, route: fields!['route'], method: fields!['method'], error: fields!['error'] }))).to.deep.equal([
-      { message: 'a request failed', route: '/set/', method: 'POST', error: 'broken' },
-    ]);
+    expect(
+      server.errors.map(({ message, fields }) => ({
+        message,
+        route: fields!['route'],
+        method: fields!['method'],
+        error: fields!['error'],
+      })),
+    ).to.deep.equal([{ message: 'a request failed', route: '/set/', method: 'POST', error: 'broken' }]);
     expect(server.listener.counts.koaRequests).to.equal(0);
   });
 
@@ -394,7 +424,11 @@ describe('a connection on the fast path', () => {
       release();
       const answers = [await client.answer(), await client.answer(), await client.answer()];
       expect(answers.map((answer) => answer!.body)).to.deep.equal(['OK', 'OK', 'OK']);
-      expect(answers.map((answer) => answer!.headers['connection'])).to.deep.equal(['keep-alive', 'keep-alive', 'close']);
+      expect(answers.map((answer) => answer!.headers['connection'])).to.deep.equal([
+        'keep-alive',
+        'keep-alive',
+        'close',
+      ]);
       expect(await client.ended()).to.equal('');
       await closed;
     });

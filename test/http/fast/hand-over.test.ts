@@ -1,6 +1,6 @@
 /**
- * A connection that was handed over is one of node:http's like any other, although the system went on reading into
- * the memory that all connections of the fast path share.
+ * A connection that was handed over is one of node:http's like any other, although the system went on reading
+ * into the memory that all connections of the fast path share.
  */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { Socket } from 'node:net';
@@ -43,9 +43,14 @@ describe('a connection that was handed over', () => {
   it('stops its client while an import waits for the disk, and takes every line then', async () => {
     const gate = Promise.withResolvers<void>();
     server.node.beforeWrite = () => gate.promise;
-    const lines = Array.from({ length: 40_000 }, (_, index) => `{"key":"k${index}","value":"${`${index} `.repeat(100)}"}\n`).join('');
+    const lines = Array.from(
+      { length: 40_000 },
+      (_, index) => `{"key":"k${index}","value":"${`${index} `.repeat(100)}"}\n`,
+    ).join('');
     expect(lines.length).to.be.greaterThan(20 * MIB);
-    const sent = client.send(`POST /import HTTP/1.1\r\n${HOST}Connection: close\r\nContent-Length: ${lines.length}\r\n\r\n${lines}`);
+    const sent = client.send(
+      `POST /import HTTP/1.1\r\n${HOST}Connection: close\r\nContent-Length: ${lines.length}\r\n\r\n${lines}`,
+    );
     await untilStill(() => socket.bytesRead);
     expect(socket.bytesRead, 'two batches, and what is on its way to them').to.be.within(1 * MIB, 5 * MIB);
     gate.resolve();
@@ -55,7 +60,12 @@ describe('a connection that was handed over', () => {
     const written = server.node.batches.flat();
     expect(written).to.have.length(40_000);
     for (const [index, { operation }] of written.entries()) {
-      expect(operation.kind === 'put' && operation.key === `k${index}` && operation.value === `${index} `.repeat(100), `line ${index}`).to.equal(true);
+      expect(
+        operation.kind === 'put' &&
+          operation.key === `k${index}` &&
+          operation.value === `${index} `.repeat(100),
+        `line ${index}`,
+      ).to.equal(true);
     }
   });
 
@@ -93,7 +103,10 @@ describe('a connection that was handed over', () => {
   });
 
   it('answers in its order what was pipelined, and half of it closed', async () => {
-    await client.send(`GET /get/k HTTP/1.1\r\n${HOST}\r\nGET /get/k?min=1.c04d-1 HTTP/1.1\r\n${HOST}\r\nGET /get/none HTTP/1.1\r\n${HOST}\r\n`);
+    await client.send(
+      `GET /get/k HTTP/1.1\r\n${HOST}\r\nGET /get/k?min=1.c04d-1 HTTP/1.1\r\n${HOST}\r\nGET /get/none ` +
+        `HTTP/1.1\r\n${HOST}\r\n`,
+    );
     client.socket.end();
     const statuses = [];
     for (let count = 0; count < 3; count += 1) statuses.push((await client.answer())!.status);
@@ -108,14 +121,30 @@ describe('a connection that was handed over', () => {
       const { fastRequests, koaRequests } = server.listener.counts;
       await client.send(GET);
       expect((await client.answer())!.body).to.equal('v');
-      expect(server.listener.counts).to.include(isFast ? { fastRequests: fastRequests + 1, koaRequests } : { fastRequests, koaRequests: koaRequests + 1 });
+      expect(server.listener.counts).to.include(
+        isFast
+          ? { fastRequests: fastRequests + 1, koaRequests }
+          : { fastRequests, koaRequests: koaRequests + 1 },
+      );
     }
 
     for (const [what, request, status] of [
       ['another route', `GET /healthz HTTP/1.1\r\n${HOST}\r\n`, 200],
-      ['a chunked body', `POST /set/other HTTP/1.1\r\n${HOST}Transfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n`, 200],
-      ['a body of megabytes', `POST /set/other HTTP/1.1\r\n${HOST}Content-Length: ${2 * MIB}\r\n\r\n${'x'.repeat(2 * MIB)}`, 200],
-      ['a request that is refused', `POST /set/other HTTP/1.1\r\n${HOST}Origin: http://elsewhere.example\r\nContent-Length: 1\r\n\r\nx`, 403],
+      [
+        'a chunked body',
+        `POST /set/other HTTP/1.1\r\n${HOST}Transfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n`,
+        200,
+      ],
+      [
+        'a body of megabytes',
+        `POST /set/other HTTP/1.1\r\n${HOST}Content-Length: ${2 * MIB}\r\n\r\n${'x'.repeat(2 * MIB)}`,
+        200,
+      ],
+      [
+        'a request that is refused',
+        `POST /set/other HTTP/1.1\r\n${HOST}Origin: http://elsewhere.example\r\nContent-Length: 1\r\n\r\nx`,
+        403,
+      ],
       ['no such route', `GET /nothing HTTP/1.1\r\n${HOST}\r\n`, 404],
     ] as const) {
       it(`after ${what}, as often as it likes`, async () => {
@@ -125,7 +154,10 @@ describe('a connection that was handed over', () => {
           await expectFast(true);
         }
         const names = ['data', 'end', 'drain', 'timeout', 'error', 'close', 'pause', 'resume'];
-        expect(names.map((name) => socket.listenerCount(name)).every((count) => count <= 4), 'no listener is left behind').to.equal(true);
+        expect(
+          names.map((name) => socket.listenerCount(name)).every((count) => count <= 4),
+          'no listener is left behind',
+        ).to.equal(true);
       });
     }
 
@@ -158,7 +190,7 @@ describe('a connection that was handed over', () => {
 
 /** Resolves when `count` changes no more. */
 async function untilStill(count: () => number): Promise<void> {
-  for (let before = -1; before !== count(); ) {
+  for (let before = -1; before !== count();) {
     before = count();
     await new Promise((resolve) => setTimeout(resolve, 200));
   }

@@ -20,7 +20,11 @@ class NodeWithLargeRow extends FakeNode {
   constructor() {
     super();
     const key = Buffer.from('k');
-    this.cache.keep(key, 0, key.length, hashOfKey(key, 0, key.length), { value: VALUE, lsn: 1, expiresAtMs: null });
+    this.cache.keep(key, 0, key.length, hashOfKey(key, 0, key.length), {
+      value: VALUE,
+      lsn: 1,
+      expiresAtMs: null,
+    });
   }
 
   override hotReads(): HotReads {
@@ -35,14 +39,21 @@ describe('a large row in memory', () => {
     const socket = connect(server.port, '127.0.0.1');
     await once(socket, 'connect');
     socket.pause();
-    socket.write('GET /get/k HTTP/1.1\r\nHost: localhost\r\n\r\n'.repeat(REQUESTS - 1) + 'GET /get/k HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n');
+    socket.write(
+      'GET /get/k HTTP/1.1\r\nHost: localhost\r\n\r\n'.repeat(REQUESTS - 1) +
+        'GET /get/k HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n',
+    );
     await new Promise((resolve) => setTimeout(resolve, 300));
     node.cache.bytes.fill('b');
     const chunks: Buffer[] = [];
     for await (const chunk of socket) chunks.push(chunk as Buffer);
-    const bodies = Buffer.concat(chunks).toString('latin1').split(/HTTP\/1\.1 200 OK\r\n[^]*?\r\n\r\n/).slice(1);
+    const bodies = Buffer.concat(chunks)
+      .toString('latin1')
+      .split(/HTTP\/1\.1 200 OK\r\n[^]*?\r\n\r\n/)
+      .slice(1);
     expect(bodies.length).to.be.greaterThan(0);
-    // Behind the last one stand answers to requests that were read later, when there was no such row any more.
+    // Behind the last one stand answers to requests that were read later, when there was no such row any
+    // more.
     expect(bodies.map((body) => body.startsWith(VALUE))).to.deep.equal(bodies.map(() => true));
     await server.stop();
   });

@@ -1,6 +1,6 @@
 /**
- * Connections that are served in the same turn share the memory that they receive into and that their answers are
- * put together in. Whatever each of them does meanwhile, it gets its own answers, whole and in order.
+ * Connections that are served in the same turn share the memory that they receive into and that their answers
+ * are put together in. Whatever each of them does meanwhile, it gets its own answers, whole and in order.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import type { Socket } from 'node:net';
@@ -37,7 +37,13 @@ class NodeWithRows extends FakeNode {
       const value = valueOf(index);
       const key = Buffer.from(`k${index}`);
       this.rows.set(`k${index}`, { value, position: this.visiblePosition() });
-      if (index % 2 === 0) this.#cache.keep(key, 0, key.length, hashOfKey(key, 0, key.length), { value, lsn: this.lsn, expiresAtMs: null });
+      if (index % 2 === 0) {
+        this.#cache.keep(key, 0, key.length, hashOfKey(key, 0, key.length), {
+          value,
+          lsn: this.lsn,
+          expiresAtMs: null,
+        });
+      }
     }
   }
 
@@ -52,56 +58,70 @@ function valueOf(index: number): string {
   return `${index}:${String.fromCharCode(97 + (index % 26)).repeat(length)}`;
 }
 
-for (const isSecure of [false, true]) describe(`connections on the fast path${isSecure ? ', over TLS' : ''}`, () => {
-  let server: TestServer;
+for (const isSecure of [false, true]) {
+  describe(`connections on the fast path${isSecure ? ', over TLS' : ''}`, () => {
+    let server: TestServer;
 
-  beforeEach(async function () {
-    if (isSecure) requires(this, 'openssl');
-    server = await TestServer.start({ node: new NodeWithRows(), ...(isSecure && { tls: issuedCredentials() }) });
-  });
+    beforeEach(async function () {
+      if (isSecure) requires(this, 'openssl');
+      server = await TestServer.start({
+        node: new NodeWithRows(),
+        ...(isSecure && { tls: issuedCredentials() }),
+      });
+    });
 
-  afterEach(() => server?.stop());
+    afterEach(() => server?.stop());
 
-  /** TLS can't be reset. */
-  const breakOff = (socket: Socket): void => void (isSecure ? socket.destroy() : socket.resetAndDestroy());
-  const open = (): Promise<RawClient> => RawClient.open(server.port, isSecure ? { rejectUnauthorized: false } : undefined);
+    /** TLS can't be reset. */
+    const breakOff = (socket: Socket): void => void (isSecure ? socket.destroy() : socket.resetAndDestroy());
+    const open = (): Promise<RawClient> =>
+      RawClient.open(server.port, isSecure ? { rejectUnauthorized: false } : undefined);
 
-  it('each get their own answers, while others write, read slowly, leave or break', async () => {
-    let seed = 7;
-    const next = (bound: number): number => {
-      seed = (Math.imul(seed, 48_271) >>> 0) % 0x7fffffff;
-      return seed % bound;
-    };
-    let clients: RawClient[] = await Promise.all(Array.from({ length: CONNECTION_COUNT }, open));
-    let checked = 0;
-    for (let round = 0; round < ROUNDS; round += 1) {
-      // All are sent before the server sees the first of them.
-      const plans = clients.map((client) => ({ client, ...planOf(next), doesBreak: next(40) === 0, isSlow: next(10) === 0 }));
-      for (const { client, requests, isSlow } of plans) {
-        if (isSlow) client.socket.pause();
-        void client.send(requests);
+    it('each get their own answers, while others write, read slowly, leave or break', async () => {
+      let seed = 7;
+      const next = (bound: number): number => {
+        seed = (Math.imul(seed, 48_271) >>> 0) % 0x7fffffff;
+        return seed % bound;
+      };
+      let clients: RawClient[] = await Promise.all(Array.from({ length: CONNECTION_COUNT }, open));
+      let checked = 0;
+      for (let round = 0; round < ROUNDS; round += 1) {
+        // All are sent before the server sees the first of them.
+        const plans = clients.map((client) => ({
+          client,
+          ...planOf(next),
+          doesBreak: next(40) === 0,
+          isSlow: next(10) === 0,
+        }));
+        for (const { client, requests, isSlow } of plans) {
+          if (isSlow) client.socket.pause();
+          void client.send(requests);
+        }
+        for (const { client, doesBreak } of plans) if (doesBreak) breakOff(client.socket);
+        clients = await Promise.all(
+          plans.map(async ({ client, bodies, doesBreak, isSlow }) => {
+            if (doesBreak) return await open();
+            if (isSlow) setTimeout(() => client.socket.resume(), 20);
+            for (const body of bodies) {
+              const answer = await client.answer();
+              expect(
+                answer?.body === body,
+                `expected ${body.slice(0, 20)}, got ${answer?.body.slice(0, 20)}`,
+              ).to.equal(true);
+              checked += 1;
+            }
+            return client;
+          }),
+        );
       }
-      for (const { client, doesBreak } of plans) if (doesBreak) breakOff(client.socket);
-      clients = await Promise.all(
-        plans.map(async ({ client, bodies, doesBreak, isSlow }) => {
-          if (doesBreak) return await open();
-          if (isSlow) setTimeout(() => client.socket.resume(), 20);
-          for (const body of bodies) {
-            const answer = await client.answer();
-            expect(answer?.body === body, `expected ${body.slice(0, 20)}, got ${answer?.body.slice(0, 20)}`).to.equal(true);
-            checked += 1;
-          }
-          return client;
-        }),
-      );
-    }
-    for (const client of clients) client.close();
-    const { fastRequests, koaRequests } = server.listener.counts;
-    expect(checked).to.be.greaterThan(5_000);
-    expect(fastRequests).to.be.greaterThan(2_000);
-    expect(koaRequests, 'of those that left for a while').to.be.greaterThan(10);
+      for (const client of clients) client.close();
+      const { fastRequests, koaRequests } = server.listener.counts;
+      expect(checked).to.be.greaterThan(5_000);
+      expect(fastRequests).to.be.greaterThan(2_000);
+      expect(koaRequests, 'of those that left for a while').to.be.greaterThan(10);
+    });
   });
-});
+}
 
 function issuedCredentials(): TlsCredentials {
   const directory = mkdtempSync(join(tmpdir(), 'shiplog-connections-'));
@@ -113,7 +133,10 @@ function issuedCredentials(): TlsCredentials {
 }
 
 /** Some requests of one connection, and the bodies of their answers. */
-function planOf(next: (bound: number) => number): { readonly requests: string; readonly bodies: readonly string[] } {
+function planOf(next: (bound: number) => number): {
+  readonly requests: string;
+  readonly bodies: readonly string[];
+} {
   const count = next(8) === 0 ? 40 : 1 + next(6);
   let requests = '';
   const bodies: string[] = [];

@@ -11,7 +11,23 @@ interface Draft {
   readonly body: string;
 }
 
-const KEY_KINDS = ['key', 'missing', 'boom', 'unready', 'empty', 'unicode', 'latin', 'slow', 'slow', 'overloaded', 'full', 'unknown', 'memory', 'acked', 'ahead'];
+const KEY_KINDS = [
+  'key',
+  'missing',
+  'boom',
+  'unready',
+  'empty',
+  'unicode',
+  'latin',
+  'slow',
+  'slow',
+  'overloaded',
+  'full',
+  'unknown',
+  'memory',
+  'acked',
+  'ahead',
+];
 const KEY_CHARACTERS = 'abcABC0123456789/.-_~!"$&\'()*+,:;<=>@[\\]^`{|}'.split('');
 
 const key = fc
@@ -34,55 +50,171 @@ const IGNORED_FIELDS = [
   'Sec-Fetch-Mode: cors',
 ];
 
-const BODIES = ['', 'x', 'hello world', 'value=a%20b+c', 'value=10:00+01:00', 'value=a+b\n', 'a%20b+c', 'value=a&b=c', 'value=%zz', '{"a":1}', '"json"', '"ž"', '"\xc5\xbe"', '\xc5\xbe\xf0\x9f\x90\x8e', 'bad \xff utf8', '\xc5', '\r\n\r\n', 'GET /get/a HTTP/1.1\r\n', 'v'.repeat(2_000)];
-const BODY_TYPES = [[], [], ['Content-Type: text/plain'], ['Content-Type: application/x-www-form-urlencoded'], ['content-type: application/json'], ['Content-Type: text/plain;charset=UTF-8'], ['Content-Type: application/octet-stream'], ['Content-Type:']];
+const BODIES = [
+  '',
+  'x',
+  'hello world',
+  'value=a%20b+c',
+  'value=10:00+01:00',
+  'value=a+b\n',
+  'a%20b+c',
+  'value=a&b=c',
+  'value=%zz',
+  '{"a":1}',
+  '"json"',
+  '"ž"',
+  '"\xc5\xbe"',
+  '\xc5\xbe\xf0\x9f\x90\x8e',
+  'bad \xff utf8',
+  '\xc5',
+  '\r\n\r\n',
+  'GET /get/a HTTP/1.1\r\n',
+  'v'.repeat(2_000),
+];
+const BODY_TYPES = [
+  [],
+  [],
+  ['Content-Type: text/plain'],
+  ['Content-Type: application/x-www-form-urlencoded'],
+  ['content-type: application/json'],
+  ['Content-Type: text/plain;charset=UTF-8'],
+  ['Content-Type: application/octet-stream'],
+  ['Content-Type:'],
+];
 
 const fields = fc
-  .tuple(fc.constantFrom(...CLIENT_FIELDS), fc.subarray(IGNORED_FIELDS, { maxLength: 3 }), fc.boolean(), fc.infiniteStream(fc.boolean()))
+  .tuple(
+    fc.constantFrom(...CLIENT_FIELDS),
+    fc.subarray(IGNORED_FIELDS, { maxLength: 3 }),
+    fc.boolean(),
+    fc.infiniteStream(fc.boolean()),
+  )
   .map(([client, ignored, ownFirst, shout]) => {
-    const own = client.map((field) => (/^(host|accept):/i.test(field) && shout.next().value === true ? field.replace(/^[^:]+/, (name) => name.toUpperCase()) : field));
+    const own = client.map((field) =>
+      /^(host|accept):/i.test(field) && shout.next().value === true
+        ? field.replace(/^[^:]+/, (name) => name.toUpperCase())
+        : field,
+    );
     return ownFirst ? [...own, ...ignored] : [...ignored, ...own];
   });
 
 const readDraft: fc.Arbitrary<Draft> = fc
   .tuple(fc.constantFrom('GET', 'GET', 'GET', 'HEAD'), key, fields)
-  .map(([method, name, lines]) => ({ method, target: `/get/${name}`, version: 'HTTP/1.1', fields: lines, body: '' }));
+  .map(([method, name, lines]) => ({
+    method,
+    target: `/get/${name}`,
+    version: 'HTTP/1.1',
+    fields: lines,
+    body: '',
+  }));
 
 const writeDraft: fc.Arbitrary<Draft> = fc
-  .tuple(fc.constantFrom('POST', 'POST', 'PUT'), key, fields, fc.constantFrom(...BODIES), fc.constantFrom(...BODY_TYPES))
-  .map(([method, name, lines, body, type]) => ({ method, target: `/set/${name}`, version: 'HTTP/1.1', fields: [...lines.filter((line) => type.length === 0 || !/^content-type:/i.test(line)), ...type, `Content-Length: ${body.length}`], body }));
+  .tuple(
+    fc.constantFrom('POST', 'POST', 'PUT'),
+    key,
+    fields,
+    fc.constantFrom(...BODIES),
+    fc.constantFrom(...BODY_TYPES),
+  )
+  .map(([method, name, lines, body, type]) => ({
+    method,
+    target: `/set/${name}`,
+    version: 'HTTP/1.1',
+    fields: [
+      ...lines.filter((line) => type.length === 0 || !/^content-type:/i.test(line)),
+      ...type,
+      `Content-Length: ${body.length}`,
+    ],
+    body,
+  }));
 
-const deleteDraft: fc.Arbitrary<Draft> = fc.tuple(key, fields, fc.boolean()).map(([name, lines, hasLength]) => ({ method: 'DELETE', target: `/del/${name}`, version: 'HTTP/1.1', fields: [...lines, ...(hasLength ? ['Content-Length: 0'] : [])], body: '' }));
+const deleteDraft: fc.Arbitrary<Draft> = fc
+  .tuple(key, fields, fc.boolean())
+  .map(([name, lines, hasLength]) => ({
+    method: 'DELETE',
+    target: `/del/${name}`,
+    version: 'HTTP/1.1',
+    fields: [...lines, ...(hasLength ? ['Content-Length: 0'] : [])],
+    body: '',
+  }));
 
 const incrementDraft: fc.Arbitrary<Draft> = fc
-  .tuple(key, fields, fc.constantFrom('', 'Content-Length: 0'), fc.constantFrom('', '?by=5', '?by=-5&max=7', '?by=', '?by=1&by=1', '?max=1.5'))
-  .map(([name, lines, length, query]) => ({ method: 'POST', target: `/incr/${name}${query}`, version: 'HTTP/1.1', fields: [...lines, ...(length === '' ? [] : [length])], body: '' }));
+  .tuple(
+    key,
+    fields,
+    fc.constantFrom('', 'Content-Length: 0'),
+    fc.constantFrom('', '?by=5', '?by=-5&max=7', '?by=', '?by=1&by=1', '?max=1.5'),
+  )
+  .map(([name, lines, length, query]) => ({
+    method: 'POST',
+    target: `/incr/${name}${query}`,
+    version: 'HTTP/1.1',
+    fields: [...lines, ...(length === '' ? [] : [length])],
+    body: '',
+  }));
 
 const touchDraft: fc.Arbitrary<Draft> = fc
-  .tuple(key, fields, fc.constantFrom('', 'Content-Length: 0'), fc.constantFrom('', '?ttl=30m', '?ttl=never', '?ttl=5', '?ttl=1%20min&ack=local', '?ttl=1s&by=1'))
-  .map(([name, lines, length, query]) => ({ method: 'POST', target: `/touch/${name}${query}`, version: 'HTTP/1.1', fields: [...lines, ...(length === '' ? [] : [length])], body: '' }));
+  .tuple(
+    key,
+    fields,
+    fc.constantFrom('', 'Content-Length: 0'),
+    fc.constantFrom('', '?ttl=30m', '?ttl=never', '?ttl=5', '?ttl=1%20min&ack=local', '?ttl=1s&by=1'),
+  )
+  .map(([name, lines, length, query]) => ({
+    method: 'POST',
+    target: `/touch/${name}${query}`,
+    version: 'HTTP/1.1',
+    fields: [...lines, ...(length === '' ? [] : [length])],
+    body: '',
+  }));
 
-const jsonKey = fc.oneof({ arbitrary: key, weight: 9 }, { arbitrary: fc.constantFrom('', 'ž🐎', 1, null, '\ud800'), weight: 1 });
+const jsonKey = fc.oneof(
+  { arbitrary: key, weight: 9 },
+  { arbitrary: fc.constantFrom('', 'ž🐎', 1, null, '\ud800'), weight: 1 },
+);
 const jsonOperation = fc.oneof(
   fc.record({ set: jsonKey, value: fc.constantFrom('', 'v', 'ž', '"\\\n', 'v'.repeat(500)) }),
   fc.record({ del: jsonKey }),
   fc.record({ incr: jsonKey, by: fc.constantFrom(1, -5, '7', 1.5, 'x') }),
-  fc.record({ set: jsonKey, value: fc.constantFrom('v', 1), ifMatch: fc.constantFrom('*', '1.c04d-3', 'nonsense') }),
+  fc.record({
+    set: jsonKey,
+    value: fc.constantFrom('v', 1),
+    ifMatch: fc.constantFrom('*', '1.c04d-3', 'nonsense'),
+  }),
   fc.record({ set: jsonKey, value: fc.constant('v'), ifAbsent: fc.constantFrom(true, false) }),
   fc.constantFrom({}, 1, { set: 'k', value: 'v', more: 1 }),
 );
 const manyDraft: fc.Arbitrary<Draft> = fc
   .tuple(
     fc.oneof(
-      fc.record({ route: fc.constant('/mget'), document: fc.record({ keys: fc.array(jsonKey, { maxLength: 5 }) }) }),
-      fc.record({ route: fc.constant('/batch'), document: fc.record({ operations: fc.array(jsonOperation, { maxLength: 4 }) }) }),
-      fc.record({ route: fc.constantFrom('/mget', '/batch'), document: fc.constantFrom({}, [], 'text', { keys: 'k' }, { operations: [], more: 1 }) }),
+      fc.record({
+        route: fc.constant('/mget'),
+        document: fc.record({ keys: fc.array(jsonKey, { maxLength: 5 }) }),
+      }),
+      fc.record({
+        route: fc.constant('/batch'),
+        document: fc.record({ operations: fc.array(jsonOperation, { maxLength: 4 }) }),
+      }),
+      fc.record({
+        route: fc.constantFrom('/mget', '/batch'),
+        document: fc.constantFrom({}, [], 'text', { keys: 'k' }, { operations: [], more: 1 }),
+      }),
     ),
     fields,
   )
   .map(([{ route, document }, lines]) => {
     const body = Buffer.from(JSON.stringify(document)).toString('latin1');
-    return { method: 'POST', target: route, version: 'HTTP/1.1', fields: [...lines.filter((line) => !/^content-type:/i.test(line)), 'Content-Type: application/json', `Content-Length: ${body.length}`], body };
+    return {
+      method: 'POST',
+      target: route,
+      version: 'HTTP/1.1',
+      fields: [
+        ...lines.filter((line) => !/^content-type:/i.test(line)),
+        'Content-Type: application/json',
+        `Content-Length: ${body.length}`,
+      ],
+      body,
+    };
   });
 
 /** What programs ask for beside key and value. */
@@ -104,33 +236,90 @@ const TERMS: readonly (readonly [query: string, ...fields: string[]])[] = [
   ['%20%C3%A9%F0%9F%90%8E'],
 ];
 /** Refused before the body: where that is still to come, the connection ends. */
-const REFUSED_TERMS: typeof TERMS = [['', 'If-Match: nonsense'], ['', 'Origin: http://localhost'], ['?'], ['?wat'], ['%zz'], ['%FF']];
+const REFUSED_TERMS: typeof TERMS = [
+  ['', 'If-Match: nonsense'],
+  ['', 'Origin: http://localhost'],
+  ['?'],
+  ['?wat'],
+  ['%zz'],
+  ['%FF'],
+];
 
-const plainDraft = fc.oneof({ arbitrary: readDraft, weight: 4 }, { arbitrary: writeDraft, weight: 4 }, { arbitrary: deleteDraft, weight: 1 }, { arbitrary: incrementDraft, weight: 1 }, { arbitrary: touchDraft, weight: 1 }, { arbitrary: manyDraft, weight: 2 });
-const draft = fc.tuple(plainDraft, fc.option(fc.constantFrom(...TERMS, ...REFUSED_TERMS), { freq: 3 })).map(([of, terms]): Draft => {
-  if (terms === null || (of.body !== '' && REFUSED_TERMS.includes(terms))) return of;
-  const [query, ...more] = terms;
-  // Refused likewise.
-  if ((of.target === '/mget' && query.includes('ack')) || (query.startsWith('%') && !/^\/\w+\//.test(of.target))) return of;
-  const names = more.map((line) => line.slice(0, line.indexOf(':') + 1).toLowerCase());
-  return { ...of, target: of.target + query, fields: [...of.fields.filter((line) => !names.some((name) => line.toLowerCase().startsWith(name))), ...more] };
-});
+const plainDraft = fc.oneof(
+  { arbitrary: readDraft, weight: 4 },
+  { arbitrary: writeDraft, weight: 4 },
+  { arbitrary: deleteDraft, weight: 1 },
+  { arbitrary: incrementDraft, weight: 1 },
+  { arbitrary: touchDraft, weight: 1 },
+  { arbitrary: manyDraft, weight: 2 },
+);
+const draft = fc
+  .tuple(plainDraft, fc.option(fc.constantFrom(...TERMS, ...REFUSED_TERMS), { freq: 3 }))
+  .map(([of, terms]): Draft => {
+    if (terms === null || (of.body !== '' && REFUSED_TERMS.includes(terms))) return of;
+    const [query, ...more] = terms;
+    // Refused likewise.
+    if (
+      (of.target === '/mget' && query.includes('ack')) ||
+      (query.startsWith('%') && !/^\/\w+\//.test(of.target))
+    ) {
+      return of;
+    }
+    const names = more.map((line) => line.slice(0, line.indexOf(':') + 1).toLowerCase());
+    return {
+      ...of,
+      target: of.target + query,
+      fields: [
+        ...of.fields.filter((line) => !names.some((name) => line.toLowerCase().startsWith(name))),
+        ...more,
+      ],
+    };
+  });
 
 /** Each makes something odd or broken of a draft. */
 const CHANGES: readonly ((draft: Draft, number: number) => Draft | string)[] = [
-  ...['DELETE', 'OPTIONS', 'get', 'PATCH', 'G', 'GETS', 'CONNECT'].map((method) => (of: Draft) => ({ ...of, method })),
+  ...['DELETE', 'OPTIONS', 'get', 'PATCH', 'G', 'GETS', 'CONNECT'].map((method) => (of: Draft) => ({
+    ...of,
+    method,
+  })),
   (of) => ({ ...of, method: of.method === 'GET' ? 'POST' : 'GET' }),
   (of) => ({ ...of, method: 'DELETE', target: of.target.replace(/^.get|^.set/, '/del') }),
-  ...['?', '?min=1.c04d-1', '?ack=local', '?wat', '%20', '%', '%zz', '\xc5\xbe', '\xff', '#', '\x7f', '\t', 'k'.repeat(1_100), ' x'].map(
-    (end) => (of: Draft) => ({ ...of, target: of.target + end }),
-  ),
+  ...[
+    '?',
+    '?min=1.c04d-1',
+    '?ack=local',
+    '?wat',
+    '%20',
+    '%',
+    '%zz',
+    '\xc5\xbe',
+    '\xff',
+    '#',
+    '\x7f',
+    '\t',
+    'k'.repeat(1_100),
+    ' x',
+  ].map((end) => (of: Draft) => ({ ...of, target: of.target + end })),
   (of) => ({ ...of, target: `http://localhost${of.target}` }),
   (of) => ({ ...of, target: `http://elsewhere.example${of.target}` }),
   (of) => ({ ...of, target: of.target.slice(0, 5) }),
   (of) => ({ ...of, target: `/${of.target}` }),
   (of) => ({ ...of, target: '/get/huge' }),
-  ...['*', '/', '/healthz', '/get', '/getx/a', '/status', ''].map((target) => (of: Draft) => ({ ...of, target })),
-  ...['HTTP/1.0', 'HTTP/1.2', 'HTTP/2.0', 'http/1.1', 'HTTP/1.1 ', ' HTTP/1.1', 'HTTP/1.1\t', 'HTTP/1.', ''].map((version) => (of: Draft) => ({ ...of, version })),
+  ...['*', '/', '/healthz', '/get', '/getx/a', '/status', ''].map((target) => (of: Draft) => ({
+    ...of,
+    target,
+  })),
+  ...[
+    'HTTP/1.0',
+    'HTTP/1.2',
+    'HTTP/2.0',
+    'http/1.1',
+    'HTTP/1.1 ',
+    ' HTTP/1.1',
+    'HTTP/1.1\t',
+    'HTTP/1.',
+    '',
+  ].map((version) => (of: Draft) => ({ ...of, version })),
   ...[
     'Host: localhost',
     'Host: elsewhere.example',
@@ -186,20 +375,33 @@ const CHANGES: readonly ((draft: Draft, number: number) => Draft | string)[] = [
     'Us er-Agent: x',
     `User-Agent: ${'l'.repeat(5_000)}`,
     `User-Agent: ${'l'.repeat(17_000)}`,
-  ].flatMap((line) => [(of: Draft) => ({ ...of, fields: [...of.fields, line] }), (of: Draft) => ({ ...of, fields: [line, ...of.fields] })]),
+  ].flatMap((line) => [
+    (of: Draft) => ({ ...of, fields: [...of.fields, line] }),
+    (of: Draft) => ({ ...of, fields: [line, ...of.fields] }),
+  ]),
   (of) => ({ ...of, fields: of.fields.filter((line) => !/^host:/i.test(line)) }),
   (of) => ({ ...of, fields: [] }),
   (of) => ({ ...of, fields: of.fields.map((line) => (/^host:/i.test(line) ? 'Host:' : line)) }),
   ...['elsewhere.example', 'localhost:1', '127.0.0.1', '[::1]:80', 'two words', 'a/b', 'user@localhost'].map(
-    (host) => (of: Draft) => ({ ...of, fields: of.fields.map((line) => (/^host:/i.test(line) ? `Host: ${host}` : line)) }),
+    (host) => (of: Draft) => ({
+      ...of,
+      fields: of.fields.map((line) => (/^host:/i.test(line) ? `Host: ${host}` : line)),
+    }),
   ),
   (of) => ({ ...of, fields: of.fields.filter((line) => !/^content-length:/i.test(line)) }),
   (of) => withLength(of, of.body.length.toString().padStart(4, '0')),
   ...['20000000', '200000000', '999999999'].map((length) => (of: Draft) => withLength(of, length)),
   // Refused by their heads, before their bodies are there.
-  ...['Content-Encoding: gzip', 'Shiplog-Min-Position: none'].map((field) => (of: Draft) => withLength({ ...of, fields: [...of.fields, field], body: 'b'.repeat(70_000) }, '70000')),
+  ...['Content-Encoding: gzip', 'Shiplog-Min-Position: none'].map(
+    (field) => (of: Draft) =>
+      withLength({ ...of, fields: [...of.fields, field], body: 'b'.repeat(70_000) }, '70000'),
+  ),
   (of) => withLength({ ...of, body: 'b'.repeat(70_000) }, '70000'),
-  (of) => ({ ...withLength(of, ''), fields: [...of.fields.filter((line) => !/^content-length:/i.test(line)), 'Transfer-Encoding: chunked'], body: '3\r\nabc\r\n0\r\n\r\n' }),
+  (of) => ({
+    ...withLength(of, ''),
+    fields: [...of.fields.filter((line) => !/^content-length:/i.test(line)), 'Transfer-Encoding: chunked'],
+    body: '3\r\nabc\r\n0\r\n\r\n',
+  }),
   (of) => `\r\n${bytesOf(of)}`,
   (of) => `\n${bytesOf(of)}`,
   (of) => ` ${bytesOf(of)}`,
@@ -222,13 +424,18 @@ const CHANGES: readonly ((draft: Draft, number: number) => Draft | string)[] = [
 export const hotRequest: fc.Arbitrary<string> = draft.map(bytesOf);
 
 /** Nearly always something that it does not take. */
-export const oddRequest: fc.Arbitrary<string> = fc.tuple(draft, fc.constantFrom(...CHANGES), fc.nat({ max: 4_000 })).map(([of, change, number]) => {
-  const changed = change(of, number);
-  return typeof changed === 'string' ? changed : bytesOf(changed);
-});
+export const oddRequest: fc.Arbitrary<string> = fc
+  .tuple(draft, fc.constantFrom(...CHANGES), fc.nat({ max: 4_000 }))
+  .map(([of, change, number]) => {
+    const changed = change(of, number);
+    return typeof changed === 'string' ? changed : bytesOf(changed);
+  });
 
 function withLength(of: Draft, length: string): Draft {
-  return { ...of, fields: of.fields.map((line) => (/^content-length:/i.test(line) ? `Content-Length: ${length}` : line)) };
+  return {
+    ...of,
+    fields: of.fields.map((line) => (/^content-length:/i.test(line) ? `Content-Length: ${length}` : line)),
+  };
 }
 
 function bytesOf({ method, target, version, fields: lines, body }: Draft): string {

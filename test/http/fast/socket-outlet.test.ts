@@ -20,7 +20,11 @@ describe('SocketOutlet', () => {
   for (const hasDescriptor of [true, false]) {
     it(`keeps what the system has not taken yet, whatever becomes of the bytes, ${hasDescriptor ? 'with' : 'without'} a descriptor`, async () => {
       const { near, far } = pair;
-      if (!hasDescriptor) Object.defineProperty((near as unknown as { readonly _handle: object })._handle, 'fd', { value: undefined });
+      if (!hasDescriptor) {
+        Object.defineProperty((near as unknown as { readonly _handle: object })._handle, 'fd', {
+          value: undefined,
+        });
+      }
       far.pause();
       const bytes = Buffer.alloc(200_001);
       let expected = '';
@@ -35,7 +39,10 @@ describe('SocketOutlet', () => {
       expect(drains).to.equal(0);
       near.end();
       expect((await text(far)) === expected, 'the bytes that were written').to.equal(true);
-      expect({ hasDrained: drains > 0, isBusy: outlet.isBusy }).to.deep.equal({ hasDrained: true, isBusy: false });
+      expect({ hasDrained: drains > 0, isBusy: outlet.isBusy }).to.deep.equal({
+        hasDrained: true,
+        isBusy: false,
+      });
     });
   }
 
@@ -67,7 +74,9 @@ describe('SocketOutlet', () => {
     const files: number[] = [];
     near.destroy();
     try {
-      while ((files.at(-1) ?? -1) < descriptor) files.push(openSync(join(directory, String(files.length)), 'w'));
+      while ((files.at(-1) ?? -1) < descriptor) {
+        files.push(openSync(join(directory, String(files.length)), 'w'));
+      }
       expect(files.at(-1)).to.equal(descriptor);
       outlet.write(Buffer.from('answer'), 0, 6);
       expect(fstatSync(descriptor).size).to.equal(0);

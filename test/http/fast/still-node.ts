@@ -1,6 +1,15 @@
 import { ShiplogError } from '../../../lib/base/errors.ts';
 import type { Position } from '../../../lib/base/position.ts';
-import type { BatchResult, HotReads, ReadResult, WantedOperation, WriteCondition, WriteDurability, WriteListener, WriteResult } from '../../../lib/node/node-api.ts';
+import type {
+  BatchResult,
+  HotReads,
+  ReadResult,
+  WantedOperation,
+  WriteCondition,
+  WriteDurability,
+  WriteListener,
+  WriteResult,
+} from '../../../lib/node/node-api.ts';
 import { type ByteRange, textOf } from '../../../lib/base/operation-codec.ts';
 import { hashOfKey } from '../../../lib/table/key-hash.ts';
 import { RowCache } from '../../../lib/table/row-cache.ts';
@@ -8,8 +17,8 @@ import { EpochHistory } from '../../../lib/base/epoch-history.ts';
 import { FakeNode } from '../fake-node.ts';
 
 /**
- * A node that nothing changes: what a request gets depends on its key alone, not on what else is under way. So
- * two servers that serve the same requests have to give the same answers, whatever the timing.
+ * A node that nothing changes: what a request gets depends on its key alone, not on what else is under way.
+ * So two servers that serve the same requests have to give the same answers, whatever the timing.
  */
 export class StillNode extends FakeNode {
   readonly written: WantedOperation[] = [];
@@ -37,33 +46,66 @@ export class StillNode extends FakeNode {
     return { value: valueOf(key), position: positionOf(key) };
   }
 
-  override put(key: ByteRange, value: ByteRange, listener: WriteListener, durability?: WriteDurability, ttlMs?: number): void {
+  override put(
+    key: ByteRange,
+    value: ByteRange,
+    listener: WriteListener,
+    durability?: WriteDurability,
+    ttlMs?: number,
+  ): void {
     const content = { key: textOf(key), value: textOf(value) };
-    this.write(ttlMs === undefined ? { kind: 'put', ...content } : { kind: 'timed-put', ...content, expiry: { ttlMs } }, {}, durability).then(
+    this.write(
+      ttlMs === undefined
+        ? { kind: 'put', ...content }
+        : { kind: 'timed-put', ...content, expiry: { ttlMs } },
+      {},
+      durability,
+    ).then(
       (result) => {
-        if (result.outcome === 'written' && result.position !== null && result.ack === 'local') listener.onWritten(result.position.lsn, HISTORY);
-        else listener.onOther(result);
+        if (result.outcome === 'written' && result.position !== null && result.ack === 'local') {
+          listener.onWritten(result.position.lsn, HISTORY);
+        } else {
+          listener.onOther(result);
+        }
       },
       (error: unknown) => listener.onFailed(error),
     );
   }
 
-  override async write(operation: WantedOperation, condition: WriteCondition, durability: WriteDurability = {}): Promise<WriteResult> {
+  override async write(
+    operation: WantedOperation,
+    condition: WriteCondition,
+    durability: WriteDurability = {},
+  ): Promise<WriteResult> {
     this.written.push(operation);
     const { key } = operation;
     if (key.startsWith('slow')) await new Promise((resolve) => setImmediate(resolve));
-    if (key.startsWith('overloaded')) throw new ShiplogError('overloaded', 'the queue is full', { retryAfterS: 3 });
+    if (key.startsWith('overloaded')) {
+      throw new ShiplogError('overloaded', 'the queue is full', { retryAfterS: 3 });
+    }
     if (key.startsWith('full')) throw new ShiplogError('disk-full', 'no space left');
-    if (key.startsWith('unknown')) throw new ShiplogError('outcome-unknown', 'fenced meanwhile', { extra: { position: '1.c04d-7' } });
+    if (key.startsWith('unknown')) {
+      throw new ShiplogError('outcome-unknown', 'fenced meanwhile', { extra: { position: '1.c04d-7' } });
+    }
     if (key.startsWith('boom')) throw new Error('the fake broke');
     if (operation.kind === 'delete') return { outcome: 'absent' };
-    if (Object.keys(condition).length > 0) return { outcome: 'precondition-failed', current: positionOf(key) };
+    if (Object.keys(condition).length > 0) {
+      return { outcome: 'precondition-failed', current: positionOf(key) };
+    }
     const counted = operation.kind === 'increment' ? { count: String(operation.by) } : {};
     if (key.startsWith('memory')) return { outcome: 'written', position: null, ack: 'memory', ...counted };
-    return { ...counted, outcome: 'written', position: positionOf(key), ack: key.startsWith('acked') ? 2 : (durability.ack ?? 'local') as 'local' };
+    return {
+      ...counted,
+      outcome: 'written',
+      position: positionOf(key),
+      ack: key.startsWith('acked') ? 2 : ((durability.ack ?? 'local') as 'local'),
+    };
   }
 
-  /** One that is sent behind the last answer is carried out by one of the servers only: it must leave nothing to the next. */
+  /**
+   * One that is sent behind the last answer is carried out by one of the servers only: it must leave nothing
+   * to the next.
+   */
   override async writeBatch(...batch: Parameters<FakeNode['writeBatch']>): Promise<BatchResult> {
     const { lsn } = this;
     try {
@@ -84,7 +126,13 @@ class StillRows extends RowCache {
   override find(source: Uint8Array, start: number, end: number): number | undefined {
     const key = Buffer.from(source).toString('latin1', start, end);
     const { lsn } = positionOf(key);
-    if (lsn % 2 === 0 && !NOT_FOUND.test(key)) this.keep(Buffer.from(key), 0, key.length, hashOfKey(source, start, end), { value: valueOf(key), lsn, expiresAtMs: null });
+    if (lsn % 2 === 0 && !NOT_FOUND.test(key)) {
+      this.keep(Buffer.from(key), 0, key.length, hashOfKey(source, start, end), {
+        value: valueOf(key),
+        lsn,
+        expiresAtMs: null,
+      });
+    }
     return super.find(source, start, end);
   }
 }

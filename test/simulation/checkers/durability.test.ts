@@ -3,7 +3,11 @@ import { EpochHistory } from '../../../lib/base/epoch-history.ts';
 import { parsePosition } from '../../../lib/base/position.ts';
 import { hasForgotten } from './durability.ts';
 
-const [FIRST, SECOND, OTHER] = ['aaaa', 'bbbb', 'cccc'].map((tag) => tag.padEnd(32, '0')) as [string, string, string];
+const [FIRST, SECOND, OTHER] = ['aaaa', 'bbbb', 'cccc'].map((tag) => tag.padEnd(32, '0')) as [
+  string,
+  string,
+  string,
+];
 const ONE_EPOCH = EpochHistory.EMPTY.opened({ number: 1, id: FIRST }, { lsn: 0, chain: 0 });
 const TWO_EPOCHS = ONE_EPOCH.opened({ number: 2, id: SECOND }, { lsn: 10, chain: 7 });
 

@@ -6,12 +6,16 @@
 import type { EpochHistory } from '../../../lib/base/epoch-history.ts';
 import { type Position, epochTagOf } from '../../../lib/base/position.ts';
 
-export function hasForgotten(before: Position, now: { readonly history: EpochHistory; readonly durable: Position }): boolean {
+export function hasForgotten(
+  before: Position,
+  now: { readonly history: EpochHistory; readonly durable: Position },
+): boolean {
   const { history, durable } = now;
   // A node without data begins anew with a snapshot, and says so.
   if (durable.lsn === 0 || durable.lsn >= before.lsn) return false;
   const epoch = history.epochs.find(({ number }) => number === before.epochNumber);
   if (epoch === undefined) return durable.epochNumber < before.epochNumber;
-  const isGivenUp = epochTagOf(epoch.id) !== before.epochTag || (epoch.lastLsn !== null && before.lsn > epoch.lastLsn);
+  const isGivenUp =
+    epochTagOf(epoch.id) !== before.epochTag || (epoch.lastLsn !== null && before.lsn > epoch.lastLsn);
   return !isGivenUp;
 }

@@ -20,32 +20,60 @@ describe('check of the end state', () => {
 
   it('finds a log that ends too early or too late', () => {
     expect(judge(withNode(({ log }) => ({ log: log.slice(0, -1) })))).to.deep.equal(['logs-differ']);
-    expect(judge(withNode(({ log }) => ({ log: [...log, { ...log.at(-1)!, lsn: log.length + 1 }] })))).to.deep.equal(['logs-differ']);
+    expect(
+      judge(withNode(({ log }) => ({ log: [...log, { ...log.at(-1)!, lsn: log.length + 1 }] }))),
+    ).to.deep.equal(['logs-differ']);
   });
 
   it('finds a log with a gap, another operation, or another epoch', () => {
     expect(judge(withNode(({ log }) => ({ log: log.toSpliced(2, 1) })))).to.deep.equal(['logs-differ']);
-    expect(judge(withNode(({ log }) => ({ log: log.with(1, { ...log[1]!, operation: { kind: 'put', key: 'a', value: 'v9' } }) })))).to.deep.equal(['logs-differ']);
-    expect(judge(withNode(({ log }) => ({ log: log.with(5, { ...log[5]!, epochId: log[0]!.epochId }) })))).to.deep.equal(['logs-differ']);
+    expect(
+      judge(
+        withNode(({ log }) => ({
+          log: log.with(1, { ...log[1]!, operation: { kind: 'put', key: 'a', value: 'v9' } }),
+        })),
+      ),
+    ).to.deep.equal(['logs-differ']);
+    expect(
+      judge(withNode(({ log }) => ({ log: log.with(5, { ...log[5]!, epochId: log[0]!.epochId }) }))),
+    ).to.deep.equal(['logs-differ']);
   });
 
   it('finds a row that is missing, left over, wrong, or of another LSN', () => {
-    const tables = [new Map(), new Map([['b', { value: 'v3', lsn: 6 }], ['a', { value: 'v1', lsn: 2 }]]), new Map([['b', { value: 'v2', lsn: 6 }]]), new Map([['b', { value: 'v3', lsn: 3 }]])];
-    for (const table of tables) expect(judge(withNode(() => ({ table }))), JSON.stringify([...table])).to.deep.equal(['table-differs']);
+    const tables = [
+      new Map(),
+      new Map([
+        ['b', { value: 'v3', lsn: 6 }],
+        ['a', { value: 'v1', lsn: 2 }],
+      ]),
+      new Map([['b', { value: 'v2', lsn: 6 }]]),
+      new Map([['b', { value: 'v3', lsn: 3 }]]),
+    ];
+    for (const table of tables) {
+      expect(judge(withNode(() => ({ table }))), JSON.stringify([...table])).to.deep.equal(['table-differs']);
+    }
   });
 
   it('finds a digest of other rows, or at another position', () => {
-    expect(judge(withNode(({ digest }) => ({ digest: { ...digest, sha256: digestOf(new Map()) } })))).to.deep.equal(['digests-differ']);
-    expect(judge(withNode(({ digest }) => ({ digest: { ...digest, lsn: 5 } })))).to.deep.equal(['digests-differ']);
+    expect(
+      judge(withNode(({ digest }) => ({ digest: { ...digest, sha256: digestOf(new Map()) } }))),
+    ).to.deep.equal(['digests-differ']);
+    expect(judge(withNode(({ digest }) => ({ digest: { ...digest, lsn: 5 } })))).to.deep.equal([
+      'digests-differ',
+    ]);
   });
 
   it('finds chains that differ though the operations are the same', () => {
-    expect(judge(withNode(({ digest }) => ({ digest: { ...digest, chain: 1 } })))).to.deep.equal(['digests-differ']);
+    expect(judge(withNode(({ digest }) => ({ digest: { ...digest, chain: 1 } })))).to.deep.equal([
+      'digests-differ',
+    ]);
   });
 
   it('finds a history with a gap, an epoch that nobody began, and a delete of nothing', () => {
     expect(judge(withLog((log) => log.toSpliced(2, 1)))).to.include('log-broken');
-    expect(judge(withLog((log) => log.with(4, { ...log[4]!, operation: { kind: 'put', key: 'c', value: 'v9' } })))).to.include('log-broken');
+    expect(
+      judge(withLog((log) => log.with(4, { ...log[4]!, operation: { kind: 'put', key: 'c', value: 'v9' } }))),
+    ).to.include('log-broken');
     expect(judge(truthOf({ log: '1.aaaa: a=v1 -a -a' }))).to.deep.equal(['log-broken']);
   });
 
@@ -53,7 +81,14 @@ describe('check of the end state', () => {
     const digester = new TableDigester();
     digester.add(Buffer.from('Z'), Buffer.from('größer'), { lsn: 2 ** 33, expiresAtMs: null });
     digester.add(Buffer.from('ä'), Buffer.from(''), { lsn: 7, expiresAtMs: null });
-    expect(digestOf(new Map([['ä', { value: '', lsn: 7 }], ['Z', { value: 'größer', lsn: 2 ** 33 }]]))).to.equal(digester.finish().sha256);
+    expect(
+      digestOf(
+        new Map([
+          ['ä', { value: '', lsn: 7 }],
+          ['Z', { value: 'größer', lsn: 2 ** 33 }],
+        ]),
+      ),
+    ).to.equal(digester.finish().sha256);
   });
 });
 

@@ -16,12 +16,12 @@ import { checkSet } from './set-full.ts';
 
 export const CHECKS = {
   'real-time order': checkRealTimeOrder,
-  'register': checkRegister,
-  'set': checkSet,
+  register: checkRegister,
+  set: checkSet,
   'reads against the log': checkReadsAgainstLog,
-  'sessions': checkSessions,
+  sessions: checkSessions,
   'end state': checkEndState,
-  'batches': checkBatches,
+  batches: checkBatches,
 } as const satisfies Record<string, (records: readonly HistoryRecord[], lineages: Lineages) => CheckReport>;
 
 export type CheckName = keyof typeof CHECKS;
@@ -36,8 +36,14 @@ export interface JudgeOptions {
 const SUCCESS_SHARE_MIN = 0.8;
 
 /** @param truth null where the run did not come to its end. */
-export function judgeHistory(records: readonly HistoryRecord[], truth: HistoryTruth | null, options: JudgeOptions = {}): readonly Violation[] {
-  if (truth === null) return [violation('empty-check', 'the run did not come to its end: nothing could be checked')];
+export function judgeHistory(
+  records: readonly HistoryRecord[],
+  truth: HistoryTruth | null,
+  options: JudgeOptions = {},
+): readonly Violation[] {
+  if (truth === null) {
+    return [violation('empty-check', 'the run did not come to its end: nothing could be checked')];
+  }
   const malformed = malformedRecords(records, truth);
   if (malformed.length > 0) return malformed;
   const lineages = new Lineages(truth);
@@ -47,7 +53,15 @@ export function judgeHistory(records: readonly HistoryRecord[], truth: HistoryTr
     ...names.flatMap((name) => {
       const { checkedCount, violations } = CHECKS[name](records, lineages);
       const isEmpty = checkedCount === 0 && options.mayBeEmpty?.includes(name) !== true;
-      return isEmpty ? [...violations, violation('empty-check', `the check "${name}" found nothing to check among ${records.length} operations`)] : violations;
+      return isEmpty
+        ? [
+            ...violations,
+            violation(
+              'empty-check',
+              `the check "${name}" found nothing to check among ${records.length} operations`,
+            ),
+          ]
+        : violations;
     }),
   ];
 }
@@ -56,13 +70,23 @@ function judgeSuccess(records: readonly HistoryRecord[], shareMin: number): read
   if (records.length === 0) return [violation('empty-check', 'there was not a single operation')];
   const succeeded = records.filter(({ outcome }) => outcome === 'ok' || outcome === 'not-found').length;
   if (succeeded >= shareMin * records.length) return [];
-  return [violation('too-many-failures', `${succeeded} of ${records.length} operations succeeded, at least ${Math.ceil(shareMin * records.length)} have to`)];
+  return [
+    violation(
+      'too-many-failures',
+      `${succeeded} of ${records.length} operations succeeded, ` +
+        `at least ${Math.ceil(shareMin * records.length)} have to`,
+    ),
+  ];
 }
 
-/** What the checks rest on. A history that breaks it is a mistake of the simulator, and nothing else is judged. */
+/**
+ * What the checks rest on. A history that breaks it is a mistake of the simulator, and nothing else is
+ * judged.
+ */
 function malformedRecords(records: readonly HistoryRecord[], truth: HistoryTruth): readonly Violation[] {
   const violations: Violation[] = [];
-  const complain = (message: string, record: HistoryRecord): number => violations.push(violation('malformed-history', `${message}: ${describeRecord(record)}`, record));
+  const complain = (message: string, record: HistoryRecord): number =>
+    violations.push(violation('malformed-history', `${message}: ${describeRecord(record)}`, record));
   const events = new Set<number>();
   const ids = new Set<number>();
   const values = new Set<string>();
@@ -79,7 +103,9 @@ function malformedRecords(records: readonly HistoryRecord[], truth: HistoryTruth
     if (endedAt !== null && endedAt < invokedAt) complain('it ended before it began', record);
     if (endedAt === null && outcome !== 'unknown') complain('it has an outcome but no end', record);
     const before = latest.get(clientId);
-    if ((before?.endedAt ?? -Infinity) > invokedAt && !areSentTogether(before!, record)) complain('its client had another operation under way', record);
+    if ((before?.endedAt ?? -Infinity) > invokedAt && !areSentTogether(before!, record)) {
+      complain('its client had another operation under way', record);
+    }
     // A client that gave up without an answer may go on.
     if (endedAt !== null) latest.set(clientId, record);
     if (record.kind !== 'write') continue;
@@ -89,10 +115,22 @@ function malformedRecords(records: readonly HistoryRecord[], truth: HistoryTruth
   }
   const opened = new Set(truth.epochs.map(({ epoch }) => epoch.id));
   const missing = new Set(truth.log.map(({ epochId }) => epochId).filter((epochId) => !opened.has(epochId)));
-  for (const epochId of missing) violations.push(violation('malformed-history', `the log has operations of epoch ${epochId}, which is not among the epochs that were opened`));
+  for (const epochId of missing) {
+    violations.push(
+      violation(
+        'malformed-history',
+        `the log has operations of epoch ${epochId}, which is not among the epochs that were opened`,
+      ),
+    );
+  }
   return violations;
 }
 
 function areSentTogether(one: HistoryRecord, other: HistoryRecord): boolean {
-  return one.kind !== 'read' && other.kind !== 'read' && one.batch !== undefined && one.batch.id === other.batch?.id;
+  return (
+    one.kind !== 'read' &&
+    other.kind !== 'read' &&
+    one.batch !== undefined &&
+    one.batch.id === other.batch?.id
+  );
 }

@@ -13,7 +13,10 @@ export class LatestEnded<Item> {
   /** Items come in the order of their ends. */
   add(item: EndedItem<Item>): void {
     const before = this.#prefix.at(-1)?.largest;
-    this.#prefix.push({ endedAt: item.endedAt, largest: before === undefined || item.lsn > before.lsn ? item : before });
+    this.#prefix.push({
+      endedAt: item.endedAt,
+      largest: before === undefined || item.lsn > before.lsn ? item : before,
+    });
   }
 
   before(event: number): EndedItem<Item> | undefined {

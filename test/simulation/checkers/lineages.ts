@@ -61,9 +61,15 @@ export class Lineages {
     return this.truth.ruins.some((ruin) => ruin.nodeId === nodeId);
   }
 
-  /** Nodes beside `exceptNodeId` whose disks were destroyed or rolled back after `event`, and were not back before `decidedAt`. */
+  /**
+   * Nodes beside `exceptNodeId` whose disks were destroyed or rolled back after `event`, and were not back
+   * before `decidedAt`.
+   */
   ruinsAfter(event: number, exceptNodeId: string | undefined, decidedAt: number): number {
-    return this.truth.ruins.filter(({ nodeId, at, backAt }) => nodeId !== exceptNodeId && at > event && (backAt === undefined || backAt > decidedAt)).length;
+    return this.truth.ruins.filter(
+      ({ nodeId, at, backAt }) =>
+        nodeId !== exceptNodeId && at > event && (backAt === undefined || backAt > decidedAt),
+    ).length;
   }
 
   get endLsn(): number {
@@ -134,7 +140,13 @@ export class Lineages {
    * afterwards: by then nobody could know that the position would survive after all.
    */
   seemedLost(position: Position, event: number): boolean {
-    return this.truth.epochs.some((opened) => !this.isSurvivingEpoch(opened) && opened.openedAt < event && opened.epoch.number > position.epochNumber && !this.includes(this.endOf(opened), position));
+    return this.truth.epochs.some(
+      (opened) =>
+        !this.isSurvivingEpoch(opened) &&
+        opened.openedAt < event &&
+        opened.epoch.number > position.epochNumber &&
+        !this.includes(this.endOf(opened), position),
+    );
   }
 
   /** Where a lost position parted from the surviving history, and what left it behind. */
@@ -143,7 +155,12 @@ export class Lineages {
     const lost: OpenedEpoch[] = [];
     for (let opened = this.epochOf(position); opened !== undefined; opened = this.#parentOf(opened)) {
       const surviving = this.#surviving.get(opened.epoch.id);
-      if (surviving !== undefined) return { by: this.#supersederOf(lost, this.nextEpoch(opened)), forkLsn: Math.min(lineageEndLsn, surviving.lastLsn) };
+      if (surviving !== undefined) {
+        return {
+          by: this.#supersederOf(lost, this.nextEpoch(opened)),
+          forkLsn: Math.min(lineageEndLsn, surviving.lastLsn),
+        };
+      }
       lost.unshift(opened);
       lineageEndLsn = opened.firstLsn - 1;
     }
@@ -157,17 +174,20 @@ export class Lineages {
   #supersederOf(lost: readonly OpenedEpoch[], next: OpenedEpoch | undefined): OpenedEpoch | undefined {
     const branch = lost[0];
     if (branch === undefined || next === undefined) return next;
-    // A switchover was decided when the old epoch ended for it: whoever was forced then knew that its target could not be asked.
+    // A switchover was decided when the old epoch ended for it: whoever was forced then knew that its target
+    // could not be asked.
     const isOverruled = next.begin === 'switchover' && branch.begin === 'forced';
     if (next.openedAt > branch.openedAt && !isOverruled) return next;
     const later: OpenedEpoch[] = [];
-    for (let epoch = this.nextEpoch(next); epoch !== undefined; epoch = this.nextEpoch(epoch)) if (epoch.openedAt > branch.openedAt) later.push(epoch);
+    for (let epoch = this.nextEpoch(next); epoch !== undefined; epoch = this.nextEpoch(epoch)) {
+      if (epoch.openedAt > branch.openedAt) later.push(epoch);
+    }
     return [...lost, ...later].find(({ begin }) => begin === 'forced') ?? next;
   }
 
   /**
-   * The last write of `key` at or below `position`, in its lineage; null where there was none.
-   * Undefined where it can't be known: the position is lost, and no complete salvage files cover all since the fork.
+   * The last write of `key` at or below `position`, in its lineage; null where there was none. Undefined
+   * where it can't be known: the position is lost, and no complete salvage files cover all since the fork.
    */
   lastWriteAt(key: string, position: Position): KeyWrite | null | undefined {
     if (this.survives(position)) return this.lastSurvivingWriteAt(key, position.lsn);
@@ -175,21 +195,34 @@ export class Lineages {
     if (!this.#isSetAside(forkLsn, position)) return undefined;
     let last = this.lastSurvivingWriteAt(key, forkLsn);
     for (const write of this.#salvagedByKey.get(key)?.values() ?? []) {
-      if (this.includes(position, write.position) && write.position.lsn > (last?.position.lsn ?? 0)) last = write;
+      if (this.includes(position, write.position) && write.position.lsn > (last?.position.lsn ?? 0)) {
+        last = write;
+      }
     }
     return last;
   }
 
-  /** Do complete salvage files hold all of `position`'s lineage after `afterLsn`? One begins where its node's history parted from what survived then. */
+  /**
+   * Do complete salvage files hold all of `position`'s lineage after `afterLsn`? One begins where its node's
+   * history parted from what survived then.
+   */
   #isSetAside(afterLsn: number, position: Position): boolean {
-    return this.truth.salvage.some(({ isComplete, forkLsn, throughPosition }) => isComplete && forkLsn < position.lsn && this.includes(throughPosition, position) && (forkLsn <= afterLsn || this.#isSetAside(afterLsn, this.#before(position, forkLsn))));
+    return this.truth.salvage.some(
+      ({ isComplete, forkLsn, throughPosition }) =>
+        isComplete &&
+        forkLsn < position.lsn &&
+        this.includes(throughPosition, position) &&
+        (forkLsn <= afterLsn || this.#isSetAside(afterLsn, this.#before(position, forkLsn))),
+    );
   }
 
   /** The position of an earlier LSN in the lineage of `position`. */
   #before(position: Position, lsn: number): Position {
     let opened = this.epochOf(position);
     while (opened !== undefined && lsn < opened.firstLsn) opened = this.#parentOf(opened);
-    return opened === undefined ? { ...position, lsn } : { epochNumber: opened.epoch.number, epochTag: epochTagOf(opened.epoch.id), lsn };
+    return opened === undefined
+      ? { ...position, lsn }
+      : { epochNumber: opened.epoch.number, epochTag: epochTagOf(opened.epoch.id), lsn };
   }
 
   lastSurvivingWriteAt(key: string, lsn: number): KeyWrite | null {
@@ -203,7 +236,9 @@ export class Lineages {
     return this.#writesByKey.get(key) ?? [];
   }
 
-  /** LSN of the write of `value` in the surviving history. Told by its content, not by what any answer said. */
+  /**
+   * LSN of the write of `value` in the surviving history. Told by its content, not by what any answer said.
+   */
   lsnOfValue(value: string): number | undefined {
     return this.#lsnByValue.get(value);
   }
@@ -231,11 +266,16 @@ export class Lineages {
       }
       const { operation } = logged;
       if (operation.kind !== 'put' && operation.kind !== 'delete') continue;
-      const write: KeyWrite = { value: operation.kind === 'put' ? operation.value : null, position: this.positionOf(logged) };
+      const write: KeyWrite = {
+        value: operation.kind === 'put' ? operation.value : null,
+        position: this.positionOf(logged),
+      };
       const ofKey = this.#writesByKey.get(operation.key);
       if (ofKey === undefined) this.#writesByKey.set(operation.key, [write]);
       else ofKey.push(write);
-      if (write.value !== null && !this.#lsnByValue.has(write.value)) this.#lsnByValue.set(write.value, logged.lsn);
+      if (write.value !== null && !this.#lsnByValue.has(write.value)) {
+        this.#lsnByValue.set(write.value, logged.lsn);
+      }
     }
   }
 

@@ -1,4 +1,6 @@
-/** What the outcome of a write or delete says about its effect. Every checker asks here, so that they agree. */
+/**
+ * What the outcome of a write or delete says about its effect. Every checker asks here, so that they agree.
+ */
 import type { HistoryRecord, MutationRecord, ReadRecord } from '../history-record.ts';
 
 export function isMutation(record: HistoryRecord): record is MutationRecord {

@@ -24,14 +24,40 @@ export function checkReadsAgainstLog(records: readonly HistoryRecord[], lineages
 }
 
 function judgeRead(read: ReadRecord, lineages: Lineages): readonly Violation[] {
-  if (read.position === null) return [violation('unknown-position', `the answer told no position: ${describeRecord(read)}`, read)];
-  if (!isExplained(read, lineages)) return [violation('unknown-position', `its position is neither in the surviving history nor in one that a promotion left behind: ${describeRecord(read)}`, read)];
+  if (read.position === null) {
+    return [violation('unknown-position', `the answer told no position: ${describeRecord(read)}`, read)];
+  }
+  if (!isExplained(read, lineages)) {
+    return [
+      violation(
+        'unknown-position',
+        'its position is neither in the surviving history nor in one that a promotion left behind: ' +
+          describeRecord(read),
+        read,
+      ),
+    ];
+  }
   const expected = lineages.lastWriteAt(read.key, read.position);
   if (expected === undefined) return [];
-  if ((expected?.value ?? null) !== read.value) return [violation('wrong-read', `at its position the log says ${shown(expected)}: ${describeRecord(read)}`, read)];
+  if ((expected?.value ?? null) !== read.value) {
+    return [
+      violation(
+        'wrong-read',
+        `at its position the log says ${shown(expected)}: ${describeRecord(read)}`,
+        read,
+      ),
+    ];
+  }
   if (expected === null || read.value === null || read.keyPosition === null) return [];
   if (formatPosition(read.keyPosition) === formatPosition(expected.position)) return [];
-  return [violation('wrong-read', `it says that the key was last written at ${formatPosition(read.keyPosition)}, the log says at ${formatPosition(expected.position)}: ${describeRecord(read)}`, read)];
+  return [
+    violation(
+      'wrong-read',
+      `it says that the key was last written at ${formatPosition(read.keyPosition)}, ` +
+        `the log says at ${formatPosition(expected.position)}: ${describeRecord(read)}`,
+      read,
+    ),
+  ];
 }
 
 function isExplained(read: ReadRecord, lineages: Lineages): boolean {
@@ -59,10 +85,19 @@ export function unmet(record: MutationRecord, before: KeyWrite | null): readonly
   const presentAt = before === null || before.value === null ? 'absent' : formatPosition(before.position);
   const asked = typeof onlyIf === 'string' ? onlyIf : formatPosition(onlyIf);
   if (asked === 'present' ? presentAt !== 'absent' : asked === presentAt) return [];
-  return [violation('wrong-condition', `its condition was ${asked}, but right before it the log says ${shown(before)}: ${describeRecord(record)}`, record)];
+  return [
+    violation(
+      'wrong-condition',
+      `its condition was ${asked}, but right before it the log says ${shown(before)}: ` +
+        describeRecord(record),
+      record,
+    ),
+  ];
 }
 
 function shown(write: KeyWrite | null): string {
   if (write === null) return 'that the key was never written';
-  return `${write.value === null ? 'a delete' : JSON.stringify(write.value)} at ${formatPosition(write.position)}`;
+  return (
+    `${write.value === null ? 'a delete' : JSON.stringify(write.value)} at ` + formatPosition(write.position)
+  );
 }

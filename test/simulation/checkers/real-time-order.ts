@@ -8,7 +8,14 @@
  * - A read with `min` shows a history that includes `min`.
  */
 import { type Position, formatPosition } from '../../../lib/base/position.ts';
-import type { CheckReport, HistoryRecord, MutationRecord, OpenedEpoch, ReadRecord, Violation } from '../history-record.ts';
+import type {
+  CheckReport,
+  HistoryRecord,
+  MutationRecord,
+  OpenedEpoch,
+  ReadRecord,
+  Violation,
+} from '../history-record.ts';
 import { describeRecord, violation } from './describe-record.ts';
 import { LatestEnded } from './latest-ended.ts';
 import type { Lineages } from './lineages.ts';
@@ -43,17 +50,40 @@ function positionedWrite(record: MutationRecord, lineages: Lineages): readonly P
 }
 
 function misplaced({ record, position }: PositionedWrite, lineages: Lineages): readonly Violation[] {
-  if (lineages.epochOf(position) === undefined) return [violation('misplaced-write', `no epoch that was ever opened has the position of ${describeRecord(record)}`, record)];
+  if (lineages.epochOf(position) === undefined) {
+    return [
+      violation(
+        'misplaced-write',
+        `no epoch that was ever opened has the position of ${describeRecord(record)}`,
+        record,
+      ),
+    ];
+  }
   const lsn = record.value === null ? undefined : lineages.lsnOfValue(record.value);
   if (lsn !== undefined) {
     const found = lineages.positionOf(lineages.at(lsn)!);
-    if (formatPosition(found) !== formatPosition(position)) return [violation('misplaced-write', `the log has it at ${formatPosition(found)}: ${describeRecord(record)}`, record)];
+    if (formatPosition(found) !== formatPosition(position)) {
+      return [
+        violation(
+          'misplaced-write',
+          `the log has it at ${formatPosition(found)}: ${describeRecord(record)}`,
+          record,
+        ),
+      ];
+    }
     return [];
   }
   if (!lineages.survives(position)) return [];
   const operation = lineages.at(position.lsn)?.operation;
   if (record.kind === 'delete' && operation?.kind === 'delete' && operation.key === record.key) return [];
-  return [violation('misplaced-write', `the log has ${operation === undefined ? 'nothing' : `a ${operation.kind}`} of another write there: ${describeRecord(record)}`, record)];
+  return [
+    violation(
+      'misplaced-write',
+      `the log has ${operation === undefined ? 'nothing' : `a ${operation.kind}`} of another write ` +
+        `there: ${describeRecord(record)}`,
+      record,
+    ),
+  ];
 }
 
 function reusedPositions(writes: readonly PositionedWrite[]): readonly Violation[] {
@@ -62,7 +92,16 @@ function reusedPositions(writes: readonly PositionedWrite[]): readonly Violation
   for (const { record, position } of writes) {
     const text = formatPosition(position);
     const other = byPosition.get(text);
-    if (other !== undefined) violations.push(violation('reused-position', `two writes were told one position: ${describeRecord(other)}; ${describeRecord(record)}`, other, record));
+    if (other !== undefined) {
+      violations.push(
+        violation(
+          'reused-position',
+          `two writes were told one position: ${describeRecord(other)}; ${describeRecord(record)}`,
+          other,
+          record,
+        ),
+      );
+    }
     byPosition.set(text, record);
   }
   return violations;
@@ -70,7 +109,10 @@ function reusedPositions(writes: readonly PositionedWrite[]): readonly Violation
 
 function reorderedWrites(writes: readonly PositionedWrite[], lineages: Lineages): readonly Violation[] {
   const lines = Map.groupBy(writes, ({ position }) => `epoch ${position.epochNumber}.${position.epochTag}`);
-  lines.set('the surviving history', writes.filter(({ position }) => lineages.survives(position)));
+  lines.set(
+    'the surviving history',
+    writes.filter(({ position }) => lineages.survives(position)),
+  );
   const violations = new Map<string, Violation>();
   for (const [name, ofLine] of lines) {
     const latest = latestEnded(ofLine);
@@ -79,34 +121,65 @@ function reorderedWrites(writes: readonly PositionedWrite[], lineages: Lineages)
       if (before === undefined || before.lsn <= position.lsn) continue;
       // Found in its epoch and in the surviving history, it is still one violation.
       const first = before.item.record;
-      violations.set(`${first.id} ${record.id}`, violation('reordered-writes', `in ${name} the first has the higher LSN though it ended before the second began: ${describeRecord(first)}; ${describeRecord(record)}`, first, record));
+      violations.set(
+        `${first.id} ${record.id}`,
+        violation(
+          'reordered-writes',
+          `in ${name} the first has the higher LSN though it ended before the second began: ` +
+            `${describeRecord(first)}; ${describeRecord(record)}`,
+          first,
+          record,
+        ),
+      );
     }
   }
   return [...violations.values()];
 }
 
-function stalePrimaryReads(reads: readonly ReadRecord[], writes: readonly PositionedWrite[], lineages: Lineages): readonly Violation[] {
+function stalePrimaryReads(
+  reads: readonly ReadRecord[],
+  writes: readonly PositionedWrite[],
+  lineages: Lineages,
+): readonly Violation[] {
   const latestByEpoch = new Map<OpenedEpoch, LatestEnded<PositionedWrite>>();
   const missedIn = (reign: OpenedEpoch, read: ReadRecord): MutationRecord | undefined => {
     let latest = latestByEpoch.get(reign);
     if (latest === undefined) {
-      latest = latestEnded(writes.filter(({ position }) => lineages.includes(lineages.endOf(reign), position)));
+      latest = latestEnded(
+        writes.filter(({ position }) => lineages.includes(lineages.endOf(reign), position)),
+      );
       latestByEpoch.set(reign, latest);
     }
     const before = latest.before(read.invokedAt)?.item;
-    return before === undefined || lineages.includes(read.position!, before.position) ? undefined : before.record;
+    return before === undefined || lineages.includes(read.position!, before.position)
+      ? undefined
+      : before.record;
   };
   return reads.flatMap((read) => {
-    const missed = read.role === 'primary' ? reignsDuring(read, lineages).map((reign) => missedIn(reign, read)) : [];
+    const missed =
+      read.role === 'primary' ? reignsDuring(read, lineages).map((reign) => missedIn(reign, read)) : [];
     // It may have opened an epoch while the read was under way, and may have answered before or after.
     if (missed.length === 0 || missed.includes(undefined)) return [];
-    return [violation('stale-read', `the primary does not show a write that had ended before the read began: ${describeRecord(missed[0]!)}; ${describeRecord(read)}`, missed[0]!, read)];
+    return [
+      violation(
+        'stale-read',
+        'the primary does not show a write that had ended before the read began: ' +
+          `${describeRecord(missed[0]!)}; ${describeRecord(read)}`,
+        missed[0]!,
+        read,
+      ),
+    ];
   });
 }
 
-/** The epochs that this node may have reigned in when it answered: the last it had opened before, and any since. */
+/**
+ * The epochs that this node may have reigned in when it answered: the last it had opened before, and any
+ * since.
+ */
 function reignsDuring(read: ReadRecord, lineages: Lineages): readonly OpenedEpoch[] {
-  const opened = lineages.truth.epochs.filter(({ nodeId, openedAt }) => nodeId === read.nodeId && openedAt < read.endedAt!).sort((a, b) => a.openedAt - b.openedAt);
+  const opened = lineages.truth.epochs
+    .filter(({ nodeId, openedAt }) => nodeId === read.nodeId && openedAt < read.endedAt!)
+    .sort((a, b) => a.openedAt - b.openedAt);
   const lastBefore = opened.findLastIndex(({ openedAt }) => openedAt < read.invokedAt);
   return opened.slice(Math.max(0, lastBefore));
 }
@@ -114,7 +187,13 @@ function reignsDuring(read: ReadRecord, lineages: Lineages): readonly OpenedEpoc
 function belowMin(read: ReadRecord, lineages: Lineages): readonly Violation[] {
   const { minPosition, position } = read;
   if (minPosition === null || lineages.includes(position!, minPosition)) return [];
-  return [violation('stale-read', `the history that was shown does not include the min that was asked for: ${describeRecord(read)}`, read)];
+  return [
+    violation(
+      'stale-read',
+      `the history that was shown does not include the min that was asked for: ${describeRecord(read)}`,
+      read,
+    ),
+  ];
 }
 
 function latestEnded(writes: readonly PositionedWrite[]): LatestEnded<PositionedWrite> {

@@ -8,7 +8,15 @@ import { assert } from '../../../lib/base/errors.ts';
 import type { EpochBeginKind, Operation } from '../../../lib/base/operation.ts';
 import { type Position, epochTagOf } from '../../../lib/base/position.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import type { HistoryRecord, HistoryTruth, LoggedOperation, MutationRecord, OpenedEpoch, ReadRecord, SalvageFile } from '../history-record.ts';
+import type {
+  HistoryRecord,
+  HistoryTruth,
+  LoggedOperation,
+  MutationRecord,
+  OpenedEpoch,
+  ReadRecord,
+  SalvageFile,
+} from '../history-record.ts';
 import { Lineages } from './lineages.ts';
 import { nodeEndOf } from './small-history.ts';
 
@@ -38,7 +46,8 @@ interface Session {
   readonly node: ModelNode;
   /** What it has been told last. */
   seen: Position | null;
-  pending: { readonly draft: Draft; isDone: boolean; lsn: number; reign: OpenedEpoch | undefined } | undefined;
+  pending:
+    { readonly draft: Draft; isDone: boolean; lsn: number; reign: OpenedEpoch | undefined } | undefined;
 }
 
 const KEYS = ['a', 'b'];
@@ -59,7 +68,14 @@ class RegisterModel {
     this.#primary = this.#nodes[0]!;
     this.#open(this.#primary, 'first', 0);
     for (const node of this.#nodes) node.log = [...this.#primary.log];
-    for (let index = 0; index < 5; index += 1) this.#sessions.push({ id: `c${index}`, node: this.#random.pick(this.#nodes), seen: null, pending: undefined });
+    for (let index = 0; index < 5; index += 1) {
+      this.#sessions.push({
+        id: `c${index}`,
+        node: this.#random.pick(this.#nodes),
+        seen: null,
+        pending: undefined,
+      });
+    }
   }
 
   step(): void {
@@ -78,7 +94,13 @@ class RegisterModel {
       node.log = [...this.#primary.log];
     }
     const { log } = this.#primary;
-    const truth = { log, epochs: this.#epochs, salvage: this.#salvage, nodes: this.#nodes.map(({ id }) => nodeEndOf(id, log)), ruins: [] };
+    const truth = {
+      log,
+      epochs: this.#epochs,
+      salvage: this.#salvage,
+      nodes: this.#nodes.map(({ id }) => nodeEndOf(id, log)),
+      ruins: [],
+    };
     return { records: this.#records, truth };
   }
 
@@ -93,7 +115,12 @@ class RegisterModel {
     else this.#answer(session);
     // A client that got no answer goes on as another one: nobody knows when the old operation ends.
     if (pending !== undefined && pending.draft.endedAt === null && session.pending === undefined) {
-      this.#sessions[index] = { id: `${session.id}'`, node: this.#random.pick(this.#nodes), seen: session.seen, pending: undefined };
+      this.#sessions[index] = {
+        id: `${session.id}'`,
+        node: this.#random.pick(this.#nodes),
+        seen: session.seen,
+        pending: undefined,
+      };
     }
   }
 
@@ -101,10 +128,31 @@ class RegisterModel {
     const random = this.#random;
     const id = this.#records.length + 1;
     const isWrite = session.node.reign !== undefined && random.chance(0.6);
-    const common = { id, clientId: session.id, nodeId: session.node.id, key: random.pick(KEYS), invokedAt: this.#next(), endedAt: null, position: null };
-    const mutation = { ackAsked: random.pick(['local', 1, 2] as const), ackReached: null, outcome: 'unknown', minPosition: null } as const;
+    const common = {
+      id,
+      clientId: session.id,
+      nodeId: session.node.id,
+      key: random.pick(KEYS),
+      invokedAt: this.#next(),
+      endedAt: null,
+      position: null,
+    };
+    const mutation = {
+      ackAsked: random.pick(['local', 1, 2] as const),
+      ackReached: null,
+      outcome: 'unknown',
+      minPosition: null,
+    } as const;
     const draft: Draft = !isWrite
-      ? { ...common, kind: 'read', value: null, outcome: 'unknown', role: null, keyPosition: null, minPosition: random.chance(0.6) ? session.seen : null }
+      ? {
+          ...common,
+          kind: 'read',
+          value: null,
+          outcome: 'unknown',
+          role: null,
+          keyPosition: null,
+          minPosition: random.chance(0.6) ? session.seen : null,
+        }
       : random.chance(0.75)
         ? { ...common, ...mutation, kind: 'write', value: `v${id}` }
         : { ...common, ...mutation, kind: 'delete', value: null };
@@ -120,7 +168,10 @@ class RegisterModel {
     pending.isDone = true;
     pending.reign = node.reign;
     const shown = this.#endOf(node.log);
-    const last = node.log.findLast(({ operation }) => (operation.kind === 'put' || operation.kind === 'delete') && operation.key === draft.key);
+    const last = node.log.findLast(
+      ({ operation }) =>
+        (operation.kind === 'put' || operation.kind === 'delete') && operation.key === draft.key,
+    );
     const value = last?.operation.kind === 'put' ? last.operation.value : null;
     if (draft.kind === 'read') {
       const min = draft.minPosition;
@@ -128,14 +179,24 @@ class RegisterModel {
         draft.outcome = this.#isLostFor(node, min) ? 'position-lost' : 'not-reached';
         return;
       }
-      Object.assign(draft, { outcome: value === null ? 'not-found' : 'ok', value, role: node.reign === undefined ? 'replica' : 'primary', position: shown });
+      Object.assign(draft, {
+        outcome: value === null ? 'not-found' : 'ok',
+        value,
+        role: node.reign === undefined ? 'replica' : 'primary',
+        position: shown,
+      });
       if (value !== null) draft.keyPosition = this.#positionIn(node.log, last!.lsn);
     } else if (node.reign === undefined) {
       draft.outcome = 'failed';
     } else if (draft.kind === 'delete' && value === null) {
       Object.assign(draft, { outcome: 'not-found', position: shown });
     } else {
-      this.#append(node, draft.kind === 'write' ? { kind: 'put', key: draft.key, value: draft.value! } : { kind: 'delete', key: draft.key });
+      this.#append(
+        node,
+        draft.kind === 'write'
+          ? { kind: 'put', key: draft.key, value: draft.value! }
+          : { kind: 'delete', key: draft.key },
+      );
       pending.lsn = node.log.length;
     }
   }
@@ -147,7 +208,12 @@ class RegisterModel {
       // Fenced since: nobody is told anything certain any more.
       if (node.reign !== reign) return this.#giveUp(session);
       const position = this.#positionIn(node.log, lsn);
-      const confirmed = this.#nodes.filter((other) => other !== node && this.#follows(other, node) && this.#lineages().includes(this.#endOf(other.log), position)).length;
+      const confirmed = this.#nodes.filter(
+        (other) =>
+          other !== node &&
+          this.#follows(other, node) &&
+          this.#lineages().includes(this.#endOf(other.log), position),
+      ).length;
       const asked = draft.ackAsked === 'local' ? 0 : (draft.ackAsked as number);
       if (confirmed < asked && this.#random.chance(0.6)) return;
       draft.position = position;
@@ -162,7 +228,11 @@ class RegisterModel {
 
   #giveUp(session: Session): void {
     const { draft } = session.pending!;
-    Object.assign(draft, { outcome: 'unknown', position: null }, draft.kind === 'read' ? { value: null, role: null, keyPosition: null } : {});
+    Object.assign(
+      draft,
+      { outcome: 'unknown', position: null },
+      draft.kind === 'read' ? { value: null, role: null, keyPosition: null } : {},
+    );
     session.pending = undefined;
   }
 
@@ -172,7 +242,11 @@ class RegisterModel {
   #replicate(node: ModelNode): void {
     if (node.reign !== undefined || !this.#follows(node, this.#primary)) return;
     const missing = this.#primary.log.length - node.log.length;
-    if (missing > 0) node.log.push(...this.#primary.log.slice(node.log.length, node.log.length + 1 + this.#random.below(missing)));
+    if (missing > 0) {
+      node.log.push(
+        ...this.#primary.log.slice(node.log.length, node.log.length + 1 + this.#random.below(missing)),
+      );
+    }
   }
 
   #follows(node: ModelNode, primary: ModelNode): boolean {
@@ -185,9 +259,12 @@ class RegisterModel {
     const replicas = this.#nodes.filter((node) => this.#follows(node, old));
     if (replicas.length === 0) return;
     const furthest = replicas.toSorted((a, b) => b.log.length - a.log.length)[0]!;
-    // Not forced, it takes the promises of all but the primary; an older primary that still reigns gives none.
+    // Not forced, it takes the promises of all but the primary; an older primary that still reigns gives
+    // none.
     const haveAllPromised = replicas.length === this.#nodes.length - 1;
-    const kind = this.#random.pick(haveAllPromised ? (['switchover', 'failover', 'forced'] as const) : (['switchover', 'forced'] as const));
+    const kind = this.#random.pick(
+      haveAllPromised ? (['switchover', 'failover', 'forced'] as const) : (['switchover', 'forced'] as const),
+    );
     const target = kind === 'failover' ? furthest : this.#random.pick(replicas);
     if (kind === 'switchover') {
       target.log = [...old.log];
@@ -200,7 +277,9 @@ class RegisterModel {
     this.#open(target, kind, kind === 'forced' ? givenUp : 0);
   }
 
-  /** A node whose log has left the primary's sets the rest aside and begins anew; an old primary steps down. */
+  /**
+   * A node whose log has left the primary's sets the rest aside and begins anew; an old primary steps down.
+   */
   #rejoin(node: ModelNode): void {
     if (node === this.#primary) return;
     node.reign = undefined;
@@ -209,9 +288,22 @@ class RegisterModel {
     if (this.#lineages().includes(end, own)) return;
     const operations = node.log
       .map(({ lsn, operation }) => ({ position: this.#positionIn(node.log, lsn), operation }))
-      .filter((each): each is SalvageFile['operations'][number] => (each.operation.kind === 'put' || each.operation.kind === 'delete') && !this.#lineages().includes(end, each.position));
-    const forkLsn = node.log.findLastIndex(({ lsn }) => this.#lineages().includes(end, this.#positionIn(node.log, lsn))) + 1;
-    this.#salvage.push({ nodeId: node.id, name: `${own.epochNumber}-${own.lsn}.ndjson`, isComplete: true, forkLsn, throughPosition: own, operations });
+      .filter(
+        (each): each is SalvageFile['operations'][number] =>
+          (each.operation.kind === 'put' || each.operation.kind === 'delete') &&
+          !this.#lineages().includes(end, each.position),
+      );
+    const forkLsn =
+      node.log.findLastIndex(({ lsn }) => this.#lineages().includes(end, this.#positionIn(node.log, lsn))) +
+      1;
+    this.#salvage.push({
+      nodeId: node.id,
+      name: `${own.epochNumber}-${own.lsn}.ndjson`,
+      isComplete: true,
+      forkLsn,
+      throughPosition: own,
+      operations,
+    });
     node.log = [...this.#primary.log];
   }
 
@@ -221,10 +313,27 @@ class RegisterModel {
     const parent = this.#epochs.find((opened) => opened.epoch.id === parentId)?.epoch ?? null;
     const epoch = { number, id: number.toString(16).padStart(4, '0').repeat(8) };
     const isForced = begin === 'forced';
-    const opened: OpenedEpoch = { epoch, parent, begin, firstLsn: node.log.length + 1, nodeId: node.id, openedAt: this.#next(), acceptedLoss: givenUp, announcedLsn: isForced && givenUp !== null ? node.log.length + givenUp : null, safeAck: null };
+    const opened: OpenedEpoch = {
+      epoch,
+      parent,
+      begin,
+      firstLsn: node.log.length + 1,
+      nodeId: node.id,
+      openedAt: this.#next(),
+      acceptedLoss: givenUp,
+      announcedLsn: isForced && givenUp !== null ? node.log.length + givenUp : null,
+      safeAck: null,
+    };
     this.#epochs.push(opened);
     node.reign = opened;
-    this.#append(node, { kind: 'epoch-begin', begin, epoch, parent, parentEnd: { lsn: node.log.length, chain: 0 }, acceptedLoss: opened.acceptedLoss });
+    this.#append(node, {
+      kind: 'epoch-begin',
+      begin,
+      epoch,
+      parent,
+      parentEnd: { lsn: node.log.length, chain: 0 },
+      acceptedLoss: opened.acceptedLoss,
+    });
   }
 
   #append(node: ModelNode, operation: Operation): void {

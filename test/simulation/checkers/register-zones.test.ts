@@ -20,7 +20,9 @@ describe('register zones', () => {
   });
 
   it('finds two reads that see two concurrent writes in opposite orders', () => {
-    expect(anomalies([put('x', 1, 10), put('y', 2, 11), get('x', 12, 13), get('y', 14, 15), get('x', 16, 17)])).to.be.above(0);
+    expect(
+      anomalies([put('x', 1, 10), put('y', 2, 11), get('x', 12, 13), get('y', 14, 15), get('x', 16, 17)]),
+    ).to.be.above(0);
   });
 
   it('finds a new value that a later read no longer sees, although the write is still under way', () => {
@@ -41,7 +43,9 @@ describe('register zones', () => {
 
   it('accepts absence before the first write and after a delete, also one of unknown outcome', () => {
     expect(anomalies([get(null, 1, 2), put('x', 3, 4), put(null, 5, 6), get(null, 7, 8)])).to.equal(0);
-    expect(anomalies([put('x', 3, 4), put(null, 5, Infinity, false), get('x', 7, 8), get(null, 9, 10)])).to.equal(0);
+    expect(
+      anomalies([put('x', 3, 4), put(null, 5, Infinity, false), get('x', 7, 8), get(null, 9, 10)]),
+    ).to.equal(0);
   });
 
   it('finds an absence that nothing explains', () => {
@@ -54,7 +58,16 @@ describe('register zones', () => {
   });
 
   it('finds an absence between two sights of one value, whichever delete it may come from', () => {
-    expect(anomalies([put(null, 1, 30), put(null, 2, 31), put('x', 3, 4), get('x', 5, 6), get(null, 7, 8), get('x', 9, 10)])).to.be.above(0);
+    expect(
+      anomalies([
+        put(null, 1, 30),
+        put(null, 2, 31),
+        put('x', 3, 4),
+        get('x', 5, 6),
+        get(null, 7, 8),
+        get('x', 9, 10),
+      ]),
+    ).to.be.above(0);
   });
 
   it('agrees with a search through all orders, for 6,000 random histories without deletes', () => {
@@ -117,8 +130,13 @@ function randomOperations(random: SeededRandom, withDeletes: boolean): readonly 
     [events[index], events[other]] = [events[other]!, events[index]!];
   }
   const values: (string | null)[] = [null];
-  const spans = Array.from({ length: count }, (_, index) => [events[2 * index]!, events[2 * index + 1]!].sort((a, b) => a - b) as [number, number]);
-  const kinds = spans.map((): 'write' | 'delete' | 'read' => (random.chance(0.5) ? 'read' : withDeletes && random.chance(0.4) ? 'delete' : 'write'));
+  const spans = Array.from(
+    { length: count },
+    (_, index) => [events[2 * index]!, events[2 * index + 1]!].sort((a, b) => a - b) as [number, number],
+  );
+  const kinds = spans.map((): 'write' | 'delete' | 'read' =>
+    random.chance(0.5) ? 'read' : withDeletes && random.chance(0.4) ? 'delete' : 'write',
+  );
   for (const [index, kind] of kinds.entries()) if (kind === 'write') values.push(`v${index}`);
   return spans.map(([start, end], index) => {
     const kind = kinds[index]!;

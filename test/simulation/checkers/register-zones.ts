@@ -25,7 +25,9 @@ export interface RegisterOperation<Source> {
   readonly start: number;
   /** Infinity where it was never answered, or the answer left it open. */
   readonly end: number;
-  /** Of a write: it certainly took effect within its time. One that did not, and was never seen, is left out. */
+  /**
+   * Of a write: it certainly took effect within its time. One that did not, and was never seen, is left out.
+   */
   readonly isCertain: boolean;
   readonly source: Source;
 }
@@ -53,7 +55,9 @@ interface Zone<Source> {
 }
 
 /** @param operations all of one key. No two events have the same number. */
-export function findRegisterAnomalies<Source>(operations: readonly RegisterOperation<Source>[]): readonly RegisterAnomaly<Source>[] {
+export function findRegisterAnomalies<Source>(
+  operations: readonly RegisterOperation<Source>[],
+): readonly RegisterAnomaly<Source>[] {
   const anomalies: RegisterAnomaly<Source>[] = [];
   const valueZones = clustersOfValues(operations, anomalies).map(zoneOf);
   const { clusters, ambiguous } = clustersOfAbsence(operations, valueZones, anomalies);
@@ -63,31 +67,56 @@ export function findRegisterAnomalies<Source>(operations: readonly RegisterOpera
   let reaching: Zone<Source> | undefined;
   for (const zone of forward) {
     if (reaching !== undefined && zone.minEnd < reaching.maxStart) {
-      anomalies.push({ reason: `${held(reaching)} and ${held(zone)} at the same time`, sources: [...operationsOf(reaching), ...operationsOf(zone)] });
+      anomalies.push({
+        reason: `${held(reaching)} and ${held(zone)} at the same time`,
+        sources: [...operationsOf(reaching), ...operationsOf(zone)],
+      });
     }
     if (reaching === undefined || zone.maxStart > reaching.maxStart) reaching = zone;
   }
   for (const zone of zones) {
     const around = isForward(zone) ? undefined : enclosing(forward, zone.maxStart, zone.minEnd);
-    if (around !== undefined) anomalies.push({ reason: `${held(around)}, and within that time there was ${shown(zone.last.value)}`, sources: [...operationsOf(around), ...operationsOf(zone)] });
+    if (around !== undefined) {
+      anomalies.push({
+        reason: `${held(around)}, and within that time there was ${shown(zone.last.value)}`,
+        sources: [...operationsOf(around), ...operationsOf(zone)],
+      });
+    }
   }
   const forwardValues = forward.filter((zone) => zone.last.value !== null);
   for (const read of ambiguous) {
     const around = enclosing(forwardValues, read.start, read.end);
-    if (around !== undefined) anomalies.push({ reason: `${held(around)}, and within that time a read found nothing`, sources: [...operationsOf(around), read.source] });
+    if (around !== undefined) {
+      anomalies.push({
+        reason: `${held(around)}, and within that time a read found nothing`,
+        sources: [...operationsOf(around), read.source],
+      });
+    }
   }
   return anomalies;
 }
 
-function clustersOfValues<Source>(operations: readonly RegisterOperation<Source>[], anomalies: RegisterAnomaly<Source>[]): readonly Cluster<Source>[] {
+function clustersOfValues<Source>(
+  operations: readonly RegisterOperation<Source>[],
+  anomalies: RegisterAnomaly<Source>[],
+): readonly Cluster<Source>[] {
   const clusters = new Map<string, Cluster<Source>>();
-  for (const write of operations) if (write.kind === 'write' && write.value !== null) clusters.set(write.value, { write, reads: [] });
+  for (const write of operations) {
+    if (write.kind === 'write' && write.value !== null) clusters.set(write.value, { write, reads: [] });
+  }
   for (const read of operations) {
     if (read.kind !== 'read' || read.value === null) continue;
     const cluster = clusters.get(read.value);
-    if (cluster === undefined) anomalies.push({ reason: `${shown(read.value)} was read but never written`, sources: [read.source] });
-    else if (read.end < cluster.write!.start) anomalies.push({ reason: `${shown(read.value)} was read before it was written`, sources: [read.source, cluster.write!.source] });
-    else cluster.reads.push(read);
+    if (cluster === undefined) {
+      anomalies.push({ reason: `${shown(read.value)} was read but never written`, sources: [read.source] });
+    } else if (read.end < cluster.write!.start) {
+      anomalies.push({
+        reason: `${shown(read.value)} was read before it was written`,
+        sources: [read.source, cluster.write!.source],
+      });
+    } else {
+      cluster.reads.push(read);
+    }
   }
   return [...clusters.values()].filter(({ write, reads }) => write!.isCertain || reads.length > 0);
 }
@@ -96,7 +125,10 @@ function clustersOfAbsence<Source>(
   operations: readonly RegisterOperation<Source>[],
   valueZones: readonly Zone<Source>[],
   anomalies: RegisterAnomaly<Source>[],
-): { readonly clusters: readonly Cluster<Source>[]; readonly ambiguous: readonly RegisterOperation<Source>[] } {
+): {
+  readonly clusters: readonly Cluster<Source>[];
+  readonly ambiguous: readonly RegisterOperation<Source>[];
+} {
   const beginning: Cluster<Source> = { write: undefined, reads: [] };
   const deletes: Cluster<Source>[] = operations.filter(isDelete).map((write) => ({ write, reads: [] }));
   const byMinEnd = valueZones.toSorted((a, b) => a.minEnd - b.minEnd);
@@ -109,13 +141,24 @@ function clustersOfAbsence<Source>(
       const zone = byMinEnd[written]!;
       if (latest === undefined || zone.writeStart > latest.writeStart) latest = zone;
     }
-    const sources = deletes.filter(({ write }) => write!.start < read.end && (latest === undefined || write!.end > latest.writeStart));
+    const sources = deletes.filter(
+      ({ write }) => write!.start < read.end && (latest === undefined || write!.end > latest.writeStart),
+    );
     if (latest === undefined) sources.push(beginning);
-    if (sources.length === 0) anomalies.push({ reason: `${shown(latest!.last.value)} was there, nothing deleted it, and a later read found nothing`, sources: [...operationsOf(latest!), read.source] });
-    else if (sources.length === 1) sources[0]!.reads.push(read);
+    if (sources.length === 0) {
+      anomalies.push({
+        reason: `${shown(latest!.last.value)} was there, nothing deleted it, and a later read found nothing`,
+        sources: [...operationsOf(latest!), read.source],
+      });
+    } else if (sources.length === 1) sources[0]!.reads.push(read);
     else ambiguous.push(read);
   }
-  return { clusters: [beginning, ...deletes].filter(({ write, reads }) => write?.isCertain === true || reads.length > 0), ambiguous };
+  return {
+    clusters: [beginning, ...deletes].filter(
+      ({ write, reads }) => write?.isCertain === true || reads.length > 0,
+    ),
+    ambiguous,
+  };
 }
 
 function isDelete<Source>(operation: RegisterOperation<Source>): boolean {
@@ -133,7 +176,9 @@ function zoneOf<Source>({ write, reads }: Cluster<Source>): Zone<Source> {
     if (operation.end < first.end) first = operation;
     if (operation.start > last.start) last = operation;
   }
-  if (write === undefined) return { minEnd: -Infinity, maxStart: last.start, writeStart: -Infinity, first: undefined, last };
+  if (write === undefined) {
+    return { minEnd: -Infinity, maxStart: last.start, writeStart: -Infinity, first: undefined, last };
+  }
   return { minEnd: first.end, maxStart: last.start, writeStart: write.start, first, last };
 }
 
@@ -142,7 +187,11 @@ function isForward<Source>(zone: Zone<Source>): boolean {
 }
 
 /** The forward zone, of those that are sorted and don't overlap, with all of [start, end] inside it. */
-function enclosing<Source>(forward: readonly Zone<Source>[], start: number, end: number): Zone<Source> | undefined {
+function enclosing<Source>(
+  forward: readonly Zone<Source>[],
+  start: number,
+  end: number,
+): Zone<Source> | undefined {
   let low = 0;
   let high = forward.length;
   while (low < high) {
@@ -159,7 +208,10 @@ function operationsOf<Source>({ first, last }: Zone<Source>): readonly Source[] 
 }
 
 function held<Source>({ minEnd, maxStart, last }: Zone<Source>): string {
-  return `${shown(last.value)} was there from ${minEnd === -Infinity ? 'the beginning' : `event ${minEnd}`} to event ${maxStart}`;
+  return (
+    `${shown(last.value)} was there from ${minEnd === -Infinity ? 'the beginning' : `event ${minEnd}`} ` +
+    `to event ${maxStart}`
+  );
 }
 
 function shown(value: string | null): string {

@@ -33,7 +33,9 @@ interface Candidate {
 export function checkRegister(records: readonly HistoryRecord[], lineages: Lineages): CheckReport {
   const byKey = new Map<string, Candidate[]>();
   for (const record of records) {
-    const candidate = isMutation(record) ? candidateOfMutation(record, lineages) : candidateOfRead(record, lineages);
+    const candidate = isMutation(record)
+      ? candidateOfMutation(record, lineages)
+      : candidateOfRead(record, lineages);
     if (candidate === undefined) continue;
     const ofKey = byKey.get(record.key);
     if (ofKey === undefined) byKey.set(record.key, [candidate]);
@@ -45,7 +47,13 @@ export function checkRegister(records: readonly HistoryRecord[], lineages: Linea
     const operations = admitted(candidates);
     checkedCount += operations.filter(({ kind }) => kind === 'read').length;
     for (const { reason, sources } of findRegisterAnomalies(operations)) {
-      violations.push(violation('not-linearizable', `${key}: ${reason}: ${sources.map(describeRecord).join('; ')}`, ...sources));
+      violations.push(
+        violation(
+          'not-linearizable',
+          `${key}: ${reason}: ${sources.map(describeRecord).join('; ')}`,
+          ...sources,
+        ),
+      );
     }
   }
   return { checkedCount, violations };
@@ -55,30 +63,72 @@ function candidateOfMutation(record: MutationRecord, lineages: Lineages): Candid
   if (record.outcome === 'not-found') return candidateOfAbsence(record, lineages);
   if (!mayBeStored(record)) return undefined;
   const end = isStored(record) ? (record.endedAt ?? Infinity) : Infinity;
-  const common = { kind: 'write', value: record.value, start: record.invokedAt, end, source: record } as const;
+  const common = {
+    kind: 'write',
+    value: record.value,
+    start: record.invokedAt,
+    end,
+    source: record,
+  } as const;
   if (record.value !== null) {
     const lsn = lineages.lsnOfValue(record.value);
-    return lsn === undefined ? undefined : { operation: { ...common, isCertain: isStored(record) }, lsn, minLsn: undefined };
+    return lsn === undefined
+      ? undefined
+      : { operation: { ...common, isCertain: isStored(record) }, lsn, minLsn: undefined };
   }
-  if (record.position === null) return { operation: { ...common, isCertain: false }, lsn: Infinity, minLsn: undefined };
+  if (record.position === null) {
+    return { operation: { ...common, isCertain: false }, lsn: Infinity, minLsn: undefined };
+  }
   if (!lineages.survives(record.position)) return undefined;
-  return { operation: { ...common, isCertain: isStored(record) }, lsn: record.position.lsn, minLsn: undefined };
+  return {
+    operation: { ...common, isCertain: isStored(record) },
+    lsn: record.position.lsn,
+    minLsn: undefined,
+  };
 }
 
 /** A delete that found nothing is a read by the primary. */
 function candidateOfAbsence(record: MutationRecord, lineages: Lineages): Candidate | undefined {
   const { position, endedAt } = record;
-  if (position === null || endedAt === null || !lineages.survives(position) || !beganInTime(record, lineages)) return undefined;
-  return { operation: { kind: 'read', value: null, start: record.invokedAt, end: endedAt, isCertain: true, source: record }, lsn: position.lsn, minLsn: undefined };
+  if (
+    position === null ||
+    endedAt === null ||
+    !lineages.survives(position) ||
+    !beganInTime(record, lineages)
+  ) {
+    return undefined;
+  }
+  return {
+    operation: {
+      kind: 'read',
+      value: null,
+      start: record.invokedAt,
+      end: endedAt,
+      isCertain: true,
+      source: record,
+    },
+    lsn: position.lsn,
+    minLsn: undefined,
+  };
 }
 
 function candidateOfRead(record: ReadRecord, lineages: Lineages): Candidate | undefined {
   const { value, position, endedAt, minPosition } = record;
   if (!isAnsweredRead(record) || position === null || endedAt === null) return undefined;
-  const lsn = value === null ? (lineages.survives(position) ? position.lsn : undefined) : lineages.lsnOfValue(value);
+  const lsn =
+    value === null ? (lineages.survives(position) ? position.lsn : undefined) : lineages.lsnOfValue(value);
   if (lsn === undefined) return undefined;
-  const operation = { kind: 'read', value, start: record.invokedAt, end: endedAt, isCertain: true, source: record } as const;
-  if (record.role === 'primary' && beganInTime(record, lineages)) return { operation, lsn, minLsn: undefined };
+  const operation = {
+    kind: 'read',
+    value,
+    start: record.invokedAt,
+    end: endedAt,
+    isCertain: true,
+    source: record,
+  } as const;
+  if (record.role === 'primary' && beganInTime(record, lineages)) {
+    return { operation, lsn, minLsn: undefined };
+  }
   if (minPosition === null || !lineages.survives(minPosition)) return undefined;
   return { operation, lsn, minLsn: minPosition.lsn };
 }
@@ -91,7 +141,9 @@ function beganInTime(record: HistoryRecord, lineages: Lineages): boolean {
   return next === undefined || record.invokedAt < next.openedAt;
 }
 
-/** Decides, in the order of ends, which reads with `min` take part: those depend on all that had ended before. */
+/**
+ * Decides, in the order of ends, which reads with `min` take part: those depend on all that had ended before.
+ */
 function admitted(candidates: readonly Candidate[]): readonly RegisterOperation<HistoryRecord>[] {
   const latest = new LatestEnded<HistoryRecord>();
   const operations: RegisterOperation<HistoryRecord>[] = [];

@@ -6,12 +6,22 @@ import { checkSessions } from './sessions.ts';
 import { at, codesOf, read, truthOf, write } from './small-history.ts';
 
 const PLAIN = truthOf({ log: '1.aaaa: a=v1 a=v2 -a b=v3' });
-const FORKED = truthOf({ log: '1.aaaa: a=v1 | 2.bbbb: a=v2', salvage: [{ operations: { '1.aaaa-3': 'a=v8' } }] });
+const FORKED = truthOf({
+  log: '1.aaaa: a=v1 | 2.bbbb: a=v2',
+  salvage: [{ operations: { '1.aaaa-3': 'a=v8' } }],
+});
 const SESSION = { clientId: 'c', role: 'replica', nodeId: 'n2' } as const;
 
 describe('check of sessions', () => {
   it('accepts what was there at min, and anything newer', () => {
-    expect(judge(PLAIN, readMin('a', 'v1', '1.aaaa-2', [1, 2]), readMin('a', 'v2', '1.aaaa-2', [3, 4]), readMin('a', null, '1.aaaa-3', [5, 6]))).to.deep.equal([]);
+    expect(
+      judge(
+        PLAIN,
+        readMin('a', 'v1', '1.aaaa-2', [1, 2]),
+        readMin('a', 'v2', '1.aaaa-2', [3, 4]),
+        readMin('a', null, '1.aaaa-3', [5, 6]),
+      ),
+    ).to.deep.equal([]);
   });
 
   it('finds a client that does not read its own write', () => {
@@ -20,7 +30,9 @@ describe('check of sessions', () => {
   });
 
   it('finds an older value even where the answer claims a newer position', () => {
-    expect(judge(PLAIN, readMin('a', 'v1', '1.aaaa-3', [3, 4], { position: at('1.aaaa-4') }))).to.deep.equal(['session-went-back']);
+    expect(judge(PLAIN, readMin('a', 'v1', '1.aaaa-3', [3, 4], { position: at('1.aaaa-4') }))).to.deep.equal([
+      'session-went-back',
+    ]);
   });
 
   it('finds a value that is gone although nothing deleted it', () => {
@@ -29,9 +41,16 @@ describe('check of sessions', () => {
 
   it('accepts that it is gone in a lost history of which nothing was kept', () => {
     const lost = truthOf({ log: '1.aaaa: a=v1 | 2.bbbb: a=v2' });
-    expect(judge(lost, readMin('a', null, '1.aaaa-2', [3, 4], { position: at('1.aaaa-3') }))).to.deep.equal([]);
-    expect(judge(lost, readMin('a', null, '1.aaaa-2', [3, 4], { position: at('1.aaaa-2') }))).to.deep.equal(['session-went-back']);
-    expect(judge(FORKED, readMin('a', null, '1.aaaa-2', [3, 4], { position: at('1.aaaa-3') })), 'kept').to.deep.equal(['session-went-back']);
+    expect(judge(lost, readMin('a', null, '1.aaaa-2', [3, 4], { position: at('1.aaaa-3') }))).to.deep.equal(
+      [],
+    );
+    expect(judge(lost, readMin('a', null, '1.aaaa-2', [3, 4], { position: at('1.aaaa-2') }))).to.deep.equal([
+      'session-went-back',
+    ]);
+    expect(
+      judge(FORKED, readMin('a', null, '1.aaaa-2', [3, 4], { position: at('1.aaaa-3') })),
+      'kept',
+    ).to.deep.equal(['session-went-back']);
   });
 
   it('finds a deleted value that comes back', () => {
@@ -46,12 +65,20 @@ describe('check of sessions', () => {
   });
 
   it('expects nothing of reads without min', () => {
-    expect(judge(PLAIN, read('a', 'v2', [1, 2], '1.aaaa-3', SESSION), read('a', 'v1', [3, 4], '1.aaaa-2', SESSION))).to.deep.equal([]);
+    expect(
+      judge(
+        PLAIN,
+        read('a', 'v2', [1, 2], '1.aaaa-3', SESSION),
+        read('a', 'v1', [3, 4], '1.aaaa-2', SESSION),
+      ),
+    ).to.deep.equal([]);
   });
 
   describe('when a position is lost', () => {
     it('accepts 410, and an answer of a node that is in that history still', () => {
-      expect(judge(FORKED, gone('a', '1.aaaa-3', [1, 2]), readMin('a', 'v8', '1.aaaa-3', [3, 4]))).to.deep.equal([]);
+      expect(
+        judge(FORKED, gone('a', '1.aaaa-3', [1, 2]), readMin('a', 'v8', '1.aaaa-3', [3, 4])),
+      ).to.deep.equal([]);
     });
 
     it('finds an answer from the other history, older or newer', () => {
@@ -65,7 +92,10 @@ describe('check of sessions', () => {
     });
 
     it('excuses a 410 by an epoch that was given up later', () => {
-      const epochs = { '2.bbbb': { parent: '1.aaaa', firstLsn: 3, openedAt: 10 }, '3.cccc': { begin: 'forced', openedAt: 20 } } as const;
+      const epochs = {
+        '2.bbbb': { parent: '1.aaaa', firstLsn: 3, openedAt: 10 },
+        '3.cccc': { begin: 'forced', openedAt: 20 },
+      } as const;
       const truth = truthOf({ log: '1.aaaa: a=v1 a=v2 | 3.cccc:', epochs });
       expect(judge(truth, gone('a', '1.aaaa-3', [11, 12]))).to.deep.equal([]);
       expect(judge(truth, gone('a', '1.aaaa-3', [8, 9])), 'too early').to.deep.equal(['wrong-410']);
@@ -73,14 +103,24 @@ describe('check of sessions', () => {
     });
 
     it('finds a write that was called lost but survives', () => {
-      expect(judge(FORKED, write('a', 'v2', [1, 2], null, { outcome: 'position-lost' }))).to.deep.equal(['wrong-410']);
-      expect(judge(FORKED, write('a', 'v8', [1, 2], '1.aaaa-3', { outcome: 'position-lost' }))).to.deep.equal([]);
+      expect(judge(FORKED, write('a', 'v2', [1, 2], null, { outcome: 'position-lost' }))).to.deep.equal([
+        'wrong-410',
+      ]);
+      expect(judge(FORKED, write('a', 'v8', [1, 2], '1.aaaa-3', { outcome: 'position-lost' }))).to.deep.equal(
+        [],
+      );
     });
   });
 });
 
 /** Shows the history up to its min, unless told otherwise. */
-function readMin(key: string, value: string | null, minText: string, span: readonly [number, number], more: Partial<ReadRecord> = {}): ReadRecord {
+function readMin(
+  key: string,
+  value: string | null,
+  minText: string,
+  span: readonly [number, number],
+  more: Partial<ReadRecord> = {},
+): ReadRecord {
   return read(key, value, span, minText, { ...SESSION, minPosition: at(minText), ...more });
 }
 

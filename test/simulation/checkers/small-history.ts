@@ -8,7 +8,18 @@
 import type { EpochRef } from '../../../lib/base/epoch-history.ts';
 import type { DataOperation, Operation } from '../../../lib/base/operation.ts';
 import { type Position, formatPosition, parsePosition } from '../../../lib/base/position.ts';
-import type { HistoryRecord, HistoryTruth, LoggedOperation, MutationRecord, NodeEnd, OpenedEpoch, ReadRecord, Ruin, SalvageFile, Violation } from '../history-record.ts';
+import type {
+  HistoryRecord,
+  HistoryTruth,
+  LoggedOperation,
+  MutationRecord,
+  NodeEnd,
+  OpenedEpoch,
+  ReadRecord,
+  Ruin,
+  SalvageFile,
+  Violation,
+} from '../history-record.ts';
 import { digestOf } from './end-state.ts';
 
 /** Event numbers of beginning and end. */
@@ -20,11 +31,31 @@ export function at(text: string): Position {
   return position;
 }
 
-export function write(key: string, value: string, span: Span, position: string | null, more: Partial<MutationRecord> = {}): MutationRecord {
-  return { ...common(key, span), kind: 'write', value, outcome: span[1] === null ? 'unknown' : 'ok', ackAsked: 'local', ackReached: span[1] === null ? null : 'local', position: position === null ? null : at(position), ...more };
+export function write(
+  key: string,
+  value: string,
+  span: Span,
+  position: string | null,
+  more: Partial<MutationRecord> = {},
+): MutationRecord {
+  return {
+    ...common(key, span),
+    kind: 'write',
+    value,
+    outcome: span[1] === null ? 'unknown' : 'ok',
+    ackAsked: 'local',
+    ackReached: span[1] === null ? null : 'local',
+    position: position === null ? null : at(position),
+    ...more,
+  };
 }
 
-export function del(key: string, span: Span, position: string | null, more: Partial<MutationRecord> = {}): MutationRecord {
+export function del(
+  key: string,
+  span: Span,
+  position: string | null,
+  more: Partial<MutationRecord> = {},
+): MutationRecord {
   return { ...write(key, '', span, position), kind: 'delete', value: null, ...more };
 }
 
@@ -35,20 +66,39 @@ export function batch(...members: readonly MutationRecord[]): readonly MutationR
 }
 
 /** By the primary n1, unless told otherwise. */
-export function read(key: string, value: string | null, span: Span, position: string, more: Partial<ReadRecord> = {}): ReadRecord {
-  return { ...common(key, span), kind: 'read', value, outcome: value === null ? 'not-found' : 'ok', role: 'primary', position: at(position), keyPosition: null, ...more };
+export function read(
+  key: string,
+  value: string | null,
+  span: Span,
+  position: string,
+  more: Partial<ReadRecord> = {},
+): ReadRecord {
+  return {
+    ...common(key, span),
+    kind: 'read',
+    value,
+    outcome: value === null ? 'not-found' : 'ok',
+    role: 'primary',
+    position: at(position),
+    keyPosition: null,
+    ...more,
+  };
 }
 
 export interface TruthSketch {
   readonly log: string;
   /** Changes to the epochs of `log`, by tag, and those that did not survive. */
-  readonly epochs?: Readonly<Record<string, Partial<Omit<OpenedEpoch, 'parent'>> & { readonly parent?: string }>>;
+  readonly epochs?: Readonly<
+    Record<string, Partial<Omit<OpenedEpoch, 'parent'>> & { readonly parent?: string }>
+  >;
   readonly salvage?: readonly SalvageSketch[];
   readonly ruins?: readonly Ruin[];
 }
 
 /** Operations by their positions. */
-type SalvageSketch = Partial<Omit<SalvageFile, 'operations'>> & { readonly operations: Readonly<Record<string, string>> };
+type SalvageSketch = Partial<Omit<SalvageFile, 'operations'>> & {
+  readonly operations: Readonly<Record<string, string>>;
+};
 
 export function truthOf({ log, epochs = {}, salvage = [], ruins = [] }: TruthSketch): HistoryTruth {
   const opened = new Map<string, OpenedEpoch>();
@@ -56,24 +106,49 @@ export function truthOf({ log, epochs = {}, salvage = [], ruins = [] }: TruthSke
   const open = (tag: string, parentTag: string | undefined, afterLsn: number): OpenedEpoch => {
     const parent = parentTag === undefined ? null : refOf(parentTag);
     const begin = parent === null ? 'first' : 'failover';
-    const epoch: OpenedEpoch = { epoch: refOf(tag), parent, begin, firstLsn: afterLsn + 1, nodeId: `n${refOf(tag).number}`, openedAt: 0, acceptedLoss: 0, announcedLsn: null, safeAck: null };
+    const epoch: OpenedEpoch = {
+      epoch: refOf(tag),
+      parent,
+      begin,
+      firstLsn: afterLsn + 1,
+      nodeId: `n${refOf(tag).number}`,
+      openedAt: 0,
+      acceptedLoss: 0,
+      announcedLsn: null,
+      safeAck: null,
+    };
     const { parent: _, ...changes } = epochs[tag] ?? {};
     opened.set(tag, { ...epoch, ...changes });
     return opened.get(tag)!;
   };
   const append = (epoch: EpochRef, frame: readonly Operation[]): void => {
     const frameLsn = logged.length + 1;
-    logged.push(...frame.map((operation, index) => ({ lsn: frameLsn + index, epochId: epoch.id, frameLsn, operation })));
+    logged.push(
+      ...frame.map((operation, index) => ({ lsn: frameLsn + index, epochId: epoch.id, frameLsn, operation })),
+    );
   };
   let parentTag: string | undefined;
   for (const part of log.split('|')) {
     const [tag, operations] = part.split(':').map((text) => text.trim()) as [string, string];
     const { epoch, parent, begin, acceptedLoss } = open(tag, parentTag, logged.length);
-    append(epoch, [{ kind: 'epoch-begin', begin, epoch, parent, parentEnd: { lsn: logged.length, chain: 0 }, acceptedLoss }]);
-    for (const frame of operations.split(' ').filter(Boolean)) append(epoch, frame.split('&').map(operationOf));
+    append(epoch, [
+      {
+        kind: 'epoch-begin',
+        begin,
+        epoch,
+        parent,
+        parentEnd: { lsn: logged.length, chain: 0 },
+        acceptedLoss,
+      },
+    ]);
+    for (const frame of operations.split(' ').filter(Boolean)) {
+      append(epoch, frame.split('&').map(operationOf));
+    }
     parentTag = tag;
   }
-  for (const [tag, { parent, firstLsn }] of Object.entries(epochs)) if (!opened.has(tag)) open(tag, parent, (firstLsn ?? 1) - 1);
+  for (const [tag, { parent, firstLsn }] of Object.entries(epochs)) {
+    if (!opened.has(tag)) open(tag, parent, (firstLsn ?? 1) - 1);
+  }
   return {
     log: logged,
     epochs: [...opened.values()],
@@ -90,7 +165,12 @@ export function nodeEndOf(nodeId: string, log: readonly LoggedOperation[]): Node
     if (operation.kind === 'put') table.set(operation.key, { value: operation.value, lsn });
     if (operation.kind === 'delete') table.delete(operation.key);
   }
-  return { nodeId, log, table, digest: { lsn: log.length, chain: 0xc0ffee, rowCount: table.size, sha256: digestOf(table) } };
+  return {
+    nodeId,
+    log,
+    table,
+    digest: { lsn: log.length, chain: 0xc0ffee, rowCount: table.size, sha256: digestOf(table) },
+  };
 }
 
 export function codesOf(violations: readonly Violation[]): readonly string[] {
@@ -98,8 +178,19 @@ export function codesOf(violations: readonly Violation[]): readonly string[] {
 }
 
 /** The id is the event at which it began, so that a test can name it; each is of a client of its own. */
-function common(key: string, [invokedAt, endedAt]: Span): Pick<HistoryRecord, 'id' | 'clientId' | 'nodeId' | 'key' | 'invokedAt' | 'endedAt' | 'minPosition'> {
-  return { id: invokedAt, clientId: `c${invokedAt}`, nodeId: 'n1', key, invokedAt, endedAt, minPosition: null };
+function common(
+  key: string,
+  [invokedAt, endedAt]: Span,
+): Pick<HistoryRecord, 'id' | 'clientId' | 'nodeId' | 'key' | 'invokedAt' | 'endedAt' | 'minPosition'> {
+  return {
+    id: invokedAt,
+    clientId: `c${invokedAt}`,
+    nodeId: 'n1',
+    key,
+    invokedAt,
+    endedAt,
+    minPosition: null,
+  };
 }
 
 function refOf(tag: string): EpochRef {
@@ -114,7 +205,18 @@ function operationOf(text: string): DataOperation {
 }
 
 function salvageOf(file: SalvageSketch): SalvageFile {
-  const operations = Object.entries(file.operations).map(([position, text]) => ({ position: at(position), operation: operationOf(text) }));
+  const operations = Object.entries(file.operations).map(([position, text]) => ({
+    position: at(position),
+    operation: operationOf(text),
+  }));
   const first = operations[0]!.position;
-  return { nodeId: 'n1', name: `${formatPosition(first)}.ndjson`, isComplete: true, forkLsn: first.lsn - 1, throughPosition: operations.at(-1)!.position, ...file, operations };
+  return {
+    nodeId: 'n1',
+    name: `${formatPosition(first)}.ndjson`,
+    isComplete: true,
+    forkLsn: first.lsn - 1,
+    throughPosition: operations.at(-1)!.position,
+    ...file,
+    operations,
+  };
 }

@@ -6,7 +6,9 @@ export function applyEdit(text: string, { file, from, to }: Edit, mutant: string
   const pattern = patternOf(from);
   const count = text.match(pattern)?.length ?? 0;
   if (count !== 1) {
-    throw new Error(`the mutant ${mutant} no longer fits lib/${file}, which has its text ${count} times: ${from.trim()}`);
+    throw new Error(
+      `the mutant ${mutant} no longer fits lib/${file}, which has its text ${count} times: ${from.trim()}`,
+    );
   }
   return text.replace(pattern, () => to);
 }

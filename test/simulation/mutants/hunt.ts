@@ -23,16 +23,40 @@ export interface HuntOptions {
   readonly onSeed?: (seedsTried: number) => void;
 }
 
-/** They say that nothing could be judged, or that a program tripped over itself; not that a promise was broken. */
-const NO_VERDICTS: ReadonlySet<string> = new Set(['unfinished', 'program-error', 'unexpected-failure', 'empty-check', 'malformed-history', 'too-many-failures']);
+/**
+ * They say that nothing could be judged, or that a program tripped over itself; not that a promise was
+ * broken.
+ */
+const NO_VERDICTS: ReadonlySet<string> = new Set([
+  'unfinished',
+  'program-error',
+  'unexpected-failure',
+  'empty-check',
+  'malformed-history',
+  'too-many-failures',
+]);
 
 /** What the world notices by itself says less than what the checkers find in the history. */
-const LAST_WORDS = ['unexpected-damage', 'forgot-durable', 'epoch-minted-twice', 'two-clusters', 'orphaned-promise', 'no-rest'];
+const LAST_WORDS = [
+  'unexpected-damage',
+  'forgot-durable',
+  'epoch-minted-twice',
+  'two-clusters',
+  'orphaned-promise',
+  'no-rest',
+];
 
 /** @throws Error where the mutant does not fit the product's text. */
-export async function hunt(mutant: Mutant, { fromSeed, seeds, budgetMs, workers, onSeed }: HuntOptions): Promise<Catch | undefined> {
+export async function hunt(
+  mutant: Mutant,
+  { fromSeed, seeds, budgetMs, workers, onSeed }: HuntOptions,
+): Promise<Catch | undefined> {
   const endMs = performance.now() + budgetMs;
-  const world = { steps: STEPS_DEFAULT, profile: mutant.profile ?? 'default', ...(mutant.plan !== undefined && { plan: mutant.plan }) } as const;
+  const world = {
+    steps: STEPS_DEFAULT,
+    profile: mutant.profile ?? 'default',
+    ...(mutant.plan !== undefined && { plan: mutant.plan }),
+  } as const;
   let next = fromSeed;
   while (next < fromSeed + seeds && performance.now() < endMs) {
     const { failures, done } = await runCampaign({
@@ -47,7 +71,9 @@ export async function hunt(mutant: Mutant, { fromSeed, seeds, budgetMs, workers,
     });
     const caught = failures.find((report) => verdictsOn(mutant, report).length > 0);
     if (caught !== undefined) {
-      if (await isProductSound({ ...world, seed: caught.seed })) return { seed: caught.seed, verdicts: verdictsOn(mutant, caught) };
+      if (await isProductSound({ ...world, seed: caught.seed })) {
+        return { seed: caught.seed, verdicts: verdictsOn(mutant, caught) };
+      }
     }
     next = Math.max(caught?.seed ?? 0, next + done - 1) + 1;
   }
@@ -59,8 +85,8 @@ let lastRun: Promise<unknown> = Promise.resolve();
 const soundRuns = new Map<string, Promise<boolean>>();
 
 /**
- * The same run of the product as it is. In this process: another one would take longer to start than the run. One after another, since a
- * run watches the whole process.
+ * The same run of the product as it is. In this process: another one would take longer to start than the run.
+ * One after another, since a run watches the whole process.
  */
 function isProductSound(options: SimulationOptions): Promise<boolean> {
   const name = JSON.stringify(options);
@@ -73,6 +99,8 @@ function isProductSound(options: SimulationOptions): Promise<boolean> {
 }
 
 function verdictsOn(mutant: Mutant, { violations }: SeedReport): readonly SimulationViolation[] {
-  const telling = violations.filter(({ code }) => !NO_VERDICTS.has(code) && (code !== 'no-rest' || mutant.mayNeverRest === true));
+  const telling = violations.filter(
+    ({ code }) => !NO_VERDICTS.has(code) && (code !== 'no-rest' || mutant.mayNeverRest === true),
+  );
   return telling.toSorted((one, other) => LAST_WORDS.indexOf(one.code) - LAST_WORDS.indexOf(other.code));
 }

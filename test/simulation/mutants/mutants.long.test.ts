@@ -24,8 +24,12 @@ describe('without a safeguard', function () {
   for (const mutant of MUTANTS) {
     it(`the simulation fails: ${mutant.bug}, ${mutant.story}`, async () => {
       const found = await hunts.get(mutant.name)!.promise;
-      expect(found, `${mutant.name} survived ${SEEDS} seeds from ${mutant.caughtAt} on`).not.to.equal(undefined);
-      process.stdout.write(`      seed ${found!.seed}: ${[...new Set(found!.verdicts.map(({ code }) => code))].join(', ')}\n`);
+      expect(found, `${mutant.name} survived ${SEEDS} seeds from ${mutant.caughtAt} on`).not.to.equal(
+        undefined,
+      );
+      process.stdout.write(
+        `      seed ${found!.seed}: ${[...new Set(found!.verdicts.map(({ code }) => code))].join(', ')}\n`,
+      );
     });
   }
 
@@ -38,11 +42,17 @@ describe('without a safeguard', function () {
 });
 
 /** One mutant after the other, as long as some wait. */
-async function huntAll(waiting: Mutant[], settle: (name: string) => PromiseWithResolvers<Catch | undefined>): Promise<void> {
+async function huntAll(
+  waiting: Mutant[],
+  settle: (name: string) => PromiseWithResolvers<Catch | undefined>,
+): Promise<void> {
   for (let mutant = waiting.shift(); mutant !== undefined; mutant = waiting.shift()) {
     const { resolve, reject, promise } = settle(mutant.name);
     // It is looked at when its own test runs.
     promise.catch(() => {});
-    await hunt(mutant, { fromSeed: mutant.caughtAt, seeds: SEEDS, budgetMs: BUDGET_MS, workers: 1 }).then(resolve, reject);
+    await hunt(mutant, { fromSeed: mutant.caughtAt, seeds: SEEDS, budgetMs: BUDGET_MS, workers: 1 }).then(
+      resolve,
+      reject,
+    );
   }
 }

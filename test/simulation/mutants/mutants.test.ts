@@ -5,7 +5,33 @@ import { applyEdit } from './apply-edit.ts';
 import type { Bug } from './mutant.ts';
 import { MUTANTS } from './mutants.ts';
 
-const ALL_BUGS: readonly Bug[] = ['B1', 'B3', 'B4', 'B5', 'B6', 'B7', 'B8', 'B9', 'B10', 'B12', 'B13', 'B14', 'B15', 'B16', 'B17', 'B20', 'B21', 'B26', 'B29', 'B30', 'B31', 'B32', 'B33', 'B34', 'B35'];
+const ALL_BUGS: readonly Bug[] = [
+  'B1',
+  'B3',
+  'B4',
+  'B5',
+  'B6',
+  'B7',
+  'B8',
+  'B9',
+  'B10',
+  'B12',
+  'B13',
+  'B14',
+  'B15',
+  'B16',
+  'B17',
+  'B20',
+  'B21',
+  'B26',
+  'B29',
+  'B30',
+  'B31',
+  'B32',
+  'B33',
+  'B34',
+  'B35',
+];
 
 describe('the mutants', () => {
   it('show each of the bugs that a simulation can show, and no other', () => {
@@ -36,8 +62,18 @@ describe('the mutants', () => {
   });
 
   it('are all in the table of MUTANTS.md, with the seed at which CI begins to look', () => {
-    const rows = readFileSync(join(import.meta.dirname, 'MUTANTS.md'), 'utf8').split('\n').filter((line) => line.startsWith('| B'));
-    const told = rows.map((row) => row.split('|').slice(1, 4).map((cell) => cell.trim()).join(' '));
-    expect(told.sort()).to.deep.equal(MUTANTS.map(({ bug, name, caughtAt }) => `${bug} ${name} ${caughtAt}`).sort());
+    const rows = readFileSync(join(import.meta.dirname, 'MUTANTS.md'), 'utf8')
+      .split('\n')
+      .filter((line) => line.startsWith('| B'));
+    const told = rows.map((row) =>
+      row
+        .split('|')
+        .slice(1, 4)
+        .map((cell) => cell.trim())
+        .join(' '),
+    );
+    expect(told.sort()).to.deep.equal(
+      MUTANTS.map(({ bug, name, caughtAt }) => `${bug} ${name} ${caughtAt}`).sort(),
+    );
   });
 });

@@ -4,7 +4,17 @@
 import type { Store } from '../../../lib/table/store.ts';
 import type { MemoryStore } from '../../support/memory-store.ts';
 import type { Mutant } from './mutant.ts';
-import { COUNTING, EXPIRING_KEYS, FLIPPED_BITS, IN_STEP, LISTED_KEYS, POWER_CUTS, SPLITS, TIGHT_LOG, WATCHED_KEYS } from './plans.ts';
+import {
+  COUNTING,
+  EXPIRING_KEYS,
+  FLIPPED_BITS,
+  IN_STEP,
+  LISTED_KEYS,
+  POWER_CUTS,
+  SPLITS,
+  TIGHT_LOG,
+  WATCHED_KEYS,
+} from './plans.ts';
 
 /** In place of the thousand and more of a plan, where a mutant shows itself sooner. */
 const FEW = 400;
@@ -25,18 +35,54 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B1',
     story: 'a replica confirms what it has received, though it is not durable there',
     edits: [
-      { file: 'replication/log-receiver.ts', from: '      const durableLsn = sink.end.lsn;', to: '      const durableLsn = Math.max(sink.end.lsn, this.received ?? 0);' },
-      { file: 'replication/log-receiver.ts', from: '    if (bytes.buffer === this.#lastHeld) return;', to: '    this.received = header.firstLsn + header.operationCount - 1; this.#bell.ring();\n    if (bytes.buffer === this.#lastHeld) return;' },
+      {
+        file: 'replication/log-receiver.ts',
+        from: '      const durableLsn = sink.end.lsn;',
+        to: '      const durableLsn = Math.max(sink.end.lsn, this.received ?? 0);',
+      },
+      {
+        file: 'replication/log-receiver.ts',
+        from: '    if (bytes.buffer === this.#lastHeld) return;',
+        to: '    this.received = header.firstLsn + header.operationCount - 1; this.#bell.ring();\n    if (bytes.buffer === this.#lastHeld) return;',
+      },
     ],
-    plan: { ...POWER_CUTS, nodeCount: 2, acks: [[1, 1]], faults: [['power-cut', 3], ['long-outage', 1]], actions: [['promote-when-dead', 3], ['promote', 1]], actionMs: 300 },
+    plan: {
+      ...POWER_CUTS,
+      nodeCount: 2,
+      acks: [[1, 1]],
+      faults: [
+        ['power-cut', 3],
+        ['long-outage', 1],
+      ],
+      actions: [
+        ['promote-when-dead', 3],
+        ['promote', 1],
+      ],
+      actionMs: 300,
+    },
     caughtAt: 9,
   },
   {
     name: 'cached-tail-trusted',
     bug: 'B3',
     story: 'recovery serves what it read without writing it again and syncing it',
-    edits: [{ file: 'wal/wal-recovery.ts', from: '      if (isLast) await rewriteLastGroup(file, lastGroupOffset, segment.sizeBytes);\n', to: '      void (isLast ? lastGroupOffset : rewriteLastGroup);\n' }],
-    plan: { ...POWER_CUTS, faults: [['power-cut', 3], ['crash-at-disk-call', 3], ['sync-error', 3], ['kill', 1]], faultMs: 250 },
+    edits: [
+      {
+        file: 'wal/wal-recovery.ts',
+        from: '      if (isLast) await rewriteLastGroup(file, lastGroupOffset, segment.sizeBytes);\n',
+        to: '      void (isLast ? lastGroupOffset : rewriteLastGroup);\n',
+      },
+    ],
+    plan: {
+      ...POWER_CUTS,
+      faults: [
+        ['power-cut', 3],
+        ['crash-at-disk-call', 3],
+        ['sync-error', 3],
+        ['kill', 1],
+      ],
+      faultMs: 250,
+    },
     caughtAt: 1,
   },
   {
@@ -45,8 +91,16 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a group is handed to followers before it is synced',
     edits: [
       { file: 'wal/wal.ts', from: '    await this.#writeDurably(group.bytes);\n', to: '' },
-      { file: 'wal/wal.ts', from: '    return group.batches;\n', to: '    await this.#writeDurably(group.bytes);\n    return group.batches;\n' },
-      { file: 'wal/wal.ts', from: '    const offset = this.#segments.at(-1)!.sizeBytes;\n    try {', to: '    const offset = this.#segments.at(-1)!.sizeBytes - bytes.length;\n    try {' },
+      {
+        file: 'wal/wal.ts',
+        from: '    return group.batches;\n',
+        to: '    await this.#writeDurably(group.bytes);\n    return group.batches;\n',
+      },
+      {
+        file: 'wal/wal.ts',
+        from: '    const offset = this.#segments.at(-1)!.sizeBytes;\n    try {',
+        to: '    const offset = this.#segments.at(-1)!.sizeBytes - bytes.length;\n    try {',
+      },
     ],
     caughtAt: 1,
   },
@@ -54,7 +108,13 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'payloads-not-checked',
     bug: 'B5',
     story: 'recovery takes a frame for whole whose header has survived, whatever became of its payload',
-    edits: [{ file: 'wal/segment-reader.ts', from: 'const chain = crc32(payload, chainOverHeader(this.#window, start, this.#before.chain));', to: 'const { chain } = header;' }],
+    edits: [
+      {
+        file: 'wal/segment-reader.ts',
+        from: 'const chain = crc32(payload, chainOverHeader(this.#window, start, this.#before.chain));',
+        to: 'const { chain } = header;',
+      },
+    ],
     plan: { ...POWER_CUTS, clientCount: 4, thinkMs: 30, valueBytes: 6_000 },
     caughtAt: 9,
   },
@@ -68,9 +128,22 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'small-files-not-synced-by-name',
     bug: 'B6',
-    story: 'the directory is not synced after the rename of a small file, so that promises and roles are forgotten',
+    story:
+      'the directory is not synced after the rename of a small file, ' +
+      'so that promises and roles are forgotten',
     edits: [{ file: 'env/durable-file.ts', from: '  await disk.syncDirectory(directory);', to: '' }],
-    plan: { ...SPLITS, faults: [['power-cut', 3], ['crash-at-disk-call', 3], ['partition', 1]], actions: [['promote', 3], ['promote-when-dead', 3]] },
+    plan: {
+      ...SPLITS,
+      faults: [
+        ['power-cut', 3],
+        ['crash-at-disk-call', 3],
+        ['partition', 1],
+      ],
+      actions: [
+        ['promote', 3],
+        ['promote-when-dead', 3],
+      ],
+    },
     caughtAt: 16,
   },
   {
@@ -84,15 +157,35 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'marks-ignored',
     bug: 'B7',
     story: 'damage in what was durable is taken for a torn tail, and cut off',
-    edits: [{ file: 'wal/wal-recovery.ts', from: 'if (mark.durable.lsn > lsn) refuse(', to: 'if (mark.durable.lsn < 0) refuse(' }],
-    plan: { ...POWER_CUTS, faults: [['bit-rot', 3], ['power-cut', 1]], checkpointOperations: 1_000_000, checkpointIntervalMs: 1_000_000 },
+    edits: [
+      {
+        file: 'wal/wal-recovery.ts',
+        from: 'if (mark.durable.lsn > lsn) { refuse(',
+        to: 'if (mark.durable.lsn < 0) refuse(',
+      },
+    ],
+    plan: {
+      ...POWER_CUTS,
+      faults: [
+        ['bit-rot', 3],
+        ['power-cut', 1],
+      ],
+      checkpointOperations: 1_000_000,
+      checkpointIntervalMs: 1_000_000,
+    },
     caughtAt: 1,
   },
   {
     name: 'torn-tails-refused',
     bug: 'B7',
     story: 'a write group that was torn by a crash is taken for damage',
-    edits: [{ file: 'wal/wal-recovery.ts', from: "if (!bad.isLast) refuse('another segment follows');", to: "refuse('nothing is ever dropped');" }],
+    edits: [
+      {
+        file: 'wal/wal-recovery.ts',
+        from: "if (!bad.isLast) refuse('another segment follows');",
+        to: "refuse('nothing is ever dropped');",
+      },
+    ],
     plan: POWER_CUTS,
     caughtAt: 1,
   },
@@ -122,7 +215,11 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B8',
     story: 'the length of a frame is believed before its header is known to be whole, and without a bound',
     edits: [
-      { file: 'wal/frame.ts', from: 'if (source.readUInt32LE(offset + CHECKED_BYTES) !== checksum) return undefined;', to: 'void checksum;' },
+      {
+        file: 'wal/frame.ts',
+        from: 'if (source.readUInt32LE(offset + CHECKED_BYTES) !== checksum) return undefined;',
+        to: 'void checksum;',
+      },
       { file: 'wal/frame.ts', from: '    header.payloadBytes <= LIMITS.framePayloadBytesMax &&', to: '' },
     ],
     plan: FLIPPED_BITS,
@@ -163,8 +260,20 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'log-removed-above-the-checkpoint',
     bug: 'B10',
     story: 'retention removes segments that the table has not made durable',
-    edits: [{ file: 'wal/retention.ts', from: 'if (segment.lastLsn > state.checkpointedLsn) break;', to: '' }],
-    plan: { ...TIGHT_LOG, thinkMs: 2_000, clientCount: 4, checkpointOperations: 1_000_000, checkpointIntervalMs: 1_000_000, faults: [['power-cut', 1]], faultMs: 40_000, faultsMin: 4, actions: [['promote-when-dead', 1]] },
+    edits: [
+      { file: 'wal/retention.ts', from: 'if (segment.lastLsn > state.checkpointedLsn) break;', to: '' },
+    ],
+    plan: {
+      ...TIGHT_LOG,
+      thinkMs: 2_000,
+      clientCount: 4,
+      checkpointOperations: 1_000_000,
+      checkpointIntervalMs: 1_000_000,
+      faults: [['power-cut', 1]],
+      faultMs: 40_000,
+      faultsMin: 4,
+      actions: [['promote-when-dead', 1]],
+    },
     caughtAt: 1,
   },
   {
@@ -172,26 +281,84 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B12',
     story: 'a failover does not look whether somebody is further',
     edits: [
-      { file: 'failover/promotion-plan.ts', from: '  if (better !== undefined) {\n', to: '  if (better !== undefined && own.history.current === undefined) {\n' },
-      { file: 'failover/promotion-plan.ts', from: '  if (announcedLsn > own.end.lsn) {\n', to: '  if (announcedLsn > own.end.lsn && own.history.current === undefined) {\n' },
+      {
+        file: 'failover/promotion-plan.ts',
+        from: '  if (better !== undefined) {\n',
+        to: '  if (better !== undefined && own.history.current === undefined) {\n',
+      },
+      {
+        file: 'failover/promotion-plan.ts',
+        from: '  if (announcedLsn > own.end.lsn) {\n',
+        to: '  if (announcedLsn > own.end.lsn && own.history.current === undefined) {\n',
+      },
     ],
-    plan: { ...SPLITS, nodeCount: 4, faults: [['long-outage', 3], ['isolate', 3], ['freeze', 2]], actions: [['promote-when-dead', 1], ['promote', 1]] },
+    plan: {
+      ...SPLITS,
+      nodeCount: 4,
+      faults: [
+        ['long-outage', 3],
+        ['isolate', 3],
+        ['freeze', 2],
+      ],
+      actions: [
+        ['promote-when-dead', 1],
+        ['promote', 1],
+      ],
+    },
     caughtAt: 40,
   },
   {
     name: 'silent-members-do-not-count',
     bug: 'B12',
     story: 'a replica is promoted though another one, which may hold more, can not be asked',
-    edits: [{ file: 'failover/promotion-plan.ts', from: 'if (silent.length > 0 && !isForgotten) {', to: 'if (silent.length < 0 && !isForgotten) {' }],
-    plan: { ...SPLITS, nodeCount: 4, faults: [['long-outage', 3], ['isolate', 3], ['freeze', 2]], actions: [['promote-when-dead', 1], ['promote', 1]] },
+    edits: [
+      {
+        file: 'failover/promotion-plan.ts',
+        from: 'if (silent.length > 0 && !isForgotten) {',
+        to: 'if (silent.length < 0 && !isForgotten) {',
+      },
+    ],
+    plan: {
+      ...SPLITS,
+      nodeCount: 4,
+      faults: [
+        ['long-outage', 3],
+        ['isolate', 3],
+        ['freeze', 2],
+      ],
+      actions: [
+        ['promote-when-dead', 1],
+        ['promote', 1],
+      ],
+    },
     caughtAt: 20,
   },
   {
     name: 'uncounted-loss-accepted-by-a-number',
     bug: 'B12',
     story: 'a promotion that may give up 0 operations goes past a replica that can not be asked',
-    edits: [{ file: 'failover/promotion-plan.ts', from: "(acceptLoss !== null && loss !== 'unknown' && loss <= acceptLoss)", to: "(acceptLoss !== null && (loss === 'unknown' || loss <= acceptLoss))" }],
-    plan: { ...SPLITS, nodeCount: 4, faults: [['long-outage', 3], ['isolate', 3], ['freeze', 2]], faultMs: 2_000, actions: [['force', 3], ['promote-when-dead', 1]], actionMs: 2_000 },
+    edits: [
+      {
+        file: 'failover/promotion-plan.ts',
+        from: "(acceptLoss !== null && loss !== 'unknown' && loss <= acceptLoss)",
+        to: "(acceptLoss !== null && (loss === 'unknown' || loss <= acceptLoss))",
+      },
+    ],
+    plan: {
+      ...SPLITS,
+      nodeCount: 4,
+      faults: [
+        ['long-outage', 3],
+        ['isolate', 3],
+        ['freeze', 2],
+      ],
+      faultMs: 2_000,
+      actions: [
+        ['force', 3],
+        ['promote-when-dead', 1],
+      ],
+      actionMs: 2_000,
+    },
     caughtAt: 12,
   },
   {
@@ -199,8 +366,16 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B13',
     story: 'a primary that has handed over goes on taking writes',
     edits: [
-      { file: 'role/role-machine.ts', from: "    'epoch-ended': { to: 'handed-over', effects: [] },\n", to: "    'epoch-ended': PRIMARY,\n" },
-      { file: 'wal/history-check.ts', from: "  if (ended !== undefined && control?.kind !== 'epoch-begin') {\n", to: '  if (ended !== undefined && firstLsn < 0) {\n' },
+      {
+        file: 'role/role-machine.ts',
+        from: "    'epoch-ended': { to: 'handed-over', effects: [] },\n",
+        to: "    'epoch-ended': PRIMARY,\n",
+      },
+      {
+        file: 'wal/history-check.ts',
+        from: "  if (ended !== undefined && control?.kind !== 'epoch-begin') {\n",
+        to: '  if (ended !== undefined && firstLsn < 0) {\n',
+      },
     ],
     caughtAt: 18,
   },
@@ -208,9 +383,23 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'fencing-ignored',
     bug: 'B13',
     story: 'a primary that was told of a later epoch goes on acknowledging',
-    edits: [{ file: 'failover/failover.ts', from: '    const verdict = judgePeer(own, peer);\n    const who', to: "    const verdict = judgePeer(own, { ...peer, clusterId: null });\n    const who" }],
+    edits: [
+      {
+        file: 'failover/failover.ts',
+        from: '    const verdict = judgePeer(own, peer);\n    const who',
+        to: '    const verdict = judgePeer(own, { ...peer, clusterId: null });\n    const who',
+      },
+    ],
     // Whoever never rests takes long to judge: with few machines, less so.
-    plan: { nodeCount: 2, clientCount: 2, batchShare: 0, operations: 100, calmOperations: 5, faults: [['isolate', 1]], actions: [['force', 1]] },
+    plan: {
+      nodeCount: 2,
+      clientCount: 2,
+      batchShare: 0,
+      operations: 100,
+      calmOperations: 5,
+      faults: [['isolate', 1]],
+      actions: [['force', 1]],
+    },
     mayNeverRest: true,
     caughtAt: 16,
   },
@@ -218,8 +407,23 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'promised-replicas-go-on-following',
     bug: 'B13',
     story: 'a replica that has promised itself goes on following and confirming',
-    edits: [{ file: 'failover/failover.ts', from: '      await this.#host.pauseFollowing();\n      return peerAnswer(', to: '      \n      return peerAnswer(' }],
-    plan: { ...SPLITS, faults: [['partition', 4], ['one-way', 2], ['cut', 4], ['kill', 2]], actions: [['promote', 1]] },
+    edits: [
+      {
+        file: 'failover/failover.ts',
+        from: '      await this.#host.pauseFollowing();\n      return peerAnswer(',
+        to: '      \n      return peerAnswer(',
+      },
+    ],
+    plan: {
+      ...SPLITS,
+      faults: [
+        ['partition', 4],
+        ['one-way', 2],
+        ['cut', 4],
+        ['kill', 2],
+      ],
+      actions: [['promote', 1]],
+    },
     caughtAt: 26,
   },
   {
@@ -227,12 +431,36 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B14',
     story: 'neither a follower nor its upstream compares histories: whose LSN is not above is let in',
     edits: [
-      { file: 'failover/failover.ts', from: '    const forkLsn = sharedWith(own, primary);', to: '    const forkLsn = own.end.lsn;' },
-      { file: 'replication/handshake.ts', from: '  if (claim.epochId !== undefined) {\n', to: '  if (claim.epochId === "never") {\n' },
-      { file: 'replication/log-sender.ts', from: '    if (chain === undefined || chain === point.chain) return;\n', to: '    if (chain === undefined || afterLsn >= 0) return;\n    void point;\n' },
-      { file: 'wal/wal.ts', from: '  if (chain !== header.chain) {\n    // Not', to: '  if (chain < 0) {\n    // Not' },
-      { file: 'wal/history-check.ts', from: '    if (current?.number === frame.epochNumber) return history;\n', to: '    if (firstLsn > 0) return history;\n' },
-      { file: 'wal/history-check.ts', from: '  if (!continues || !isAtEnd) {\n', to: '  if (!continues && !isAtEnd && firstLsn < 0) {\n' },
+      {
+        file: 'failover/failover.ts',
+        from: '    const forkLsn = sharedWith(own, primary);',
+        to: '    const forkLsn = own.end.lsn;',
+      },
+      {
+        file: 'replication/handshake.ts',
+        from: '  if (claim.epochId !== undefined) {\n',
+        to: '  if (claim.epochId === "never") {\n',
+      },
+      {
+        file: 'replication/log-sender.ts',
+        from: '    if (chain === undefined || chain === point.chain) return;\n',
+        to: '    if (chain === undefined || afterLsn >= 0) return;\n    void point;\n',
+      },
+      {
+        file: 'wal/wal.ts',
+        from: '  if (chain !== header.chain) {\n    // Not',
+        to: '  if (chain < 0) {\n    // Not',
+      },
+      {
+        file: 'wal/history-check.ts',
+        from: '    if (current?.number === frame.epochNumber) return history;\n',
+        to: '    if (firstLsn > 0) return history;\n',
+      },
+      {
+        file: 'wal/history-check.ts',
+        from: '  if (!continues || !isAtEnd) {\n',
+        to: '  if (!continues && !isAtEnd && firstLsn < 0) {\n',
+      },
     ],
     caughtAt: 36,
   },
@@ -240,25 +468,59 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'nothing-set-aside',
     bug: 'B14',
     story: 'a former primary that rejoins writes a salvage file without its operations',
-    edits: [{ file: 'failover/salvage-writer.ts', from: 'for await (const batch of wal.readBatches(afterLsn)) {', to: 'for await (const batch of wal.readBatches(wal.end.lsn)) {' }],
+    edits: [
+      {
+        file: 'failover/salvage-writer.ts',
+        from: 'for await (const batch of wal.readBatches(afterLsn)) {',
+        to: 'for await (const batch of wal.readBatches(wal.end.lsn)) {',
+      },
+    ],
     caughtAt: 36,
   },
   {
     name: 'epoch-ids-from-numbers',
     bug: 'B15',
     story: 'two nodes mint the same epoch, id and all',
-    edits: [{ file: 'failover/promotion.ts', from: 'epoch: { number, id: randomId(this.#host.environment.random) }', to: "epoch: { number, id: number.toString(16).padStart(4, '0').padEnd(32, 'e') }" }],
-    plan: { ...SPLITS, nodeCount: 4, faults: [['isolate', 1]], actions: [['force', 3], ['promote', 1]] },
+    edits: [
+      {
+        file: 'failover/promotion.ts',
+        from: 'epoch: { number, id: randomId(this.#host.environment.random) }',
+        to: "epoch: { number, id: number.toString(16).padStart(4, '0').padEnd(32, 'e') }",
+      },
+    ],
+    plan: {
+      ...SPLITS,
+      nodeCount: 4,
+      faults: [['isolate', 1]],
+      actions: [
+        ['force', 3],
+        ['promote', 1],
+      ],
+    },
     caughtAt: 29,
   },
   {
     name: 'fork-from-watermarks',
     bug: 'B16',
-    story: 'a former primary sets aside what is above the end of the other log, not what lies after the fork of the histories',
+    story:
+      'a former primary sets aside what is above the end of the other log, ' +
+      'not what lies after the fork of the histories',
     edits: [
-      { file: 'failover/failover.ts', from: 'await this.#host.setAside(forkLsn, primary.url, opened);', to: 'await this.#host.setAside(Math.min(own.end.lsn, primary.end.lsn), primary.url, opened);' },
-      { file: 'node/bootstrap.ts', from: '    const endLsn = own.salvagedAfterLsn ?? own.end.lsn;', to: '    const endLsn = own.salvagedAfterLsn === null ? own.end.lsn : 0;' },
-      { file: 'node/bootstrap.ts', from: '      ...(own?.salvagedAfterLsn != null && { min:', to: '      ...(own === null && { min:' },
+      {
+        file: 'failover/failover.ts',
+        from: 'await this.#host.setAside(forkLsn, primary.url, opened);',
+        to: 'await this.#host.setAside(Math.min(own.end.lsn, primary.end.lsn), primary.url, opened);',
+      },
+      {
+        file: 'node/bootstrap.ts',
+        from: '    const endLsn = own.salvagedAfterLsn ?? own.end.lsn;',
+        to: '    const endLsn = own.salvagedAfterLsn === null ? own.end.lsn : 0;',
+      },
+      {
+        file: 'node/bootstrap.ts',
+        from: '      ...(own?.salvagedAfterLsn != null && { min:',
+        to: '      ...(own === null && { min:',
+      },
     ],
     caughtAt: 35,
   },
@@ -266,7 +528,13 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'empty-node-founds-a-cluster',
     bug: 'B17',
     story: 'a node whose disk is empty does not join the cluster of its peers, but founds a second one',
-    edits: [{ file: 'node/recovery.ts', from: "      case 'ask-peers':\n", to: "      case 'ask-peers':\n        if (this.#core.nodeId !== '') return this.#found();\n" }],
+    edits: [
+      {
+        file: 'node/recovery.ts',
+        from: "      case 'ask-peers':\n",
+        to: "      case 'ask-peers':\n        if (this.#core.nodeId !== '') return this.#found();\n",
+      },
+    ],
     caughtAt: 31,
   },
   {
@@ -274,23 +542,66 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B20',
     story: 'a reader that retention has overtaken goes on behind the gap, and who follows it does not look',
     edits: [
-      { file: 'wal/wal-cursor.ts', from: '    if (next.header.before.lsn !== this.#point.lsn) {', to: '    this.#point = next.header.before; if (next === null) {' },
-      { file: 'wal/wal.ts', from: '  if (header.firstLsn !== before.lsn + 1) {', to: '  if (header.firstLsn < 0) {' },
+      {
+        file: 'wal/wal-cursor.ts',
+        from: '    if (next.header.before.lsn !== this.#point.lsn) {',
+        to: '    this.#point = next.header.before; if (next === null) {',
+      },
+      {
+        file: 'wal/wal.ts',
+        from: '  if (header.firstLsn !== before.lsn + 1) {',
+        to: '  if (header.firstLsn < 0) {',
+      },
       { file: 'wal/wal.ts', from: '  if (chain !== header.chain) {', to: '  if (chain < 0) {' },
     ],
-    plan: { ...TIGHT_LOG, clientCount: 8, thinkMs: 5, valueBytes: 300, networkMs: 5, checkpointOperations: 5, checkpointIntervalMs: 200, faults: [['slow-network', 3], ['freeze', 2], ['bad-network', 1]], actions: [['promote-when-dead', 1]] },
+    plan: {
+      ...TIGHT_LOG,
+      clientCount: 8,
+      thinkMs: 5,
+      valueBytes: 300,
+      networkMs: 5,
+      checkpointOperations: 5,
+      checkpointIntervalMs: 200,
+      faults: [
+        ['slow-network', 3],
+        ['freeze', 2],
+        ['bad-network', 1],
+      ],
+      actions: [['promote-when-dead', 1]],
+    },
     caughtAt: 21,
   },
   {
     name: 'frames-taken-twice',
     bug: 'B21',
-    story: 'a replica connects again from before its last group, and appends whatever comes as if it were new',
+    story:
+      'a replica connects again from before its last group, and appends whatever comes as if it were new',
     edits: [
-      { file: 'replication/log-receiver.ts', from: '        await sink.commit(group);\n', to: '        await sink.commit(group);\n        this.#options.rewound = group[0].header.firstLsn - 1;\n' },
-      { file: 'replication/log-receiver.ts', from: '{ after: String(sink.end.lsn) }', to: '{ after: String(this.#options.rewound ?? sink.end.lsn) }' },
-      { file: 'replication/log-sender.ts', from: '    if (chain === undefined || chain === point.chain) return;', to: '    if (chain !== null) return;' },
-      { file: 'wal/wal.ts', from: "      if (source.type === 'operations') {\n        ({ wallMs, operationCount } = source);\n        epochNumber = source.epoch.number;\n", to: "      if (source.type === 'frame') source = { ...source.header, type: 'operations', epoch: { number: source.header.epochNumber }, payloads: [source.bytes.subarray(FRAME_HEADER_BYTES)], control: source.control };\n      if (source.type === 'operations') {\n        ({ wallMs, operationCount } = source);\n        epochNumber = source.epoch.number;\n" },
-      { file: 'wal/wal.ts', from: '    for (const source of sources) {\n      const firstLsn', to: '    for (let source of sources) {\n      const firstLsn' },
+      {
+        file: 'replication/log-receiver.ts',
+        from: '        await sink.commit(group);\n',
+        to: '        await sink.commit(group);\n        this.#options.rewound = group[0].header.firstLsn - 1;\n',
+      },
+      {
+        file: 'replication/log-receiver.ts',
+        from: '{ after: String(sink.end.lsn) }',
+        to: '{ after: String(this.#options.rewound ?? sink.end.lsn) }',
+      },
+      {
+        file: 'replication/log-sender.ts',
+        from: '    if (chain === undefined || chain === point.chain) return;',
+        to: '    if (chain !== null) return;',
+      },
+      {
+        file: 'wal/wal.ts',
+        from: "      if (source.type === 'operations') {\n        ({ wallMs, operationCount } = source);\n        epochNumber = source.epoch.number;\n",
+        to: "      if (source.type === 'frame') source = { ...source.header, type: 'operations', epoch: { number: source.header.epochNumber }, payloads: [source.bytes.subarray(FRAME_HEADER_BYTES)], control: source.control };\n      if (source.type === 'operations') {\n        ({ wallMs, operationCount } = source);\n        epochNumber = source.epoch.number;\n",
+      },
+      {
+        file: 'wal/wal.ts',
+        from: '    for (const source of sources) {\n      const firstLsn',
+        to: '    for (let source of sources) {\n      const firstLsn',
+      },
     ],
     plan: { nodeCount: 2, faults: [['cut', 1]], faultMs: 2_000, actions: [['promote', 1]], actionMs: 1_500 },
     caughtAt: 2,
@@ -300,7 +611,11 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B21',
     story: 'a replica appends whatever arrives, without comparing LSN and chain with its own end',
     edits: [
-      { file: 'wal/wal.ts', from: '  if (header.firstLsn !== before.lsn + 1) {', to: '  if (header.firstLsn < 0) {' },
+      {
+        file: 'wal/wal.ts',
+        from: '  if (header.firstLsn !== before.lsn + 1) {',
+        to: '  if (header.firstLsn < 0) {',
+      },
       { file: 'wal/wal.ts', from: '  if (chain !== header.chain) {', to: '  if (chain < 0) {' },
     ],
     plan: FLIPPED_BITS,
@@ -310,15 +625,38 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'late-confirmation-counts',
     bug: 'B26',
     story: 'a write that nobody confirmed in time is answered as if they had',
-    edits: [{ file: 'commit/acknowledgements.ts', from: '    for (const waiter of late) waiter.onLate();\n', to: '    for (const waiter of late) waiter.onReached(1);\n' }],
-    plan: { ...SPLITS, faults: [['isolate', 3], ['long-outage', 2], ['kill', 1]], actions: [['promote', 2], ['promote-when-dead', 1]] },
+    edits: [
+      {
+        file: 'commit/acknowledgements.ts',
+        from: '    for (const waiter of late) waiter.onLate();\n',
+        to: '    for (const waiter of late) waiter.onReached(1);\n',
+      },
+    ],
+    plan: {
+      ...SPLITS,
+      faults: [
+        ['isolate', 3],
+        ['long-outage', 2],
+        ['kill', 1],
+      ],
+      actions: [
+        ['promote', 2],
+        ['promote-when-dead', 1],
+      ],
+    },
     caughtAt: 19,
   },
   {
     name: 'min-ignored',
     bug: 'B26',
     story: 'a read with min does not wait for the position that it names',
-    edits: [{ file: 'node/data-service.ts', from: '    await this.#awaited.until(position, givingUp).finally(deadline.cancel);', to: '    await Promise.resolve().finally(deadline.cancel);' }],
+    edits: [
+      {
+        file: 'node/data-service.ts',
+        from: '    await this.#awaited.until(position, givingUp).finally(deadline.cancel);',
+        to: '    await Promise.resolve().finally(deadline.cancel);',
+      },
+    ],
     caughtAt: 3,
   },
   {
@@ -326,8 +664,16 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B26',
     story: 'a write can be read before its sync has ended, and is gone after a power cut',
     edits: [
-      { file: 'wal/wal.ts', from: '    await this.#writeDurably(group.bytes);', to: '    this.durably = this.#writeDurably(group.bytes); this.durably.catch(() => {});' },
-      { file: 'commit/committer.ts', from: '      table.show(batches);', to: '      table.show(batches); await wal.durably;' },
+      {
+        file: 'wal/wal.ts',
+        from: '    await this.#writeDurably(group.bytes);',
+        to: '    this.durably = this.#writeDurably(group.bytes); this.durably.catch(() => {});',
+      },
+      {
+        file: 'commit/committer.ts',
+        from: '      table.show(batches);',
+        to: '      table.show(batches); await wal.durably;',
+      },
     ],
     caughtAt: 6,
   },
@@ -335,26 +681,53 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'refusals-do-not-wait',
     bug: 'B26',
     story: 'a 404 that rests on a delete of the same group is answered before that delete is durable',
-    edits: [{ file: 'commit/group-commit.ts', from: 'if (earlier.has(operation.key) && write.awaitsSync) dependents.push(', to: 'if (dependents.length < 0) dependents.push(' }],
-    plan: { ...POWER_CUTS, nodeCount: 2, keyCount: 2, deleteShare: 0.25, acks: [['local', 1]], operations: 900, diskMs: 20, thinkMs: 50, faultMs: 250 },
+    edits: [
+      {
+        file: 'commit/group-commit.ts',
+        from: 'if (earlier.has(operation.key) && write.awaitsSync) { dependents.push(',
+        to: 'if (dependents.length < 0) dependents.push(',
+      },
+    ],
+    plan: {
+      ...POWER_CUTS,
+      nodeCount: 2,
+      keyCount: 2,
+      deleteShare: 0.25,
+      acks: [['local', 1]],
+      operations: 900,
+      diskMs: 20,
+      thinkMs: 50,
+      faultMs: 250,
+    },
     caughtAt: 25,
   },
   {
     name: 'batches-in-several-frames',
     bug: 'B29',
-    story: 'each operation of a batch is a frame of its own, so that a crash or a failover can come between them',
+    story:
+      'each operation of a batch is a frame of its own, so that a crash or a failover can come between them',
     edits: [
-      { file: 'commit/group-commit.ts', from: 'decodeOperations, encodedPutSize', to: 'decodeOperations, encodeOperations, encodedPutSize' },
-      { file: 'commit/group-commit.ts', from: '        group.frames.push(framed);\n', to: `        const operations = decodeOperations(framed.payload, framed.operationCount);
+      {
+        file: 'commit/group-commit.ts',
+        from: 'decodeOperations, encodedPutSize',
+        to: 'decodeOperations, encodeOperations, encodedPutSize',
+      },
+      {
+        file: 'commit/group-commit.ts',
+        from: '        group.frames.push(framed);\n',
+        to: `        const operations = decodeOperations(framed.payload, framed.operationCount);
         group.frames.push(...operations.map((operation, index) => ({ operationCount: 1, payloads: [encodeOperations([operation])], resolve: (lsn) => void (index === operations.length - 1 && framed.resolve(lsn - index)), reject: (error) => framed.reject(error) })));
-` },
+`,
+      },
     ],
     caughtAt: 1,
   },
   {
     name: 'batches-in-several-groups',
     bug: 'B29',
-    story: 'the rest of a batch is written when its first operation is durable: a crash or a failover comes between them',
+    story:
+      'the rest of a batch is written when its first operation is durable: ' +
+      'a crash or a failover comes between them',
     edits: [
       {
         file: 'commit/group-commit.ts',
@@ -380,24 +753,38 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'batches-share-frames',
     bug: 'B29',
     story: 'a batch gets into the frame of the writes before it, and is not a step of its own',
-    edits: [{ file: 'commit/group-commit.ts', from: '        shared = undefined;\n        group.frames.push(framed);\n', to: `        const both = shared === undefined ? [framed] : [group.frames.pop(), framed];
+    edits: [
+      {
+        file: 'commit/group-commit.ts',
+        from: '        shared = undefined;\n        group.frames.push(framed);\n',
+        to: `        const both = shared === undefined ? [framed] : [group.frames.pop(), framed];
         shared = undefined;
         const [{ operationCount }] = both;
         group.frames.push({ operationCount: both.reduce((sum, each) => sum + each.operationCount, 0), payloads: both.flatMap(({ payloads }) => payloads), resolve: (lsn) => both.forEach((each, index) => each.resolve(lsn + index * operationCount)), reject: (error) => both.forEach((each) => each.reject(error)) });
-` }],
+`,
+      },
+    ],
     caughtAt: 1,
   },
   {
     name: 'only-the-first-condition-counts',
     bug: 'B29',
     story: 'a batch is written if the condition of its first operation holds, whatever becomes of the others',
-    edits: [{ file: 'commit/group-commit.ts', from: '      if (condition === undefined) continue;\n', to: '      if (condition === undefined || index > 0) continue;\n' }],
+    edits: [
+      {
+        file: 'commit/group-commit.ts',
+        from: '      if (condition === undefined) continue;\n',
+        to: '      if (condition === undefined || index > 0) continue;\n',
+      },
+    ],
     caughtAt: 1,
   },
   {
     name: 'conditions-judged-one-by-one',
     bug: 'B29',
-    story: 'a condition is judged by what the operations of the batch before it have done, not by the state before the batch',
+    story:
+      'a condition is judged by what the operations of the batch before it have done, ' +
+      'not by the state before the batch',
     edits: [
       {
         file: 'commit/group-commit.ts',
@@ -425,11 +812,31 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B29',
     story: 'reads show a batch one operation after the other',
     edits: [
-      { file: 'commit/committer.ts', from: '      table.show(batches);', to: '      await table.show(batches);' },
-      { file: 'table/visible-table.ts', from: '  show(batches: readonly Batch[]): void {', to: '  async show(batches: readonly Batch[]): Promise<void> {' },
-      { file: 'table/visible-table.ts', from: '    this.visible.advance(batches.at(-1)!.lastLsn);\n', to: '    for (let { lsn } = this.visible; lsn < batches.at(-1)!.lastLsn; lsn += 1) {\n      this.visible.advance(lsn + 1);\n      await sleep(this.#options.clock, 1);\n    }\n' },
-      { file: 'table/visible-table.ts', from: '    if (cached !== undefined) return', to: '    if (cached != null && cached.lsn <= this.visible.lsn) return' },
-      { file: 'table/visible-table.ts', from: '      if (row !== undefined) return row;\n', to: '      if (row !== undefined && (row === null || row.lsn <= this.visible.lsn)) return row;\n' },
+      {
+        file: 'commit/committer.ts',
+        from: '      table.show(batches);',
+        to: '      await table.show(batches);',
+      },
+      {
+        file: 'table/visible-table.ts',
+        from: '  show(batches: readonly Batch[]): void {',
+        to: '  async show(batches: readonly Batch[]): Promise<void> {',
+      },
+      {
+        file: 'table/visible-table.ts',
+        from: '    this.visible.advance(batches.at(-1)!.lastLsn);\n',
+        to: '    for (let { lsn } = this.visible; lsn < batches.at(-1)!.lastLsn; lsn += 1) {\n      this.visible.advance(lsn + 1);\n      await sleep(this.#options.clock, 1);\n    }\n',
+      },
+      {
+        file: 'table/visible-table.ts',
+        from: '    if (cached !== undefined) return',
+        to: '    if (cached != null && cached.lsn <= this.visible.lsn) return',
+      },
+      {
+        file: 'table/visible-table.ts',
+        from: '      if (row !== undefined) return row;\n',
+        to: '      if (row !== undefined && (row === null || row.lsn <= this.visible.lsn)) return row;\n',
+      },
     ],
     caughtAt: 1,
   },
@@ -437,7 +844,13 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'time-jumps-with-the-clock',
     bug: 'B30',
     story: 'the time by which keys expire jumps where the clock of the primary is set',
-    edits: [{ file: 'table/cluster-time.ts', from: 'Math.min(Math.abs(missingMs), PRIMARY_SHARE * passedMs)', to: 'Math.max(Math.abs(missingMs), PRIMARY_SHARE * 0)' }],
+    edits: [
+      {
+        file: 'table/cluster-time.ts',
+        from: 'Math.min(Math.abs(missingMs), PRIMARY_SHARE * passedMs)',
+        to: 'Math.max(Math.abs(missingMs), PRIMARY_SHARE * 0)',
+      },
+    ],
     plan: { ...EXPIRING_KEYS, operations: FEW },
     caughtAt: 1,
   },
@@ -445,7 +858,13 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'replicas-judge-by-their-own-clocks',
     bug: 'B30',
     story: 'a replica hides keys by its own clock instead of the time of the primary',
-    edits: [{ file: 'table/cluster-time.ts', from: '    return Math.floor(this.#ms);', to: '    return this.#options.leads() ? Math.floor(this.#ms) : this.#options.clock.wallMs();' }],
+    edits: [
+      {
+        file: 'table/cluster-time.ts',
+        from: '    return Math.floor(this.#ms);',
+        to: '    return this.#options.leads() ? Math.floor(this.#ms) : this.#options.clock.wallMs();',
+      },
+    ],
     plan: { ...EXPIRING_KEYS, operations: FEW },
     caughtAt: 1,
   },
@@ -460,8 +879,15 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'counts-from-what-is-visible',
     bug: 'B31',
-    story: 'of several increments in one group, each counts from what reads show, and not from the one before it',
-    edits: [{ file: 'commit/group-commit.ts', from: 'this.#present(wanted.key, earlier.last(wanted.key))', to: 'this.#present(wanted.key, undefined)' }],
+    story:
+      'of several increments in one group, each counts from what reads show, and not from the one before it',
+    edits: [
+      {
+        file: 'commit/group-commit.ts',
+        from: 'this.#present(wanted.key, earlier.last(wanted.key))',
+        to: 'this.#present(wanted.key, undefined)',
+      },
+    ],
     plan: COUNTING,
     caughtAt: 1,
   },
@@ -469,7 +895,13 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'repeats-are-carried-out',
     bug: 'B32',
     story: 'nobody looks whether a request with an idempotency key has come before',
-    edits: [{ file: 'commit/group-commit.ts', from: '      if (first === undefined) return false;\n', to: '      if (first === undefined || first.lsn > 0) return false;\n' }],
+    edits: [
+      {
+        file: 'commit/group-commit.ts',
+        from: '      if (first === undefined) return false;\n',
+        to: '      if (first === undefined || first.lsn > 0) return false;\n',
+      },
+    ],
     plan: COUNTING,
     caughtAt: 1,
   },
@@ -477,7 +909,13 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'first-answers-only-in-memory',
     bug: 'B32',
     story: 'a node knows the first answers only until the table has them, and none after a restart',
-    edits: [{ file: 'table/visible-table.ts', from: '    return this.#options.store.answerTo(id);\n', to: '    return undefined;\n' }],
+    edits: [
+      {
+        file: 'table/visible-table.ts',
+        from: '    return this.#options.store.answerTo(id);\n',
+        to: '    return undefined;\n',
+      },
+    ],
     plan: COUNTING,
     caughtAt: 1,
   },
@@ -485,7 +923,13 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'pages-of-what-is-stored',
     bug: 'B33',
     story: 'a page shows what the table has by then, not what reads show',
-    edits: [{ file: 'node/data-service.ts', from: '    await this.untilApplied(engine.table.visible.lsn, LIMITS.requestWaitMsMax);\n', to: '' }],
+    edits: [
+      {
+        file: 'node/data-service.ts',
+        from: '    await this.untilApplied(engine.table.visible.lsn, LIMITS.requestWaitMsMax);\n',
+        to: '',
+      },
+    ],
     plan: { ...LISTED_KEYS, operations: FEW },
     caughtAt: 1,
   },
@@ -501,7 +945,13 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'lease-counted-from-its-arrival',
     bug: 'B34',
     story: 'a replica counts its lease from when it came, not from when it asked',
-    edits: [{ file: 'replication/step-lease.ts', from: 'this.#coming = { start, lsn };', to: 'this.#coming = { start: startNow(this.#clock), lsn };' }],
+    edits: [
+      {
+        file: 'replication/step-lease.ts',
+        from: 'this.#coming = { start, lsn };',
+        to: 'this.#coming = { start: startNow(this.#clock), lsn };',
+      },
+    ],
     plan: { ...IN_STEP, operations: FEW, networkMs: 40, actions: [['rejoin', 1]] },
     caughtAt: 4,
   },
@@ -509,7 +959,13 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'lease-not-waited-for',
     bug: 'B34',
     story: 'writes wait for a replica that is silent until half of its lease is over',
-    edits: [{ file: 'replication/step-lease.ts', from: 'const deadlineMs = this.#clock.monotonicMs() + LEASE_MS * (1 + DRIFT_MAX);', to: 'const deadlineMs = this.#clock.monotonicMs() + LEASE_MS / 2;' }],
+    edits: [
+      {
+        file: 'replication/step-lease.ts',
+        from: 'const deadlineMs = this.#clock.monotonicMs() + LEASE_MS * (1 + DRIFT_MAX);',
+        to: 'const deadlineMs = this.#clock.monotonicMs() + LEASE_MS / 2;',
+      },
+    ],
     plan: { ...IN_STEP, operations: FEW },
     caughtAt: 2,
   },
@@ -517,7 +973,9 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'lease-without-its-position',
     bug: 'B34',
     story: 'a replica is in step before it shows what was answered before its lease',
-    edits: [{ file: 'replication/step-lease.ts', from: '|| shownLsn < this.#coming.lsn', to: '|| shownLsn < 0' }],
+    edits: [
+      { file: 'replication/step-lease.ts', from: '|| shownLsn < this.#coming.lsn', to: '|| shownLsn < 0' },
+    ],
     plan: { ...IN_STEP, operations: FEW },
     caughtAt: 1,
   },
@@ -525,15 +983,35 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'cut-off-primary-is-sure',
     bug: 'B34',
     story: 'a primary that hears of no replica shows what it has as if nobody had taken its place',
-    edits: [{ file: 'replication/log-sender.ts', from: 'return this.#options.members.all.length <= 1 || this.#leases.isFollowed;', to: 'return true;' }],
-    plan: { ...IN_STEP, operations: FEW, faults: [['isolate', 4], ['freeze', 1]], actions: [['promote-when-dead', 1]] },
+    edits: [
+      {
+        file: 'replication/log-sender.ts',
+        from: 'return this.#options.members.all.length <= 1 || this.#leases.isFollowed;',
+        to: 'return true;',
+      },
+    ],
+    plan: {
+      ...IN_STEP,
+      operations: FEW,
+      faults: [
+        ['isolate', 4],
+        ['freeze', 1],
+      ],
+      actions: [['promote-when-dead', 1]],
+    },
     caughtAt: 20,
   },
   {
     name: 'reads-do-not-wait',
     bug: 'B34',
     story: 'a read shows a write that other nodes in step may not show yet',
-    edits: [{ file: 'node/step-reads.ts', from: 'return restsOnLsn <= everywhereLsn || ', to: 'return restsOnLsn >= 0 || ' }],
+    edits: [
+      {
+        file: 'node/step-reads.ts',
+        from: 'return restsOnLsn <= everywhereLsn || ',
+        to: 'return restsOnLsn >= 0 || ',
+      },
+    ],
     plan: { ...IN_STEP, operations: FEW },
     caughtAt: 1,
   },
@@ -542,7 +1020,11 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B35',
     story: 'a watcher takes its place behind batches that its first rows do not show',
     edits: [
-      { file: 'node/watches.ts', from: 'await this.#data.untilApplied(engine.visibleLsn, LIMITS.requestWaitMsMax);', to: ';' },
+      {
+        file: 'node/watches.ts',
+        from: 'await this.#data.untilApplied(engine.visibleLsn, LIMITS.requestWaitMsMax);',
+        to: ';',
+      },
       { file: 'node/watches.ts', from: '? engine.table.applied.lsn :', to: '? engine.wal.end.lsn :' },
     ],
     plan: { ...WATCHED_KEYS, operations: 200 },
@@ -552,7 +1034,13 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'batch-cut-in-two',
     bug: 'B35',
     story: 'a watcher is told a position in the middle of a batch',
-    edits: [{ file: 'watch/watcher.ts', from: '      piece.events.push(last);', to: '      piece.events.push(last); if (this.#firstLsn === undefined) last.position = history().positionOf(lsn);' }],
+    edits: [
+      {
+        file: 'watch/watcher.ts',
+        from: '      piece.events.push(last);',
+        to: '      piece.events.push(last); if (this.#firstLsn === undefined) last.position = history().positionOf(lsn);',
+      },
+    ],
     plan: { ...WATCHED_KEYS, operations: 200 },
     caughtAt: 1,
   },
@@ -560,7 +1048,13 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'compaction-unnoticed',
     bug: 'B35',
     story: 'a watcher goes on where the log begins by now',
-    edits: [{ file: 'watch/batch-reader.ts', from: 'if (afterLsn >= start.lsn) return;', to: 'if (afterLsn >= 0) return;' }],
+    edits: [
+      {
+        file: 'watch/batch-reader.ts',
+        from: 'if (afterLsn >= start.lsn) return;',
+        to: 'if (afterLsn >= 0) return;',
+      },
+    ],
     plan: { ...WATCHED_KEYS, operations: 200 },
     caughtAt: 13,
   },
@@ -568,7 +1062,9 @@ export const MUTANTS: readonly Mutant[] = [
 
 /** Says that everything applied is durable, and does nothing for it. */
 function withoutCheckpoints(store: MemoryStore): Store {
-  return changed(store, { checkpoint: () => Promise.resolve({ lsn: store.applied.lsn, chain: store.applied.chain }) });
+  return changed(store, {
+    checkpoint: () => Promise.resolve({ lsn: store.applied.lsn, chain: store.applied.chain }),
+  });
 }
 
 function changed(store: MemoryStore, changes: Partial<Store>): Store {

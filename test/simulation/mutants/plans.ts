@@ -9,25 +9,39 @@ export const POWER_CUTS = {
   segmentBytes: 1 << 20,
   diskMs: 10,
   faultMs: 400,
-  faults: [['power-cut', 3], ['crash-at-disk-call', 3]],
+  faults: [
+    ['power-cut', 3],
+    ['crash-at-disk-call', 3],
+  ],
   actions: [['promote-when-dead', 1]],
 } as const satisfies Partial<SimulationPlan>;
 
-/** Some are cut off from some others, primaries are promoted all the while, and writes ask for confirmations. */
+/**
+ * Some are cut off from some others, primaries are promoted all the while, and writes ask for confirmations.
+ */
 export const SPLITS = {
   nodeCount: 3,
-  acks: [[1, 3], ['local', 1]],
+  acks: [
+    [1, 3],
+    ['local', 1],
+  ],
   thinkMs: 300,
   faultMs: 500,
   actionMs: 700,
 } as const satisfies Partial<SimulationPlan>;
 
 /** Segments are small, and kept only as long as the rules demand. */
-export const TIGHT_LOG = { segmentBytes: 1024, retention: { bytesMin: 1024, msMin: 0, bytesMax: 1024, msMax: 3_600_000 } } as const satisfies Partial<SimulationPlan>;
+export const TIGHT_LOG = {
+  segmentBytes: 1024,
+  retention: { bytesMin: 1024, msMin: 0, bytesMax: 1024, msMax: 3_600_000 },
+} as const satisfies Partial<SimulationPlan>;
 
 /** Bits flip on the way, and nothing else happens. */
 export const FLIPPED_BITS = {
-  faults: [['bad-network', 2], ['cut', 1]],
+  faults: [
+    ['bad-network', 2],
+    ['cut', 1],
+  ],
   flippedLogs: 0.9,
   faultMs: 300,
   operations: 400,
@@ -42,12 +56,26 @@ export const EXPIRING_KEYS = {
   operations: 1_500,
   thinkMs: 100,
   faultMs: 1_500,
-  faults: [['wall-jump', 3], ['kill', 3], ['power-cut', 2], ['isolate', 2], ['slow-network', 1], ['clean-restart', 1]],
-  actions: [['promote', 2], ['promote-when-dead', 3]],
+  faults: [
+    ['wall-jump', 3],
+    ['kill', 3],
+    ['power-cut', 2],
+    ['isolate', 2],
+    ['slow-network', 1],
+    ['clean-restart', 1],
+  ],
+  actions: [
+    ['promote', 2],
+    ['promote-when-dead', 3],
+  ],
 } as const satisfies Partial<SimulationPlan>;
 
 /** Many count at once, at a disk that takes its time, and often hear nothing. */
-export const COUNTING = { countingClients: 12, thinkMs: 30, diskMs: 10 } as const satisfies Partial<SimulationPlan>;
+export const COUNTING = {
+  countingClients: 12,
+  thinkMs: 30,
+  diskMs: 10,
+} as const satisfies Partial<SimulationPlan>;
 
 /** Keys that are listed page by page: see `ListingClient`. */
 export const LISTED_KEYS = {
@@ -55,7 +83,10 @@ export const LISTED_KEYS = {
   only: 'listing',
   operations: 1_200,
   thinkMs: 40,
-  actions: [['promote', 2], ['promote-when-dead', 3]],
+  actions: [
+    ['promote', 2],
+    ['promote-when-dead', 3],
+  ],
 } as const satisfies Partial<SimulationPlan>;
 
 /** Replicas in step: see `StepClient`. Primaries change, and clocks drift as far as leases allow. */
@@ -67,12 +98,29 @@ export const IN_STEP = {
   thinkMs: 60,
   drift: 0.005,
   faultMs: 900,
-  faults: [['isolate', 4], ['partition', 4], ['one-way', 4], ['freeze', 4], ['kill', 3], ['power-cut', 2], ['cut', 2], ['slow-network', 3], ['clean-restart', 2]],
+  faults: [
+    ['isolate', 4],
+    ['partition', 4],
+    ['one-way', 4],
+    ['freeze', 4],
+    ['kill', 3],
+    ['power-cut', 2],
+    ['cut', 2],
+    ['slow-network', 3],
+    ['clean-restart', 2],
+  ],
   actionMs: 1_000,
-  actions: [['promote', 1], ['promote-when-dead', 5], ['rejoin', 2]],
+  actions: [
+    ['promote', 1],
+    ['promote-when-dead', 5],
+    ['rejoin', 2],
+  ],
 } as const satisfies Partial<SimulationPlan>;
 
-/** Watchers that move between nodes: see `WatchingClient`. Primaries are cut off and replaced, and the log is short. */
+/**
+ * Watchers that move between nodes: see `WatchingClient`. Primaries are cut off and replaced, and the log is
+ * short.
+ */
 export const WATCHED_KEYS = {
   segmentBytes: 2048,
   retention: { bytesMin: 4096, msMin: 0, bytesMax: 1 << 20, msMax: 3_600_000 },
@@ -83,7 +131,19 @@ export const WATCHED_KEYS = {
   calmOperations: 20,
   thinkMs: 40,
   faultMs: 1_500,
-  faults: [['isolate', 4], ['kill', 3], ['power-cut', 2], ['cut', 2], ['freeze', 1], ['clean-restart', 1]],
+  faults: [
+    ['isolate', 4],
+    ['kill', 3],
+    ['power-cut', 2],
+    ['cut', 2],
+    ['freeze', 1],
+    ['clean-restart', 1],
+  ],
   actionMs: 1_500,
-  actions: [['promote', 1], ['promote-when-dead', 3], ['force', 4], ['rejoin', 2]],
+  actions: [
+    ['promote', 1],
+    ['promote-when-dead', 3],
+    ['force', 4],
+    ['rejoin', 2],
+  ],
 } as const satisfies Partial<SimulationPlan>;

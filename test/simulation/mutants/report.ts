@@ -14,13 +14,25 @@ export interface ReportOptions {
 
 /** @returns how many no seed has caught. */
 export async function survivors({ names, fromSeed, seeds }: ReportOptions): Promise<number> {
-  const mutants = MUTANTS.filter(({ name }) => names.length === 0 || names.includes(name)).toSorted((one, other) => numberOf(one) - numberOf(other));
-  const bar = new SingleBar({ format: '{bar} {value}/{total} mutants · {mutant}, seed {seed}', stream: process.stderr, hideCursor: true, noTTYOutput: false });
+  const mutants = MUTANTS.filter(({ name }) => names.length === 0 || names.includes(name)).toSorted(
+    (one, other) => numberOf(one) - numberOf(other),
+  );
+  const bar = new SingleBar({
+    format: '{bar} {value}/{total} mutants · {mutant}, seed {seed}',
+    stream: process.stderr,
+    hideCursor: true,
+    noTTYOutput: false,
+  });
   bar.start(mutants.length, 0, { mutant: '', seed: fromSeed });
   process.stdout.write('| bug | mutant | caught at seed | verdict | others |\n|---|---|---|---|---|\n');
   let survived = 0;
   for (const mutant of mutants) {
-    const found = await hunt(mutant, { fromSeed, seeds, budgetMs: Number.POSITIVE_INFINITY, onSeed: (tried) => bar.update({ mutant: mutant.name, seed: fromSeed + tried }) });
+    const found = await hunt(mutant, {
+      fromSeed,
+      seeds,
+      budgetMs: Number.POSITIVE_INFINITY,
+      onSeed: (tried) => bar.update({ mutant: mutant.name, seed: fromSeed + tried }),
+    });
     if (found === undefined) survived += 1;
     process.stdout.write(`${rowOf(mutant, found)}\n`);
     bar.increment();
