@@ -34,7 +34,7 @@ const PATIENT = /\/(package|suites|haproxy|slow-followers)\.long\.test\./;
 const LONGEST = [
   'torture/rows',
   'simulation/mutants',
-  'failover/any-step',
+  'cluster/failover/any-step',
   'bench/rows',
   'simulation/campaign',
   'torture/instrument',
@@ -73,7 +73,7 @@ const sources: readonly Check[] =
     ? []
     : [
         { name: 'types', command: ['tsc'] },
-        { name: 'types of the console', command: ['tsc', '-p', 'lib/console'] },
+        { name: 'types of the console', command: ['tsc', '-p', 'lib/client/console'] },
         { name: 'lint', command: ['oxlint'] },
         {
           name: 'format',

@@ -1,6 +1,6 @@
 import { ShiplogError } from '../base/errors.ts';
-import { type TlsFiles, parseTls } from '../config/tls-files.ts';
-import type { TlsCredentials } from '../env/tls-credentials.ts';
+import { type TlsFiles, parseTls } from '../server/config/tls-files.ts';
+import type { TlsCredentials } from '../env/network/tls-credentials.ts';
 import { textOf } from './text-of.ts';
 
 /** By which CAs this process believes nodes, and what it shows to those that ask for a certificate. */

@@ -1,5 +1,5 @@
 import { statSync } from 'node:fs';
-import { parseClientToken } from '../config/token-file.ts';
+import { parseClientToken } from '../server/config/token-file.ts';
 import { textOf } from './text-of.ts';
 
 /**

@@ -8,22 +8,22 @@ import {
   SYNCED_ACK_EXPECTED,
   type SyncedAck,
   parseAckLevel,
-} from '../base/ack-level.ts';
+} from '../protocol/ack-level.ts';
 import { counted } from '../base/counted.ts';
 import { ShiplogError, messageOf } from '../base/errors.ts';
-import { parseTtl } from '../base/expiry.ts';
-import { parseNodeUrl } from '../base/node-url.ts';
-import { parsePosition } from '../base/position.ts';
-import { ShiplogClient } from '../client/shiplog-client.ts';
-import type { Written } from '../connect/call-types.ts';
-import { BearerTransport } from '../env/bearer-transport.ts';
+import { parseTtl } from '../protocol/expiry.ts';
+import { parseNodeUrl } from '../protocol/node-url.ts';
+import { parsePosition } from '../protocol/position.ts';
+import { ShiplogClient } from '../client/admin/shiplog-client.ts';
+import type { Written } from '../client/call-types.ts';
+import { BearerTransport } from '../env/network/bearer-transport.ts';
 import type { Environment } from '../env/environment.ts';
-import type { TlsCredentials } from '../env/tls-credentials.ts';
-import type { Transport } from '../env/transport.ts';
+import type { TlsCredentials } from '../env/network/tls-credentials.ts';
+import type { Transport } from '../env/network/transport.ts';
 import type { ExitReason } from './exit-codes.ts';
-import type { NodeSignals } from './node-signals.ts';
-import type { StopSignals } from './stop-signals.ts';
-import type { Terminal } from './terminal.ts';
+import type { NodeSignals } from '../server/node-signals.ts';
+import type { StopSignals } from '../server/stop-signals.ts';
+import type { Terminal } from './terminal/terminal.ts';
 
 export interface CommandContext {
   readonly terminal: Terminal;

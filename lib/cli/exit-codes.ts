@@ -3,8 +3,8 @@
  * manager must not restart a node whose data or configuration somebody has to look at first.
  */
 import { type ErrorCode, isShiplogError } from '../base/errors.ts';
-import { DiskFullError } from '../env/disk.ts';
-import { TransportError } from '../env/transport.ts';
+import { DiskFullError } from '../env/disk/disk.ts';
+import { TransportError } from '../env/network/transport.ts';
 
 export const EXIT_CODES = {
   ok: { code: 0, meaning: 'done' },

@@ -11,16 +11,16 @@ import packageJson from '../../package.json' with { type: 'json' };
 import { ShiplogError, isShiplogError, messageOf } from '../base/errors.ts';
 import { COMMANDS, IS_CHECKOUT } from '../base/installation.ts';
 import { createRealEnvironment } from '../env/real-environment.ts';
-import { TransportError } from '../env/transport.ts';
+import { TransportError } from '../env/network/transport.ts';
 import { ClientTls } from './client-tls.ts';
 import { ClientToken } from './client-token.ts';
 import type { CommandContext } from './command-context.ts';
 import { EXIT_CODES, type ExitReason, exitCodeOf } from './exit-codes.ts';
-import { userDataDirectory } from './local-data.ts';
-import { takeNodeSignals } from './node-signals.ts';
+import { userDataDirectory } from './local-cluster/local-data.ts';
+import { takeNodeSignals } from '../server/node-signals.ts';
 import { createProgram } from './program.ts';
-import { takeStopSignals } from './stop-signals.ts';
-import { Terminal } from './terminal.ts';
+import { takeStopSignals } from '../server/stop-signals.ts';
+import { Terminal } from './terminal/terminal.ts';
 
 const PROJECT_DIRECTORY = resolve(import.meta.dirname, '../..');
 
@@ -35,7 +35,7 @@ void run();
 async function run(): Promise<void> {
   try {
     if (process.argv.length === 2 && context.terminal.isInteractive) {
-      return await (await import('./overview.ts')).showOverview(context);
+      return await (await import('./commands/overview.ts')).showOverview(context);
     }
     const program = await createProgram(
       context,
@@ -46,7 +46,7 @@ async function run(): Promise<void> {
         },
         start: async (input) => {
           // Half of the program, and most of its start-up time, which the other commands do without.
-          const { startServedNode } = await import('./start-served-node.ts');
+          const { startServedNode } = await import('../server/start-served-node.ts');
           // SQLite makes its files with the process's mask: data is for nobody else.
           process.umask(0o077);
           return startServedNode(input);

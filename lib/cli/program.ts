@@ -1,10 +1,10 @@
 /** The command line: its commands, and what is common to them. */
 import type { Writable } from 'node:stream';
 import { Command } from 'commander';
-import type { ClusterCommandOptions } from './cluster.ts';
+import type { ClusterCommandOptions } from './commands/cluster.ts';
 import type { CommandContext } from './command-context.ts';
 import { EXIT_CODES, type ExitReason } from './exit-codes.ts';
-import type { ServeOptions } from './serve-node.ts';
+import type { ServeOptions } from '../server/serve-node.ts';
 
 export interface ProgramOptions {
   /**
@@ -44,35 +44,40 @@ export async function createProgram(
 
   const groups: Readonly<Record<string, Readonly<Record<string, () => Promise<void>>>>> = {
     'Nodes:': {
-      serve: async () => (await import('./serve.ts')).addServeCommand(program, context, options.start),
+      serve: async () =>
+        (await import('./commands/serve.ts')).addServeCommand(program, context, options.start),
       cluster: async () =>
-        (await import('./cluster.ts')).addClusterCommand(program, context, options.cluster),
-      config: async () => (await import('./config.ts')).addConfigCommand(program, context),
-      token: async () => (await import('./token.ts')).addTokenCommand(program, context),
-      completion: async () => (await import('./completion.ts')).addCompletionCommand(program, context),
+        (await import('./commands/cluster.ts')).addClusterCommand(program, context, options.cluster),
+      config: async () => (await import('./commands/config.ts')).addConfigCommand(program, context),
+      token: async () => (await import('./commands/token.ts')).addTokenCommand(program, context),
+      completion: async () =>
+        (await import('./commands/completion.ts')).addCompletionCommand(program, context),
     },
     'Data:': {
-      get: async () => (await import('./get.ts')).addGetCommand(program, context),
-      set: async () => (await import('./set.ts')).addSetCommand(program, context),
-      touch: async () => (await import('./touch.ts')).addTouchCommand(program, context),
-      del: async () => (await import('./del.ts')).addDelCommand(program, context),
-      keys: async () => (await import('./keys.ts')).addKeysCommand(program, context, options.results),
-      watch: async () => (await import('./watch.ts')).addWatchCommand(program, context, options.results),
-      incr: async () => (await import('./incr.ts')).addIncrCommand(program, context),
-      edit: async () => (await import('./edit.ts')).addEditCommand(program, context),
-      export: async () => (await import('./export.ts')).addExportCommand(program, context, options.results),
-      import: async () => (await import('./import.ts')).addImportCommand(program, context),
+      get: async () => (await import('./commands/get.ts')).addGetCommand(program, context),
+      set: async () => (await import('./commands/set.ts')).addSetCommand(program, context),
+      touch: async () => (await import('./commands/touch.ts')).addTouchCommand(program, context),
+      del: async () => (await import('./commands/del.ts')).addDelCommand(program, context),
+      keys: async () =>
+        (await import('./commands/keys.ts')).addKeysCommand(program, context, options.results),
+      watch: async () =>
+        (await import('./commands/watch.ts')).addWatchCommand(program, context, options.results),
+      incr: async () => (await import('./commands/incr.ts')).addIncrCommand(program, context),
+      edit: async () => (await import('./commands/edit.ts')).addEditCommand(program, context),
+      export: async () =>
+        (await import('./commands/export.ts')).addExportCommand(program, context, options.results),
+      import: async () => (await import('./commands/import.ts')).addImportCommand(program, context),
     },
     'Operations:': {
-      status: async () => (await import('./status.ts')).addStatusCommand(program, context),
-      promote: async () => (await import('./promote.ts')).addPromoteCommand(program, context),
-      rejoin: async () => (await import('./rejoin.ts')).addRejoinCommand(program, context),
-      forget: async () => (await import('./forget.ts')).addForgetCommand(program, context),
-      salvage: async () => (await import('./salvage.ts')).addSalvageCommand(program, context),
-      snapshot: async () => (await import('./snapshot.ts')).addSnapshotCommand(program, context),
-      verify: async () => (await import('./verify.ts')).addVerifyCommand(program, context),
-      wal: async () => (await import('./wal.ts')).addWalCommand(program, context, options.results),
-      bench: async () => (await import('./bench.ts')).addBenchCommand(program, context),
+      status: async () => (await import('./commands/status.ts')).addStatusCommand(program, context),
+      promote: async () => (await import('./commands/promote.ts')).addPromoteCommand(program, context),
+      rejoin: async () => (await import('./commands/rejoin.ts')).addRejoinCommand(program, context),
+      forget: async () => (await import('./commands/forget.ts')).addForgetCommand(program, context),
+      salvage: async () => (await import('./commands/salvage.ts')).addSalvageCommand(program, context),
+      snapshot: async () => (await import('./commands/snapshot.ts')).addSnapshotCommand(program, context),
+      verify: async () => (await import('./commands/verify.ts')).addVerifyCommand(program, context),
+      wal: async () => (await import('./commands/wal.ts')).addWalCommand(program, context, options.results),
+      bench: async () => (await import('./commands/bench.ts')).addBenchCommand(program, context),
     },
   };
   // That one tells of all others.

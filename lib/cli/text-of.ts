@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { ShiplogError, messageOf } from '../base/errors.ts';
-import { decodeConfigFile } from '../config/config-file.ts';
+import { decodeConfigFile } from '../server/config/config-file.ts';
 
 /**
  * Of a file that the command line or a variable names.

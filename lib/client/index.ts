@@ -1,17 +1,20 @@
 /**
- * What a program on Node.js gets from `import … from 'shiplog'`: the client, and the calls of operators to
- * single nodes.
+ * The client. It needs `fetch` and nothing else: no file of this folder imports a package or a module of
+ * Node.
  */
-export * from '../connect/index.ts';
-export { TransportError } from '../env/transport.ts';
-export { type Access, type AccessOptions, openAccess } from './access.ts';
-export { ExportDownload, type ExportDownloadOptions } from './export-download.ts';
-export { type FoundPrimary, findPrimary } from './find-primary.ts';
+export type { AckLevel } from '../protocol/ack-level.ts';
+export { CodedError as ShiplogError, isShiplogError } from '../base/coded-error.ts';
+export type { ErrorCode } from '../base/errors.ts';
+export type * from './call-types.ts';
+export { Client, type ConnectOptions, type ListOptions, connect } from './client.ts';
 export {
-  type ImportAccount,
-  type ImportEnd,
-  ImportUpload,
-  type ImportUploadOptions,
-} from './import-upload.ts';
-export { ShiplogClient, type ShiplogClientOptions } from './shiplog-client.ts';
-export { type StatusDocument } from './status-document.ts';
+  LimitReached,
+  OutcomeUnknown,
+  PositionCompacted,
+  PositionLost,
+  PreconditionFailed,
+} from './errors.ts';
+export type { JsonView } from './json-view.ts';
+export type { Lock, LockOptions } from './lock.ts';
+export { comparePositions } from './session.ts';
+export type { WatchOptions } from './watch.ts';

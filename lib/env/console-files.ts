@@ -15,13 +15,13 @@ export async function readConsoleFiles(): Promise<ReadonlyMap<string, string>> {
   const ofUplot = (name: string): Promise<string> =>
     readFile(createRequire(import.meta.url).resolve(`uplot/dist/${name}`), 'utf8');
   const files = new Map([
-    ['index.html', await own('console/index.html')],
-    ['console/style.css', await own('console/style.css')],
+    ['index.html', await own('client/console/index.html')],
+    ['client/console/style.css', await own('client/console/style.css')],
     ['uplot.css', await ofUplot('uPlot.min.css')],
     ['uplot.js', await ofUplot('uPlot.esm.js')],
   ]);
   // It grows while the loop runs.
-  const modules = new Set(['console/main']);
+  const modules = new Set(['client/console/main']);
   for (const name of modules) {
     const source = IS_CHECKOUT ? stripTypeScriptTypes(await own(`${name}.ts`)) : await own(`${name}.js`);
     const linked = source.replaceAll(IMPORT, (_all, start: string, specifier: string) => {

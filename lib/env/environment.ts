@@ -1,7 +1,7 @@
-import type { Clock } from './clock.ts';
-import type { Disk } from './disk.ts';
+import type { Clock } from './time/clock.ts';
+import type { Disk } from './disk/disk.ts';
 import type { Random } from './random.ts';
-import type { Transport } from './transport.ts';
+import type { Transport } from './network/transport.ts';
 
 /** The outside world of one node. Replace these four and a cluster runs from one seed. */
 export interface Environment {

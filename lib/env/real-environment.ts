@@ -1,9 +1,9 @@
 import type { Environment } from './environment.ts';
-import { RealClock } from './real-clock.ts';
-import { RealDisk } from './real-disk.ts';
+import { RealClock } from './time/real-clock.ts';
+import { RealDisk } from './disk/real-disk.ts';
 import { RealRandom } from './real-random.ts';
-import { RealTransport } from './real-transport.ts';
-import type { TlsCredentials } from './tls-credentials.ts';
+import { RealTransport } from './network/real-transport.ts';
+import type { TlsCredentials } from './network/tls-credentials.ts';
 
 export interface RealEnvironmentOptions {
   readonly connectTimeoutMs?: number;

@@ -3,7 +3,7 @@
  * just `EIO: i/o error, write`.
  */
 import { constants } from 'node:os';
-import { DiskFullError } from './disk.ts';
+import { DiskFullError } from './disk/disk.ts';
 
 /** Keeps `code`, `errno` and `syscall` of the system's error, which is the `cause`. */
 export class SystemError extends Error {

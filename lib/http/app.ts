@@ -16,7 +16,7 @@ import type { HttpState, RouteOptions } from './http-context.ts';
 import { admission } from './middleware/admission.ts';
 import { answers } from './middleware/answers.ts';
 import { unrouted } from './middleware/unrouted.ts';
-import { PacedClock } from '../env/paced-clock.ts';
+import { PacedClock } from '../env/time/paced-clock.ts';
 import { addConsoleRoute } from './routes/console.ts';
 import { addDataRoutes } from './routes/data.ts';
 import { addExportRoute } from './routes/export.ts';
@@ -31,7 +31,7 @@ import { WriteGuard } from './access/write-guard.ts';
 
 /**
  * By `require`: what the package has for `import` imports Node's HTTP in the way that costs a twentieth of a
- * start (env/node-http).
+ * start (env/network/node-http).
  */
 const { Router } = createRequire(import.meta.url)('@koa/router') as typeof KoaRouter;
 

@@ -2,7 +2,7 @@ import type Koa from 'koa';
 
 import type { BodyBudget } from '../base/body-budget.ts';
 import type { NodeApi } from '../node/node-api.ts';
-import type { Logger } from '../observe/logger.ts';
+import type { Logger } from '../env/observe/logger.ts';
 import type { AccessGuard } from './access/access-guard.ts';
 import type { CertificateGuard } from './access/certificate-guard.ts';
 import type { Lingering } from './connection/lingering-close.ts';

@@ -2,19 +2,19 @@
  * What a node offers to those around it: http/ and cli/ know a node by this type alone.
  * http/ translates between it and requests, and decides nothing itself.
  */
-import type { AckLevel, ReachedAck } from '../base/ack-level.ts';
+import type { AckLevel, ReachedAck } from '../protocol/ack-level.ts';
 import type { BodyBudget } from '../base/body-budget.ts';
-import type { EpochHistory, EpochRef } from '../base/epoch-history.ts';
+import type { EpochHistory, EpochRef } from '../protocol/epoch-history.ts';
 import type { ShiplogError } from '../base/errors.ts';
-import type { RepeatableRequest } from '../base/first-answer.ts';
-import type { KeyDetail, KeyRange, PageRange } from '../base/key-range.ts';
-import type { ByteRange, EncodedPuts } from '../base/operation-codec.ts';
-import type { Position } from '../base/position.ts';
-import type { PromoteEvent, PromoteOptions } from '../base/promotion-document.ts';
-import type { RowContent } from '../base/row.ts';
-import type { WantedOperation } from '../base/wanted-operation.ts';
-import type { TransportRequest, TransportResponse } from '../env/transport.ts';
-import type { WatchEvent, Watcher } from '../watch/watcher.ts';
+import type { IdempotentRequest } from '../protocol/idempotency-record.ts';
+import type { KeyDetail, KeyRange, PageRange } from '../protocol/key-range.ts';
+import type { ByteRange, EncodedPuts } from '../protocol/operation-codec.ts';
+import type { Position } from '../protocol/position.ts';
+import type { PromoteEvent, PromoteOptions } from '../protocol/promotion-document.ts';
+import type { RowContent } from '../protocol/row.ts';
+import type { RequestedOperation } from '../protocol/requested-operation.ts';
+import type { TransportRequest, TransportResponse } from '../env/network/transport.ts';
+import type { WatchEvent, Watcher } from '../data/watch/watcher.ts';
 
 export interface ReadResult {
   readonly value: string;
@@ -75,7 +75,7 @@ export interface WriteDurability {
 
 export type { ReachedAck };
 
-export type { WantedOperation };
+export type { RequestedOperation };
 
 /** `isReplayed`: the request has come before, and this is its first answer. */
 /**
@@ -121,7 +121,7 @@ export type TellListener = Pick<WriteListener, 'onOther' | 'onFailed'>;
 
 /** One of several writes that happen together or not at all. */
 export interface BatchWrite {
-  readonly operation: WantedOperation;
+  readonly operation: RequestedOperation;
   /** On the position of the key's last write before the batch. */
   readonly condition: WriteCondition;
 }
@@ -259,7 +259,7 @@ export type WriteRoute =
  */
 export type StepDoubt = 'behind' | 'alone';
 
-/** See replication/step-lease. */
+/** See cluster/step/step-lease. */
 export interface StepReadsApi {
   /** Undefined where there is none, and where no node is ever in step. */
   readonly doubt: StepDoubt | undefined;
@@ -352,19 +352,19 @@ export interface NodeApi {
    * `idempotency-key-reused`: it is another one.
    */
   write(
-    operation: WantedOperation,
+    operation: RequestedOperation,
     condition: WriteCondition,
     durability?: WriteDurability,
-    request?: RepeatableRequest,
+    request?: IdempotentRequest,
   ): Promise<WriteResult>;
 
   /** What `write` does, told instead of promised. */
   tell(
-    operation: WantedOperation,
+    operation: RequestedOperation,
     condition: WriteCondition,
     listener: TellListener,
     durability?: WriteDurability,
-    request?: RepeatableRequest,
+    request?: IdempotentRequest,
   ): void;
 
   /**
@@ -389,7 +389,7 @@ export interface NodeApi {
   writeBatch(
     writes: readonly BatchWrite[] | EncodedPuts,
     durability?: WriteDurability,
-    options?: { readonly awaitsSync?: boolean; readonly request?: RepeatableRequest | undefined },
+    options?: { readonly awaitsSync?: boolean; readonly request?: IdempotentRequest | undefined },
   ): Promise<BatchResult>;
 
   /**
@@ -400,7 +400,7 @@ export interface NodeApi {
    */
   forward(
     primaryUrl: string,
-    write: PassedWrite,
+    write: ForwardedWrite,
     listener: ForwardListener,
     durability?: WriteDurability,
   ): void;
@@ -454,7 +454,7 @@ export interface NodeApi {
 }
 
 /** A client's write as it came over HTTP. */
-export interface PassedWrite {
+export interface ForwardedWrite {
   readonly method: string;
   /** Path and query, percent-encoded. */
   readonly target: string;
@@ -496,13 +496,13 @@ export interface ReceivedWrite {
   readonly method: string;
   /** Path and query, percent-encoded. */
   readonly target: ByteRange;
-  /** As in a `PassedWrite`. */
+  /** As in a `ForwardedWrite`. */
   readonly headers: Readonly<Record<string, string>>;
   readonly body: ByteRange;
 }
 
 /** The replica that has passed a write on, as the primary sees it. */
-export interface PassedWriteSender {
+export interface ForwardedWriteSender {
   /** False once it has given the write up: then that must not be carried out any more. */
   readonly isAwaited: boolean;
   /**
@@ -514,7 +514,7 @@ export interface PassedWriteSender {
 }
 
 /** Answers a write that a replica has passed on, as a request with it would be answered. Does not throw. */
-export type CarryOutWrite = (write: ReceivedWrite, sender: PassedWriteSender) => void;
+export type CarryOutWrite = (write: ReceivedWrite, sender: ForwardedWriteSender) => void;
 
 export interface Verdict {
   readonly ok: boolean;

@@ -1,19 +1,19 @@
 /**
  * What the parts of a node share: what it is doing, whom it follows, and the generation that is open. Whoever
- * wants its role changed tells an event; role/role-machine says what comes of it, and that is done here
+ * wants its role changed tells an event; cluster/role-machine says what comes of it, and that is done here
  * alone.
  */
-import { Broadcast } from '../base/broadcast.ts';
+import { Broadcast } from '../base/async/broadcast.ts';
 import { type ErrorCode, ShiplogError, assert, messageOf, unreachable } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import { POSITION_ZERO, formatPosition } from '../base/position.ts';
-import { Acknowledgements, type ConfirmedMember, keepsStep } from '../commit/acknowledgements.ts';
-import { sleep } from '../env/clock.ts';
-import { DiskFullError } from '../env/disk.ts';
+import { POSITION_ZERO, formatPosition } from '../protocol/position.ts';
+import { Acknowledgements, type ConfirmedMember, keepsStep } from '../write/acknowledgements.ts';
+import { sleep } from '../env/time/clock.ts';
+import { DiskFullError } from '../env/disk/disk.ts';
 import { randomId } from '../env/random.ts';
-import type { PromiseBook } from '../failover/promise-book.ts';
-import type { MemberList } from '../replication/member-list.ts';
-import type { HeartbeatFrame } from '../replication/stream-protocol.ts';
+import type { VoteBook } from '../cluster/failover/vote-book.ts';
+import type { MemberList } from '../cluster/membership/member-list.ts';
+import type { HeartbeatFrame } from '../cluster/replication/stream-protocol.ts';
 import {
   type RoleEffect,
   type RoleEvent,
@@ -22,20 +22,20 @@ import {
   isEnding,
   servesReads,
   transition,
-} from '../role/role-machine.ts';
-import { ClusterTime } from '../table/cluster-time.ts';
-import type { DataDirectory, Fence } from './data-directory.ts';
-import type { Engine } from './engine.ts';
+} from '../cluster/role-machine.ts';
+import { ClusterTime } from '../storage/table/cluster-time.ts';
+import type { DataDirectory, Fence } from '../storage/directory/data-directory.ts';
+import type { Engine } from '../storage/engine.ts';
 import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
 import { OpenGeneration } from './open-generation.ts';
-import type { SnapshotTrouble } from './snapshot-trouble.ts';
-import { UpstreamLink, type UpstreamListener } from './upstream-link.ts';
+import type { SnapshotTrouble } from '../cluster/bootstrap/snapshot-failure.ts';
+import { UpstreamLink, type UpstreamListener } from '../cluster/replication/upstream-link.ts';
 
 export interface NodeCoreOptions {
   readonly node: NodeOptions;
   readonly directory: DataDirectory;
   readonly members: MemberList;
-  readonly book: PromiseBook;
+  readonly book: VoteBook;
   /** Told what comes from the upstream beside the log. */
   readonly listener: () => UpstreamListener;
   /** This node's data has to be replaced by a snapshot. */
@@ -55,7 +55,7 @@ export class NodeCore {
   readonly options: NodeOptions;
   readonly directory: DataDirectory;
   readonly members: MemberList;
-  readonly book: PromiseBook;
+  readonly book: VoteBook;
   readonly upstream: UpstreamLink;
   readonly acknowledgements: Acknowledgements;
   readonly time: ClusterTime;

@@ -1,8 +1,8 @@
-import type { AckLevel } from '../base/ack-level.ts';
+import type { AckLevel } from '../protocol/ack-level.ts';
 import type { Environment } from '../env/environment.ts';
-import type { Logger } from '../observe/logger.ts';
-import type { Metrics } from '../observe/metrics.ts';
-import type { StoreProvider } from './store-provider.ts';
+import type { Logger } from '../env/observe/logger.ts';
+import type { Metrics } from '../env/observe/metrics.ts';
+import type { StoreProvider } from '../storage/store-provider.ts';
 
 export interface NodeOptions {
   readonly environment: Environment;

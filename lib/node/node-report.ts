@@ -1,17 +1,17 @@
 /** What a node says of itself: to people, to load balancers, to Prometheus. */
-import type { TableFinding } from '../base/digest-point.ts';
-import { EpochHistory } from '../base/epoch-history.ts';
+import type { TableFinding } from '../protocol/digest-point.ts';
+import { EpochHistory } from '../protocol/epoch-history.ts';
 import { messageOf } from '../base/errors.ts';
-import { POSITION_ZERO, epochTagOf, formatPosition } from '../base/position.ts';
-import { keepsStep } from '../commit/acknowledgements.ts';
-import { sleep } from '../env/clock.ts';
-import type { Failover } from '../failover/failover.ts';
-import type { FollowerGauges, NodeGauges } from '../observe/metrics.ts';
-import type { Member } from '../replication/member-list.ts';
-import { commitsWrites, isEnding, servesReads } from '../role/role-machine.ts';
-import type { SnapshotService } from '../snapshot/snapshot-service.ts';
-import type { DataReplacement } from './data-replacement.ts';
-import { KeyCensus } from './key-census.ts';
+import { POSITION_ZERO, epochTagOf, formatPosition } from '../protocol/position.ts';
+import { keepsStep } from '../write/acknowledgements.ts';
+import { sleep } from '../env/time/clock.ts';
+import type { Failover } from '../cluster/failover/failover.ts';
+import type { FollowerGauges, NodeGauges } from '../env/observe/metrics.ts';
+import type { Member } from '../cluster/membership/member-list.ts';
+import { commitsWrites, isEnding, servesReads } from '../cluster/role-machine.ts';
+import type { SnapshotService } from '../storage/snapshot/snapshot-service.ts';
+import type { DataReplacement } from '../cluster/bootstrap/data-replacement.ts';
+import { KeyCensus } from '../data/keys/key-census.ts';
 import type {
   DiskStatus,
   FollowerStatus,
@@ -22,7 +22,7 @@ import type {
   Verdict,
 } from './node-api.ts';
 import type { NodeCore } from './node-core.ts';
-import type { StepReads } from './step-reads.ts';
+import type { StepReads } from '../cluster/step/step-reads.ts';
 
 const DISK_WAIT_MS = 200;
 
@@ -101,7 +101,7 @@ export class NodeReport {
   status(): NodeStatus {
     const { options, nodeId, state, directory, engine, members, book } = this.#core;
     const current = engine?.history.current;
-    const finding = engine?.tableWatch.finding;
+    const finding = engine?.tableHealth.finding;
     return {
       name: options.name,
       nodeId,
@@ -265,7 +265,7 @@ export class NodeReport {
       diskUsedBytes: disk.usedBytes,
       diskFreeBytes: disk.freeBytes,
       segmentCount: engine?.wal.segments.length ?? 0,
-      isTableSound: engine?.tableWatch.finding?.isSound ?? null,
+      isTableSound: engine?.tableHealth.finding?.isSound ?? null,
       isInStep: keepsStep(this.#core.live) ? this.#core.isInStep : null,
       requestBodyBytes: options.requestBodyBytes?.() ?? 0,
       upstreamLagOperations: upstream?.lagOperations ?? null,

@@ -10,32 +10,32 @@
  *
  * Here is how it starts, what operators ask for, and how it stops.
  */
-import { endInTurn } from '../base/end-in-turn.ts';
-import type { KeyRange } from '../base/key-range.ts';
+import { endInTurn } from '../base/async/end-in-turn.ts';
+import type { KeyRange } from '../protocol/key-range.ts';
 import { LIMITS } from '../base/limits.ts';
 import { ShiplogError, assert } from '../base/errors.ts';
-import type { ByteRange } from '../base/operation-codec.ts';
-import type { Position } from '../base/position.ts';
-import { BearerTransport } from '../env/bearer-transport.ts';
-import { sleep } from '../env/clock.ts';
+import type { ByteRange } from '../protocol/operation-codec.ts';
+import type { Position } from '../protocol/position.ts';
+import { BearerTransport } from '../env/network/bearer-transport.ts';
+import { sleep } from '../env/time/clock.ts';
 import { randomId } from '../env/random.ts';
-import { type TransportRequest, type TransportResponse, bodyOf } from '../env/transport.ts';
-import { Failover } from '../failover/failover.ts';
-import { findTwin } from '../failover/find-twin.ts';
-import { Imports } from './imports.ts';
-import { judgePeer } from '../failover/judge-peer.ts';
-import { PromiseBook } from '../failover/promise-book.ts';
-import type { PromoteEvent, PromoteOptions } from '../base/promotion-document.ts';
-import { Promotion } from '../failover/promotion.ts';
-import { Trouble } from '../observe/trouble.ts';
-import { type Member, MemberList } from '../replication/member-list.ts';
-import { type RoleEvent, commitsWrites, isEnding } from '../role/role-machine.ts';
-import { SnapshotService, takesRecentFile } from '../snapshot/snapshot-service.ts';
-import { DataDirectory } from './data-directory.ts';
-import { DataReplacement } from './data-replacement.ts';
-import { DataService } from './data-service.ts';
-import { serveDigest } from './digest-route.ts';
-import { DirectoryWatch } from './directory-watch.ts';
+import { type TransportRequest, type TransportResponse, bodyOf } from '../env/network/transport.ts';
+import { Failover } from '../cluster/failover/failover.ts';
+import { findClone } from '../cluster/failover/find-clone.ts';
+import { Imports } from '../data/import/imports.ts';
+import { judgePeer } from '../cluster/failover/judge-peer.ts';
+import { VoteBook } from '../cluster/failover/vote-book.ts';
+import type { PromoteEvent, PromoteOptions } from '../protocol/promotion-document.ts';
+import { Promotion } from '../cluster/failover/promotion.ts';
+import { LogOnce } from '../env/observe/log-once.ts';
+import { type Member, MemberList } from '../cluster/membership/member-list.ts';
+import { type RoleEvent, commitsWrites, isEnding } from '../cluster/role-machine.ts';
+import { SnapshotService, takesRecentFile } from '../storage/snapshot/snapshot-service.ts';
+import { DataDirectory } from '../storage/directory/data-directory.ts';
+import { DataReplacement } from '../cluster/bootstrap/data-replacement.ts';
+import { DataService } from '../data/data-service.ts';
+import { serveDigest } from '../cluster/replication/digest-route.ts';
+import { DirectoryMonitor } from '../storage/directory/directory-monitor.ts';
 import type {
   BatchResult,
   CarryOutWrite,
@@ -48,7 +48,7 @@ import type {
   NodeApi,
   NodeRole,
   NodeStatus,
-  PassedWrite,
+  ForwardedWrite,
   ReadResult,
   TableExport,
   Verdict,
@@ -59,20 +59,20 @@ import type {
   WriteResult,
   WriteRoute,
 } from './node-api.ts';
-import { LossMark } from './loss-mark.ts';
+import { LossMark } from '../storage/directory/loss-mark.ts';
 import { NodeCore } from './node-core.ts';
 import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
 import { NodeReport } from './node-report.ts';
 import { Recovery } from './recovery.ts';
 import { RestoredPrimary } from './restored-primary.ts';
-import { RoleChanges } from './role-changes.ts';
-import { StepReads } from './step-reads.ts';
-import { UpstreamNews } from './upstream-news.ts';
-import { Watches } from './watches.ts';
-import { WriteProbe } from './write-probe.ts';
+import { RoleChanges } from '../cluster/failover/role-changes.ts';
+import { StepReads } from '../cluster/step/step-reads.ts';
+import { UpstreamEvents } from '../cluster/replication/upstream-events.ts';
+import { Watches } from '../data/watch/watches.ts';
+import { WriteProbe } from '../storage/write-probe.ts';
 
 /** After a restart, what speaks for a twin may only not have noticed yet that this node was away. */
-const TWIN_RETRY_MS = 200;
+const CLONE_RETRY_MS = 200;
 
 export class Node implements NodeApi {
   readonly step: StepReads;
@@ -85,10 +85,10 @@ export class Node implements NodeApi {
   readonly #recovery: Recovery;
   readonly #failover: Failover;
   readonly #restored: RestoredPrimary;
-  readonly #news: UpstreamNews;
+  readonly #news: UpstreamEvents;
   readonly #report: NodeReport;
   readonly #writeProbe: WriteProbe;
-  readonly #directoryWatch: DirectoryWatch;
+  readonly #directoryMonitor: DirectoryMonitor;
   readonly imports: Imports;
   /** Resolves, with the reason, when the node can't go on: the process has to end. */
   readonly failed: Promise<Error>;
@@ -97,7 +97,7 @@ export class Node implements NodeApi {
   /** The one end of this node, however often it is stopped. */
   #ended: Promise<void> | undefined;
 
-  private constructor(given: NodeOptions, directory: DataDirectory, members: MemberList, book: PromiseBook) {
+  private constructor(given: NodeOptions, directory: DataDirectory, members: MemberList, book: VoteBook) {
     const options = withPeerTokens(given);
     const { environment, logger, metrics } = options;
     // The parts stand on the core, which calls some of them: not before all are there.
@@ -133,21 +133,21 @@ export class Node implements NodeApi {
     this.#recovery = new Recovery(this.#core, this.#roleChanges);
     this.#failover = new Failover(this.#roleChanges, book);
     this.#restored = new RestoredPrimary(this.#core, this.#failover);
-    this.#news = new UpstreamNews(this.#core, this.#failover);
+    this.#news = new UpstreamEvents(this.#core, this.#failover);
     this.#report = new NodeReport(this.#core, this.step, this.#replacement, this.#failover, this.#snapshots);
     this.#writeProbe = new WriteProbe({
       disk: environment.disk,
       clock: environment.clock,
       directory: directory.path,
     });
-    this.#directoryWatch = new DirectoryWatch({
+    this.#directoryMonitor = new DirectoryMonitor({
       clock: environment.clock,
       logger,
       directory,
       mark: new LossMark(environment.disk, directory.path),
       onGone: (error) => this.#core.fail(error),
     });
-    this.failed = this.#core.failed.then((failure) => this.#directoryWatch.reasonFor(failure));
+    this.failed = this.#core.failed.then((failure) => this.#directoryMonitor.reasonFor(failure));
   }
 
   // ——— start ———
@@ -175,12 +175,12 @@ export class Node implements NodeApi {
         options,
         directory,
         await MemberList.load(environment.disk, directory.path),
-        await PromiseBook.load(environment.disk, directory.path, directory.identity.nodeId),
+        await VoteBook.load(environment.disk, directory.path, directory.identity.nodeId),
       );
       await node.#snapshots.start();
       await node.#replacement.listSalvage();
       node.#begin = await node.#recovery.run();
-      node.#directoryWatch.start();
+      node.#directoryMonitor.start();
       return node;
     } catch (error) {
       // What led here is the error that matters, whatever closing says to it.
@@ -218,25 +218,28 @@ export class Node implements NodeApi {
 
   async #beginAsPrimary(): Promise<void> {
     const { environment, logger } = this.#core.options;
-    const trouble = new Trouble(logger, 'this node takes no writes yet: it would be a second primary');
+    const trouble = new LogOnce(logger, 'this node takes no writes yet: it would be a second primary');
     for (;;) {
       const answers = await this.#failover.peers.askOthers();
       if (this.#core.state !== 'starting') return;
       const own = this.#roleChanges.peerState();
-      const twin = findTwin(own, answers, (nodeId) => this.#roleChanges.isStreamingTo(nodeId));
-      if (twin?.primary !== undefined && (await this.#roleChanges.giveWay(twin.primary, twin.isFollowed))) {
+      const clone = findClone(own, answers, (nodeId) => this.#roleChanges.isStreamingTo(nodeId));
+      if (
+        clone?.primary !== undefined &&
+        (await this.#roleChanges.giveWay(clone.primary, clone.isFollowed))
+      ) {
         return;
       }
       if (this.#core.state !== 'starting') return;
       for (const peer of answers) {
         // That a replica has more of its epoch than a copy of the primary is no wonder.
         const isRival =
-          peer.nodeId !== own.nodeId && (twin === undefined || judgePeer(own, peer).kind !== 'ahead');
+          peer.nodeId !== own.nodeId && (clone === undefined || judgePeer(own, peer).kind !== 'ahead');
         if (isRival && this.#failover.judgeRival(peer)) return;
       }
-      if (twin === undefined || twin.primary !== undefined) return this.#core.apply('recovered-as-primary');
-      trouble.note(twin.reason);
-      await sleep(environment.clock, TWIN_RETRY_MS);
+      if (clone === undefined || clone.primary !== undefined) return this.#core.apply('recovered-as-primary');
+      trouble.note(clone.reason);
+      await sleep(environment.clock, CLONE_RETRY_MS);
     }
   }
 
@@ -303,7 +306,7 @@ export class Node implements NodeApi {
 
   forward(
     primaryUrl: string,
-    write: PassedWrite,
+    write: ForwardedWrite,
     listener: ForwardListener,
     durability?: WriteDurability,
   ): void {
@@ -422,7 +425,7 @@ export class Node implements NodeApi {
 
   async rejoin(): Promise<void> {
     const { state, engine } = this.#core;
-    if (state === 'following' && engine?.tableWatch.finding?.isSound === false) {
+    if (state === 'following' && engine?.tableHealth.finding?.isSound === false) {
       const change = { kind: 'other', activity: 'replacing its table' } as const;
       return this.#failover.exclusivelySoon(change, () => this.#replacement.replaceTable());
     }
@@ -489,7 +492,7 @@ export class Node implements NodeApi {
   }
 
   async #end(): Promise<void> {
-    this.#directoryWatch.stop();
+    this.#directoryMonitor.stop();
     await endInTurn([
       // A commit that waits for room which may never come must not hold up the end.
       () => this.#core.engine?.beginClose(),

@@ -3,16 +3,16 @@
  *
  *   group commit ─▶ engine: log, table ─▶ log sender
  */
-import type { Acknowledgements } from '../commit/acknowledgements.ts';
-import { Expirer } from '../commit/expirer.ts';
-import { GroupCommit } from '../commit/group-commit.ts';
-import { LogSender } from '../replication/log-sender.ts';
-import type { MemberList } from '../replication/member-list.ts';
-import type { HeartbeatFrame } from '../replication/stream-protocol.ts';
-import type { LogNeeds } from '../wal/retention.ts';
-import type { ClusterTime } from '../table/cluster-time.ts';
-import type { DataDirectory } from './data-directory.ts';
-import { Engine } from './engine.ts';
+import type { Acknowledgements } from '../write/acknowledgements.ts';
+import { Expirer } from '../write/expirer.ts';
+import { GroupCommit } from '../write/group-commit.ts';
+import { LogSender } from '../cluster/replication/log-sender.ts';
+import type { MemberList } from '../cluster/membership/member-list.ts';
+import type { HeartbeatFrame } from '../cluster/replication/stream-protocol.ts';
+import type { LogNeeds } from '../storage/wal/retention.ts';
+import type { ClusterTime } from '../storage/table/cluster-time.ts';
+import type { DataDirectory } from '../storage/directory/data-directory.ts';
+import { Engine } from '../storage/engine.ts';
 import type { NodeOptions } from './node-options.ts';
 
 export interface OpenGenerationOptions {
@@ -139,7 +139,7 @@ export class OpenGeneration {
       heartbeat: () => this.#heartbeat(),
       shownWriteLevel: () => this.engine.table.writeLevel,
       untilShown: (lsn, signal) => this.engine.table.visible.reached(lsn, signal),
-      // Also in the moment in which it becomes the primary: see beginReign.
+      // Also in the moment in which it becomes the primary: see beginTerm.
       keepsMembers: () => directory.identity.role === 'primary',
       onConfirmed: () => {
         acknowledgements.noteChange();
@@ -156,7 +156,7 @@ export class OpenGeneration {
 
   #heartbeat(): HeartbeatFrame {
     const { directory, acknowledgements, time } = this.#options;
-    const { wal, tableWatch } = this.engine;
+    const { wal, tableHealth } = this.engine;
     const { nodeId, role } = directory.identity;
     const epoch = wal.history.current!;
     const own: HeartbeatFrame = {
@@ -171,7 +171,7 @@ export class OpenGeneration {
         ...own,
         wallMs: time.nowMs(),
         path: [nodeId],
-        digests: tableWatch.digests,
+        digests: tableHealth.digests,
         isAwaited: acknowledgements.isInUse,
         keepsStep: this.#keepsStep,
         neededAfterLsn: this.#logNeeds.neededAfterLsn ?? wal.end.lsn,

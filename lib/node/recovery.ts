@@ -1,16 +1,16 @@
 /** What a start finds in the data directory, and what this node takes up from there. */
-import { DAMAGE_REMEDY } from '../base/damage-remedy.ts';
-import { EpochHistory } from '../base/epoch-history.ts';
+import { DAMAGE_REMEDY } from '../storage/damage-remedy.ts';
+import { EpochHistory } from '../protocol/epoch-history.ts';
 import { ShiplogError, messageOf, unreachable } from '../base/errors.ts';
-import { isLoopback } from '../base/node-url.ts';
-import { OWN_WRITE_LEVEL } from '../base/write-level.ts';
+import { isLoopback } from '../protocol/node-url.ts';
+import { OWN_WRITE_LEVEL } from '../protocol/write-level.ts';
 import { randomId } from '../env/random.ts';
-import type { RoleEvent } from '../role/role-machine.ts';
-import { LossMark } from './loss-mark.ts';
+import type { RoleEvent } from '../cluster/role-machine.ts';
+import { LossMark } from '../storage/directory/loss-mark.ts';
 import type { NodeCore } from './node-core.ts';
-import { findNodeId, findUpstream, findUpstreamOfFirst } from './peer-search.ts';
+import { findNodeId, findUpstream, findUpstreamOfFirst } from '../cluster/bootstrap/peer-search.ts';
 import { isRestoredWithFollow } from './restored-primary.ts';
-import type { RoleChanges } from './role-changes.ts';
+import type { RoleChanges } from '../cluster/failover/role-changes.ts';
 import { type StartPlan, planStart } from './start-plan.ts';
 
 export class Recovery {

@@ -12,11 +12,11 @@
  */
 import { ShiplogError, isShiplogError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import { sleep } from '../env/clock.ts';
-import type { Failover } from '../failover/failover.ts';
-import { isPrimary } from '../failover/find-twin.ts';
-import type { PeerState } from '../failover/peer-state.ts';
-import { isEnding } from '../role/role-machine.ts';
+import { sleep } from '../env/time/clock.ts';
+import type { Failover } from '../cluster/failover/failover.ts';
+import { isPrimary } from '../cluster/failover/find-clone.ts';
+import type { PeerState } from '../cluster/failover/peer-state.ts';
+import { isEnding } from '../cluster/role-machine.ts';
 import type { NodeCore } from './node-core.ts';
 
 /** True if the node leads the first epoch after a restore, and `follow` names another address. */

@@ -47,7 +47,7 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
 };
 
 /**
- * An import of them makes every start load much that few need: cli/drawing, env/node-http and http/app have
+ * An import of them makes every start load much that few need: cli/terminal/drawing, env/network/node-http and http/app have
  * them in other ways.
  */
 const COSTLY = ['cli-progress', 'cli-table3', '@koa/router', 'node:http', 'node:https'];

@@ -3,7 +3,7 @@
  * SECONDS
  */
 import autocannon from 'autocannon';
-import { keyAt } from '../../lib/bench/protocol.ts';
+import { keyAt } from '../../lib/cli/bench/protocol.ts';
 
 const [url, method, keys, valueBytes, connections, seconds] = process.argv.slice(2) as [
   string,

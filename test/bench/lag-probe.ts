@@ -3,13 +3,13 @@
  *
  * Writes to the primary at a fixed rate, and beside that measures how far the replica is behind.
  */
-import { HttpProtocol } from '../../lib/bench/http-protocol.ts';
-import { LagProbe } from '../../lib/bench/lag-probe.ts';
-import { LoadGenerator } from '../../lib/bench/load-generator.ts';
-import { mixedWorkload } from '../../lib/bench/workload.ts';
-import { RealClock } from '../../lib/env/real-clock.ts';
+import { HttpProtocol } from '../../lib/cli/bench/http-protocol.ts';
+import { LagProbe } from '../../lib/cli/bench/lag-probe.ts';
+import { LoadGenerator } from '../../lib/cli/bench/load-generator.ts';
+import { mixedWorkload } from '../../lib/cli/bench/workload.ts';
+import { RealClock } from '../../lib/env/time/real-clock.ts';
 import { RealRandom } from '../../lib/env/real-random.ts';
-import { realRawConnect } from '../../lib/env/real-raw-connection.ts';
+import { realRawConnect } from '../../lib/env/network/real-raw-connection.ts';
 
 const CONNECTIONS = 64;
 /** The generator is a new process each time: until its code is compiled, it is what is late. */

@@ -1,10 +1,10 @@
 /** Shiplog's own load generator as a process of the bench: load-process.ts JSON, see GeneratedLoad. */
-import { HttpProtocol } from '../../lib/bench/http-protocol.ts';
-import { LoadGenerator } from '../../lib/bench/load-generator.ts';
-import { eachKeyOnce, mixedWorkload } from '../../lib/bench/workload.ts';
-import { RealClock } from '../../lib/env/real-clock.ts';
+import { HttpProtocol } from '../../lib/cli/bench/http-protocol.ts';
+import { LoadGenerator } from '../../lib/cli/bench/load-generator.ts';
+import { eachKeyOnce, mixedWorkload } from '../../lib/cli/bench/workload.ts';
+import { RealClock } from '../../lib/env/time/real-clock.ts';
 import { RealRandom } from '../../lib/env/real-random.ts';
-import { realRawConnect } from '../../lib/env/real-raw-connection.ts';
+import { realRawConnect } from '../../lib/env/network/real-raw-connection.ts';
 import type { GeneratedLoad, GeneratedFigures } from './generated-load.ts';
 import { RespProtocol } from './resp-protocol.ts';
 

@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { setKey } from '../../lib/bench/protocol.ts';
+import { setKey } from '../../lib/cli/bench/protocol.ts';
 import { requires } from '../support/requires.ts';
 import { renderPeers, runPeers } from './peers.ts';
 import { RespAnswerParser, RespProtocol } from './resp-protocol.ts';

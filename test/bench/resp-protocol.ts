@@ -7,7 +7,7 @@ import {
   type RequestTemplate,
   keyAt,
   templateOf,
-} from '../../lib/bench/protocol.ts';
+} from '../../lib/cli/bench/protocol.ts';
 
 export class RespProtocol implements Protocol {
   readonly #value: Buffer;

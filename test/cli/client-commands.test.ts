@@ -11,7 +11,7 @@ import {
   answerProblem,
   startFakeNode,
   tableRoute,
-} from '../client/fake-node.ts';
+} from '../client/admin/fake-node.ts';
 import { freePort } from '../support/free-port.ts';
 import { requires } from '../support/requires.ts';
 import { type IssuedCertificate, TestCa } from '../support/test-ca.ts';

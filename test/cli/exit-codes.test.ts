@@ -2,7 +2,7 @@ import { expect } from 'chai';
 
 import { ShiplogError } from '../../lib/base/errors.ts';
 import { exitCodeOf } from '../../lib/cli/exit-codes.ts';
-import { DiskFullError } from '../../lib/env/disk.ts';
+import { DiskFullError } from '../../lib/env/disk/disk.ts';
 import { describeSystemError } from '../../lib/env/system-error.ts';
 
 describe('exit codes', () => {

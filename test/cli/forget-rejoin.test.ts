@@ -5,7 +5,7 @@ import {
   answerProblem,
   startFakeNode,
   tableRoute,
-} from '../client/fake-node.ts';
+} from '../client/admin/fake-node.ts';
 import { shiplog } from './shiplog-process.ts';
 
 describe('forget and rejoin', () => {

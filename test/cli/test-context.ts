@@ -2,11 +2,11 @@
 import { PassThrough } from 'node:stream';
 import type { CommandContext } from '../../lib/cli/command-context.ts';
 import { EXIT_CODES } from '../../lib/cli/exit-codes.ts';
-import { Terminal } from '../../lib/cli/terminal.ts';
+import { Terminal } from '../../lib/cli/terminal/terminal.ts';
 import { LIMITS } from '../../lib/base/limits.ts';
 import type { Environment } from '../../lib/env/environment.ts';
 import { createRealEnvironment } from '../../lib/env/real-environment.ts';
-import { NO_TLS } from '../../lib/env/tls-credentials.ts';
+import { NO_TLS } from '../../lib/env/network/tls-credentials.ts';
 
 export interface TestContext extends CommandContext {
   readonly stdin: PassThrough;

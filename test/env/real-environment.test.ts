@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { createRealEnvironment } from '../../lib/env/real-environment.ts';
-import { TransportError } from '../../lib/env/transport.ts';
+import { TransportError } from '../../lib/env/network/transport.ts';
 import { rejectionOf } from './rejection.ts';
 
 describe('createRealEnvironment', () => {

@@ -8,8 +8,8 @@ import {
   checkOperations,
   decodeOperations,
   encodeOperations,
-} from '../../lib/base/operation-codec.ts';
-import { chainOfFrame, saltSeed, sealFrameHeader } from '../../lib/wal/frame.ts';
+} from '../../lib/protocol/operation-codec.ts';
+import { chainOfFrame, saltSeed, sealFrameHeader } from '../../lib/storage/wal/frame.ts';
 import { MemoryDisk } from '../support/memory-disk.ts';
 import { decodeFiles } from '../support/second-decoder.ts';
 import {
@@ -21,7 +21,7 @@ import {
   makeWalDirectory,
   openWal,
   put,
-} from '../wal/wal-under-test.ts';
+} from '../storage/wal/wal-under-test.ts';
 import { type FuzzTarget, always, alwaysInTheEnd } from './fuzz-target.ts';
 import { spoiledBytes } from './spoiled.ts';
 

@@ -7,7 +7,7 @@ import * as fc from 'fast-check';
 import { crc32 } from 'node:zlib';
 
 import { ShiplogError } from '../../lib/base/errors.ts';
-import type { TransportRequest } from '../../lib/env/transport.ts';
+import type { TransportRequest } from '../../lib/env/network/transport.ts';
 import { type Machine, MemoryCluster, handlerOf } from '../support/memory-cluster.ts';
 import { type FuzzTarget, alwaysInTheEnd } from './fuzz-target.ts';
 import { type Json, spoiledJson } from './spoiled.ts';

@@ -4,7 +4,11 @@ import * as fc from 'fast-check';
 import { crc32 } from 'node:zlib';
 
 import { isShiplogError } from '../../lib/base/errors.ts';
-import { type ControlFrame, StreamDecoder, encodeControl } from '../../lib/replication/stream-protocol.ts';
+import {
+  type ControlFrame,
+  StreamDecoder,
+  encodeControl,
+} from '../../lib/cluster/replication/stream-protocol.ts';
 import { type FuzzTarget, always } from './fuzz-target.ts';
 import { type Json, spoiledBytes, spoiledJson } from './spoiled.ts';
 

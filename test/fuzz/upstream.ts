@@ -4,7 +4,7 @@
  */
 import { expect } from 'chai';
 
-import type { TransportHandler, TransportResponse } from '../../lib/env/transport.ts';
+import type { TransportHandler, TransportResponse } from '../../lib/env/network/transport.ts';
 import { type Machine, MemoryCluster, handlerOf } from '../support/memory-cluster.ts';
 import { type FuzzTarget, alwaysInTheEnd } from './fuzz-target.ts';
 import { spoiledControl } from './stream-bytes.ts';

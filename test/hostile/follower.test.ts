@@ -1,9 +1,9 @@
 /** Somebody with a valid token follows the primary, and lies about who it is and what it has. */
 import { expect } from 'chai';
 import { LIMITS } from '../../lib/base/limits.ts';
-import type { TransportResponse } from '../../lib/env/transport.ts';
-import { encodeConfirmation } from '../../lib/replication/confirmation.ts';
-import { encodeControl } from '../../lib/replication/stream-protocol.ts';
+import type { TransportResponse } from '../../lib/env/network/transport.ts';
+import { encodeConfirmation } from '../../lib/cluster/replication/confirmation.ts';
+import { encodeControl } from '../../lib/cluster/replication/stream-protocol.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 import { EVIL_ID, EVIL_URL } from './hostile-upstream.ts';

@@ -2,9 +2,9 @@
  * A node that a replica follows by mistake: it knows the cluster and its log, and says what a test makes it
  * say.
  */
-import type { LogPoint } from '../../lib/base/epoch-history.ts';
-import type { TransportRequest, TransportResponse } from '../../lib/env/transport.ts';
-import { type ControlFrame, encodeControl } from '../../lib/replication/stream-protocol.ts';
+import type { LogPoint } from '../../lib/protocol/epoch-history.ts';
+import type { TransportRequest, TransportResponse } from '../../lib/env/network/transport.ts';
+import { type ControlFrame, encodeControl } from '../../lib/cluster/replication/stream-protocol.ts';
 import { type Machine, MemoryCluster, handlerOf } from '../support/memory-cluster.ts';
 import type { DiskCall, DiskFault } from '../support/memory-disk.ts';
 

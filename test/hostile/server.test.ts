@@ -5,9 +5,9 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect } from 'chai';
-import { RealClock } from '../../lib/env/real-clock.ts';
-import { RealTransport } from '../../lib/env/real-transport.ts';
-import { TransportError } from '../../lib/env/transport.ts';
+import { RealClock } from '../../lib/env/time/real-clock.ts';
+import { RealTransport } from '../../lib/env/network/real-transport.ts';
+import { TransportError } from '../../lib/env/network/transport.ts';
 
 const BYTES = 2_000_000;
 const BODY = 'x'.repeat(BYTES);

@@ -1,11 +1,11 @@
 /** A replica follows somebody who speaks the protocol wrongly, on purpose. */
 import { expect } from 'chai';
-import type { EpochRef, LogPoint } from '../../lib/base/epoch-history.ts';
+import type { EpochRef, LogPoint } from '../../lib/protocol/epoch-history.ts';
 import { ShiplogError } from '../../lib/base/errors.ts';
 import { LIMITS } from '../../lib/base/limits.ts';
-import type { Operation } from '../../lib/base/operation.ts';
-import { encodeControl } from '../../lib/replication/stream-protocol.ts';
-import { FRAME_HEADER_BYTES, encodeFrame, saltSeed } from '../../lib/wal/frame.ts';
+import type { Operation } from '../../lib/protocol/operation.ts';
+import { encodeControl } from '../../lib/cluster/replication/stream-protocol.ts';
+import { FRAME_HEADER_BYTES, encodeFrame, saltSeed } from '../../lib/storage/wal/frame.ts';
 import { encoded } from '../support/encoded.ts';
 import { HostileUpstream } from './hostile-upstream.ts';
 

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { AccessToken } from '../../lib/base/access-token.ts';
+import type { AccessToken } from '../../lib/protocol/access-token.ts';
 import { AccessGuard } from '../../lib/http/access/access-guard.ts';
 
 const tokens = (count: number): readonly AccessToken[] =>

@@ -2,7 +2,7 @@
 import { expect } from 'chai';
 import { Router } from '@koa/router';
 
-import { type AccessToken, SCOPES, type Scope, covers } from '../../lib/base/access-token.ts';
+import { type AccessToken, SCOPES, type Scope, covers } from '../../lib/protocol/access-token.ts';
 import type { HttpState } from '../../lib/http/http-context.ts';
 import { ROUTE_SCOPES, assertScopes } from '../../lib/http/access/route-scopes.ts';
 import { TestServer, problemOf, rawProblemOf } from './test-server.ts';

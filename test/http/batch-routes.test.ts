@@ -2,7 +2,7 @@ import { expect } from 'chai';
 
 import { ShiplogError } from '../../lib/base/errors.ts';
 import { KIB, LIMITS, MIB } from '../../lib/base/limits.ts';
-import { formatPosition } from '../../lib/base/position.ts';
+import { formatPosition } from '../../lib/protocol/position.ts';
 import { BodyBudget } from '../../lib/base/body-budget.ts';
 import { TestServer, problemOf, rawProblemOf } from './test-server.ts';
 

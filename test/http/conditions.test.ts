@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 
 import { isShiplogError } from '../../lib/base/errors.ts';
-import type { Position } from '../../lib/base/position.ts';
+import type { Position } from '../../lib/protocol/position.ts';
 import { formatETag, judgeRead, writeConditionOf } from '../../lib/http/request/conditions.ts';
 
 const POSITION: Position = { epochNumber: 1, epochTag: 'c04d', lsn: 42 };

@@ -2,13 +2,13 @@ import { expect } from 'chai';
 import { execFileSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import type { Socket } from 'node:net';
-import { readDescriptorLimit } from '../../lib/env/descriptor-limit.ts';
+import { readDescriptorLimit } from '../../lib/env/disk/descriptor-limit.ts';
 import {
   ConnectionCaps,
   isWithinDescriptorCap,
   originOf,
 } from '../../lib/http/connection/connection-caps.ts';
-import { type LogFields, SILENT_LOGGER } from '../../lib/observe/logger.ts';
+import { type LogFields, SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
 import { FakeClock } from '../support/fake-clock.ts';
 import { requires } from '../support/requires.ts';
 import type { RawClient } from './raw-client.ts';

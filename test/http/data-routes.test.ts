@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 
 import { ShiplogError } from '../../lib/base/errors.ts';
 import { MIB } from '../../lib/base/limits.ts';
-import { formatPosition } from '../../lib/base/position.ts';
+import { formatPosition } from '../../lib/protocol/position.ts';
 import { BodyBudget } from '../../lib/base/body-budget.ts';
 import { until } from '../support/until.ts';
 import { TestServer, problemOf, rawProblemOf } from './test-server.ts';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { ShiplogClient } from '../../lib/client/shiplog-client.ts';
+import { ShiplogClient } from '../../lib/client/admin/shiplog-client.ts';
 import { createRealEnvironment } from '../../lib/env/real-environment.ts';
 import { TestServer, problemOf } from './test-server.ts';
 

@@ -1,15 +1,15 @@
 /** A node that is a map: it honours NodeApi as far as http/ can tell, and remembers what it was asked. */
-import { EpochHistory } from '../../lib/base/epoch-history.ts';
+import { EpochHistory } from '../../lib/protocol/epoch-history.ts';
 import { ShiplogError } from '../../lib/base/errors.ts';
-import type { RepeatableRequest } from '../../lib/base/first-answer.ts';
-import { type KeyRange, boundsOf } from '../../lib/base/key-range.ts';
+import type { IdempotentRequest } from '../../lib/protocol/idempotency-record.ts';
+import { type KeyRange, boundsOf } from '../../lib/protocol/key-range.ts';
 import { LIMITS } from '../../lib/base/limits.ts';
-import type { DataOperation } from '../../lib/base/operation.ts';
-import { type ByteRange, decodeOperations, textOf } from '../../lib/base/operation-codec.ts';
-import { type Position, formatPosition } from '../../lib/base/position.ts';
-import { derive, isDerived } from '../../lib/base/wanted-operation.ts';
-import type { PromoteEvent, PromoteOptions } from '../../lib/base/promotion-document.ts';
-import type { TransportRequest, TransportResponse } from '../../lib/env/transport.ts';
+import type { DataOperation } from '../../lib/protocol/operation.ts';
+import { type ByteRange, decodeOperations, textOf } from '../../lib/protocol/operation-codec.ts';
+import { type Position, formatPosition } from '../../lib/protocol/position.ts';
+import { derive, isDerived } from '../../lib/protocol/requested-operation.ts';
+import type { PromoteEvent, PromoteOptions } from '../../lib/protocol/promotion-document.ts';
+import type { TransportRequest, TransportResponse } from '../../lib/env/network/transport.ts';
 import type {
   BatchResult,
   BatchWrite,
@@ -25,21 +25,21 @@ import type {
   NodeApi,
   NodeRole,
   NodeStatus,
-  PassedWrite,
+  ForwardedWrite,
   ReadResult,
   StepReadsApi,
   TableExport,
   Verdict,
-  WantedOperation,
+  RequestedOperation,
   WriteCondition,
   WriteListener,
   WriteDurability,
   WriteResult,
   WriteRoute,
 } from '../../lib/node/node-api.ts';
-import { Imports } from '../../lib/node/imports.ts';
-import { WriteIntake } from '../../lib/node/write-intake.ts';
-import { SILENT_LOGGER } from '../../lib/observe/logger.ts';
+import { Imports } from '../../lib/data/import/imports.ts';
+import { WriteIntake } from '../../lib/cluster/forwarding/write-intake.ts';
+import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
 import { type Listable, keyPageOf, keysWithin } from '../support/key-pages.ts';
 import { RunningClock } from './test-clock.ts';
 
@@ -51,7 +51,7 @@ export class FakeNode implements NodeApi {
   readonly imports = new Imports(this, new RunningClock());
   readonly forwarded: {
     readonly primaryUrl: string;
-    readonly write: PassedWrite;
+    readonly write: ForwardedWrite;
     readonly durability: WriteDurability;
   }[] = [];
 
@@ -72,7 +72,7 @@ export class FakeNode implements NodeApi {
   lsn = 41;
   /** Awaited in every write, before it happens. */
   beforeWrite: () => Promise<void> = () => Promise.resolve();
-  forwardAnswer: (write: PassedWrite) => Promise<ForwardedResponse | 'local'> = () =>
+  forwardAnswer: (write: ForwardedWrite) => Promise<ForwardedResponse | 'local'> = () =>
     Promise.reject(new ShiplogError('no-primary', 'no primary here'));
   serve: (request: TransportRequest) => Promise<TransportResponse> = () =>
     Promise.reject(new ShiplogError('not-ready', 'this fake serves nothing'));
@@ -155,7 +155,7 @@ export class FakeNode implements NodeApi {
   >();
 
   async #once<Result extends WriteResult | BatchResult>(
-    request: RepeatableRequest | undefined,
+    request: IdempotentRequest | undefined,
     carryOut: () => Promise<Result>,
   ): Promise<Result> {
     const first = request && this.#answers.get(request.requestId);
@@ -171,16 +171,16 @@ export class FakeNode implements NodeApi {
   }
 
   write(
-    wanted: WantedOperation,
+    wanted: RequestedOperation,
     condition: WriteCondition,
     durability: WriteDurability = {},
-    request?: RepeatableRequest,
+    request?: IdempotentRequest,
   ): Promise<WriteResult> {
     return this.#once(request, () => this.#write(wanted, condition, durability));
   }
 
   async #write(
-    wanted: WantedOperation,
+    wanted: RequestedOperation,
     condition: WriteCondition,
     durability: WriteDurability,
   ): Promise<WriteResult> {
@@ -203,7 +203,7 @@ export class FakeNode implements NodeApi {
     return { ...this.#written(durability), ...(wanted.kind === 'increment' && { count: operation.value }) };
   }
 
-  #decided(wanted: WantedOperation): DataOperation {
+  #decided(wanted: RequestedOperation): DataOperation {
     if (!isDerived(wanted)) return wanted;
     const row = this.rows.get(wanted.key);
     const derived = derive(wanted, () => row && { key: wanted.key, ...row }, this.nowMs);
@@ -353,7 +353,7 @@ export class FakeNode implements NodeApi {
 
   forward(
     primaryUrl: string,
-    write: PassedWrite,
+    write: ForwardedWrite,
     listener: ForwardListener,
     durability: WriteDurability = {},
   ): void {

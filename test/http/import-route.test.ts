@@ -4,7 +4,7 @@ import { type ClientRequest, type IncomingMessage, request } from 'node:http';
 
 import { ShiplogError } from '../../lib/base/errors.ts';
 import { KIB, LIMITS, MIB } from '../../lib/base/limits.ts';
-import { formatPosition } from '../../lib/base/position.ts';
+import { formatPosition } from '../../lib/protocol/position.ts';
 import { BodyBudget } from '../../lib/base/body-budget.ts';
 import { settled, until } from '../support/until.ts';
 import { heldBuffersBytes } from '../simulation/held-buffers.ts';

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import * as fc from 'fast-check';
 
 import { isShiplogError } from '../../lib/base/errors.ts';
-import { textOf } from '../../lib/base/operation-codec.ts';
+import { textOf } from '../../lib/protocol/operation-codec.ts';
 import { decodeKey as decodeBytes } from '../../lib/http/request/key.ts';
 
 /** As a request target has it: one byte per character. */

@@ -6,7 +6,7 @@ import { isShiplogError } from '../../lib/base/errors.ts';
 import { BodyBudget } from '../../lib/base/body-budget.ts';
 import { HttpListener } from '../../lib/http/connection/listener.ts';
 import { OpenStreams } from '../../lib/http/connection/open-streams.ts';
-import { SILENT_LOGGER } from '../../lib/observe/logger.ts';
+import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
 import { settled, until } from '../support/until.ts';
 import type { RawAnswer } from './raw-client.ts';
 import { RunningClock } from './test-clock.ts';

@@ -4,16 +4,16 @@
  */
 import { expect } from 'chai';
 
-import type { AccessToken } from '../../lib/base/access-token.ts';
+import type { AccessToken } from '../../lib/protocol/access-token.ts';
 import { KIB } from '../../lib/base/limits.ts';
-import type { Position } from '../../lib/base/position.ts';
-import { BearerTransport } from '../../lib/env/bearer-transport.ts';
-import { RealClock } from '../../lib/env/real-clock.ts';
-import { RealTransport } from '../../lib/env/real-transport.ts';
-import { type Transport, bodyOf, readBody } from '../../lib/env/transport.ts';
+import type { Position } from '../../lib/protocol/position.ts';
+import { BearerTransport } from '../../lib/env/network/bearer-transport.ts';
+import { RealClock } from '../../lib/env/time/real-clock.ts';
+import { RealTransport } from '../../lib/env/network/real-transport.ts';
+import { type Transport, bodyOf, readBody } from '../../lib/env/network/transport.ts';
 import { DATA_HEADERS, writtenAnswer } from '../../lib/http/answer/data-answer.ts';
-import type { ForwardedResponse, PassedWrite } from '../../lib/node/node-api.ts';
-import { WriteChannel } from '../../lib/node/write-channel.ts';
+import type { ForwardedResponse, ForwardedWrite } from '../../lib/node/node-api.ts';
+import { WriteChannel } from '../../lib/cluster/forwarding/write-channel.ts';
 import { settled, until } from '../support/until.ts';
 import { TestServer } from './test-server.ts';
 
@@ -28,15 +28,15 @@ function set(
   body: string | Buffer = 'value',
   headers: Record<string, string> = {},
   method = 'POST',
-): PassedWrite {
+): ForwardedWrite {
   return { method, target: `/set/${target}`, headers: { ...MAY_WRITE, ...headers }, body: Buffer.from(body) };
 }
 
-function del(target: string, headers: Record<string, string> = {}): PassedWrite {
+function del(target: string, headers: Record<string, string> = {}): ForwardedWrite {
   return { method: 'DELETE', target: `/del/${target}`, headers: { ...MAY_WRITE, ...headers } };
 }
 
-function batch(body: object, query = ''): PassedWrite {
+function batch(body: object, query = ''): ForwardedWrite {
   return {
     method: 'POST',
     target: `/batch${query}`,
@@ -46,7 +46,7 @@ function batch(body: object, query = ''): PassedWrite {
 }
 
 /** One after another, each on what those before it have left. */
-const WRITES: readonly PassedWrite[] = [
+const WRITES: readonly ForwardedWrite[] = [
   set('a'),
   set('a', 'other', {}, 'PUT'),
   set('a%2Fb%20c', 'Grüße'),
@@ -127,7 +127,7 @@ describe('a write that comes over the lasting connection of a replica', () => {
     await server.stop();
   });
 
-  function pass(write: PassedWrite): Promise<ForwardedResponse> {
+  function pass(write: ForwardedWrite): Promise<ForwardedResponse> {
     return new Promise(
       (resolve, reject) =>
         void channel.send(write, 5_000, {

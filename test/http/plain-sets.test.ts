@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import * as fc from 'fast-check';
 
 import { LIMITS } from '../../lib/base/limits.ts';
-import { decodeOperations } from '../../lib/base/operation-codec.ts';
+import { decodeOperations } from '../../lib/protocol/operation-codec.ts';
 import { decodeUtf8 } from '../../lib/base/utf8.ts';
 import { plainSetsIn } from '../../lib/http/request/plain-sets.ts';
 

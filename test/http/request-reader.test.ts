@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 
-import { type ByteRange, textOf } from '../../lib/base/operation-codec.ts';
+import { type ByteRange, textOf } from '../../lib/protocol/operation-codec.ts';
 import { AccessGuard } from '../../lib/http/access/access-guard.ts';
 import { WriteGuard } from '../../lib/http/access/write-guard.ts';
 import {

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { expect } from 'chai';
 
 import { KIB } from '../../lib/base/limits.ts';
-import { NO_TLS, type TlsCredentials } from '../../lib/env/tls-credentials.ts';
+import { NO_TLS, type TlsCredentials } from '../../lib/env/network/tls-credentials.ts';
 import { requires } from '../support/requires.ts';
 import { TestCa, identityIn } from '../support/test-ca.ts';
 import { RawClient } from './raw-client.ts';

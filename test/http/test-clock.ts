@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../lib/env/clock.ts';
+import type { Clock, Timer } from '../../lib/env/time/clock.ts';
 
 /** Real time. */
 export class RunningClock implements Clock {

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 
-import type { AccessToken } from '../../lib/base/access-token.ts';
+import type { AccessToken } from '../../lib/protocol/access-token.ts';
 import { LIMITS } from '../../lib/base/limits.ts';
-import type { Clock } from '../../lib/env/clock.ts';
-import { NO_TLS, type TlsCredentials } from '../../lib/env/tls-credentials.ts';
+import type { Clock } from '../../lib/env/time/clock.ts';
+import { NO_TLS, type TlsCredentials } from '../../lib/env/network/tls-credentials.ts';
 import { AccessGuard } from '../../lib/http/access/access-guard.ts';
 import { type AppOptions, createApp } from '../../lib/http/app.ts';
 import { BodyBudget } from '../../lib/base/body-budget.ts';
@@ -12,7 +12,7 @@ import { HttpListener, type ListenerLimits } from '../../lib/http/connection/lis
 import { DataCalls } from '../../lib/http/data/data-calls.ts';
 import { OpenStreams } from '../../lib/http/connection/open-streams.ts';
 import { WriteGuard } from '../../lib/http/access/write-guard.ts';
-import type { LogFields, Logger } from '../../lib/observe/logger.ts';
+import type { LogFields, Logger } from '../../lib/env/observe/logger.ts';
 import { FakeNode } from './fake-node.ts';
 import { type RawAnswer, RawClient } from './raw-client.ts';
 import { RunningClock } from './test-clock.ts';

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import type { ConnectionOptions, TLSSocket } from 'node:tls';
 import { expect } from 'chai';
 
-import { SCOPES, covers } from '../../lib/base/access-token.ts';
-import { NO_TLS, type TlsCredentials } from '../../lib/env/tls-credentials.ts';
+import { SCOPES, covers } from '../../lib/protocol/access-token.ts';
+import { NO_TLS, type TlsCredentials } from '../../lib/env/network/tls-credentials.ts';
 import { ROUTE_SCOPES } from '../../lib/http/access/route-scopes.ts';
 import { requires } from '../support/requires.ts';
 import { until } from '../support/until.ts';

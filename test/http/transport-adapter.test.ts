@@ -2,7 +2,7 @@ import { expect } from 'chai';
 
 import { ShiplogError } from '../../lib/base/errors.ts';
 import { KIB, MIB } from '../../lib/base/limits.ts';
-import type { TransportRequest } from '../../lib/env/transport.ts';
+import type { TransportRequest } from '../../lib/env/network/transport.ts';
 import { BodyBudget } from '../../lib/base/body-budget.ts';
 import { until } from '../support/until.ts';
 import { TestServer, problemOf, rawProblemOf } from './test-server.ts';

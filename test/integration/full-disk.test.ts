@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { release } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
-import { isAtLeast } from '../../lib/store/sqlite-connection.ts';
+import { isAtLeast } from '../../lib/storage/sqlite/sqlite-connection.ts';
 import { eventually } from '../support/cluster.ts';
 import { requires, skipNaming } from '../support/requires.ts';
 import { ServeProcess } from '../support/serve-process.ts';

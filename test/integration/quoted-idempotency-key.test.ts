@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
 import { expect } from 'chai';
 import type { DataRequest } from '../../lib/http/data/data-request.ts';
-import { repeatableRequest } from '../../lib/http/request/repeatable-request.ts';
+import { idempotentRequestOf } from '../../lib/http/request/idempotency-key.ts';
 import { type NodeProcess, TestCluster } from '../support/cluster.ts';
 
 describe('an idempotency key in quotes', () => {
@@ -47,6 +47,6 @@ describe('an idempotency key in quotes', () => {
 
   it('is stored as it was sent, where a node of 0.10.2 stores and finds it', () => {
     const request = { head: { method: 'POST', terms: '' }, idempotencyKey: '"a"' } as DataRequest;
-    expect(repeatableRequest(request, '')?.requestId).to.equal(hash('sha256', '"a"').slice(0, 32));
+    expect(idempotentRequestOf(request, '')?.requestId).to.equal(hash('sha256', '"a"').slice(0, 32));
   });
 });

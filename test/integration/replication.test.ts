@@ -164,18 +164,18 @@ describe('replication between processes', () => {
     ]);
 
     await primary.stop();
-    const twin = await spawnOnCopy(primary, 'twin', {}, false);
+    const clone = await spawnOnCopy(primary, 'twin', {}, false);
     await primary.restart();
     await primary.fill(5, { prefix: 'true' });
     await replica.caughtUpWith(primary);
     await replica.stop();
     await primary.stop();
     // It would follow the primary, or hear from the replica that it lacks writes.
-    twin.launch();
-    await twin.healthy();
-    await twin.fill(5, { prefix: 'fake' });
-    const { durable } = (await twin.status()).positions;
-    const diverged = await twin.request(
+    clone.launch();
+    await clone.healthy();
+    await clone.fill(5, { prefix: 'fake' });
+    const { durable } = (await clone.status()).positions;
+    const diverged = await clone.request(
       'GET',
       `/wal?after=${lsnOf(durable)}&cluster=${clusterId}&epoch=${epoch!.id}&chain=00000000`,
     );
@@ -184,7 +184,7 @@ describe('replication between processes', () => {
       'chain-mismatch',
     ]);
 
-    replica.launch({ follow: twin.url });
+    replica.launch({ follow: clone.url });
     await eventually(async () => (await replica.status().catch(() => undefined))?.state === 'diverged');
     expect((await replica.request('GET', '/healthz')).status).to.equal(503);
     expect(
@@ -192,7 +192,7 @@ describe('replication between processes', () => {
       'no read from a state that is in doubt',
     ).to.equal(503);
     await replica.stop();
-    await twin.kill();
+    await clone.kill();
     await primary.restart();
     await replica.restart({ follow: primary.url });
     expect(await replica.get('true4')).to.equal('4');

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { isShiplogError } from '../../lib/base/errors.ts';
-import { writeDurableJson } from '../../lib/env/durable-file.ts';
+import { writeDurableJson } from '../../lib/env/disk/durable-file.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 import { decodeFiles } from '../support/second-decoder.ts';
@@ -10,7 +10,7 @@ const LOG = `${DIRECTORY}/gen-000001/wal`;
 const WRITES = 60;
 
 /**
- * What neither the log's own tests see (test/wal/wal-damage.test.ts) nor those of single files: a node that
+ * What neither the log's own tests see (test/storage/wal/wal-damage.test.ts) nor those of single files: a node that
  * starts has all that was acknowledged.
  */
 describe('a node whose files were damaged while it was down', () => {

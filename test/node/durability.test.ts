@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import type { ByteRange } from '../../lib/base/operation-codec.ts';
-import { formatPosition } from '../../lib/base/position.ts';
+import type { ByteRange } from '../../lib/protocol/operation-codec.ts';
+import { formatPosition } from '../../lib/protocol/position.ts';
 import type { NodeOptions } from '../../lib/node/node-options.ts';
 import type { WriteDurability, WriteResult } from '../../lib/node/node-api.ts';
 import { rejectionOf } from '../env/rejection.ts';

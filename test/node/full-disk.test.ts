@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { ShiplogError } from '../../lib/base/errors.ts';
-import { DiskFullError } from '../../lib/env/disk.ts';
-import { type Logger, SILENT_LOGGER } from '../../lib/observe/logger.ts';
+import { DiskFullError } from '../../lib/env/disk/disk.ts';
+import { type Logger, SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import {
   FaultyFile,
@@ -10,7 +10,7 @@ import {
   stateOf,
   untilEqual,
   untilMembers,
-} from '../failover/three-nodes.ts';
+} from '../cluster/failover/three-nodes.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 
 /** Clients whose batches share a group: a frame for each. */

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { DiskFullError } from '../../lib/env/disk.ts';
+import { DiskFullError } from '../../lib/env/disk/disk.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 
 const retention = { bytesMin: 0, msMin: 0, bytesMax: 1 << 30, msMax: 3_600_000 };
@@ -34,9 +34,7 @@ describe('a newcomer with more log beside its snapshot than its table may lack a
 });
 
 /** It has its snapshot, and the stream that came meanwhile; its table has no disk space for that. */
-async function waitingForRoom(
-  upstream: 'primary' | 'replica',
-): Promise<{
+async function waitingForRoom(upstream: 'primary' | 'replica'): Promise<{
   cluster: MemoryCluster;
   primary: Machine;
   newcomer: Machine;

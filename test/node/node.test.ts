@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import { ShiplogError } from '../../lib/base/errors.ts';
-import { sleep } from '../../lib/env/clock.ts';
-import { readBody } from '../../lib/env/transport.ts';
-import { SILENT_LOGGER } from '../../lib/observe/logger.ts';
-import type { Store } from '../../lib/table/store.ts';
+import { sleep } from '../../lib/env/time/clock.ts';
+import { readBody } from '../../lib/env/network/transport.ts';
+import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
+import type { Store } from '../../lib/storage/table/store.ts';
 import { rejectionOf } from '../env/rejection.ts';
-import { FaultyFile } from '../failover/three-nodes.ts';
+import { FaultyFile } from '../cluster/failover/three-nodes.ts';
 import { forwardBy } from '../support/forward.ts';
 import { MemoryCluster } from '../support/memory-cluster.ts';
 import type { DiskCall } from '../support/memory-disk.ts';
@@ -915,26 +915,26 @@ describe('a replica', () => {
       await cluster.clock.untilTrue(() => replica.get('key9') !== undefined);
       await replica.stop();
       await primary.stop();
-      const twin = cluster.machine('twin');
+      const clone = cluster.machine('twin');
       const copied = primary.disk;
       primary.disk = copied.crash({ survives: 'everything' });
-      twin.disk = copied.crash({ survives: 'everything' });
-      twin.stores.copyFrom(primary.stores);
+      clone.disk = copied.crash({ survives: 'everything' });
+      clone.stores.copyFrom(primary.stores);
       await primary.start();
       // Else it would follow.
-      cluster.network.partition(primary.url, twin.url);
-      await twin.start();
-      return { cluster, primary, twin, replica };
+      cluster.network.partition(primary.url, clone.url);
+      await clone.start();
+      return { cluster, primary, clone, replica };
     }
 
     it('stops following the twin where both went on, and keeps everything', async () => {
-      const { cluster, primary, twin, replica } = await twins();
+      const { cluster, primary, clone, replica } = await twins();
       await primary.fill(5, 'true');
-      await twin.fill(5, 'fake');
+      await clone.fill(5, 'fake');
       await replica.start();
       await cluster.clock.untilTrue(() => replica.get('true4') !== undefined);
       await replica.stop();
-      await replica.start({ follow: twin.url });
+      await replica.start({ follow: clone.url });
       await cluster.clock.advance(1_000);
       expect(replica.node.status()).to.include({ state: 'diverged' });
       expect(replica.node.status().upstream?.lastError).to.contain('one of the logs is damaged');
@@ -949,15 +949,15 @@ describe('a replica', () => {
     });
 
     it('has the twin fenced where that has less of their epoch than it holds itself', async () => {
-      const { cluster, primary, twin, replica } = await twins();
+      const { cluster, primary, clone, replica } = await twins();
       await primary.fill(5, 'true');
       await replica.start();
       await cluster.clock.untilTrue(() => replica.get('true4') !== undefined);
       await replica.stop();
-      await replica.start({ follow: twin.url });
-      await cluster.clock.untilTrue(() => twin.node.status().state === 'fenced');
-      expect(twin.node.status().fence).to.include({ kind: 'lost-data' });
-      expect(() => twin.node.read('key1'))
+      await replica.start({ follow: clone.url });
+      await cluster.clock.untilTrue(() => clone.node.status().state === 'fenced');
+      expect(clone.node.status().fence).to.include({ kind: 'lost-data' });
+      expect(() => clone.node.read('key1'))
         .to.throw(ShiplogError)
         .with.property('code', 'not-ready');
       expect(replica.get('true4')).to.not.equal(undefined);

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { Node } from '../../lib/node/node.ts';
-import type { TransportHandler } from '../../lib/env/transport.ts';
+import type { TransportHandler } from '../../lib/env/network/transport.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { MemoryCluster, handlerOf } from '../support/memory-cluster.ts';
 

@@ -1,8 +1,8 @@
 /** What a client of the HTTP interface asks of a node, without HTTP. */
 import { ShiplogError, unreachable } from '../../lib/base/errors.ts';
-import type { DataOperation } from '../../lib/base/operation.ts';
-import { type Position, parsePosition } from '../../lib/base/position.ts';
-import { errorFromProblem } from '../../lib/base/problem.ts';
+import type { DataOperation } from '../../lib/protocol/operation.ts';
+import { type Position, parsePosition } from '../../lib/protocol/position.ts';
+import { errorFromProblem } from '../../lib/protocol/problem.ts';
 import type { Node } from '../../lib/node/node.ts';
 import type { WriteDurability } from '../../lib/node/node-api.ts';
 import { forwardBy } from '../support/forward.ts';

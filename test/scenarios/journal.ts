@@ -1,8 +1,12 @@
 /** What clients were told about their writes, and where each of them is in the end. */
-import type { EpochHistory } from '../../lib/base/epoch-history.ts';
-import type { Position } from '../../lib/base/position.ts';
-import { SALVAGE_DIRECTORY, type SalvagedWrite, isSalvageName } from '../../lib/failover/salvage-file.ts';
-import { SalvageReader } from '../../lib/failover/salvage-reader.ts';
+import type { EpochHistory } from '../../lib/protocol/epoch-history.ts';
+import type { Position } from '../../lib/protocol/position.ts';
+import {
+  SALVAGE_DIRECTORY,
+  type SalvagedWrite,
+  isSalvageName,
+} from '../../lib/cluster/salvage/salvage-file.ts';
+import { SalvageReader } from '../../lib/cluster/salvage/salvage-reader.ts';
 import type { Node } from '../../lib/node/node.ts';
 import type { ReadResult } from '../../lib/node/node-api.ts';
 import type { Machine } from '../support/memory-cluster.ts';

@@ -4,10 +4,14 @@
  * several can be under way at once; `perform` moves the clock until the command is done.
  */
 import { isShiplogError, messageOf } from '../../lib/base/errors.ts';
-import { formatPosition, parsePosition } from '../../lib/base/position.ts';
-import { sleep } from '../../lib/env/clock.ts';
-import type { DataOperation } from '../../lib/base/operation.ts';
-import type { PromoteEvent, PromoteOptions, PromotionRefusal } from '../../lib/base/promotion-document.ts';
+import { formatPosition, parsePosition } from '../../lib/protocol/position.ts';
+import { sleep } from '../../lib/env/time/clock.ts';
+import type { DataOperation } from '../../lib/protocol/operation.ts';
+import type {
+  PromoteEvent,
+  PromoteOptions,
+  PromotionRefusal,
+} from '../../lib/protocol/promotion-document.ts';
 import type { Node } from '../../lib/node/node.ts';
 import type { NodeStatus, WriteDurability } from '../../lib/node/node-api.ts';
 import type { NodeOptions } from '../../lib/node/node-options.ts';

@@ -2,10 +2,10 @@
  * A batch on its way to a node, and what comes back: what http/ does, also where one node passes it on to
  * another.
  */
-import type { AckLevel } from '../../lib/base/ack-level.ts';
+import type { AckLevel } from '../../lib/protocol/ack-level.ts';
 import { ShiplogError, unreachable } from '../../lib/base/errors.ts';
-import { type Position, formatPosition, parsePosition } from '../../lib/base/position.ts';
-import { errorFromProblem } from '../../lib/base/problem.ts';
+import { type Position, formatPosition, parsePosition } from '../../lib/protocol/position.ts';
+import { errorFromProblem } from '../../lib/protocol/problem.ts';
 import type { Node } from '../../lib/node/node.ts';
 import type { BatchResult, BatchWrite } from '../../lib/node/node-api.ts';
 import { forwardBy } from '../support/forward.ts';

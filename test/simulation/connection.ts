@@ -2,7 +2,7 @@
  * How somebody who is no node talks to one: over the network, which may delay, cut or swallow either
  * direction, with patience that ends. The node's API is called in its own turn, as http/ would.
  */
-import { sleep } from '../../lib/env/clock.ts';
+import { sleep } from '../../lib/env/time/clock.ts';
 import type { Node } from '../../lib/node/node.ts';
 import type { SimulatedMachine } from './simulated-machine.ts';
 import type { World } from './world.ts';
@@ -30,12 +30,12 @@ export class Connection {
   async call<Value>(
     machine: SimulatedMachine,
     work: (node: Node) => Value | Promise<Value>,
-    patienceMs: number,
+    timeoutMs: number,
   ): Promise<Outcome<Value>> {
     const { clock, network } = this.#world;
     const state = { isSent: false };
     const patience = new AbortController();
-    const late = sleep(clock, patienceMs, patience.signal).then(
+    const late = sleep(clock, timeoutMs, patience.signal).then(
       (): Outcome<Value> => (state.isSent ? { kind: 'no-answer' } : { kind: 'not-sent' }),
       () => new Promise<never>(() => {}),
     );

@@ -3,9 +3,9 @@
  * idempotency key, and are sent until they are answered, wherever the primary may be by then.
  */
 import { ShiplogError, isShiplogError } from '../../lib/base/errors.ts';
-import type { RepeatableRequest } from '../../lib/base/first-answer.ts';
-import { type Position, parsePosition } from '../../lib/base/position.ts';
-import { errorFromProblem } from '../../lib/base/problem.ts';
+import type { IdempotentRequest } from '../../lib/protocol/idempotency-record.ts';
+import { type Position, parsePosition } from '../../lib/protocol/position.ts';
+import { errorFromProblem } from '../../lib/protocol/problem.ts';
 import type { Node } from '../../lib/node/node.ts';
 import { forwardBy } from '../support/forward.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
@@ -110,7 +110,7 @@ export async function incrementHere(
   id: string | undefined,
   ack: 'local' | 1,
 ): Promise<Counted> {
-  const request: RepeatableRequest | undefined =
+  const request: IdempotentRequest | undefined =
     id === undefined
       ? undefined
       : { requestId: Buffer.from(id).toString('hex').padStart(32, '0'), fingerprint: '0'.repeat(16) };

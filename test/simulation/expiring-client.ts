@@ -4,8 +4,8 @@
  * can falsify. Runs in worlds without other clients.
  */
 import { isShiplogError } from '../../lib/base/errors.ts';
-import type { Position } from '../../lib/base/position.ts';
-import type { WantedOperation } from '../../lib/base/wanted-operation.ts';
+import type { Position } from '../../lib/protocol/position.ts';
+import type { RequestedOperation } from '../../lib/protocol/requested-operation.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { Connection } from './connection.ts';
 import type { World } from './world.ts';
@@ -83,7 +83,7 @@ export class ExpiringClient {
     await this.#write(this.#lease.value, ttlMs, { kind: 'touch', key: this.#key, expiry: { ttlMs } });
   }
 
-  async #write(value: string, ttlMs: number, operation: WantedOperation): Promise<void> {
+  async #write(value: string, ttlMs: number, operation: RequestedOperation): Promise<void> {
     const { world } = this;
     const machine = this.#random.pick(
       world.machines

@@ -4,7 +4,7 @@
  * without other clients.
  */
 import { isShiplogError } from '../../lib/base/errors.ts';
-import type { Position } from '../../lib/base/position.ts';
+import type { Position } from '../../lib/protocol/position.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { Connection } from './connection.ts';
 import type { World } from './world.ts';

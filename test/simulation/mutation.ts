@@ -2,10 +2,10 @@
  * A safeguard taken away through the environment: what a mutant of the product would do, done by the
  * world around it. Loader hooks change the product's modules instead, and need none of this.
  */
-import type { Disk } from '../../lib/env/disk.ts';
-import type { Transport } from '../../lib/env/transport.ts';
+import type { Disk } from '../../lib/env/disk/disk.ts';
+import type { Transport } from '../../lib/env/network/transport.ts';
 import type { NodeOptions } from '../../lib/node/node-options.ts';
-import type { Store } from '../../lib/table/store.ts';
+import type { Store } from '../../lib/storage/table/store.ts';
 import type { DiskCall, DiskFault } from '../support/memory-disk.ts';
 import type { MemoryStore } from '../support/memory-store.ts';
 

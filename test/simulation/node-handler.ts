@@ -1,8 +1,12 @@
 /** What http/ does for other nodes, without HTTP: the routes that a node's requests lead to. */
-import { parseAckLevel } from '../../lib/base/ack-level.ts';
+import { parseAckLevel } from '../../lib/protocol/ack-level.ts';
 import { ShiplogError, unreachable } from '../../lib/base/errors.ts';
-import { formatPosition, parsePosition } from '../../lib/base/position.ts';
-import type { TransportHandler, TransportRequest, TransportResponse } from '../../lib/env/transport.ts';
+import { formatPosition, parsePosition } from '../../lib/protocol/position.ts';
+import type {
+  TransportHandler,
+  TransportRequest,
+  TransportResponse,
+} from '../../lib/env/network/transport.ts';
 import { positionAfterWrite } from '../../lib/http/answer/data-answer.ts';
 import type { Node } from '../../lib/node/node.ts';
 import type { WriteCondition, WriteDurability } from '../../lib/node/node-api.ts';

@@ -3,7 +3,7 @@
  * ones.
  */
 import { isShiplogError, messageOf } from '../../lib/base/errors.ts';
-import type { PromoteEvent, PromoteOptions } from '../../lib/base/promotion-document.ts';
+import type { PromoteEvent, PromoteOptions } from '../../lib/protocol/promotion-document.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { Connection } from './connection.ts';
 import { type ActionName, pickWeighted } from './plan.ts';
@@ -108,7 +108,7 @@ export class Operators {
       `promote ${machine.name}${options.force ? ` --force --accept-loss ${options.acceptLoss}` : ''}`,
     );
     // The command may die at any moment.
-    const patienceMs = this.#random.chance(0.1) ? this.#random.below(2_000) : PATIENCE_MS;
+    const timeoutMs = this.#random.chance(0.1) ? this.#random.below(2_000) : PATIENCE_MS;
     const outcome = await this.#connection.call(
       machine,
       async (node) => {
@@ -131,7 +131,7 @@ export class Operators {
         }
         return end;
       },
-      patienceMs,
+      timeoutMs,
     );
     if (outcome.kind !== 'answered') {
       trace.event(

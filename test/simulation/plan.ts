@@ -2,7 +2,7 @@
  * What a seed decides before anything happens: how large the cluster is, how it is configured, and what
  * befalls it.
  */
-import type { AckLevel } from '../../lib/base/ack-level.ts';
+import type { AckLevel } from '../../lib/protocol/ack-level.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 
 export const FAULTS = [

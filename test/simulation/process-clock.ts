@@ -2,7 +2,7 @@
  * The time of one process: it ends with the process, stands still while the process is frozen, and runs at
  * the rate of its machine.
  */
-import type { Clock, Timer } from '../../lib/env/clock.ts';
+import type { Clock, Timer } from '../../lib/env/time/clock.ts';
 
 interface Due {
   readonly callback: () => void;

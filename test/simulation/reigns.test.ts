@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import type { Operation } from '../../lib/base/operation.ts';
-import { encodeFrame } from '../../lib/wal/frame.ts';
+import type { Operation } from '../../lib/protocol/operation.ts';
+import { encodeFrame } from '../../lib/storage/wal/frame.ts';
 import { Reigns } from './reigns.ts';
 import { encoded } from '../support/encoded.ts';
 

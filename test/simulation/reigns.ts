@@ -3,7 +3,7 @@
  * is the one who opens the epoch. Whoever follows writes the same record again; another one under the same
  * id is a second epoch that nobody can tell from the first.
  */
-import type { EpochRef } from '../../lib/base/epoch-history.ts';
+import type { EpochRef } from '../../lib/protocol/epoch-history.ts';
 
 export interface Reign {
   readonly nodeId: string;
@@ -27,7 +27,7 @@ export interface MintedTwice {
   readonly opener: string;
 }
 
-/** See lib/wal/FORMAT.md. */
+/** See lib/storage/wal/FORMAT.md. */
 const FRAME_HEADER_BYTES = 48;
 const CHAINED_BYTES = 40;
 const EPOCH_BEGIN_BYTES = 88;

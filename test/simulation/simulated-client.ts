@@ -2,11 +2,11 @@
  * One session: writes, deletes, batches of them, and reads, one at a time, at nodes of its choice, written
  * down as it saw them.
  */
-import { type AckLevel, parseAckLevel } from '../../lib/base/ack-level.ts';
+import { type AckLevel, parseAckLevel } from '../../lib/protocol/ack-level.ts';
 import { ShiplogError, isShiplogError, unreachable } from '../../lib/base/errors.ts';
-import type { DataOperation } from '../../lib/base/operation.ts';
-import { type Position, formatPosition, parsePosition } from '../../lib/base/position.ts';
-import { errorFromProblem } from '../../lib/base/problem.ts';
+import type { DataOperation } from '../../lib/protocol/operation.ts';
+import { type Position, formatPosition, parsePosition } from '../../lib/protocol/position.ts';
+import { errorFromProblem } from '../../lib/protocol/problem.ts';
 import type { Node } from '../../lib/node/node.ts';
 import type { WriteCondition } from '../../lib/node/node-api.ts';
 import { forwardBy } from '../support/forward.ts';
@@ -57,7 +57,7 @@ export class SimulatedClient {
   readonly #random: SeededRandom;
   readonly #batchRandom: SeededRandom;
   readonly #connection: Connection;
-  readonly #patienceMs: number;
+  readonly #timeoutMs: number;
   #session = 1;
   /** The newest position that this session has seen. */
   #position: Position | null = null;
@@ -70,7 +70,7 @@ export class SimulatedClient {
     this.#name = name;
     this.#random = world.random.fork();
     this.#batchRandom = world.batchRandom.fork();
-    this.#patienceMs = this.#random.pick(PATIENCES_MS);
+    this.#timeoutMs = this.#random.pick(PATIENCES_MS);
     this.#connection = new Connection(world, `http://${name}`);
   }
 
@@ -144,7 +144,7 @@ export class SimulatedClient {
     const outcome = await this.#connection.call(
       machine,
       (node) => write(node, operation, condition, durability),
-      this.#patienceMs,
+      this.#timeoutMs,
     );
     const answer = writeAnswerOf(outcome, isPlain(sent));
     const endedAt = world.trace.event(
@@ -184,7 +184,7 @@ export class SimulatedClient {
     const outcome = await this.#connection.call(
       machine,
       (node) => sendBatch(node, batch, durability),
-      this.#patienceMs,
+      this.#timeoutMs,
     );
     const answers = batchAnswersOf(outcome, batch.length, batch.every(isPlain));
     world.noteAnswer(errorOf(outcome));
@@ -298,7 +298,7 @@ export class SimulatedClient {
     const outcome = await this.#connection.call(
       machine,
       (node) => read(node, key, min, waitMs),
-      this.#patienceMs,
+      this.#timeoutMs,
     );
     const value = outcome.kind === 'answered' ? outcome.value : null;
     const readOutcome = readOutcomeOf(outcome);

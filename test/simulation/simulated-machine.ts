@@ -8,9 +8,9 @@
  */
 import { AssertionError } from 'node:assert';
 import { type ErrorCode, isShiplogError } from '../../lib/base/errors.ts';
-import { type Position, parsePosition } from '../../lib/base/position.ts';
-import { sleep } from '../../lib/env/clock.ts';
-import type { LogFields, Logger } from '../../lib/observe/logger.ts';
+import { type Position, parsePosition } from '../../lib/protocol/position.ts';
+import { sleep } from '../../lib/env/time/clock.ts';
+import type { LogFields, Logger } from '../../lib/env/observe/logger.ts';
 import { Node } from '../../lib/node/node.ts';
 import type { NodeOptions } from '../../lib/node/node-options.ts';
 import { type DiskCall, type DiskFault, MemoryDisk, type MemoryDiskOptions } from '../support/memory-disk.ts';

@@ -51,7 +51,7 @@ describe('the simulation', () => {
       .map((name) => ({ name, text: readFileSync(join(import.meta.dirname, name), 'utf8') }));
     const startsNodes = sources.filter(({ text }) => text.includes('Node.start(')).map(({ name }) => name);
     expect(startsNodes).to.deep.equal(['simulated-machine.ts']);
-    const served = readFileSync(join(import.meta.dirname, '../../lib/cli/start-served-node.ts'), 'utf8');
+    const served = readFileSync(join(import.meta.dirname, '../../lib/server/start-served-node.ts'), 'utf8');
     expect(served).to.match(/import \{[^}]*\bNode\b[^}]*\} from '\.\.\/node\/node\.ts'/);
     for (const { name, text } of sources) {
       expect(text, name).not.to.match(/\.prototype\b|sinon|registerHooks|module\.register|extends Node\b/);

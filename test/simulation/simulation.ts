@@ -6,7 +6,7 @@
  * What runs is the class that `serve` starts. Only clock, disk, transport, random and the store are
  * others; see simulated-machine.
  */
-import { epochTagOf } from '../../lib/base/position.ts';
+import { epochTagOf } from '../../lib/protocol/position.ts';
 import { FakeClock } from '../support/fake-clock.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { AbandonedSignals } from './abandoned-signals.ts';

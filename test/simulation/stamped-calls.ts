@@ -6,9 +6,9 @@
 import { BodyBudget } from '../../lib/base/body-budget.ts';
 import { ShiplogError } from '../../lib/base/errors.ts';
 import { MIB } from '../../lib/base/limits.ts';
-import { textOf } from '../../lib/base/operation-codec.ts';
-import { type Position, parsePosition } from '../../lib/base/position.ts';
-import type { Clock } from '../../lib/env/clock.ts';
+import { textOf } from '../../lib/protocol/operation-codec.ts';
+import { type Position, parsePosition } from '../../lib/protocol/position.ts';
+import type { Clock } from '../../lib/env/time/clock.ts';
 import { AccessGuard } from '../../lib/http/access/access-guard.ts';
 import { POSITION_HEADER, STEP_HEADER } from '../../lib/http/answer/data-answer.ts';
 import { noteDoubt, stepStamp } from '../../lib/http/answer/step-stamp.ts';
@@ -18,7 +18,7 @@ import { untilEverywhere, untilShown } from '../../lib/http/data/until-shown.ts'
 import { RequestHead } from '../../lib/http/request/request-head.ts';
 import { parseRequestTarget } from '../../lib/http/request/request-target.ts';
 import type { Node } from '../../lib/node/node.ts';
-import { SILENT_LOGGER } from '../../lib/observe/logger.ts';
+import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
 
 /** What an answer says about a key that holds a number. A missing key counts as 0. */
 export interface StampedAnswer {

@@ -3,8 +3,8 @@
  * node during and after each write. It uses every kind of call. An answer without `Shiplog-Step` has to show
  * all that was acknowledged or read without that stamp before. Runs in worlds without other clients.
  */
-import { formatPosition } from '../../lib/base/position.ts';
-import { LEASE_MS } from '../../lib/replication/step-lease.ts';
+import { formatPosition } from '../../lib/protocol/position.ts';
+import { LEASE_MS } from '../../lib/cluster/step/step-lease.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { Connection } from './connection.ts';
 import type { SimulatedMachine } from './simulated-machine.ts';

@@ -5,9 +5,9 @@
  * Every frame that was ever found on a disk is known by its end (LSN and chain); the surviving history
  * is walked back from the end of the primary's log, frame by frame, each naming the one before it.
  */
-import type { DataOperation, Operation } from '../../lib/base/operation.ts';
-import { type Position, epochTagOf, parsePosition } from '../../lib/base/position.ts';
-import type { TransportResponse } from '../../lib/env/transport.ts';
+import type { DataOperation, Operation } from '../../lib/protocol/operation.ts';
+import { type Position, epochTagOf, parsePosition } from '../../lib/protocol/position.ts';
+import type { TransportResponse } from '../../lib/env/network/transport.ts';
 import type { Node } from '../../lib/node/node.ts';
 import { type DecodedFrame, type DecodedOperation, decodeFiles } from '../support/second-decoder.ts';
 import type {

@@ -4,7 +4,7 @@
  * that is missing, doubled or out of order shows. Runs in worlds without other clients.
  */
 import { isShiplogError } from '../../lib/base/errors.ts';
-import type { Position } from '../../lib/base/position.ts';
+import type { Position } from '../../lib/protocol/position.ts';
 import type { Node } from '../../lib/node/node.ts';
 import type { WatchEvent } from '../../lib/node/node-api.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';

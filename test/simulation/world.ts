@@ -4,10 +4,10 @@
  */
 import { type ErrorCode, type ShiplogError, isShiplogError, messageOf } from '../../lib/base/errors.ts';
 import { MIB } from '../../lib/base/limits.ts';
-import { type Position, formatPosition, parsePosition } from '../../lib/base/position.ts';
-import { sleep } from '../../lib/env/clock.ts';
+import { type Position, formatPosition, parsePosition } from '../../lib/protocol/position.ts';
+import { sleep } from '../../lib/env/time/clock.ts';
 import type { NodeStatus } from '../../lib/node/node-api.ts';
-import type { LogFields } from '../../lib/observe/logger.ts';
+import type { LogFields } from '../../lib/env/observe/logger.ts';
 import type { FakeClock } from '../support/fake-clock.ts';
 import { MemoryNetwork } from '../support/memory-transport.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';

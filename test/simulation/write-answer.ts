@@ -1,6 +1,6 @@
 /** What the answer to a write, or that none came, says about it. */
 import { type ErrorCode, isShiplogError, unreachable } from '../../lib/base/errors.ts';
-import { type Position, parsePosition } from '../../lib/base/position.ts';
+import { type Position, parsePosition } from '../../lib/protocol/position.ts';
 import type { ReachedAck } from '../../lib/node/node-api.ts';
 import type { Outcome } from './connection.ts';
 import type { MutationOutcome } from './history-record.ts';

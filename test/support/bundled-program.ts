@@ -12,7 +12,7 @@ import { ServeProcess } from './serve-process.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 /** The worker of the store is looked for beside the file that starts it. */
-const ENTRIES = { main: 'lib/cli/main.ts', 'sqlite-worker': 'lib/store/sqlite-worker.ts' } as const;
+const ENTRIES = { main: 'lib/cli/main.ts', 'sqlite-worker': 'lib/storage/sqlite/sqlite-worker.ts' } as const;
 /** A script has none of its own. */
 const IMPORT_META = {
   'import.meta.filename': '__filename',
@@ -52,7 +52,7 @@ export async function bundleProgram(): Promise<Readonly<Record<string, string>>>
     cpSync(join(import.meta.dirname, 'cached-script.ts'), join(outdir, `${name}.ts`));
   }
   // Nodes serve the console from its sources.
-  for (const folder of ['lib/console', 'lib/connect', 'lib/base']) {
+  for (const folder of ['lib/client', 'lib/protocol', 'lib/base']) {
     symlinkSync(join(ROOT, folder), join(directory, folder));
   }
 

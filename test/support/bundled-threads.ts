@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import workerThreads, { type WorkerOptions } from 'node:worker_threads';
 import { PROGRAM_DIRECTORY } from './program.ts';
 
-const SOURCE = join(import.meta.dirname, '../../lib/store/sqlite-worker.ts');
+const SOURCE = join(import.meta.dirname, '../../lib/storage/sqlite/sqlite-worker.ts');
 const BUNDLED = join(PROGRAM_DIRECTORY, 'lib/cli/sqlite-worker.ts');
 
 workerThreads.Worker = class extends workerThreads.Worker {

@@ -1,12 +1,12 @@
 import { ShiplogError } from '../../lib/base/errors.ts';
-import { textOf } from '../../lib/base/operation-codec.ts';
-import { parsePosition } from '../../lib/base/position.ts';
-import { problemText } from '../../lib/base/problem.ts';
-import { type TransportHandler, readBody } from '../../lib/env/transport.ts';
+import { textOf } from '../../lib/protocol/operation-codec.ts';
+import { parsePosition } from '../../lib/protocol/position.ts';
+import { problemText } from '../../lib/protocol/problem.ts';
+import { type TransportHandler, readBody } from '../../lib/env/network/transport.ts';
 import type {
   CarryOutWrite,
   ForwardedResponse,
-  PassedWriteSender,
+  ForwardedWriteSender,
   ReceivedWrite,
 } from '../../lib/node/node-api.ts';
 
@@ -17,7 +17,7 @@ export function carryOutBy(
 ): CarryOutWrite {
   const answerTo = async (
     { method, target, headers, body }: ReceivedWrite,
-    sender: PassedWriteSender,
+    sender: ForwardedWriteSender,
   ): Promise<ForwardedResponse> => {
     try {
       await isReady();

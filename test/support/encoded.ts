@@ -1,5 +1,5 @@
-import type { Operation } from '../../lib/base/operation.ts';
-import { encodeOperations } from '../../lib/base/operation-codec.ts';
+import type { Operation } from '../../lib/protocol/operation.ts';
+import { encodeOperations } from '../../lib/protocol/operation-codec.ts';
 
 /** What a frame says of its operations. */
 export function encoded(operations: readonly Operation[]): {

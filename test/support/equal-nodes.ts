@@ -1,5 +1,5 @@
 /** When several nodes have come to rest, and whether they then hold the same. */
-import { readBody } from '../../lib/env/transport.ts';
+import { readBody } from '../../lib/env/network/transport.ts';
 import type { Machine } from './memory-cluster.ts';
 
 /** One primary, nobody promised, and everybody shows the same position. */

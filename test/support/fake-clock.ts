@@ -3,7 +3,7 @@
  * their moments, those of one moment in the order in which they were set, and between two of them
  * everything that can happen without time passing has happened.
  */
-import { type Clock, type Timer, sleep } from '../../lib/env/clock.ts';
+import { type Clock, type Timer, sleep } from '../../lib/env/time/clock.ts';
 
 interface PendingTimer {
   readonly atMs: number;

@@ -1,9 +1,9 @@
-import { formatPosition } from '../../lib/base/position.ts';
+import { formatPosition } from '../../lib/protocol/position.ts';
 import type {
   ForwardListener,
   ForwardedResponse,
   NodeApi,
-  PassedWrite,
+  ForwardedWrite,
   WriteDurability,
 } from '../../lib/node/node-api.ts';
 
@@ -33,7 +33,7 @@ export function told(begin: (listener: ForwardListener) => void): Promise<Forwar
 export function forwardBy(
   node: Pick<NodeApi, 'forward'>,
   primaryUrl: string,
-  write: PassedWrite,
+  write: ForwardedWrite,
   durability?: WriteDurability,
 ): Promise<Forwarded> {
   return told((listener) => node.forward(primaryUrl, write, listener, durability));

@@ -1,7 +1,7 @@
 /** Pages of a table in memory, made the plain way. */
-import { foldedKey } from '../../lib/base/key-range.ts';
-import type { StoredRow } from '../../lib/base/row.ts';
-import type { KeyPageRequest, ListedKey, ListedRange } from '../../lib/table/store.ts';
+import { foldedKey } from '../../lib/protocol/key-range.ts';
+import type { StoredRow } from '../../lib/protocol/row.ts';
+import type { KeyPageRequest, ListedKey, ListedRange } from '../../lib/storage/table/store.ts';
 
 export type Listable = Pick<StoredRow, 'value' | 'lsn'> & Partial<Pick<StoredRow, 'expiresAtMs'>>;
 

@@ -3,10 +3,10 @@
  * that they fold to, so that a test can compare.
  */
 import { crc32 } from 'node:zlib';
-import { EpochHistory, type EpochRef } from '../../lib/base/epoch-history.ts';
-import type { AnswerOperation, Batch, DataOperation, Operation } from '../../lib/base/operation.ts';
-import { encodeOperations, operationsOf } from '../../lib/base/operation-codec.ts';
-import { type KeyedRow, type StoredRow, rowOf } from '../../lib/base/row.ts';
+import { EpochHistory, type EpochRef } from '../../lib/protocol/epoch-history.ts';
+import type { AnswerOperation, Batch, DataOperation, Operation } from '../../lib/protocol/operation.ts';
+import { encodeOperations, operationsOf } from '../../lib/protocol/operation-codec.ts';
+import { type KeyedRow, type StoredRow, rowOf } from '../../lib/protocol/row.ts';
 
 export class LogWriter {
   readonly batches: Batch[] = [];

@@ -3,14 +3,14 @@
  * HTTP and the operating system.
  */
 import { ShiplogError } from '../../lib/base/errors.ts';
-import { formatPosition } from '../../lib/base/position.ts';
+import { formatPosition } from '../../lib/protocol/position.ts';
 import type {
   Transport,
   TransportHandler,
   TransportRequest,
   TransportResponse,
-} from '../../lib/env/transport.ts';
-import { SILENT_LOGGER, type Logger } from '../../lib/observe/logger.ts';
+} from '../../lib/env/network/transport.ts';
+import { SILENT_LOGGER, type Logger } from '../../lib/env/observe/logger.ts';
 import type { NodeOptions } from '../../lib/node/node-options.ts';
 import { Node } from '../../lib/node/node.ts';
 import { carryOutBy } from './carry-out.ts';

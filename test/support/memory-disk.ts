@@ -1,5 +1,5 @@
 /**
- * A disk in memory that forgets what was not synced: the contract of lib/env/disk.ts, taken literally.
+ * A disk in memory that forgets what was not synced: the contract of lib/env/disk/disk.ts, taken literally.
  *
  *   write ──▶ cache ──sync──▶ platter          create, rename, remove ──▶ names ──syncDirectory──▶ platter
  *
@@ -22,7 +22,7 @@ import {
   type DiskLock,
   type OpenOptions,
   readWhole,
-} from '../../lib/env/disk.ts';
+} from '../../lib/env/disk/disk.ts';
 import { SeededRandom } from './seeded-random.ts';
 
 export const SECTOR_BYTES = 512;

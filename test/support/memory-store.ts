@@ -1,19 +1,19 @@
 /**
- * A store that honours the contract of lib/table/store.ts without SQLite: on any disk, in any
+ * A store that honours the contract of lib/storage/table/store.ts without SQLite: on any disk, in any
  * time, with a crash that loses as much as a real one may. Files that it writes are its own format.
  */
 import { createHash } from 'node:crypto';
-import type { DigestPoint } from '../../lib/base/digest-point.ts';
-import { type Epoch, EpochHistory, type LogPoint } from '../../lib/base/epoch-history.ts';
+import type { DigestPoint } from '../../lib/protocol/digest-point.ts';
+import { type Epoch, EpochHistory, type LogPoint } from '../../lib/protocol/epoch-history.ts';
 import { assert, ShiplogError } from '../../lib/base/errors.ts';
-import type { FirstAnswer } from '../../lib/base/first-answer.ts';
-import type { Batch } from '../../lib/base/operation.ts';
-import { operationsOf } from '../../lib/base/operation-codec.ts';
-import { type KeyedRow, type StoredRow, digestOfRow, rowOf } from '../../lib/base/row.ts';
-import { FIRST_WRITE_LEVEL, WRITE_KINDS } from '../../lib/base/write-level.ts';
-import { type Clock, nextTurn } from '../../lib/env/clock.ts';
-import { type Disk, readWhole, writeFully } from '../../lib/env/disk.ts';
-import { addDigests, formatDigest } from '../../lib/table/rolling-digest.ts';
+import type { IdempotencyRecord } from '../../lib/protocol/idempotency-record.ts';
+import type { Batch } from '../../lib/protocol/operation.ts';
+import { operationsOf } from '../../lib/protocol/operation-codec.ts';
+import { type KeyedRow, type StoredRow, digestOfRow, rowOf } from '../../lib/protocol/row.ts';
+import { FIRST_WRITE_LEVEL, WRITE_KINDS } from '../../lib/protocol/write-level.ts';
+import { type Clock, nextTurn } from '../../lib/env/time/clock.ts';
+import { type Disk, readWhole, writeFully } from '../../lib/env/disk/disk.ts';
+import { addDigests, formatDigest } from '../../lib/storage/table/rolling-digest.ts';
 import type {
   AppliedState,
   DueKey,
@@ -25,8 +25,8 @@ import type {
   Store,
   TableCopy,
   TableDigest,
-} from '../../lib/table/store.ts';
-import { TableDigester } from '../../lib/table/table-digest.ts';
+} from '../../lib/storage/table/store.ts';
+import { TableDigester } from '../../lib/storage/table/table-digest.ts';
 import { keyPageOf, keysWithin } from './key-pages.ts';
 import { storedOf } from './log-writer.ts';
 
@@ -37,7 +37,7 @@ interface TableState {
   /** What writes have added to the sum of the rows' digests. */
   readonly digestChange: number;
   /** By the ids of their requests. */
-  readonly answers: ReadonlyMap<string, FirstAnswer>;
+  readonly answers: ReadonlyMap<string, IdempotencyRecord>;
   /** Of all writes so far. */
   readonly writeLevel: number;
 }
@@ -47,7 +47,7 @@ interface SnapshotJson extends LogPoint {
   readonly clusterId: string;
   readonly epochs: readonly Epoch[];
   readonly rows: readonly KeyedRow[];
-  readonly answers?: readonly (readonly [string, FirstAnswer])[];
+  readonly answers?: readonly (readonly [string, IdempotencyRecord])[];
   readonly writeLevel?: number;
 }
 
@@ -161,7 +161,7 @@ export class MemoryStore implements Store {
       .slice(0, countMax);
   }
 
-  answerTo(requestId: Buffer): FirstAnswer | undefined {
+  answerTo(requestId: Buffer): IdempotencyRecord | undefined {
     this.#assertOpen();
     return this.#newest.answers.get(requestId.toString('hex'));
   }
@@ -343,7 +343,7 @@ export class MemoryStore implements Store {
     let { lsn, chain, history } = this.applied;
     const rows = new Map(this.#newest.rows);
     let { digestChange, writeLevel } = this.#newest;
-    let answers: Map<string, FirstAnswer> | undefined;
+    let answers: Map<string, IdempotencyRecord> | undefined;
     for (const batch of batches) {
       assert(
         batch.firstLsn === lsn + 1,

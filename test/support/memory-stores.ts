@@ -4,10 +4,10 @@
  */
 import { createHash } from 'node:crypto';
 import { ShiplogError } from '../../lib/base/errors.ts';
-import type { Clock } from '../../lib/env/clock.ts';
-import { type Disk, readWhole } from '../../lib/env/disk.ts';
-import type { StoreProvider, Verifier } from '../../lib/node/store-provider.ts';
-import type { AppliedState, Store } from '../../lib/table/store.ts';
+import type { Clock } from '../../lib/env/time/clock.ts';
+import { type Disk, readWhole } from '../../lib/env/disk/disk.ts';
+import type { StoreProvider, Verifier } from '../../lib/storage/store-provider.ts';
+import type { AppliedState, Store } from '../../lib/storage/table/store.ts';
 import { MemoryStore } from './memory-store.ts';
 
 export class MemoryStores implements StoreProvider {

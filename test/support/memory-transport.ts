@@ -7,15 +7,15 @@
  *          ◀──body───── [link] ◀── response
  */
 import { ShiplogError, assert } from '../../lib/base/errors.ts';
-import { problemText } from '../../lib/base/problem.ts';
-import { type Clock, nextTurn, sleep } from '../../lib/env/clock.ts';
+import { problemText } from '../../lib/protocol/problem.ts';
+import { type Clock, nextTurn, sleep } from '../../lib/env/time/clock.ts';
 import {
   type Transport,
   TransportError,
   type TransportHandler,
   type TransportRequest,
   type TransportResponse,
-} from '../../lib/env/transport.ts';
+} from '../../lib/env/network/transport.ts';
 
 /** What happens to the bytes of one direction of one exchange. Offsets count bytes of the body. */
 export interface FlowFault {

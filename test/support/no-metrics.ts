@@ -1,5 +1,5 @@
 /** Instruments that nobody reads. */
-import type { Metrics, NodeGauges } from '../../lib/observe/metrics.ts';
+import type { Metrics, NodeGauges } from '../../lib/env/observe/metrics.ts';
 
 /** One per node: `gauges` are the node's own. */
 export function noMetrics(): Metrics & { gauges: () => NodeGauges } {

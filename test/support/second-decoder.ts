@@ -1,5 +1,5 @@
 /**
- * A second decoder of log directories, written from lib/wal/FORMAT.md alone. It imports nothing from
+ * A second decoder of log directories, written from lib/storage/wal/FORMAT.md alone. It imports nothing from
  * lib/ and brings its own CRC-32, so a mistake in the first decoder can't hide in this one: where the
  * two disagree about any bytes, one of them or FORMAT.md is wrong.
  *

@@ -1,6 +1,6 @@
 import { LIMITS } from '../../lib/base/limits.ts';
-import { parsePosition } from '../../lib/base/position.ts';
-import type { TransportRequest, TransportResponse } from '../../lib/env/transport.ts';
+import { parsePosition } from '../../lib/protocol/position.ts';
+import type { TransportRequest, TransportResponse } from '../../lib/env/network/transport.ts';
 import type { NodeApi } from '../../lib/node/node-api.ts';
 
 /** `GET /snapshot` as http/ serves it, which isn't here. */

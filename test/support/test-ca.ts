@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { TlsIdentity } from '../../lib/env/tls-credentials.ts';
+import type { TlsIdentity } from '../../lib/env/network/tls-credentials.ts';
 
 export interface IssueOptions {
   /** As openssl takes them. */

@@ -8,14 +8,14 @@ import { SHIPLOG } from './node-process.ts';
 import { PREFIX } from './workbench.ts';
 
 /** The half of the program that only `serve` loads. */
-const SERVED_NODE = new URL('../../lib/cli/start-served-node.ts', import.meta.url);
+const SERVED_NODE = new URL('../../lib/server/start-served-node.ts', import.meta.url);
 /**
  * Loads what the threads of the store load, in one that ends at once. What is imported here is imported
  * there, too.
  */
 const STORE_THREAD = `data:text/javascript,
   import { isMainThread } from 'node:worker_threads';
-  import { StoreThread } from '${new URL('../../lib/store/store-thread.ts', import.meta.url).href}';
+  import { StoreThread } from '${new URL('../../lib/storage/sqlite/store-thread.ts', import.meta.url).href}';
   if (isMainThread) await new StoreThread('cache').close();
 `;
 

@@ -6,12 +6,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 import { KIB, MIB } from '../../lib/base/limits.ts';
 import { createRealEnvironment } from '../../lib/env/real-environment.ts';
-import { readBody } from '../../lib/env/transport.ts';
+import { readBody } from '../../lib/env/network/transport.ts';
 import { EXIT_CODES } from '../../lib/cli/exit-codes.ts';
-import { verifyDataDirectory } from '../../lib/cli/verify-directory.ts';
+import { verifyDataDirectory } from '../../lib/cli/inspect/verify-directory.ts';
 import { Node } from '../../lib/node/node.ts';
-import { SQLITE_STORES } from '../../lib/node/store-provider.ts';
-import { SILENT_LOGGER } from '../../lib/observe/logger.ts';
+import { SQLITE_STORES } from '../../lib/storage/store-provider.ts';
+import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
 import { createTestContext } from '../cli/test-context.ts';
 import { noMetrics } from '../support/no-metrics.ts';
 

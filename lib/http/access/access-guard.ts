@@ -2,7 +2,7 @@
 import { hash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 
-import { type AccessToken, type Scope, covers } from '../../base/access-token.ts';
+import { type AccessToken, type Scope, covers } from '../../protocol/access-token.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import { scopeOf } from './route-scopes.ts';
 

@@ -7,9 +7,9 @@
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 
-import { SCOPES, type Scope, covers } from '../../base/access-token.ts';
+import { SCOPES, type Scope, covers } from '../../protocol/access-token.ts';
 import { ShiplogError } from '../../base/errors.ts';
-import type { Clock } from '../../env/clock.ts';
+import type { Clock } from '../../env/time/clock.ts';
 
 const SCOPE_URI = 'URI:urn:shiplog:scope:';
 

@@ -1,7 +1,7 @@
 /** What each route needs, where a node has tokens: the one table. `open` is for whoever can connect. */
 import type { Router } from '@koa/router';
 
-import type { Scope } from '../../base/access-token.ts';
+import type { Scope } from '../../protocol/access-token.ts';
 import { assert } from '../../base/errors.ts';
 import type { HttpState } from '../http-context.ts';
 

@@ -1,7 +1,7 @@
 /** Where answers become bytes, as node:http would write them. All connections of a listener share it. */
 import { KIB } from '../../base/limits.ts';
-import type { ByteRange } from '../../base/operation-codec.ts';
-import { formatDeadline } from '../../base/row.ts';
+import type { ByteRange } from '../../protocol/operation-codec.ts';
+import { formatDeadline } from '../../protocol/row.ts';
 import { JSON_SUFFIX } from '../request/conditions.ts';
 import { ByteWriter } from './byte-writer.ts';
 import { type DataAnswer, ETAG_HEADER, EXPIRES_HEADER, UsualAnswer } from './data-answer.ts';

@@ -1,5 +1,5 @@
-import { type ByteRange, copyBytes } from '../../base/operation-codec.ts';
-import type { Position } from '../../base/position.ts';
+import { type ByteRange, copyBytes } from '../../protocol/operation-codec.ts';
+import type { Position } from '../../protocol/position.ts';
 
 const ZERO = 0x30;
 const DOT = 0x2e;

@@ -3,9 +3,9 @@
  */
 import type { BodyBudget, BodyReservation } from '../../base/body-budget.ts';
 import { type ShiplogError, expectedError, isShiplogError } from '../../base/errors.ts';
-import { type ByteRange, textOf } from '../../base/operation-codec.ts';
-import { type Position, formatPosition, parsePosition } from '../../base/position.ts';
-import { formatDeadline } from '../../base/row.ts';
+import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
+import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
+import { formatDeadline } from '../../protocol/row.ts';
 import type { ReachedAck } from '../../node/node-api.ts';
 import { formatETag } from '../request/conditions.ts';
 import type { ValueFormat } from '../request/media-type.ts';

@@ -1,4 +1,4 @@
-import { type ByteRange, copyBytes, textOf } from '../../base/operation-codec.ts';
+import { type ByteRange, copyBytes, textOf } from '../../protocol/operation-codec.ts';
 
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;

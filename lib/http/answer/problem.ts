@@ -1,8 +1,8 @@
 import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
-import { problemText } from '../../base/problem.ts';
-import { DiskFullError } from '../../env/disk.ts';
-import { http } from '../../env/node-http.ts';
-import type { Logger } from '../../observe/logger.ts';
+import { problemText } from '../../protocol/problem.ts';
+import { DiskFullError } from '../../env/disk/disk.ts';
+import { http } from '../../env/network/node-http.ts';
+import type { Logger } from '../../env/observe/logger.ts';
 
 /** An error as it goes over the wire: RFC 9457, one line, newline at the end. */
 export interface Problem {

@@ -2,8 +2,8 @@
  * An answer that grows while work goes on. Its head goes out with its first line: what fails before that has
  * a status of its own.
  */
-import { type Position, formatPosition } from '../../base/position.ts';
-import type { Clock } from '../../env/clock.ts';
+import { type Position, formatPosition } from '../../protocol/position.ts';
+import type { Clock } from '../../env/time/clock.ts';
 import type { NodeApi } from '../../node/node-api.ts';
 import type { HttpContext } from '../http-context.ts';
 import { POSITION_HEADER } from './data-answer.ts';

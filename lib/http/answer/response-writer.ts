@@ -1,7 +1,7 @@
 import type { ServerResponse } from 'node:http';
 
 import { KIB } from '../../base/limits.ts';
-import type { Clock, Timer } from '../../env/clock.ts';
+import type { Clock, Timer } from '../../env/time/clock.ts';
 
 /**
  * Of an answer that grows while its client reads it: nginx and others would hold it back until they have some

@@ -1,6 +1,6 @@
 /** The events of a watch as text: a line of JSON each, or the same as server-sent events. */
-import { formatPosition } from '../../base/position.ts';
-import { formatDeadline } from '../../base/row.ts';
+import { formatPosition } from '../../protocol/position.ts';
+import { formatDeadline } from '../../protocol/row.ts';
 import type { StepDoubt, WatchEvent } from '../../node/node-api.ts';
 import type { Problem } from './problem.ts';
 import { NDJSON_TYPE } from './progress-lines.ts';

@@ -1,5 +1,5 @@
 import { KIB } from '../../base/limits.ts';
-import { http } from '../../env/node-http.ts';
+import { http } from '../../env/network/node-http.ts';
 
 /** Larger pieces are kept as they came: of them, the object around each is the smaller part. */
 const SMALL_BYTES = 1 * KIB;

@@ -4,9 +4,9 @@
  */
 import type { Socket } from 'node:net';
 
-import type { Clock } from '../../env/clock.ts';
-import { readDescriptorLimit } from '../../env/descriptor-limit.ts';
-import type { LogFields, Logger } from '../../observe/logger.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import { readDescriptorLimit } from '../../env/disk/descriptor-limit.ts';
+import type { LogFields, Logger } from '../../env/observe/logger.ts';
 import { descriptorOf } from './node-insides.ts';
 
 const LOG_INTERVAL_MS = 60_000;

@@ -115,7 +115,7 @@ export class FastConnection implements Requester {
       this.#leave('slow');
       return true;
     }
-    if (isPartial || nowMs - this.#idleSinceMs < this.#patienceMs) return false;
+    if (isPartial || nowMs - this.#idleSinceMs < this.#timeoutMs) return false;
     this.#socket.destroy();
     return true;
   }
@@ -143,7 +143,7 @@ export class FastConnection implements Requester {
   }
 
   /** For a connection without a request. */
-  get #patienceMs(): number {
+  get #timeoutMs(): number {
     const { headersTimeoutMs, keepAliveTimeoutMs } = this.#host.limits;
     return this.#hasSpoken ? keepAliveTimeoutMs + KEEP_ALIVE_EXTRA_MS : headersTimeoutMs;
   }

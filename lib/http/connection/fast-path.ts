@@ -7,7 +7,7 @@ import type { Socket } from 'node:net';
 
 import { MIB } from '../../base/limits.ts';
 import { SpareMemory } from '../../base/spare-memory.ts';
-import type { Clock } from '../../env/clock.ts';
+import type { Clock } from '../../env/time/clock.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
 import type { WriteGuard } from '../access/write-guard.ts';
 import { AnswerBuffer } from '../answer/answer-buffer.ts';
@@ -17,7 +17,7 @@ import { FOREIGN_REASONS, type ForeignReason, type KnownHeads } from '../request
 import { FastConnection } from './fast-connection.ts';
 import type { ListenerLimits } from './listener.ts';
 import { InputBuffer, lend } from './node-insides.ts';
-import type { PacedClock } from '../../env/paced-clock.ts';
+import type { PacedClock } from '../../env/time/paced-clock.ts';
 
 /** What the fast path and the application behind Koa share. */
 export interface FastPathOptions {

@@ -7,7 +7,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 
-import type { Clock } from '../../env/clock.ts';
+import type { Clock } from '../../env/time/clock.ts';
 
 export interface Lingering {
   readonly clock: Clock;

@@ -9,12 +9,12 @@ import type { AddressInfo, Socket } from 'node:net';
 
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Clock } from '../../env/clock.ts';
-import { listenError } from '../../env/listen-error.ts';
-import { http } from '../../env/node-http.ts';
-import type { TlsCredentials } from '../../env/tls-credentials.ts';
-import type { Logger } from '../../observe/logger.ts';
-import type { RequestCounts } from '../../observe/metrics.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import { listenError } from '../../env/network/listen-error.ts';
+import { http } from '../../env/network/node-http.ts';
+import type { TlsCredentials } from '../../env/network/tls-credentials.ts';
+import type { Logger } from '../../env/observe/logger.ts';
+import type { RequestCounts } from '../../env/observe/metrics.ts';
 import type { CertificateGuard } from '../access/certificate-guard.ts';
 import { CompactRequest } from './compact-request.ts';
 import { ConnectionCaps } from './connection-caps.ts';
@@ -24,11 +24,11 @@ import { HeldRequests } from './held-requests.ts';
 import { InFlightRequests } from './in-flight-requests.ts';
 import { allowHalfOpen } from './node-insides.ts';
 import type { OpenStreams } from './open-streams.ts';
-import { PacedClock } from '../../env/paced-clock.ts';
+import { PacedClock } from '../../env/time/paced-clock.ts';
 import { problemOf } from '../answer/problem.ts';
 import { problemAsEvent } from '../answer/watch-lines.ts';
 import { announcesBody } from '../request/request-body.ts';
-import { createSecureServer, replaceCredentials } from '../../env/secure-server.ts';
+import { createSecureServer, replaceCredentials } from '../../env/network/secure-server.ts';
 import { UnreadableRequests } from './unreadable-requests.ts';
 
 export interface ListenerOptions {

@@ -6,9 +6,9 @@ import type { Socket } from 'node:net';
 
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Timer } from '../../env/clock.ts';
+import type { Timer } from '../../env/time/clock.ts';
 import type { InFlightRequests } from './in-flight-requests.ts';
-import type { PacedClock } from '../../env/paced-clock.ts';
+import type { PacedClock } from '../../env/time/paced-clock.ts';
 import { problemAsHttp } from '../answer/problem.ts';
 import { destroyAfter } from './lingering-close.ts';
 import type { ListenerLimits } from './listener.ts';

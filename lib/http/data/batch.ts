@@ -1,14 +1,14 @@
 /** `POST /batch`: writes many keys together or not at all. */
 import { ShiplogError, unreachable } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { ByteRange, EncodedPuts } from '../../base/operation-codec.ts';
-import { type Position, formatPosition, parsePosition } from '../../base/position.ts';
-import { EXPIRY_FIELDS, putIn } from '../../base/wanted-operation.ts';
+import type { ByteRange, EncodedPuts } from '../../protocol/operation-codec.ts';
+import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
+import { EXPIRY_FIELDS, putIn } from '../../protocol/requested-operation.ts';
 import type {
   BatchResult,
   BatchWrite,
   NodeApi,
-  WantedOperation,
+  RequestedOperation,
   WriteCondition,
 } from '../../node/node-api.ts';
 import {
@@ -27,11 +27,11 @@ import {
   checkKey,
   checkValue,
   kindOf,
-} from '../../base/json-document.ts';
+} from '../../protocol/json-document.ts';
 import { UNCONDITIONAL } from '../request/conditions.ts';
 import { COUNTING_PARAMETERS, countIn, lifetimeIn } from '../request/counting.ts';
 import { plainSetsIn } from '../request/plain-sets.ts';
-import { checkIdempotencyKey, repeatableRequest } from '../request/repeatable-request.ts';
+import { checkIdempotencyKey, idempotentRequestOf } from '../request/idempotency-key.ts';
 import type { DataCalls } from './data-calls.ts';
 import type { DataRequest } from './data-request.ts';
 import { ENTRIES_PER_ITEM, boundsOf, checkEach, listOf } from './many-keys.ts';
@@ -57,7 +57,7 @@ function read(request: DataRequest, body: ByteRange | undefined): CarryOut {
     const repeatable =
       request.idempotencyKey === undefined
         ? undefined
-        : repeatableRequest(request, body!.bytes.subarray(body!.start, body!.end));
+        : idempotentRequestOf(request, body!.bytes.subarray(body!.start, body!.end));
     node.writeBatch(writes, request.head.writing.durability, { request: repeatable }).then(
       (result) => write.tell(withReplay(answerTo(result, writes, node), result)),
       (error: unknown) => write.onFailed(error),
@@ -187,7 +187,7 @@ const KINDS = {
     string,
     {
       readonly fields: readonly string[];
-      readonly read: (key: string, fields: JsonObject, where: string) => WantedOperation;
+      readonly read: (key: string, fields: JsonObject, where: string) => RequestedOperation;
     }
   >
 >;
@@ -216,7 +216,7 @@ function writeOf(each: unknown, where: string): BatchWrite {
   };
 }
 
-function incrementOf(key: string, { by, max, ttl, window }: JsonObject, where: string): WantedOperation {
+function incrementOf(key: string, { by, max, ttl, window }: JsonObject, where: string): RequestedOperation {
   const lifetime = { ttl: textIn(ttl, `${where}.ttl`), window: textIn(window, `${where}.window`) };
   return {
     kind: 'increment',

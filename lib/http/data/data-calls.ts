@@ -8,11 +8,11 @@
  */
 import { BodyBudget } from '../../base/body-budget.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Clock } from '../../env/clock.ts';
-import { PacedClock } from '../../env/paced-clock.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import { PacedClock } from '../../env/time/paced-clock.ts';
 import type { NodeApi } from '../../node/node-api.ts';
-import type { Logger } from '../../observe/logger.ts';
-import type { BulkHistogram, Metrics } from '../../observe/metrics.ts';
+import type { Logger } from '../../env/observe/logger.ts';
+import type { BulkHistogram, Metrics } from '../../env/observe/metrics.ts';
 import { type DataAnswer, STEP_HEADER, problemAnswer, withHeader } from '../answer/data-answer.ts';
 import { logIfInternal } from '../answer/problem.ts';
 import { stepStamp } from '../answer/step-stamp.ts';

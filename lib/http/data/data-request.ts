@@ -1,5 +1,5 @@
 import type { ShiplogError } from '../../base/errors.ts';
-import { type ByteRange, copyBytes } from '../../base/operation-codec.ts';
+import { type ByteRange, copyBytes } from '../../protocol/operation-codec.ts';
 import type { StepDoubt } from '../../node/node-api.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
 import type { DataAnswer } from '../answer/data-answer.ts';

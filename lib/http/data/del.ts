@@ -1,5 +1,5 @@
 /** `DELETE /del/KEY` */
-import { textOf } from '../../base/operation-codec.ts';
+import { textOf } from '../../protocol/operation-codec.ts';
 import type { DataCalls } from './data-calls.ts';
 import type { DataRequest } from './data-request.ts';
 import { carryingOut } from './one-key.ts';

@@ -1,9 +1,9 @@
 /** What of a client's write goes on to the primary, and what of the primary's answer comes back. */
 import type { IncomingHttpHeaders } from 'node:http';
 
-import type { ByteRange } from '../../base/operation-codec.ts';
-import { type Position, formatPosition, parsePosition } from '../../base/position.ts';
-import type { ForwardedResponse, PassedWrite } from '../../node/node-api.ts';
+import type { ByteRange } from '../../protocol/operation-codec.ts';
+import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
+import type { ForwardedResponse, ForwardedWrite } from '../../node/node-api.ts';
 import {
   ACK_HEADER,
   DATA_HEADERS,
@@ -16,7 +16,7 @@ import {
   writtenAnswer,
 } from '../answer/data-answer.ts';
 import { rangeOf } from '../answer/json-value.ts';
-import { IDEMPOTENCY_HEADER } from '../request/repeatable-request.ts';
+import { IDEMPOTENCY_HEADER } from '../request/idempotency-key.ts';
 import type { DataRequest } from './data-request.ts';
 
 /** Marks a request as passed on once already; its value is the id of the node that did it. */
@@ -25,20 +25,20 @@ export const FORWARDED_HEADER = 'shiplog-forwarded';
 export const CLUSTER_HEADER = 'shiplog-cluster';
 
 /** Host is the transport's business: it has to name the primary. Browser headers were judged here. */
-export function passedHeadersOf(headers: IncomingHttpHeaders): Readonly<Record<string, string>> {
+export function forwardedHeadersOf(headers: IncomingHttpHeaders): Readonly<Record<string, string>> {
   return Object.fromEntries(
     REQUEST_HEADERS.flatMap((name) => (typeof headers[name] === 'string' ? [[name, headers[name]]] : [])),
   );
 }
 
-export function passedWrite(
+export function forwardedWriteOf(
   { head, target, idempotencyKey }: DataRequest,
   body: ByteRange | undefined,
-): PassedWrite {
+): ForwardedWrite {
   const headers =
     idempotencyKey === undefined
-      ? head.passedHeaders
-      : { ...head.passedHeaders, [IDEMPOTENCY_HEADER]: idempotencyKey };
+      ? head.forwardedHeaders
+      : { ...head.forwardedHeaders, [IDEMPOTENCY_HEADER]: idempotencyKey };
   return { method: head.method, target, headers, body: body?.bytes.subarray(body.start, body.end) };
 }
 

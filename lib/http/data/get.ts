@@ -1,6 +1,6 @@
 /** `GET /get/KEY`: a value, as text or as JSON. */
-import { type ByteRange, textOf } from '../../base/operation-codec.ts';
-import type { Position } from '../../base/position.ts';
+import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
+import type { Position } from '../../protocol/position.ts';
 import type { NodeApi } from '../../node/node-api.ts';
 import {
   type DataAnswer,

@@ -1,5 +1,5 @@
 /** `POST /incr/KEY`: adds to a number, and answers the result. */
-import { textOf } from '../../base/operation-codec.ts';
+import { textOf } from '../../protocol/operation-codec.ts';
 import type { DataCalls } from './data-calls.ts';
 import type { DataRequest } from './data-request.ts';
 import { admitWrite, carryingOut, emptyBodyBounds, refuseBody } from './one-key.ts';

@@ -4,8 +4,8 @@
  */
 import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { type Position, formatPosition } from '../../base/position.ts';
-import { formatDeadline } from '../../base/row.ts';
+import { type Position, formatPosition } from '../../protocol/position.ts';
+import { formatDeadline } from '../../protocol/row.ts';
 import type { KeyList, KeyListRequest } from '../../node/node-api.ts';
 import { type DataAnswer, documentAnswer, withHeader } from '../answer/data-answer.ts';
 import { encodeKeepingSlashes, encodeKey } from '../request/key.ts';

@@ -1,7 +1,7 @@
 /** What the bodies of requests for many keys have in common. */
 import { ShiplogError } from '../../base/errors.ts';
-import { type DocumentShape, checkFields, kindOf, parseJsonObject } from '../../base/json-document.ts';
-import type { ByteRange } from '../../base/operation-codec.ts';
+import { type DocumentShape, checkFields, kindOf, parseJsonObject } from '../../protocol/json-document.ts';
+import type { ByteRange } from '../../protocol/operation-codec.ts';
 import type { BodyBounds } from './data-request.ts';
 
 /** More than there can be: up to here a list that is too long is told so. */

@@ -1,13 +1,13 @@
 /** `POST /mget`: reads many keys at one position. */
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { ByteRange } from '../../base/operation-codec.ts';
-import { formatPosition } from '../../base/position.ts';
-import { formatDeadline } from '../../base/row.ts';
+import type { ByteRange } from '../../protocol/operation-codec.ts';
+import { formatPosition } from '../../protocol/position.ts';
+import { formatDeadline } from '../../protocol/row.ts';
 import type { NodeApi, ReadResult } from '../../node/node-api.ts';
 import { type DataAnswer, documentAnswer } from '../answer/data-answer.ts';
 import { LARGE_ANSWER_BYTES, checkRoomForJson, untilTurn } from '../answer/large-answer.ts';
-import { type DocumentShape, checkKey } from '../../base/json-document.ts';
+import { type DocumentShape, checkKey } from '../../protocol/json-document.ts';
 import type { DataCalls } from './data-calls.ts';
 import type { DataRequest } from './data-request.ts';
 import { ENTRIES_PER_ITEM, boundsOf, checkEach, listOf } from './many-keys.ts';

@@ -1,6 +1,6 @@
 /** What the writes of one key have in common. */
 import { ShiplogError, unreachable } from '../../base/errors.ts';
-import type { NodeApi, WantedOperation, WriteResult } from '../../node/node-api.ts';
+import type { NodeApi, RequestedOperation, WriteResult } from '../../node/node-api.ts';
 import {
   type DataAnswer,
   countedAnswer,
@@ -10,7 +10,7 @@ import {
   withReplay,
   writtenAnswer,
 } from '../answer/data-answer.ts';
-import { checkIdempotencyKey, repeatableRequest } from '../request/repeatable-request.ts';
+import { checkIdempotencyKey, idempotentRequestOf } from '../request/idempotency-key.ts';
 import type { RequestHead } from '../request/request-head.ts';
 import type { BodyBounds, DataRequest } from './data-request.ts';
 import type { CarryOut } from './write.ts';
@@ -61,7 +61,7 @@ function unexpectedBody(hint: string): ShiplogError {
   return new ShiplogError('bad-request', `the request has a body, expected none: ${hint}`);
 }
 
-export function carryingOut(request: DataRequest, operation: WantedOperation): CarryOut {
+export function carryingOut(request: DataRequest, operation: RequestedOperation): CarryOut {
   const { head } = request;
   return (node, write) => {
     const onOther = (result: WriteResult): void =>
@@ -72,14 +72,14 @@ export function carryingOut(request: DataRequest, operation: WantedOperation): C
       head.writeCondition,
       { onOther, onFailed: (error) => write.onFailed(error) },
       head.writing.durability,
-      repeatableRequest(request, content),
+      idempotentRequestOf(request, content),
     );
   };
 }
 
 function answerTo(
   result: WriteResult,
-  operation: WantedOperation,
+  operation: RequestedOperation,
   head: RequestHead,
   node: NodeApi,
 ): DataAnswer {

@@ -1,5 +1,5 @@
 /** `POST /set/KEY`: stores the body. */
-import { type ByteRange, textOf } from '../../base/operation-codec.ts';
+import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
 import type { RequestHead } from '../request/request-head.ts';
 import { VALUE_BOUNDS, valueBytesOf } from '../request/value.ts';
 import type { DataCalls } from './data-calls.ts';

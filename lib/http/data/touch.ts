@@ -1,6 +1,6 @@
 /** `POST /touch/KEY`: gives a key another deadline. Its value is not sent again. */
 import { ShiplogError } from '../../base/errors.ts';
-import { textOf } from '../../base/operation-codec.ts';
+import { textOf } from '../../protocol/operation-codec.ts';
 import type { DataCalls } from './data-calls.ts';
 import type { DataRequest } from './data-request.ts';
 import { admitWrite, carryingOut, emptyBodyBounds, refuseBody } from './one-key.ts';

@@ -1,5 +1,5 @@
-import type { ByteRange } from '../../base/operation-codec.ts';
-import type { Position } from '../../base/position.ts';
+import type { ByteRange } from '../../protocol/operation-codec.ts';
+import type { Position } from '../../protocol/position.ts';
 import type { NodeApi } from '../../node/node-api.ts';
 import { noteDoubt } from '../answer/step-stamp.ts';
 import type { Freshness } from '../request/parameters.ts';

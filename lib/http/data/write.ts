@@ -2,10 +2,10 @@
  * The way of every write: it is read, then carried out here, passed on to the primary, or its client is sent
  * there. Nearly all take that way in one turn, without a promise.
  */
-import type { EpochHistory } from '../../base/epoch-history.ts';
+import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import { assert } from '../../base/errors.ts';
-import type { ByteRange } from '../../base/operation-codec.ts';
-import type { Position } from '../../base/position.ts';
+import type { ByteRange } from '../../protocol/operation-codec.ts';
+import type { Position } from '../../protocol/position.ts';
 import type {
   ForwardListener,
   ForwardedResponse,
@@ -17,7 +17,7 @@ import type {
 import { type DataAnswer, putAnswer, writtenAnswer } from '../answer/data-answer.ts';
 import type { DataCalls } from './data-calls.ts';
 import type { BodyBounds, DataRequest } from './data-request.ts';
-import { passedWrite, relayedAnswer } from './forwarded-write.ts';
+import { forwardedWriteOf, relayedAnswer } from './forwarded-write.ts';
 import { untilShown } from './until-shown.ts';
 import { checkForwarded, redirectTo, routeAtOnce, routeOfWrite } from './write-route.ts';
 
@@ -80,7 +80,7 @@ export class Write implements WriteListener, ForwardListener {
     const { node } = this.#calls;
     if (route.kind === 'local') this.#carryOut(node, this);
     else if (route.kind === 'forward') {
-      node.forward(route.primaryUrl, passedWrite(request, body), this, request.head.writing.durability);
+      node.forward(route.primaryUrl, forwardedWriteOf(request, body), this, request.head.writing.durability);
     } else {
       this.tell(redirectTo(route.primaryUrl, request.target, node));
     }

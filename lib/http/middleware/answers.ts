@@ -1,5 +1,5 @@
 /** The outermost middleware: whatever happens inside, one proper answer goes out. */
-import { formatPosition } from '../../base/position.ts';
+import { formatPosition } from '../../protocol/position.ts';
 import type { NodeApi } from '../../node/node-api.ts';
 import { ETAG_HEADER, POSITION_HEADER, positionAfterProblem } from '../answer/data-answer.ts';
 import type { HttpContext, HttpMiddleware, RouteOptions } from '../http-context.ts';

@@ -9,7 +9,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 
 import { ShiplogError } from '../../base/errors.ts';
-import { type Position, formatPosition, parsePosition } from '../../base/position.ts';
+import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
 import type { WriteCondition } from '../../node/node-api.ts';
 import type { ValueFormat } from './media-type.ts';
 

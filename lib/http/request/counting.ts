@@ -1,7 +1,7 @@
 /** What an increment asks for beside its key. */
 import { ShiplogError, unexpectedText } from '../../base/errors.ts';
-import { parseTtl } from '../../base/expiry.ts';
-import { COUNT_EXPECTED, type Increment, parseCount, parseWindow } from '../../base/increment.ts';
+import { parseTtl } from '../../protocol/expiry.ts';
+import { COUNT_EXPECTED, type Increment, parseCount, parseWindow } from '../../protocol/increment.ts';
 import type { Query } from './query.ts';
 
 export type Counting = Omit<Increment, 'kind' | 'key'>;

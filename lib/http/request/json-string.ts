@@ -1,5 +1,5 @@
 import { ShiplogError } from '../../base/errors.ts';
-import { complaintOf, kindOf } from '../../base/json-document.ts';
+import { complaintOf, kindOf } from '../../protocol/json-document.ts';
 import { KIB, MIB } from '../../base/limits.ts';
 
 /**

@@ -1,6 +1,6 @@
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { ByteRange } from '../../base/operation-codec.ts';
+import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { percentDecode } from './percent.ts';
 import { firstNoUtf8 } from '../../base/utf8.ts';
 

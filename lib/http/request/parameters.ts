@@ -1,10 +1,10 @@
 /** What a data request asks for beside its key: how durable a write has to be, and how fresh the node. */
 import type { IncomingHttpHeaders } from 'node:http';
 
-import { ACK_LEVEL_EXPECTED, parseAckLevel } from '../../base/ack-level.ts';
+import { ACK_LEVEL_EXPECTED, parseAckLevel } from '../../protocol/ack-level.ts';
 import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { type Position, parsePosition } from '../../base/position.ts';
+import { type Position, parsePosition } from '../../protocol/position.ts';
 import type { WriteDurability } from '../../node/node-api.ts';
 import type { Query } from './query.ts';
 

@@ -13,7 +13,7 @@ import {
   OPERATION_HEADER_BYTES,
   encodePutHeader,
   isText,
-} from '../../base/operation-codec.ts';
+} from '../../protocol/operation-codec.ts';
 
 const SPACE = 0x20;
 const QUOTE = 0x22;

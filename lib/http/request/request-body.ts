@@ -6,7 +6,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 
 import { ShiplogError } from '../../base/errors.ts';
 import { KIB } from '../../base/limits.ts';
-import type { Clock } from '../../env/clock.ts';
+import type { Clock } from '../../env/time/clock.ts';
 import type { BodyReservation } from '../../base/body-budget.ts';
 import type { BodyBounds } from '../data/data-request.ts';
 import { RequestChunks } from './request-chunks.ts';

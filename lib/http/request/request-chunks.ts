@@ -5,7 +5,7 @@ import type { IncomingMessage } from 'node:http';
 
 import { ShiplogError } from '../../base/errors.ts';
 import { KIB } from '../../base/limits.ts';
-import type { Clock } from '../../env/clock.ts';
+import type { Clock } from '../../env/time/clock.ts';
 
 export interface RequestChunksOptions {
   readonly clock: Clock;

@@ -1,17 +1,17 @@
 import type { IncomingHttpHeaders } from 'node:http';
 
-import { type Expiry, parseTtl } from '../../base/expiry.ts';
+import { type Expiry, parseTtl } from '../../protocol/expiry.ts';
 import type { WriteCondition } from '../../node/node-api.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
 import { scopeOf } from '../access/route-scopes.ts';
 import type { WriteGuard } from '../access/write-guard.ts';
-import { passedHeadersOf } from '../data/forwarded-write.ts';
+import { forwardedHeadersOf } from '../data/forwarded-write.ts';
 import { writeConditionOf } from './conditions.ts';
 import { type ValueFormat, negotiateFormat } from './media-type.ts';
 import { type Counting, countingOf } from './counting.ts';
 import { type DataParameters, READ_PARAMETERS, WRITE_PARAMETERS, parametersOf } from './parameters.ts';
 import { Query } from './query.ts';
-import { IDEMPOTENCY_HEADER } from './repeatable-request.ts';
+import { IDEMPOTENCY_HEADER } from './idempotency-key.ts';
 import { type BodyKind, bodyKindOf } from './value.ts';
 
 /**
@@ -40,7 +40,7 @@ export class RequestHead {
   #format: ValueFormat | undefined;
   #writeCondition: WriteCondition | undefined;
   #bodyKind: BodyKind | undefined;
-  #passedHeaders: Readonly<Record<string, string>> | undefined;
+  #forwardedHeaders: Readonly<Record<string, string>> | undefined;
   #terms: string | undefined;
   /** The last guards that let it in. */
   #admittedBy: AccessGuard | undefined;
@@ -136,7 +136,7 @@ export class RequestHead {
   }
 
   /** What goes on to the primary where this node is a replica. */
-  get passedHeaders(): Readonly<Record<string, string>> {
-    return (this.#passedHeaders ??= passedHeadersOf(this.headers));
+  get forwardedHeaders(): Readonly<Record<string, string>> {
+    return (this.#forwardedHeaders ??= forwardedHeadersOf(this.headers));
   }
 }

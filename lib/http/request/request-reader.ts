@@ -17,7 +17,7 @@ import { KIB, LIMITS, MIB } from '../../base/limits.ts';
 import type { WriteGuard } from '../access/write-guard.ts';
 import { DATA_CALLS, type DataCall } from '../data/data-calls.ts';
 import { DataRequest, type Requester } from '../data/data-request.ts';
-import { IDEMPOTENCY_KEY_LENGTH_MAX } from './repeatable-request.ts';
+import { IDEMPOTENCY_KEY_LENGTH_MAX } from './idempotency-key.ts';
 import { RequestHead } from './request-head.ts';
 
 /** Why a request is not framed here, or not let in: those who refuse it have their home behind node:http. */

@@ -5,9 +5,9 @@
 import type { IncomingHttpHeaders } from 'node:http';
 
 import { ShiplogError } from '../../base/errors.ts';
-import { valueTooLarge } from '../../base/json-document.ts';
+import { valueTooLarge } from '../../protocol/json-document.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
-import { type ByteRange, isText } from '../../base/operation-codec.ts';
+import { type ByteRange, isText } from '../../protocol/operation-codec.ts';
 import type { BodyBounds } from '../data/data-request.ts';
 import { textInForm } from './form.ts';
 import { parseJsonString } from './json-string.ts';

@@ -2,7 +2,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 
 import { ShiplogError } from '../../base/errors.ts';
-import { checkKey } from '../../base/json-document.ts';
+import { checkKey } from '../../protocol/json-document.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { WatchRequest } from '../../node/node-api.ts';
 import { type Freshness, READ_PARAMETERS, parametersOf, positionOf } from './parameters.ts';

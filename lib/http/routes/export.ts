@@ -1,12 +1,12 @@
 /**
  * `GET /export`: all keys at one position, as lines of JSON that `POST /import` takes. See
- * base/export-document.ts.
+ * protocol/export-document.ts.
  */
 import type { Router } from '@koa/router';
 
 import { isShiplogError, messageOf, ShiplogError } from '../../base/errors.ts';
-import { exportChunks, exportLine } from '../../base/export-document.ts';
-import { formatPosition } from '../../base/position.ts';
+import { exportChunks, exportLine } from '../../protocol/export-document.ts';
+import { formatPosition } from '../../protocol/position.ts';
 import type { TableExport } from '../../node/node-api.ts';
 import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';

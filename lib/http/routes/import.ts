@@ -6,7 +6,7 @@
 import type { Router } from '@koa/router';
 
 import { ShiplogError, messageOf } from '../../base/errors.ts';
-import { formatPosition } from '../../base/position.ts';
+import { formatPosition } from '../../protocol/position.ts';
 import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
 import { drainAfter } from '../connection/lingering-close.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';

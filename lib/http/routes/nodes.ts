@@ -4,12 +4,12 @@ import type { Router } from '@koa/router';
 import { untilShown, verifyStep } from '../data/until-shown.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { stampedRequestOf } from './koa-request.ts';
-import { PassedWrites } from './passed-writes.ts';
+import { ForwardedWrites } from './forwarded-writes.ts';
 import { type NodeRoute, transportRoute } from './transport-adapter.ts';
 
 export function addNodeRoutes(router: Router<HttpState>, options: RouteOptions): void {
   const { node, certificates } = options;
-  const passedWrites = new PassedWrites(options);
+  const forwardedWrites = new ForwardedWrites(options);
   router.get(
     '/wal',
     transportRoute(options, (request) => node.serveLog(request)),
@@ -32,7 +32,7 @@ export function addNodeRoutes(router: Router<HttpState>, options: RouteOptions):
         async (request) =>
           node.serveWrites(
             request,
-            passedWrites.from((needed) => certificates?.check(ctx.req.socket, needed)),
+            forwardedWrites.from((needed) => certificates?.check(ctx.req.socket, needed)),
           ),
         'writes',
       )(ctx),

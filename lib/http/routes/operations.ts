@@ -2,8 +2,8 @@
 import type { Router } from '@koa/router';
 
 import { ShiplogError } from '../../base/errors.ts';
-import { promoteOptionsIn } from '../../base/promotion-document.ts';
-import type { TransportRequest, TransportResponse } from '../../env/transport.ts';
+import { promoteOptionsIn } from '../../protocol/promotion-document.ts';
+import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
 import type { NodeApi } from '../../node/node-api.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { Query } from '../request/query.ts';

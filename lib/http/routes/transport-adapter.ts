@@ -7,7 +7,7 @@
 
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { TransportHandler, TransportRequest, TransportResponse } from '../../env/transport.ts';
+import type { TransportHandler, TransportRequest, TransportResponse } from '../../env/network/transport.ts';
 import type { BodyReservation } from '../../base/body-budget.ts';
 import { drainAfter } from '../connection/lingering-close.ts';
 import type { HttpContext, RouteOptions } from '../http-context.ts';

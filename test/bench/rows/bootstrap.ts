@@ -2,7 +2,7 @@
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
-import { keyAt } from '../../../lib/bench/protocol.ts';
+import { keyAt } from '../../../lib/cli/bench/protocol.ts';
 import { GENERATOR_CORE } from '../bench-process.ts';
 import { table, whole, withRange } from '../markdown.ts';
 import { median } from '../statistics.ts';

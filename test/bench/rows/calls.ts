@@ -3,7 +3,7 @@
  * that the node takes for each.
  */
 import { join } from 'node:path';
-import { keyAt } from '../../../lib/bench/protocol.ts';
+import { keyAt } from '../../../lib/cli/bench/protocol.ts';
 import { BenchProcess, GENERATOR_CORE } from '../bench-process.ts';
 import { fill } from '../generated-load.ts';
 import { wrkFor } from '../load.ts';

@@ -3,9 +3,9 @@
  * and an embedded replica's reads.
  */
 import { Redis } from 'ioredis';
-import { keyAt } from '../../../lib/bench/protocol.ts';
-import { connect } from '../../../lib/connect/index.ts';
-import { openReplica } from '../../../lib/embedded/open-replica.ts';
+import { keyAt } from '../../../lib/cli/bench/protocol.ts';
+import { connect } from '../../../lib/client/index.ts';
+import { openReplica } from '../../../lib/server/embedded/open-replica.ts';
 import { freePort } from '../../support/free-port.ts';
 import { table, whole } from '../markdown.ts';
 import { redisCommand } from '../peers.ts';

@@ -1,5 +1,5 @@
 /** A load at a constant rate, beside others on the same core. */
-import type { LoadFigures } from '../../../lib/bench/load-figures.ts';
+import type { LoadFigures } from '../../../lib/cli/bench/load-figures.ts';
 import { generateLoad } from '../generated-load.ts';
 import type { RowsOptions } from './row.ts';
 

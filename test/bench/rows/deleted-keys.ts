@@ -4,7 +4,7 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
-import { keyAt } from '../../../lib/bench/protocol.ts';
+import { keyAt } from '../../../lib/cli/bench/protocol.ts';
 import { generateLoad } from '../generated-load.ts';
 import { ms, table, whole } from '../markdown.ts';
 import { importAll, importKeys } from './import-lines.ts';

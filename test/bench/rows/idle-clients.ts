@@ -6,10 +6,10 @@
  */
 import { setMaxListeners } from 'node:events';
 import { setTimeout as wait } from 'node:timers/promises';
-import { HttpConnection } from '../../../lib/bench/http-connection.ts';
-import { keyAt } from '../../../lib/bench/protocol.ts';
-import { RealClock } from '../../../lib/env/real-clock.ts';
-import { realRawConnect } from '../../../lib/env/real-raw-connection.ts';
+import { HttpConnection } from '../../../lib/cli/bench/http-connection.ts';
+import { keyAt } from '../../../lib/cli/bench/protocol.ts';
+import { RealClock } from '../../../lib/env/time/real-clock.ts';
+import { realRawConnect } from '../../../lib/env/network/real-raw-connection.ts';
 
 const THINK_MS = 1_000;
 

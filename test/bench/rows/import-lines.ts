@@ -1,6 +1,6 @@
 /** Tables as lines of JSON, as `shiplog export` writes them: keys in their order. */
-import { keyAt } from '../../../lib/bench/protocol.ts';
-import { ImportUpload } from '../../../lib/client/import-upload.ts';
+import { keyAt } from '../../../lib/cli/bench/protocol.ts';
+import { ImportUpload } from '../../../lib/client/admin/import-upload.ts';
 import { randomId } from '../../../lib/env/random.ts';
 import { createRealEnvironment } from '../../../lib/env/real-environment.ts';
 

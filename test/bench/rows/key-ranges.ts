@@ -2,7 +2,7 @@
  * Keys by their order: what a page of them takes in a small table and in a huge one, and what it takes to
  * delete many.
  */
-import { keyAt } from '../../../lib/bench/protocol.ts';
+import { keyAt } from '../../../lib/cli/bench/protocol.ts';
 import { ms, table, whole, withRange } from '../markdown.ts';
 import { median } from '../statistics.ts';
 import { readP99Ms } from './deleted-keys.ts';

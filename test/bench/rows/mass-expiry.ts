@@ -1,5 +1,5 @@
 /** The longest write, on the primary and through its replica, while many keys expire at the same moment. */
-import { connect } from '../../../lib/connect/index.ts';
+import { connect } from '../../../lib/client/index.ts';
 import { pause } from '../../support/cluster.ts';
 import { ms, table, whole } from '../markdown.ts';
 import type { Rig } from './rig.ts';

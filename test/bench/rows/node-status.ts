@@ -1,6 +1,6 @@
 /** What a node says about itself. */
-import { parsePosition } from '../../../lib/base/position.ts';
-import type { StatusDocument } from '../../../lib/client/status-document.ts';
+import { parsePosition } from '../../../lib/protocol/position.ts';
+import type { StatusDocument } from '../../../lib/client/admin/status-document.ts';
 
 /** @throws Error where there is no answer, or another than 200. */
 export async function statusOf(url: string): Promise<StatusDocument> {

@@ -8,7 +8,7 @@
  */
 import { type IncomingMessage, createServer, request } from 'node:http';
 import { setTimeout as wait } from 'node:timers/promises';
-import { StreamDecoder } from '../../../lib/replication/stream-protocol.ts';
+import { StreamDecoder } from '../../../lib/cluster/replication/stream-protocol.ts';
 
 /** Less than two frames of a few writes. */
 const PIECE_BYTES = 256;

@@ -6,7 +6,7 @@
  */
 import { readFileSync } from 'node:fs';
 import SqliteDatabase from 'better-sqlite3';
-import { createSchema } from '../../../lib/store/schema.ts';
+import { createSchema } from '../../../lib/storage/sqlite/schema.ts';
 
 const TRANSACTION_ROWS = 1_000;
 

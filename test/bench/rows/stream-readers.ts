@@ -6,7 +6,7 @@
  */
 import { setMaxListeners } from 'node:events';
 import { createRealEnvironment } from '../../../lib/env/real-environment.ts';
-import { StreamDecoder } from '../../../lib/replication/stream-protocol.ts';
+import { StreamDecoder } from '../../../lib/cluster/replication/stream-protocol.ts';
 import { durableLsn } from './node-status.ts';
 import type { StreamFigures } from './followers.ts';
 

@@ -1,7 +1,7 @@
 /** What watchers cost a node: many with a prefix each, and one of all keys that reads nothing. */
 import { once } from 'node:events';
 import { type Socket, connect } from 'node:net';
-import { keyAt } from '../../../lib/bench/protocol.ts';
+import { keyAt } from '../../../lib/cli/bench/protocol.ts';
 import { generateLoad } from '../generated-load.ts';
 import { table, whole } from '../markdown.ts';
 import { median } from '../statistics.ts';

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 
 import { KIB } from '../../../lib/base/limits.ts';
-import { textOf } from '../../../lib/base/operation-codec.ts';
-import type { Position } from '../../../lib/base/position.ts';
+import { textOf } from '../../../lib/protocol/operation-codec.ts';
+import type { Position } from '../../../lib/protocol/position.ts';
 import { AnswerBuffer, type Outlet } from '../../../lib/http/answer/answer-buffer.ts';
 import {
   type DataAnswer,

@@ -10,8 +10,8 @@ import { connect as connectSecurely, createSecureContext } from 'node:tls';
 import { expect } from 'chai';
 import * as fc from 'fast-check';
 
-import type { AccessToken } from '../../../lib/base/access-token.ts';
-import { NO_TLS, type TlsCredentials } from '../../../lib/env/tls-credentials.ts';
+import type { AccessToken } from '../../../lib/protocol/access-token.ts';
+import { NO_TLS, type TlsCredentials } from '../../../lib/env/network/tls-credentials.ts';
 import { BodyBudget, type BodyReservation } from '../../../lib/base/body-budget.ts';
 import type { WriteRoute } from '../../../lib/node/node-api.ts';
 import { TestCa, identityIn } from '../../support/test-ca.ts';

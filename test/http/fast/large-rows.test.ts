@@ -1,11 +1,11 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { expect } from 'chai';
-import { EpochHistory } from '../../../lib/base/epoch-history.ts';
+import { EpochHistory } from '../../../lib/protocol/epoch-history.ts';
 import { KIB, MIB } from '../../../lib/base/limits.ts';
 import type { HotReads } from '../../../lib/node/node-api.ts';
-import { hashOfKey } from '../../../lib/table/key-hash.ts';
-import { RowCache } from '../../../lib/table/row-cache.ts';
+import { hashOfKey } from '../../../lib/storage/table/key-hash.ts';
+import { RowCache } from '../../../lib/storage/table/row-cache.ts';
 import { FakeNode } from '../fake-node.ts';
 import { TestServer } from '../test-server.ts';
 

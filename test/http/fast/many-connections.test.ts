@@ -8,11 +8,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 
-import { EpochHistory } from '../../../lib/base/epoch-history.ts';
+import { EpochHistory } from '../../../lib/protocol/epoch-history.ts';
 import { KIB } from '../../../lib/base/limits.ts';
-import { NO_TLS, type TlsCredentials } from '../../../lib/env/tls-credentials.ts';
-import { hashOfKey } from '../../../lib/table/key-hash.ts';
-import { RowCache } from '../../../lib/table/row-cache.ts';
+import { NO_TLS, type TlsCredentials } from '../../../lib/env/network/tls-credentials.ts';
+import { hashOfKey } from '../../../lib/storage/table/key-hash.ts';
+import { RowCache } from '../../../lib/storage/table/row-cache.ts';
 import type { HotReads } from '../../../lib/node/node-api.ts';
 import { requires } from '../../support/requires.ts';
 import { TestCa, identityIn } from '../../support/test-ca.ts';

@@ -1,19 +1,19 @@
 import { ShiplogError } from '../../../lib/base/errors.ts';
-import type { Position } from '../../../lib/base/position.ts';
+import type { Position } from '../../../lib/protocol/position.ts';
 import type {
   BatchResult,
   HotReads,
   ReadResult,
-  WantedOperation,
+  RequestedOperation,
   WriteCondition,
   WriteDurability,
   WriteListener,
   WriteResult,
 } from '../../../lib/node/node-api.ts';
-import { type ByteRange, textOf } from '../../../lib/base/operation-codec.ts';
-import { hashOfKey } from '../../../lib/table/key-hash.ts';
-import { RowCache } from '../../../lib/table/row-cache.ts';
-import { EpochHistory } from '../../../lib/base/epoch-history.ts';
+import { type ByteRange, textOf } from '../../../lib/protocol/operation-codec.ts';
+import { hashOfKey } from '../../../lib/storage/table/key-hash.ts';
+import { RowCache } from '../../../lib/storage/table/row-cache.ts';
+import { EpochHistory } from '../../../lib/protocol/epoch-history.ts';
 import { FakeNode } from '../fake-node.ts';
 
 /**
@@ -21,7 +21,7 @@ import { FakeNode } from '../fake-node.ts';
  * So two servers that serve the same requests have to give the same answers, whatever the timing.
  */
 export class StillNode extends FakeNode {
-  readonly written: WantedOperation[] = [];
+  readonly written: RequestedOperation[] = [];
 
   readonly #rows = new StillRows();
   hotReadCount = 0;
@@ -73,7 +73,7 @@ export class StillNode extends FakeNode {
   }
 
   override async write(
-    operation: WantedOperation,
+    operation: RequestedOperation,
     condition: WriteCondition,
     durability: WriteDurability = {},
   ): Promise<WriteResult> {

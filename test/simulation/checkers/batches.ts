@@ -11,8 +11,8 @@
  * That nothing is left of one that was refused, and that what was acknowledged is not lost, check 3 says
  * of each operation.
  */
-import type { DataOperation } from '../../../lib/base/operation.ts';
-import { type Position, formatPosition } from '../../../lib/base/position.ts';
+import type { DataOperation } from '../../../lib/protocol/operation.ts';
+import { type Position, formatPosition } from '../../../lib/protocol/position.ts';
 import type {
   CheckReport,
   HistoryRecord,

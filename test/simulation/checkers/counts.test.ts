@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { Operation } from '../../../lib/base/operation.ts';
+import type { Operation } from '../../../lib/protocol/operation.ts';
 import type { LoggedOperation } from '../history-record.ts';
 import { type CountRecord, checkCounts } from './counts.ts';
 

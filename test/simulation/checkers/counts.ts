@@ -3,7 +3,7 @@
  * most those more of which their client does not know: those without an idempotency key. With one, an
  * increment happens once, however often it was sent.
  */
-import { type Position, formatPosition } from '../../../lib/base/position.ts';
+import { type Position, formatPosition } from '../../../lib/protocol/position.ts';
 import type { HistoryTruth, Violation } from '../history-record.ts';
 import { violation } from './describe-record.ts';
 

@@ -1,6 +1,6 @@
 /** Names records in violations the way one reads them in a trace. */
 import { unreachable } from '../../../lib/base/errors.ts';
-import { formatPosition } from '../../../lib/base/position.ts';
+import { formatPosition } from '../../../lib/protocol/position.ts';
 import type { HistoryRecord, Violation, ViolationCode } from '../history-record.ts';
 
 /** For example `write #12 of a = "v12" by c1 (5–9, ok at 1.c04d-7, ack 1)`. */

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import { EpochHistory } from '../../../lib/base/epoch-history.ts';
-import { parsePosition } from '../../../lib/base/position.ts';
+import { EpochHistory } from '../../../lib/protocol/epoch-history.ts';
+import { parsePosition } from '../../../lib/protocol/position.ts';
 import { hasForgotten } from './durability.ts';
 
 const [FIRST, SECOND, OTHER] = ['aaaa', 'bbbb', 'cccc'].map((tag) => tag.padEnd(32, '0')) as [

@@ -3,8 +3,8 @@
  * history that this one continues: then it was given up in a rejoin. Acknowledgements count nodes, so a
  * node that forgets makes them worth one node less, though no client may ever notice.
  */
-import type { EpochHistory } from '../../../lib/base/epoch-history.ts';
-import { type Position, epochTagOf } from '../../../lib/base/position.ts';
+import type { EpochHistory } from '../../../lib/protocol/epoch-history.ts';
+import { type Position, epochTagOf } from '../../../lib/protocol/position.ts';
 
 export function hasForgotten(
   before: Position,

@@ -10,8 +10,8 @@
  * What lost positions held is known from salvage files; where none covers them it is not known, and then
  * nothing is claimed about it.
  */
-import type { DataOperation } from '../../../lib/base/operation.ts';
-import { type Position, epochTagOf } from '../../../lib/base/position.ts';
+import type { DataOperation } from '../../../lib/protocol/operation.ts';
+import { type Position, epochTagOf } from '../../../lib/protocol/position.ts';
 import type { HistoryTruth, LoggedOperation, OpenedEpoch } from '../history-record.ts';
 
 /** What a key's last write was. */

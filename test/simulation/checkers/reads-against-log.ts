@@ -8,7 +8,7 @@
  * position that is in no history at all, neither the surviving one nor one that a promotion left behind,
  * should never have been shown.
  */
-import { formatPosition } from '../../../lib/base/position.ts';
+import { formatPosition } from '../../../lib/protocol/position.ts';
 import type { CheckReport, HistoryRecord, MutationRecord, ReadRecord, Violation } from '../history-record.ts';
 import { describeRecord, violation } from './describe-record.ts';
 import type { KeyWrite, Lineages } from './lineages.ts';

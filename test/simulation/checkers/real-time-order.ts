@@ -7,7 +7,7 @@
  *   its own: an old primary that was cut off knows nothing of its successor's.)
  * - A read with `min` shows a history that includes `min`.
  */
-import { type Position, formatPosition } from '../../../lib/base/position.ts';
+import { type Position, formatPosition } from '../../../lib/protocol/position.ts';
 import type {
   CheckReport,
   HistoryRecord,

@@ -5,8 +5,8 @@
  * for silence about such histories, and for noise about any lie that is put into them.
  */
 import { assert } from '../../../lib/base/errors.ts';
-import type { EpochBeginKind, Operation } from '../../../lib/base/operation.ts';
-import { type Position, epochTagOf } from '../../../lib/base/position.ts';
+import type { EpochBeginKind, Operation } from '../../../lib/protocol/operation.ts';
+import { type Position, epochTagOf } from '../../../lib/protocol/position.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import type {
   HistoryRecord,

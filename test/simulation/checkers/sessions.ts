@@ -11,7 +11,7 @@
  * given up later (only a forced promotion does that). For a lost one the node may also say 503, or answer as
  * long as it is itself in that history; never may it show another one.
  */
-import { type Position, formatPosition } from '../../../lib/base/position.ts';
+import { type Position, formatPosition } from '../../../lib/protocol/position.ts';
 import type { CheckReport, HistoryRecord, ReadRecord, Violation } from '../history-record.ts';
 import { describeRecord, violation } from './describe-record.ts';
 import type { Lineages } from './lineages.ts';

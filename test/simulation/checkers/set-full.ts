@@ -12,7 +12,7 @@
  *
  * Deletes have no value: one is known by its position. Those without one are counted by key.
  */
-import { formatPosition } from '../../../lib/base/position.ts';
+import { formatPosition } from '../../../lib/protocol/position.ts';
 import type {
   CheckReport,
   HistoryRecord,

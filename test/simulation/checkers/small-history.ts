@@ -5,9 +5,9 @@
  *   truthOf({ log: '1.aaaa: a=v1&b=v2' })                one frame
  *   write('a', 'v1', [1, 2], '1.aaaa-2')                 began at event 1, ended at event 2
  */
-import type { EpochRef } from '../../../lib/base/epoch-history.ts';
-import type { DataOperation, Operation } from '../../../lib/base/operation.ts';
-import { type Position, formatPosition, parsePosition } from '../../../lib/base/position.ts';
+import type { EpochRef } from '../../../lib/protocol/epoch-history.ts';
+import type { DataOperation, Operation } from '../../../lib/protocol/operation.ts';
+import { type Position, formatPosition, parsePosition } from '../../../lib/protocol/position.ts';
 import type {
   HistoryRecord,
   HistoryTruth,

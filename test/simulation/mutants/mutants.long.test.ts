@@ -35,9 +35,15 @@ describe('without a safeguard', function () {
 
   it('never mistakes a mutant that no longer fits for one that is caught', async () => {
     const [mutant] = MUTANTS;
-    const stray: Mutant = { ...mutant!, edits: [{ file: 'wal/wal.ts', from: 'what is not there', to: '' }] };
+    const stray: Mutant = {
+      ...mutant!,
+      edits: [{ file: 'storage/wal/wal.ts', from: 'what is not there', to: '' }],
+    };
     const error = await workerProgram(stray).catch((reason: unknown) => reason);
-    expect(error).to.be.an('error').with.property('message').that.contains('no longer fits lib/wal/wal.ts');
+    expect(error)
+      .to.be.an('error')
+      .with.property('message')
+      .that.contains('no longer fits lib/storage/wal/wal.ts');
   });
 });
 

@@ -1,7 +1,7 @@
 /**
  * Each safeguard, taken away once: see mutant.ts. Nothing of lib/ is imported but types.
  */
-import type { Store } from '../../../lib/table/store.ts';
+import type { Store } from '../../../lib/storage/table/store.ts';
 import type { MemoryStore } from '../../support/memory-store.ts';
 import type { Mutant } from './mutant.ts';
 import {
@@ -25,8 +25,8 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B1',
     story: 'the log reports a group as durable without having synced it',
     edits: [
-      { file: 'wal/wal.ts', from: "{ mode: 'write', dataSync: true }", to: "{ mode: 'write' }" },
-      { file: 'wal/wal.ts', from: "{ mode: 'create', dataSync: true }", to: "{ mode: 'create' }" },
+      { file: 'storage/wal/wal.ts', from: "{ mode: 'write', dataSync: true }", to: "{ mode: 'write' }" },
+      { file: 'storage/wal/wal.ts', from: "{ mode: 'create', dataSync: true }", to: "{ mode: 'create' }" },
     ],
     caughtAt: 3,
   },
@@ -36,14 +36,14 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a replica confirms what it has received, though it is not durable there',
     edits: [
       {
-        file: 'replication/log-receiver.ts',
+        file: 'cluster/replication/log-receiver.ts',
         from: '      const durableLsn = sink.end.lsn;',
         to: '      const durableLsn = Math.max(sink.end.lsn, this.received ?? 0);',
       },
       {
-        file: 'replication/log-receiver.ts',
+        file: 'cluster/replication/log-receiver.ts',
         from: '    if (bytes.buffer === this.#lastHeld) return;',
-        to: '    this.received = header.firstLsn + header.operationCount - 1; this.#bell.ring();\n    if (bytes.buffer === this.#lastHeld) return;',
+        to: '    this.received = header.firstLsn + header.operationCount - 1; this.#notifier.ring();\n    if (bytes.buffer === this.#lastHeld) return;',
       },
     ],
     plan: {
@@ -68,7 +68,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'recovery serves what it read without writing it again and syncing it',
     edits: [
       {
-        file: 'wal/wal-recovery.ts',
+        file: 'storage/wal/wal-recovery.ts',
         from: '      if (isLast) await rewriteLastGroup(file, lastGroupOffset, segment.sizeBytes);\n',
         to: '      void (isLast ? lastGroupOffset : rewriteLastGroup);\n',
       },
@@ -90,14 +90,14 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B4',
     story: 'a group is handed to followers before it is synced',
     edits: [
-      { file: 'wal/wal.ts', from: '    await this.#writeDurably(group.bytes);\n', to: '' },
+      { file: 'storage/wal/wal.ts', from: '    await this.#writeDurably(group.bytes);\n', to: '' },
       {
-        file: 'wal/wal.ts',
+        file: 'storage/wal/wal.ts',
         from: '    return group.batches;\n',
         to: '    await this.#writeDurably(group.bytes);\n    return group.batches;\n',
       },
       {
-        file: 'wal/wal.ts',
+        file: 'storage/wal/wal.ts',
         from: '    const offset = this.#segments.at(-1)!.sizeBytes;\n    try {',
         to: '    const offset = this.#segments.at(-1)!.sizeBytes - bytes.length;\n    try {',
       },
@@ -110,7 +110,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'recovery takes a frame for whole whose header has survived, whatever became of its payload',
     edits: [
       {
-        file: 'wal/segment-reader.ts',
+        file: 'storage/wal/segment-reader.ts',
         from: 'const chain = crc32(payload, chainOverHeader(this.#window, start, this.#before.chain));',
         to: 'const { chain } = header;',
       },
@@ -131,7 +131,7 @@ export const MUTANTS: readonly Mutant[] = [
     story:
       'the directory is not synced after the rename of a small file, ' +
       'so that promises and roles are forgotten',
-    edits: [{ file: 'env/durable-file.ts', from: '  await disk.syncDirectory(directory);', to: '' }],
+    edits: [{ file: 'env/disk/durable-file.ts', from: '  await disk.syncDirectory(directory);', to: '' }],
     plan: {
       ...SPLITS,
       faults: [
@@ -150,7 +150,9 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'segment-names-not-synced',
     bug: 'B6',
     story: 'the directory of the log is not synced after a new segment got its name',
-    edits: [{ file: 'wal/wal.ts', from: '      await disk.syncDirectory(this.directory);\n', to: '' }],
+    edits: [
+      { file: 'storage/wal/wal.ts', from: '      await disk.syncDirectory(this.directory);\n', to: '' },
+    ],
     caughtAt: 6,
   },
   {
@@ -159,7 +161,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'damage in what was durable is taken for a torn tail, and cut off',
     edits: [
       {
-        file: 'wal/wal-recovery.ts',
+        file: 'storage/wal/wal-recovery.ts',
         from: 'if (mark.durable.lsn > lsn) { refuse(',
         to: 'if (mark.durable.lsn < 0) refuse(',
       },
@@ -181,7 +183,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a write group that was torn by a crash is taken for damage',
     edits: [
       {
-        file: 'wal/wal-recovery.ts',
+        file: 'storage/wal/wal-recovery.ts',
         from: "if (!bad.isLast) refuse('another segment follows');",
         to: "refuse('nothing is ever dropped');",
       },
@@ -195,7 +197,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'the group before a torn one is cut off with it',
     edits: [
       {
-        file: 'wal/wal-recovery.ts',
+        file: 'storage/wal/wal-recovery.ts',
         from: '        await refuseUnlessTorn(options, { segment, file, reader, isLast });\n',
         to: `        await refuseUnlessTorn(options, { segment, file, reader, isLast });
         if (lastGroupOffset > SEGMENT_HEADER_BYTES) {
@@ -216,11 +218,15 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'the length of a frame is believed before its header is known to be whole, and without a bound',
     edits: [
       {
-        file: 'wal/frame.ts',
+        file: 'storage/wal/frame.ts',
         from: 'if (source.readUInt32LE(offset + CHECKED_BYTES) !== checksum) return undefined;',
         to: 'void checksum;',
       },
-      { file: 'wal/frame.ts', from: '    header.payloadBytes <= LIMITS.framePayloadBytesMax &&', to: '' },
+      {
+        file: 'storage/wal/frame.ts',
+        from: '    header.payloadBytes <= LIMITS.framePayloadBytesMax &&',
+        to: '',
+      },
     ],
     plan: FLIPPED_BITS,
     caughtAt: 17,
@@ -261,7 +267,11 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B10',
     story: 'retention removes segments that the table has not made durable',
     edits: [
-      { file: 'wal/retention.ts', from: 'if (segment.lastLsn > state.checkpointedLsn) break;', to: '' },
+      {
+        file: 'storage/wal/retention.ts',
+        from: 'if (segment.lastLsn > state.checkpointedLsn) break;',
+        to: '',
+      },
     ],
     plan: {
       ...TIGHT_LOG,
@@ -282,12 +292,12 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a failover does not look whether somebody is further',
     edits: [
       {
-        file: 'failover/promotion-plan.ts',
+        file: 'cluster/failover/promotion-plan.ts',
         from: '  if (better !== undefined) {\n',
         to: '  if (better !== undefined && own.history.current === undefined) {\n',
       },
       {
-        file: 'failover/promotion-plan.ts',
+        file: 'cluster/failover/promotion-plan.ts',
         from: '  if (announcedLsn > own.end.lsn) {\n',
         to: '  if (announcedLsn > own.end.lsn && own.history.current === undefined) {\n',
       },
@@ -313,7 +323,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a replica is promoted though another one, which may hold more, can not be asked',
     edits: [
       {
-        file: 'failover/promotion-plan.ts',
+        file: 'cluster/failover/promotion-plan.ts',
         from: 'if (silent.length > 0 && !isForgotten) {',
         to: 'if (silent.length < 0 && !isForgotten) {',
       },
@@ -339,7 +349,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a promotion that may give up 0 operations goes past a replica that can not be asked',
     edits: [
       {
-        file: 'failover/promotion-plan.ts',
+        file: 'cluster/failover/promotion-plan.ts',
         from: "(acceptLoss !== null && loss !== 'unknown' && loss <= acceptLoss)",
         to: "(acceptLoss !== null && (loss === 'unknown' || loss <= acceptLoss))",
       },
@@ -367,12 +377,12 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a primary that has handed over goes on taking writes',
     edits: [
       {
-        file: 'role/role-machine.ts',
+        file: 'cluster/role-machine.ts',
         from: "    'epoch-ended': { to: 'handed-over', effects: [] },\n",
         to: "    'epoch-ended': PRIMARY,\n",
       },
       {
-        file: 'wal/history-check.ts',
+        file: 'storage/wal/history-check.ts',
         from: "  if (ended !== undefined && control?.kind !== 'epoch-begin') {\n",
         to: '  if (ended !== undefined && firstLsn < 0) {\n',
       },
@@ -385,7 +395,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a primary that was told of a later epoch goes on acknowledging',
     edits: [
       {
-        file: 'failover/failover.ts',
+        file: 'cluster/failover/failover.ts',
         from: '    const verdict = judgePeer(own, peer);\n    const who',
         to: '    const verdict = judgePeer(own, { ...peer, clusterId: null });\n    const who',
       },
@@ -409,7 +419,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a replica that has promised itself goes on following and confirming',
     edits: [
       {
-        file: 'failover/failover.ts',
+        file: 'cluster/failover/failover.ts',
         from: '      await this.#host.pauseFollowing();\n      return peerAnswer(',
         to: '      \n      return peerAnswer(',
       },
@@ -432,32 +442,32 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'neither a follower nor its upstream compares histories: whose LSN is not above is let in',
     edits: [
       {
-        file: 'failover/failover.ts',
+        file: 'cluster/failover/failover.ts',
         from: '    const forkLsn = sharedWith(own, primary);',
         to: '    const forkLsn = own.end.lsn;',
       },
       {
-        file: 'replication/handshake.ts',
+        file: 'cluster/replication/handshake.ts',
         from: '  if (claim.epochId !== undefined) {\n',
         to: '  if (claim.epochId === "never") {\n',
       },
       {
-        file: 'replication/log-sender.ts',
+        file: 'cluster/replication/log-sender.ts',
         from: '    if (chain === undefined || chain === point.chain) return;\n',
         to: '    if (chain === undefined || afterLsn >= 0) return;\n    void point;\n',
       },
       {
-        file: 'wal/wal.ts',
+        file: 'storage/wal/wal.ts',
         from: '  if (chain !== header.chain) {\n    // Not',
         to: '  if (chain < 0) {\n    // Not',
       },
       {
-        file: 'wal/history-check.ts',
+        file: 'storage/wal/history-check.ts',
         from: '    if (current?.number === frame.epochNumber) return history;\n',
         to: '    if (firstLsn > 0) return history;\n',
       },
       {
-        file: 'wal/history-check.ts',
+        file: 'storage/wal/history-check.ts',
         from: '  if (!continues || !isAtEnd) {\n',
         to: '  if (!continues && !isAtEnd && firstLsn < 0) {\n',
       },
@@ -470,7 +480,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a former primary that rejoins writes a salvage file without its operations',
     edits: [
       {
-        file: 'failover/salvage-writer.ts',
+        file: 'cluster/salvage/salvage-writer.ts',
         from: 'for await (const batch of wal.readBatches(afterLsn)) {',
         to: 'for await (const batch of wal.readBatches(wal.end.lsn)) {',
       },
@@ -483,7 +493,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'two nodes mint the same epoch, id and all',
     edits: [
       {
-        file: 'failover/promotion.ts',
+        file: 'cluster/failover/promotion.ts',
         from: 'epoch: { number, id: randomId(this.#host.environment.random) }',
         to: "epoch: { number, id: number.toString(16).padStart(4, '0').padEnd(32, 'e') }",
       },
@@ -507,17 +517,17 @@ export const MUTANTS: readonly Mutant[] = [
       'not what lies after the fork of the histories',
     edits: [
       {
-        file: 'failover/failover.ts',
+        file: 'cluster/failover/failover.ts',
         from: 'await this.#host.setAside(forkLsn, primary.url, opened);',
         to: 'await this.#host.setAside(Math.min(own.end.lsn, primary.end.lsn), primary.url, opened);',
       },
       {
-        file: 'node/bootstrap.ts',
+        file: 'cluster/bootstrap/bootstrap.ts',
         from: '    const endLsn = own.salvagedAfterLsn ?? own.end.lsn;',
         to: '    const endLsn = own.salvagedAfterLsn === null ? own.end.lsn : 0;',
       },
       {
-        file: 'node/bootstrap.ts',
+        file: 'cluster/bootstrap/bootstrap.ts',
         from: '      ...(own?.salvagedAfterLsn != null && { min:',
         to: '      ...(own === null && { min:',
       },
@@ -543,16 +553,16 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a reader that retention has overtaken goes on behind the gap, and who follows it does not look',
     edits: [
       {
-        file: 'wal/wal-cursor.ts',
+        file: 'storage/wal/wal-cursor.ts',
         from: '    if (next.header.before.lsn !== this.#point.lsn) {',
         to: '    this.#point = next.header.before; if (next === null) {',
       },
       {
-        file: 'wal/wal.ts',
+        file: 'storage/wal/wal.ts',
         from: '  if (header.firstLsn !== before.lsn + 1) {',
         to: '  if (header.firstLsn < 0) {',
       },
-      { file: 'wal/wal.ts', from: '  if (chain !== header.chain) {', to: '  if (chain < 0) {' },
+      { file: 'storage/wal/wal.ts', from: '  if (chain !== header.chain) {', to: '  if (chain < 0) {' },
     ],
     plan: {
       ...TIGHT_LOG,
@@ -578,27 +588,27 @@ export const MUTANTS: readonly Mutant[] = [
       'a replica connects again from before its last group, and appends whatever comes as if it were new',
     edits: [
       {
-        file: 'replication/log-receiver.ts',
+        file: 'cluster/replication/log-receiver.ts',
         from: '        await sink.commit(group);\n',
         to: '        await sink.commit(group);\n        this.#options.rewound = group[0].header.firstLsn - 1;\n',
       },
       {
-        file: 'replication/log-receiver.ts',
+        file: 'cluster/replication/log-receiver.ts',
         from: '{ after: String(sink.end.lsn) }',
         to: '{ after: String(this.#options.rewound ?? sink.end.lsn) }',
       },
       {
-        file: 'replication/log-sender.ts',
+        file: 'cluster/replication/log-sender.ts',
         from: '    if (chain === undefined || chain === point.chain) return;',
         to: '    if (chain !== null) return;',
       },
       {
-        file: 'wal/wal.ts',
+        file: 'storage/wal/wal.ts',
         from: "      if (source.type === 'operations') {\n        ({ wallMs, operationCount } = source);\n        epochNumber = source.epoch.number;\n",
         to: "      if (source.type === 'frame') source = { ...source.header, type: 'operations', epoch: { number: source.header.epochNumber }, payloads: [source.bytes.subarray(FRAME_HEADER_BYTES)], control: source.control };\n      if (source.type === 'operations') {\n        ({ wallMs, operationCount } = source);\n        epochNumber = source.epoch.number;\n",
       },
       {
-        file: 'wal/wal.ts',
+        file: 'storage/wal/wal.ts',
         from: '    for (const source of sources) {\n      const firstLsn',
         to: '    for (let source of sources) {\n      const firstLsn',
       },
@@ -612,11 +622,11 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a replica appends whatever arrives, without comparing LSN and chain with its own end',
     edits: [
       {
-        file: 'wal/wal.ts',
+        file: 'storage/wal/wal.ts',
         from: '  if (header.firstLsn !== before.lsn + 1) {',
         to: '  if (header.firstLsn < 0) {',
       },
-      { file: 'wal/wal.ts', from: '  if (chain !== header.chain) {', to: '  if (chain < 0) {' },
+      { file: 'storage/wal/wal.ts', from: '  if (chain !== header.chain) {', to: '  if (chain < 0) {' },
     ],
     plan: FLIPPED_BITS,
     caughtAt: 1,
@@ -627,7 +637,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a write that nobody confirmed in time is answered as if they had',
     edits: [
       {
-        file: 'commit/acknowledgements.ts',
+        file: 'write/acknowledgements.ts',
         from: '    for (const waiter of late) waiter.onLate();\n',
         to: '    for (const waiter of late) waiter.onReached(1);\n',
       },
@@ -652,7 +662,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a read with min does not wait for the position that it names',
     edits: [
       {
-        file: 'node/data-service.ts',
+        file: 'data/data-service.ts',
         from: '    await this.#awaited.until(position, givingUp).finally(deadline.cancel);',
         to: '    await Promise.resolve().finally(deadline.cancel);',
       },
@@ -665,12 +675,12 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a write can be read before its sync has ended, and is gone after a power cut',
     edits: [
       {
-        file: 'wal/wal.ts',
+        file: 'storage/wal/wal.ts',
         from: '    await this.#writeDurably(group.bytes);',
         to: '    this.durably = this.#writeDurably(group.bytes); this.durably.catch(() => {});',
       },
       {
-        file: 'commit/committer.ts',
+        file: 'storage/committer.ts',
         from: '      table.show(batches);',
         to: '      table.show(batches); await wal.durably;',
       },
@@ -683,7 +693,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a 404 that rests on a delete of the same group is answered before that delete is durable',
     edits: [
       {
-        file: 'commit/group-commit.ts',
+        file: 'write/group-commit.ts',
         from: 'if (earlier.has(operation.key) && write.awaitsSync) { dependents.push(',
         to: 'if (dependents.length < 0) dependents.push(',
       },
@@ -708,12 +718,12 @@ export const MUTANTS: readonly Mutant[] = [
       'each operation of a batch is a frame of its own, so that a crash or a failover can come between them',
     edits: [
       {
-        file: 'commit/group-commit.ts',
+        file: 'write/group-commit.ts',
         from: 'decodeOperations, encodedPutSize',
         to: 'decodeOperations, encodeOperations, encodedPutSize',
       },
       {
-        file: 'commit/group-commit.ts',
+        file: 'write/group-commit.ts',
         from: '        group.frames.push(framed);\n',
         to: `        const operations = decodeOperations(framed.payload, framed.operationCount);
         group.frames.push(...operations.map((operation, index) => ({ operationCount: 1, payloads: [encodeOperations([operation])], resolve: (lsn) => void (index === operations.length - 1 && framed.resolve(lsn - index)), reject: (error) => framed.reject(error) })));
@@ -730,7 +740,7 @@ export const MUTANTS: readonly Mutant[] = [
       'a crash or a failover comes between them',
     edits: [
       {
-        file: 'commit/group-commit.ts',
+        file: 'write/group-commit.ts',
         from: '      checkBatchSize(operationCount, payload.length);\n',
         to: `      checkBatchSize(operationCount, payload.length);
       if (operations.length > 1 && operations.every(isUnconditional)) {
@@ -755,7 +765,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a batch gets into the frame of the writes before it, and is not a step of its own',
     edits: [
       {
-        file: 'commit/group-commit.ts',
+        file: 'write/group-commit.ts',
         from: '        shared = undefined;\n        group.frames.push(framed);\n',
         to: `        const both = shared === undefined ? [framed] : [group.frames.pop(), framed];
         shared = undefined;
@@ -772,7 +782,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a batch is written if the condition of its first operation holds, whatever becomes of the others',
     edits: [
       {
-        file: 'commit/group-commit.ts',
+        file: 'write/group-commit.ts',
         from: '      if (condition === undefined) continue;\n',
         to: '      if (condition === undefined || index > 0) continue;\n',
       },
@@ -787,7 +797,7 @@ export const MUTANTS: readonly Mutant[] = [
       'not by the state before the batch',
     edits: [
       {
-        file: 'commit/group-commit.ts',
+        file: 'write/group-commit.ts',
         from: '      const currentLsn = table.get(operation.key)?.lsn ?? null;\n      if (condition(currentLsn)) continue;',
         to: '      const earlier = operations.slice(0, index).findLast((each) => each.operation.key === operation.key)?.operation;\n      const currentLsn = earlier === undefined ? (table.get(operation.key)?.lsn ?? null) : earlier.kind === "put" ? restsOnLsn : null;\n      if (condition(currentLsn)) continue;',
       },
@@ -800,7 +810,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'of a batch that is refused, the operations before the condition that does not hold are written',
     edits: [
       {
-        file: 'commit/group-commit.ts',
+        file: 'write/group-commit.ts',
         from: "      batch.resolve({ outcome: 'precondition-failed', index, currentLsn, restsOnLsn });\n      return 'answered';",
         to: "      batch.resolve({ outcome: 'precondition-failed', index, currentLsn, restsOnLsn });\n      const puts = operations.slice(0, index).filter((each) => each.operation.kind === 'put');\n      return puts.length === 0 ? 'answered' : new BatchFrame({ ...batch, operations: puts, operationCount: 0, resolve: () => {} }, { operations: puts, isWritten: puts.map(() => true) });",
       },
@@ -813,27 +823,27 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'reads show a batch one operation after the other',
     edits: [
       {
-        file: 'commit/committer.ts',
+        file: 'storage/committer.ts',
         from: '      table.show(batches);',
         to: '      await table.show(batches);',
       },
       {
-        file: 'table/visible-table.ts',
+        file: 'storage/table/visible-table.ts',
         from: '  show(batches: readonly Batch[]): void {',
         to: '  async show(batches: readonly Batch[]): Promise<void> {',
       },
       {
-        file: 'table/visible-table.ts',
+        file: 'storage/table/visible-table.ts',
         from: '    this.visible.advance(batches.at(-1)!.lastLsn);\n',
         to: '    for (let { lsn } = this.visible; lsn < batches.at(-1)!.lastLsn; lsn += 1) {\n      this.visible.advance(lsn + 1);\n      await sleep(this.#options.clock, 1);\n    }\n',
       },
       {
-        file: 'table/visible-table.ts',
+        file: 'storage/table/visible-table.ts',
         from: '    if (cached !== undefined) return',
         to: '    if (cached != null && cached.lsn <= this.visible.lsn) return',
       },
       {
-        file: 'table/visible-table.ts',
+        file: 'storage/table/visible-table.ts',
         from: '      if (row !== undefined) return row;\n',
         to: '      if (row !== undefined && (row === null || row.lsn <= this.visible.lsn)) return row;\n',
       },
@@ -846,7 +856,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'the time by which keys expire jumps where the clock of the primary is set',
     edits: [
       {
-        file: 'table/cluster-time.ts',
+        file: 'storage/table/cluster-time.ts',
         from: 'Math.min(Math.abs(missingMs), PRIMARY_SHARE * passedMs)',
         to: 'Math.max(Math.abs(missingMs), PRIMARY_SHARE * 0)',
       },
@@ -860,7 +870,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a replica hides keys by its own clock instead of the time of the primary',
     edits: [
       {
-        file: 'table/cluster-time.ts',
+        file: 'storage/table/cluster-time.ts',
         from: '    return Math.floor(this.#ms);',
         to: '    return this.#options.leads() ? Math.floor(this.#ms) : this.#options.clock.wallMs();',
       },
@@ -872,7 +882,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'live-keys-deleted-with-expired-ones',
     bug: 'B30',
     story: 'a key that had expired is deleted though it was written anew meanwhile',
-    edits: [{ file: 'commit/expirer.ts', from: '(key) => table.isExpired(key)', to: '() => true' }],
+    edits: [{ file: 'write/expirer.ts', from: '(key) => table.isExpired(key)', to: '() => true' }],
     plan: { ...EXPIRING_KEYS, operations: FEW, thinkMs: 20 },
     caughtAt: 5,
   },
@@ -883,7 +893,7 @@ export const MUTANTS: readonly Mutant[] = [
       'of several increments in one group, each counts from what reads show, and not from the one before it',
     edits: [
       {
-        file: 'commit/group-commit.ts',
+        file: 'write/group-commit.ts',
         from: 'this.#present(wanted.key, earlier.last(wanted.key))',
         to: 'this.#present(wanted.key, undefined)',
       },
@@ -897,7 +907,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'nobody looks whether a request with an idempotency key has come before',
     edits: [
       {
-        file: 'commit/group-commit.ts',
+        file: 'write/group-commit.ts',
         from: '      if (first === undefined) return false;\n',
         to: '      if (first === undefined || first.lsn > 0) return false;\n',
       },
@@ -911,7 +921,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a node knows the first answers only until the table has them, and none after a restart',
     edits: [
       {
-        file: 'table/visible-table.ts',
+        file: 'storage/table/visible-table.ts',
         from: '    return this.#options.store.answerTo(id);\n',
         to: '    return undefined;\n',
       },
@@ -925,7 +935,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a page shows what the table has by then, not what reads show',
     edits: [
       {
-        file: 'node/data-service.ts',
+        file: 'data/data-service.ts',
         from: '    await this.untilApplied(engine.table.visible.lsn, LIMITS.requestWaitMsMax);\n',
         to: '',
       },
@@ -937,7 +947,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'pages-begin-with-the-last-key',
     bug: 'B33',
     story: 'a page begins with the key that the page before has ended with',
-    edits: [{ file: 'base/key-range.ts', from: 'Buffer.from(`${after}\\0`)', to: 'Buffer.from(after)' }],
+    edits: [{ file: 'protocol/key-range.ts', from: 'Buffer.from(`${after}\\0`)', to: 'Buffer.from(after)' }],
     plan: { ...LISTED_KEYS, operations: 300 },
     caughtAt: 1,
   },
@@ -947,7 +957,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a replica counts its lease from when it came, not from when it asked',
     edits: [
       {
-        file: 'replication/step-lease.ts',
+        file: 'cluster/step/step-lease.ts',
         from: 'this.#coming = { start, lsn };',
         to: 'this.#coming = { start: startNow(this.#clock), lsn };',
       },
@@ -961,7 +971,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'writes wait for a replica that is silent until half of its lease is over',
     edits: [
       {
-        file: 'replication/step-lease.ts',
+        file: 'cluster/step/step-lease.ts',
         from: 'const deadlineMs = this.#clock.monotonicMs() + LEASE_MS * (1 + DRIFT_MAX);',
         to: 'const deadlineMs = this.#clock.monotonicMs() + LEASE_MS / 2;',
       },
@@ -974,7 +984,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B34',
     story: 'a replica is in step before it shows what was answered before its lease',
     edits: [
-      { file: 'replication/step-lease.ts', from: '|| shownLsn < this.#coming.lsn', to: '|| shownLsn < 0' },
+      { file: 'cluster/step/step-lease.ts', from: '|| shownLsn < this.#coming.lsn', to: '|| shownLsn < 0' },
     ],
     plan: { ...IN_STEP, operations: FEW },
     caughtAt: 1,
@@ -985,7 +995,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a primary that hears of no replica shows what it has as if nobody had taken its place',
     edits: [
       {
-        file: 'replication/log-sender.ts',
+        file: 'cluster/replication/log-sender.ts',
         from: 'return this.#options.members.all.length <= 1 || this.#leases.isFollowed;',
         to: 'return true;',
       },
@@ -1007,7 +1017,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a read shows a write that other nodes in step may not show yet',
     edits: [
       {
-        file: 'node/step-reads.ts',
+        file: 'cluster/step/step-reads.ts',
         from: 'return restsOnLsn <= everywhereLsn || ',
         to: 'return restsOnLsn >= 0 || ',
       },
@@ -1021,11 +1031,11 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a watcher takes its place behind batches that its first rows do not show',
     edits: [
       {
-        file: 'node/watches.ts',
+        file: 'data/watch/watches.ts',
         from: 'await this.#data.untilApplied(engine.visibleLsn, LIMITS.requestWaitMsMax);',
         to: ';',
       },
-      { file: 'node/watches.ts', from: '? engine.table.applied.lsn :', to: '? engine.wal.end.lsn :' },
+      { file: 'data/watch/watches.ts', from: '? engine.table.applied.lsn :', to: '? engine.wal.end.lsn :' },
     ],
     plan: { ...WATCHED_KEYS, operations: 200 },
     caughtAt: 1,
@@ -1036,7 +1046,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a watcher is told a position in the middle of a batch',
     edits: [
       {
-        file: 'watch/watcher.ts',
+        file: 'data/watch/watcher.ts',
         from: '      piece.events.push(last);',
         to: '      piece.events.push(last); if (this.#firstLsn === undefined) last.position = history().positionOf(lsn);',
       },
@@ -1050,7 +1060,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a watcher goes on where the log begins by now',
     edits: [
       {
-        file: 'watch/batch-reader.ts',
+        file: 'data/watch/batch-reader.ts',
         from: 'if (afterLsn >= start.lsn) return;',
         to: 'if (afterLsn >= 0) return;',
       },

@@ -1,0 +1,60 @@
+import type { AckLevel } from '../../protocol/ack-level.ts';
+import { HttpAnswerParser } from './http-answer-parser.ts';
+import { hostLines } from './http-connection.ts';
+import {
+  type AnswerParser,
+  type OnAnswer,
+  type Protocol,
+  type RequestKind,
+  type RequestTemplate,
+  keyAt,
+  templateOf,
+} from './protocol.ts';
+
+export interface HttpProtocolOptions {
+  readonly url: string;
+  readonly valueBytes: number;
+  /** What writes ask for; default: as the server is configured. */
+  readonly ack?: AckLevel;
+  readonly accessToken?: string | undefined;
+}
+
+export class HttpProtocol implements Protocol {
+  readonly #hostLines: string;
+  readonly #query: string;
+  readonly #value: Buffer;
+
+  constructor({ url, valueBytes, ack, accessToken }: HttpProtocolOptions) {
+    this.#hostLines = hostLines(url, accessToken);
+    this.#query = ack === undefined ? '' : `?ack=${ack}`;
+    this.#value = Buffer.alloc(valueBytes, 'v');
+  }
+
+  template(kind: RequestKind): RequestTemplate {
+    switch (kind) {
+      case 'get':
+        return templateOf(this.#head('GET', `/get/${keyAt(0)}`), NOTHING);
+      case 'del':
+        return templateOf(this.#head('DELETE', `/del/${keyAt(0)}${this.#query}`), NOTHING);
+      case 'set':
+        return templateOf(
+          this.#head(
+            'POST',
+            `/set/${keyAt(0)}${this.#query}`,
+            `Content-Type: text/plain\r\nContent-Length: ${this.#value.length}\r\n`,
+          ),
+          this.#value,
+        );
+    }
+  }
+
+  parser(onAnswer: OnAnswer): AnswerParser {
+    return new HttpAnswerParser(onAnswer);
+  }
+
+  #head(method: string, target: string, headers = ''): string {
+    return `${method} ${target} HTTP/1.1\r\n${this.#hostLines}${headers}\r\n`;
+  }
+}
+
+const NOTHING = Buffer.alloc(0);

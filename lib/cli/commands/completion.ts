@@ -1,0 +1,123 @@
+/**
+ * `shiplog completion`: what a shell needs to complete commands and flags by itself, without starting Node.js
+ * at each press of a key.
+ */
+import { Argument, type Command } from 'commander';
+import type { CommandContext } from '../command-context.ts';
+
+interface Word {
+  readonly word: string;
+  readonly description: string;
+}
+
+/** What can follow the commands in `path`, such as `wal dump`; the empty path is the program itself. */
+interface Completion {
+  readonly path: string;
+  readonly commands: readonly Word[];
+  readonly flags: readonly Word[];
+}
+
+const SCRIPTS = { bash: bashScript, zsh: zshScript, fish: fishScript } as const;
+type Shell = keyof typeof SCRIPTS;
+
+export function addCompletionCommand(program: Command, context: CommandContext): void {
+  program
+    .command('completion')
+    .summary('complete commands and flags in a shell')
+    .description('Prints a script with which a shell completes the commands and flags of shiplog.')
+    .addArgument(new Argument('<shell>').choices(Object.keys(SCRIPTS)))
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ eval "$(shiplog completion bash)"                                        in ~/.bashrc
+  $ eval "$(shiplog completion zsh)"                                         in ~/.zshrc, after compinit
+  $ shiplog completion fish > ~/.config/fish/completions/shiplog.fish`,
+    )
+    .action((shell: Shell) => context.terminal.write(`${SCRIPTS[shell](completionsOf(program))}\n`));
+}
+
+function completionsOf(command: Command, path: readonly string[] = []): readonly Completion[] {
+  const help = command.createHelp();
+  const flags = help
+    .visibleOptions(command)
+    .flatMap(({ long, description }) => (long == null ? [] : [{ word: long, description }]));
+  const commands = help
+    .visibleCommands(command)
+    .map((each) => ({ word: each.name(), description: each.summary() || each.description() }));
+  return [
+    { path: path.join(' '), commands, flags },
+    ...command.commands.flatMap((each) => completionsOf(each, [...path, each.name()])),
+  ];
+}
+
+/** For bash and zsh: which of the words that were typed are commands. */
+function pathFunction(completions: readonly Completion[]): string {
+  const paths = completions.flatMap(({ path }) => (path === '' ? [] : [`'${path}'`]));
+  return `_shiplog_path() {
+  local found='' word
+  for word in "$@"; do
+    case "\${found:+$found }$word" in
+      ${paths.join('|')}) found="\${found:+$found }$word" ;;
+    esac
+  done
+  printf %s "$found"
+}`;
+}
+
+function bashScript(completions: readonly Completion[]): string {
+  const cases = completions.map(
+    ({ path, commands, flags }) =>
+      `    '${path}') words='${[...commands, ...flags].map(({ word }) => word).join(' ')}' ;;`,
+  );
+  return `${pathFunction(completions)}
+_shiplog() {
+  local words=''
+  case "$(_shiplog_path "\${COMP_WORDS[@]:1:COMP_CWORD-1}")" in
+${cases.join('\n')}
+  esac
+  COMPREPLY=($(compgen -W "$words" -- "\${COMP_WORDS[COMP_CWORD]}"))
+}
+complete -o default -F _shiplog shiplog`;
+}
+
+function zshScript(completions: readonly Completion[]): string {
+  const shown = ({ word, description }: Word): string =>
+    quoted(`${word}:${description.replaceAll(':', '\\:')}`);
+  const cases = completions.map(
+    ({ path, commands, flags }) =>
+      `    '${path}') found=(${[...commands, ...flags].map(shown).join(' ')}) ;;`,
+  );
+  return `${pathFunction(completions)}
+_shiplog() {
+  local -a found
+  case "$(_shiplog_path "\${(@)words[2,CURRENT-1]}")" in
+${cases.join('\n')}
+  esac
+  _describe shiplog found || _files
+}
+compdef _shiplog shiplog`;
+}
+
+function fishScript(completions: readonly Completion[]): string {
+  const lines = completions.flatMap(({ path, commands, flags }) => {
+    const condition =
+      path === '' ? '__fish_use_subcommand' : `__fish_seen_subcommand_from ${path.split(' ').at(-1)!}`;
+    const parent = path
+      .split(' ')
+      .slice(0, -1)
+      .map((each) => `; and __fish_seen_subcommand_from ${each}`)
+      .join('');
+    const rule = `complete -c shiplog -n '${condition}${parent}'`;
+    return [
+      ...commands.map(({ word, description }) => `${rule} -f -a ${word} -d ${quoted(description)}`),
+      ...flags.map(({ word, description }) => `${rule} -l ${word.slice(2)} -d ${quoted(description)}`),
+    ];
+  });
+  return lines.join('\n');
+}
+
+/** For a shell; fish knows the backslash between quotes, too. */
+function quoted(text: string): string {
+  return `'${text.replaceAll("'", '’')}'`;
+}

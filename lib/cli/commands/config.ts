@@ -1,0 +1,122 @@
+import type { Command } from 'commander';
+import { PASSED_OVER, loadConfig } from '../../server/config/load.ts';
+import { OPTION_NAMES, isLive, urlOf } from '../../server/config/schema.ts';
+import { expiryOf, isForUrl, namesInCertificate, readTls } from '../../server/config/tls-files.ts';
+import { EXPIRY_NOTICE_DAYS, daysUntil } from '../../server/config/tls-reloader.ts';
+import { countScopes, describeScopes, readTokens } from '../../server/config/token-file.ts';
+import { refusalOf } from '../../server/config/trial-handshake.ts';
+import type { TlsCredentials, TlsIdentity } from '../../env/network/tls-credentials.ts';
+import { CertificateGuard } from '../../http/access/certificate-guard.ts';
+import { type CommandContext, JSON_OPTION } from '../command-context.ts';
+import { addConfigFlags, configInput, shownValue } from '../config-flags.ts';
+
+export function addConfigCommand(program: Command, context: CommandContext): void {
+  const config = program
+    .command('config')
+    .summary('check a configuration')
+    .description('Looks at the configuration of a node.');
+  const check = config
+    .command('check')
+    .summary('say what a node would run with, or what is wrong')
+    .description(
+      'Reads file, environment and flags as `shiplog serve` does, and shows each value with its source.',
+    )
+    .argument('[file]', 'configuration file, JSON')
+    .option(...JSON_OPTION);
+  addConfigFlags(check)
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ shiplog config check /etc/shiplog/primary.json
+  $ SHIPLOG_PORT=5000 shiplog config check --json
+
+Exit code 78: the configuration is wrong, or other nodes will refuse the certificate.`,
+    )
+    .action(async (file: string | undefined, options: Record<string, unknown>) => {
+      const input = configInput(
+        file === undefined ? options : { ...options, config: file },
+        context.variables,
+      );
+      const { values, sources, passedOver } = await loadConfig(context.environment.disk, input);
+      const tokens =
+        values.tokenFile === undefined
+          ? undefined
+          : await readTokens(context.environment.disk, values.tokenFile);
+      const tls = await readTls(context.environment.disk, values);
+      const { identity } = tls;
+      const refusal =
+        identity === undefined
+          ? undefined
+          : await certificateRefusal(context, identity, tls, values.advertise ?? urlOf(values));
+      if (refusal !== undefined) context.exitWith('badConfig');
+      if (options['json'] === true) {
+        const shown = Object.fromEntries(
+          OPTION_NAMES.map((name) => [name, { value: values[name] ?? null, source: sources[name] }]),
+        );
+        context.terminal.json({
+          ...shown,
+          tokenFile: { ...shown['tokenFile'], tokens: tokens === undefined ? null : countScopes(tokens) },
+          certFile: {
+            ...shown['certFile'],
+            until: identity === undefined ? null : expiryOf(identity),
+            refusal: refusal ?? null,
+          },
+        });
+        return;
+      }
+      context.terminal.table(
+        ['option', 'value', 'from', 'changes take'],
+        OPTION_NAMES.map((name) => [
+          name,
+          shownValue(name, values[name]),
+          sources[name],
+          isLive(name) ? 'effect at once' : 'a restart',
+        ]),
+        ['changes take'],
+      );
+      if (passedOver.length > 0) context.terminal.note(`${PASSED_OVER}: ${passedOver.join(', ')}`);
+      context.terminal.note(
+        tokens === undefined
+          ? 'Access tokens: none is asked for'
+          : `Access tokens: ${describeScopes(tokens)}; changes of their file take effect at once`,
+      );
+      if (identity === undefined) context.terminal.note('Certificate: none, the node speaks HTTP');
+      else describeCertificate(context, identity);
+      if (refusal === undefined) context.terminal.success(`${input.file ?? 'the configuration'} is right`);
+      else context.terminal.fail(refusal);
+    });
+}
+
+/** Why other nodes will refuse it, in a sentence. */
+async function certificateRefusal(
+  { environment: { clock } }: CommandContext,
+  identity: TlsIdentity,
+  cas: TlsCredentials,
+  url: string,
+): Promise<string | undefined> {
+  if (!isForUrl(identity, url)) {
+    return `the certificate is not for ${url}, under which others reach this node: they will refuse it`;
+  }
+  const guard = new CertificateGuard(clock);
+  const reason = await refusalOf({
+    identity,
+    cas,
+    url,
+    allowsNode: (client) => guard.allows(client, 'replication') && guard.allows(client, 'client-write'),
+  });
+  return reason === undefined ? undefined : `other nodes will refuse the certificate: ${reason}`;
+}
+
+function describeCertificate({ terminal, environment }: CommandContext, identity: TlsIdentity): void {
+  const expiry = expiryOf(identity);
+  const daysLeft = daysUntil(expiry, environment.clock);
+  terminal.note(`Certificate: for ${namesInCertificate(identity)}; changes of its files take effect at once`);
+  const until = `until ${expiry.toISOString()}`;
+  if (daysLeft < 0) terminal.warn(`the certificate was valid ${until}`);
+  else if (daysLeft < EXPIRY_NOTICE_DAYS) {
+    terminal.warn(`the certificate is valid ${until}, for ${daysLeft} more days`);
+  } else {
+    terminal.note(`It is valid ${until}`);
+  }
+}

@@ -1,0 +1,103 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { extname, join } from 'node:path';
+import type { Command } from 'commander';
+import type { AckLevel } from '../../protocol/ack-level.ts';
+import { ShiplogError, isShiplogError } from '../../base/errors.ts';
+import {
+  ACK_OPTION,
+  CA_OPTION,
+  type CommandContext,
+  TOKEN_OPTION,
+  URL_OPTION,
+  clientOf,
+  describeWritten,
+  parseText,
+} from '../command-context.ts';
+import { decodeValue } from '../decode-value.ts';
+
+const DEFAULT_EDITOR = 'vi';
+
+export function addEditCommand(program: Command, context: CommandContext): void {
+  program
+    .command('edit')
+    .summary('change a value in an editor')
+    .description(
+      'Opens the value of a key in $VISUAL, $EDITOR or vi, and writes what was saved, ' +
+        'unless somebody else has changed the key meanwhile.',
+    )
+    .argument('<key>', 'the key, as it is (not percent-encoded); it need not exist', parseText)
+    .option(...URL_OPTION)
+    .option(...TOKEN_OPTION)
+    .option(...CA_OPTION)
+    .option(...ACK_OPTION)
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ shiplog edit greeting
+  $ EDITOR='code --wait' shiplog edit config/app.json
+
+A line end that the editor adds at the end of the last line is left out, unless the value had one.
+Exit code 1: the key was changed meanwhile, or the editor failed. Nothing is written then, and your text stays in a file that is named.`,
+    )
+    .action(async (key: string, { url, ack }: { url?: string; ack?: AckLevel }) => {
+      const client = clientOf(context, url);
+      const found = await client.get(key);
+      const before = found?.value ?? '';
+      const directory = await mkdtemp(join(tmpdir(), 'shiplog-edit-'));
+      const file = join(directory, `value${extensionOf(key)}`);
+      await writeFile(file, before, { mode: 0o600 });
+      let isDone = false;
+      try {
+        await openEditor(context, file);
+        const saved = decodeValue(await readFile(file), file);
+        const value = before.endsWith('\n') ? saved : saved.replace(/\r?\n$/, '');
+        if (value === before) {
+          context.terminal.note('The text is as it was: nothing was written');
+        } else {
+          const written = await client.set(key, value, {
+            ifPosition: found?.position ?? null,
+            ...(found?.expires !== undefined && { ttl: 'keep' }),
+            ...(ack !== undefined && { ack }),
+          });
+          context.terminal.success(`OK, ${JSON.stringify(key)} ${describeWritten('written', written)}`);
+        }
+        isDone = true;
+      } catch (error) {
+        if (!isShiplogError(error, 'precondition-failed')) throw error;
+        throw new ShiplogError(
+          'precondition-failed',
+          `${JSON.stringify(key)} was changed meanwhile, so nothing was written`,
+          { cause: error },
+        );
+      } finally {
+        if (isDone) await rm(directory, { recursive: true });
+        else context.terminal.note(`Your text is in ${file}`);
+      }
+    });
+}
+
+/** An editor knows by it what it shows. */
+function extensionOf(key: string): string {
+  const extension = extname(key);
+  return /^\.\w{1,10}$/.test(extension) ? extension : '.txt';
+}
+
+async function openEditor({ variables, takeSignals }: CommandContext, file: string): Promise<void> {
+  const editor = variables['VISUAL'] || variables['EDITOR'] || DEFAULT_EDITOR;
+  // Ctrl-C is meant for the editor, which has the terminal.
+  takeSignals();
+  // It may have arguments: `code --wait`.
+  const child = spawn('/bin/sh', ['-c', `${editor} "$1"`, 'sh', file], { stdio: 'inherit' });
+  const [code] = (await once(child, 'exit')) as [number | null];
+  if (code !== 0) {
+    throw new ShiplogError(
+      'bad-request',
+      `the editor (${editor}) ended with ${code === null ? 'a signal' : `exit code ${code}`}; ` +
+        'nothing was written',
+    );
+  }
+}

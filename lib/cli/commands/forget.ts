@@ -1,0 +1,50 @@
+import type { Command } from 'commander';
+import { ShiplogError } from '../../base/errors.ts';
+import {
+  CA_OPTION,
+  type CommandContext,
+  JSON_OPTION,
+  TOKEN_OPTION,
+  URL_OPTION,
+  parseText,
+} from '../command-context.ts';
+import { findPrimaryWithProgress } from '../status/slow-nodes.ts';
+
+export function addForgetCommand(program: Command, context: CommandContext): void {
+  program
+    .command('forget')
+    .summary('remove a lost node from the members')
+    .description(
+      'Removes a node that is gone for good from the members of the cluster. ' +
+        'Until then it holds up promotions and writes at ack=all, and the primary keeps log for it. ' +
+        'The command asks any node for the primary, and the primary does it. ' +
+        'A node that still follows is not forgotten: stop it first.',
+    )
+    .argument('<node>', 'name or id of the node, as `shiplog status` shows it', parseText)
+    .option(...URL_OPTION)
+    .option(...TOKEN_OPTION)
+    .option(...CA_OPTION)
+    .option(...JSON_OPTION)
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ shiplog forget replica-2
+  $ shiplog forget replica-2 --url http://10.0.0.2:4455
+
+Exit code 3: no member has that name. Exit code 75: there is no primary that could do it.`,
+    )
+    .action(async (node: string, options: { url?: string; json?: boolean }) => {
+      const { start, primary } = await findPrimaryWithProgress(context, { url: options.url });
+      if (primary === undefined) {
+        throw new ShiplogError(
+          'no-primary',
+          `none of the nodes that ${start.name} knows is the primary, ` +
+            'and only the primary can forget a node: start it again, or promote a replica first',
+        );
+      }
+      await primary.client.forget(node);
+      if (options.json === true) context.terminal.json({ forgotten: node, primary: primary.status.url });
+      else context.terminal.success(`${primary.status.name} (${primary.client.url}) has forgotten ${node}`);
+    });
+}

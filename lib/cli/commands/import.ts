@@ -1,0 +1,265 @@
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { type AckLevel, SYNCED_ACK_EXPECTED } from '../../protocol/ack-level.ts';
+import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
+import { type ImportAccount, ImportUpload } from '../../client/admin/import-upload.ts';
+import type { Disk } from '../../env/disk/disk.ts';
+import { randomId } from '../../env/random.ts';
+import {
+  CA_OPTION,
+  type CommandContext,
+  JSON_OPTION,
+  TOKEN_OPTION,
+  URL_OPTION,
+  defaultUrl,
+  nodeTransport,
+  parseLifetime,
+  parseSyncedAck,
+} from '../command-context.ts';
+import { exitCodeOf } from '../exit-codes.ts';
+import {
+  BINARY_CHOICES,
+  ChoiceNeededError,
+  type ImportChoices,
+  QUOTE_CHOICES,
+} from '../import/import-choices.ts';
+import { NAMED_FORMATS, type NamedFormat } from '../import/import-records.ts';
+import { ImportSource, type ImportUnit } from '../import/import-source.ts';
+import { type ClientFiles, commandLine, flagsOf } from '../next-command.ts';
+
+interface ImportOptions extends ClientFiles, ImportChoices {
+  readonly url?: string;
+  readonly ack?: AckLevel;
+  readonly skip: number;
+  readonly format?: NamedFormat;
+  readonly json?: boolean;
+}
+
+const PIECE_BYTES = 256 * 1024;
+
+export function addImportCommand(program: Command, context: CommandContext): void {
+  program
+    .command('import')
+    .summary('write many keys from a file')
+    .description(
+      'Writes keys and values in their order: from lines of JSON, as `shiplog export` makes them, ' +
+        'from a JSON array or object, or from a table. Any node will do: a replica names the primary.',
+    )
+    .argument('[file]', 'what to import; - is standard input', '-')
+    .option(...URL_OPTION)
+    .option(...TOKEN_OPTION)
+    .option(...CA_OPTION)
+    .option(
+      '--ack <level>',
+      `what each line has to reach before it counts: ${SYNCED_ACK_EXPECTED} (default: ` +
+        'as the server is configured)',
+      parseSyncedAck,
+    )
+    .option(
+      '--skip <lines>',
+      'leave out so many lines or records, which are in the cluster already',
+      parseSkip,
+      0,
+    )
+    .addOption(
+      new Option('--format <format>', 'what the file is, where its content does not tell').choices(
+        NAMED_FORMATS,
+      ),
+    )
+    .option(
+      '--leased <ttl>',
+      'for keys with an etcd lease or a Consul session: skip, a time to live such as 30s, or never',
+      (text) => (text === 'skip' || text === 'never' ? text : parseLifetime(text)),
+    )
+    .addOption(new Option('--binary <action>', 'for values that are not text').choices(BINARY_CHOICES))
+    .addOption(new Option('--flags <action>', 'for Consul keys that have flags').choices(['drop']))
+    .addOption(new Option('--quotes <style>', 'what quotation marks mean in a table').choices(QUOTE_CHOICES))
+    .option(...JSON_OPTION)
+    .addHelpText(
+      'after',
+      `
+Lines are {"key":"…","value":"…"} or {"del":"…"}. An array holds the same objects; one object alone is {"KEY":"VALUE",…}. A table is
+CSV, or has tabs or semicolons; its first line names the columns key and value. Exports of Consul (\`consul kv export\`) and etcd
+(\`etcdctl get --prefix "" -w json\`) and dotenv files need --format.
+The import stops at a lease, a binary value or flags until --leased, --binary or --flags says what to do.
+
+If the import breaks off, the message says how many lines are in the cluster, always the first ones, and names the command that
+continues. Importing a line again does no harm, unless another client has written the key since.
+
+Examples:
+  $ shiplog import all.ndjson
+  $ shiplog import all.ndjson --ack 1 --skip 120000
+  $ shiplog import sheet.csv
+  $ consul kv export | shiplog import --format consul
+  $ jq -c '{key: .id, value: tojson}' users.ndjson | shiplog import
+
+Exit code 75: the import broke off, and the message says where. 6: later lines may be in the cluster, too.`,
+    )
+    .action(async (file: string, options: ImportOptions) => {
+      const { terminal, environment } = context;
+      const { clock, random, disk } = environment;
+      const bar = terminal.progress('import');
+      const bytes =
+        file === '-' ? context.stdin : await openFile(disk, file, (done, total) => bar.show(done, total));
+      const { ack, skip, format } = options;
+      const source = new ImportSource({ bytes, file, format, choices: options, skip });
+      const leave = new AbortController();
+      const { stop, stopNow } = context.takeSignals();
+      void stop.then((signal) => leave.abort(new Error(`ended by ${signal}`)));
+      void stopNow.then(() => context.exitNow('outcomeUnknown'));
+      const upload = new ImportUpload({
+        transport: nodeTransport(context),
+        clock,
+        url: options.url ?? defaultUrl(context),
+        id: randomId(random),
+        skip,
+        ...(ack !== undefined && { ack }),
+        lines: source.lines(),
+        leave: leave.signal,
+      });
+      const { account, error } = await upload.run().finally(() => {
+        bar.stop();
+        // A pipe that nobody reads any more must not hold the process.
+        if (file === '-') context.stdin.destroy();
+      });
+      for (const notice of source.notices.lines) terminal.warn(notice);
+      if (error === undefined) {
+        const { lines, position } = account;
+        const leftOut = source.notices.leftOutCount;
+        const count = lines - leftOut;
+        const subject = count === 1 ? `1 ${source.unit} is` : `${count} ${source.unit}s are`;
+        if (options.json === true) terminal.json({ lines, position, ...(leftOut > 0 && { leftOut }) });
+        else terminal.success(`${subject} in the cluster, at ${position ?? 'an unknown position'}`);
+        return;
+      }
+      // What was said to be there already, the file does not even have: nothing is known of any line.
+      const isOtherFile = account.line !== undefined && account.line < account.lines;
+      const { unit } = source;
+      const message = messageOf(error).replace(/^line(?= \d+: )/, unit);
+      if (options.json === true) {
+        terminal.json({
+          ...(isOtherFile ? {} : account),
+          code: isShiplogError(error) ? error.code : 'unreachable',
+          message,
+        });
+      }
+      const step = nextStep(
+        { error, isOfSource: error === upload.sourceError, account, unit },
+        file,
+        options,
+      );
+      terminal.fail(isOtherFile ? message : `${message}\n${describeAccount(account, unit)}\n${step}`);
+      context.exitWith(exitOf(error, account));
+    });
+}
+
+/** A connection that broke is no reason to doubt what the node says of the lines. */
+function exitOf(
+  error: Error,
+  { isExact, uncertainThroughLine }: ImportAccount,
+): number | 'outcomeUnknown' | 'retryLater' {
+  if (!isExact || uncertainThroughLine !== undefined) return 'outcomeUnknown';
+  // What could not be read to be sent.
+  if (isShiplogError(error.cause)) return exitCodeOf(error.cause);
+  return isShiplogError(error) && error.code !== 'peer-protocol' ? exitCodeOf(error) : 'retryLater';
+}
+
+function describeAccount(
+  { lines, position, isExact, uncertainThroughLine }: ImportAccount,
+  unit: ImportUnit,
+): string {
+  const at = position === null ? '' : `, at ${position}`;
+  const rest = isExact ? ', and nothing behind them' : '; the node could not be asked whether there are more';
+  const first = `the first ${lines === 1 ? `${unit} is` : `${lines} ${unit}s are`} in the cluster`;
+  const sure =
+    lines === 0 && isExact
+      ? `no ${unit} is ${uncertainThroughLine === undefined ? '' : 'known to be '}in the cluster`
+      : `${isExact ? '' : 'at least '}${first}${at}${uncertainThroughLine === undefined ? rest : ''}`;
+  const uncertain =
+    uncertainThroughLine === undefined
+      ? ''
+      : `; ${unit}s ${lines + 1} to ${uncertainThroughLine} may be, and can be imported again`;
+  return `${sure}${uncertain}`;
+}
+
+interface ImportFailure {
+  readonly error: Error;
+  /** True where reading the file failed, rather than the node or the connection. */
+  readonly isOfSource: boolean;
+  readonly account: ImportAccount;
+  readonly unit: ImportUnit;
+}
+
+/** Names a command that gets further than this one did, and what the user has to correct first. */
+function nextStep(failure: ImportFailure, file: string, options: ImportOptions): string {
+  const { error, isOfSource, account, unit } = failure;
+  const { lines, line } = account;
+  if (isShiplogError(error, 'export-incomplete')) {
+    return 'keys may be missing: make the export again, and import that one';
+  }
+  // The node may have refused a line before the one at which reading stopped.
+  if (line !== undefined && line > lines) {
+    return `correct ${unit} ${line}, then go on with: ${commandFor(file, options, lines)}`;
+  }
+  if (error instanceof ChoiceNeededError) {
+    // Another quote style also changes the rows that are imported already.
+    const skip = error.suggestion.quotes === undefined ? lines : options.skip;
+    return `go on with: ${commandFor(file, { ...options, ...error.suggestion }, skip)}`;
+  }
+  const correction = isOfSource && isShiplogError(error) ? 'correct the file, then ' : '';
+  return `${correction}go on with: ${commandFor(file, options, lines)}`;
+}
+
+function commandFor(file: string, options: ImportOptions, skip: number): string {
+  const { url, ack, format, leased, binary, flags, quotes } = options;
+  return commandLine(['shiplog', 'import', file], {
+    format,
+    leased,
+    binary,
+    flags,
+    quotes,
+    skip: skip === 0 ? undefined : skip,
+    ack,
+    url,
+    ...flagsOf(options),
+  });
+}
+
+async function openFile(
+  disk: Disk,
+  path: string,
+  onProgress: (doneBytes: number, totalBytes: number) => void,
+): Promise<AsyncIterable<Uint8Array>> {
+  if (!(await disk.exists(path))) throw new ShiplogError('bad-request', `there is no file ${path}`);
+  const file = await disk.open(path, { mode: 'read' });
+  const totalBytes = await file.size();
+  // That it is a directory the system says only to who reads.
+  await file.readAt(0, Buffer.allocUnsafe(1)).catch(async (error: unknown) => {
+    await file.close();
+    if ((error as NodeJS.ErrnoException).code === 'ESPIPE') {
+      throw new ShiplogError(
+        'bad-request',
+        `${path} is a pipe, which is read as standard input: give \`-\`, and \`< ${path}\``,
+      );
+    }
+    throw error;
+  });
+  return (async function* () {
+    try {
+      for (let offset = 0; ;) {
+        const piece = Buffer.allocUnsafe(PIECE_BYTES);
+        const count = await file.readAt(offset, piece);
+        if (count === 0) return;
+        yield piece.subarray(0, count);
+        offset += count;
+        onProgress(Math.min(offset, totalBytes), totalBytes);
+      }
+    } finally {
+      await file.close();
+    }
+  })();
+}
+
+function parseSkip(text: string): number {
+  if (!/^\d{1,15}$/.test(text)) throw new InvalidArgumentError('Expected a number of lines.');
+  return Number(text);
+}

@@ -1,0 +1,85 @@
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import type { AckLevel } from '../../protocol/ack-level.ts';
+import { COUNT_EXPECTED, WINDOW_EXPECTED, parseCount, parseWindow } from '../../protocol/increment.ts';
+import {
+  ACK_OPTION,
+  CA_OPTION,
+  type CommandContext,
+  JSON_OPTION,
+  TOKEN_OPTION,
+  URL_OPTION,
+  clientOf,
+  parseLifetime,
+  parseText,
+} from '../command-context.ts';
+
+interface IncrFlags {
+  readonly url?: string;
+  readonly by?: bigint;
+  readonly max?: bigint;
+  readonly ttl?: string;
+  readonly window?: string;
+  readonly ack?: AckLevel;
+  readonly json?: boolean;
+}
+
+export function addIncrCommand(program: Command, context: CommandContext): void {
+  program
+    .command('incr')
+    .summary('add to a number')
+    .description(
+      'Adds to the number that a key holds, and prints the result. A key that does not exist counts from 0.',
+    )
+    .argument('<key>', 'the key, as it is (not percent-encoded)', parseText)
+    .option('--by <number>', 'how much to add; may be negative (default: 1)', parseNumber)
+    .option('--max <number>', 'add nothing where the result would be above it', parseNumber)
+    .option(
+      '--ttl <duration>',
+      'how long a new key lives: 30s, 30m, 7d; one that exists keeps its deadline (default: for ever)',
+      parseLifetime,
+    )
+    .addOption(
+      new Option(
+        '--window <duration>',
+        'for rate limits: as --ttl, but a key without a deadline starts again from 0',
+      )
+        .argParser(checkWindow)
+        .conflicts('ttl'),
+    )
+    .option(...URL_OPTION)
+    .option(...TOKEN_OPTION)
+    .option(...CA_OPTION)
+    .option(...ACK_OPTION)
+    .option(...JSON_OPTION)
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ shiplog incr hits
+  $ shiplog incr stock --by=-2
+  $ shiplog incr login/ann --window 1m --max 10
+  $ shiplog incr seats --max 100 || echo "exit code $?: 75 means that there are 100"`,
+    )
+    .action(async (key: string, { url, json, ...options }: IncrFlags) => {
+      const counted = await clientOf(context, url).incr(key, options);
+      if (json === true) context.terminal.json({ key, ...counted, value: String(counted.value) });
+      else context.terminal.write(`${counted.value}\n`);
+    });
+}
+
+/** For commander. */
+function parseNumber(text: string): bigint {
+  const count = parseCount(text);
+  if (count === undefined) throw new InvalidArgumentError(`Expected ${COUNT_EXPECTED}.`);
+  return count;
+}
+
+/** Lets commander refuse a wrong `--window` before any request is sent. */
+function checkWindow(text: string): string {
+  try {
+    parseWindow('--window', text);
+  } catch {
+    throw new InvalidArgumentError(`Expected ${WINDOW_EXPECTED}.`);
+  }
+  return text;
+}

@@ -1,0 +1,199 @@
+import type { Writable } from 'node:stream';
+import type { Command } from 'commander';
+import { counted } from '../../base/counted.ts';
+import { LIMITS } from '../../base/limits.ts';
+import type { ShiplogClient } from '../../client/admin/shiplog-client.ts';
+import type { KeysOptions, KeysRange } from '../../client/call-types.ts';
+import { printable } from '../../env/observe/printable.ts';
+import {
+  CA_OPTION,
+  type CommandContext,
+  JSON_OPTION,
+  TOKEN_OPTION,
+  URL_OPTION,
+  clientOf,
+  integerIn,
+  parseMin,
+  parseText,
+} from '../command-context.ts';
+import { canAsk, isConfirmed } from '../terminal/question.ts';
+import { writeResults } from '../terminal/write-results.ts';
+
+interface KeysCommandOptions extends KeysRange {
+  readonly url?: string;
+  readonly reverse?: boolean;
+  readonly limit?: number;
+  readonly delimiter?: string;
+  readonly values?: boolean;
+  readonly min?: string;
+  readonly count?: boolean;
+  readonly delete?: boolean;
+  readonly all?: boolean;
+  readonly yes?: boolean;
+  readonly json?: boolean;
+}
+
+export function addKeysCommand(program: Command, context: CommandContext, results: Writable): void {
+  const keys: Command = program.command('keys');
+  keys
+    .summary('list, count or delete keys')
+    .description(
+      'Prints the keys that begin with a prefix, one a line, in the order of their bytes. ' +
+        'Without a prefix: all keys.',
+    )
+    .argument('[prefix]', 'what the keys begin with, as it is (not percent-encoded)', parseText)
+    .option(...URL_OPTION)
+    .option(...TOKEN_OPTION)
+    .option(...CA_OPTION)
+    .option('--from <key>', 'only this key and those behind it', parseText)
+    .option('--before <key>', 'only keys before this one', parseText)
+    .option(
+      '--delimiter <text>',
+      'show keys that have it behind the prefix as one line, up to there',
+      parseText,
+    )
+    .option('--reverse', 'the last key first')
+    .option('--limit <count>', 'at most so many lines', integerIn(1, Number.MAX_SAFE_INTEGER))
+    .option('--values', 'with --json: values, too')
+    .option('--min <position>', 'wait until the node shows this position, as a write printed it', parseMin)
+    .option('--count', 'print only how many there are')
+    .option('--delete', 'delete them, after a question; keys that are written meanwhile stay')
+    .option('--all', 'with --delete, in place of a prefix: every key there is')
+    .option('--yes', 'with --delete: go on without asking')
+    .option(...JSON_OPTION)
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ shiplog keys
+  $ shiplog keys user/ --delimiter /
+  $ shiplog keys user/ --json --values | jq -r .value
+  $ shiplog keys cache/ --delete`,
+    )
+    .action(async (prefix: string | undefined, options: KeysCommandOptions) => {
+      const { terminal } = context;
+      const { url, from, before, json, values } = options;
+      const client = clientOf(context, url);
+      const range = { prefix, from, before };
+      if (values === true && json !== true) {
+        keys.error('error: --values needs --json: a value may have several lines');
+      }
+      const alone = (['delimiter', 'reverse', 'limit', 'values'] as const).find(
+        (name) => options[name] !== undefined,
+      );
+      if ((options.count === true || options.delete === true) && alone !== undefined) {
+        keys.error(`error: --${alone} goes with a list only`);
+      }
+      if (options.delete === true) return deleteKeys(keys, context, { client, range, options });
+      if (options.count === true) {
+        const count = await client.countKeys(range);
+        if (json === true) terminal.json({ count });
+        else terminal.write(`${count}\n`);
+        return;
+      }
+      await writeResults(
+        results,
+        linesOf(client, { ...range, ...options }, (text) =>
+          terminal.isInteractive ? printable(text) : text,
+        ),
+      );
+    });
+}
+
+async function* linesOf(
+  client: ShiplogClient,
+  {
+    reverse = false,
+    limit = Infinity,
+    delimiter,
+    values = false,
+    min,
+    json,
+    prefix,
+    from,
+    before,
+  }: KeysCommandOptions,
+  show: (text: string) => string,
+): AsyncGenerator<string, void> {
+  let left = limit;
+  let after: string | undefined;
+  do {
+    const asked: KeysOptions = {
+      prefix,
+      from,
+      before,
+      reverse,
+      delimiter,
+      values,
+      min,
+      after,
+      limit: Math.min(left, LIMITS.listedKeys),
+    };
+    const page = await client.keys(asked);
+    const entries = [
+      ...page.keys,
+      ...(page.prefixes ?? []).map((folded) => ({ key: folded, isFolded: true })),
+    ];
+    // Keys and what others are folded into come apart, and belong together.
+    if (page.prefixes !== undefined) {
+      entries.sort(
+        (one, other) => (reverse ? -1 : 1) * Buffer.compare(Buffer.from(one.key), Buffer.from(other.key)),
+      );
+    }
+    yield entries
+      .map((entry) =>
+        json !== true
+          ? `${show(entry.key)}\n`
+          : `${JSON.stringify('isFolded' in entry ? { prefix: entry.key } : entry)}\n`,
+      )
+      .join('');
+    left -= entries.length;
+    after = page.next;
+  } while (after !== undefined && left > 0);
+}
+
+interface Deletion {
+  readonly client: ShiplogClient;
+  readonly range: KeysRange;
+  readonly options: KeysCommandOptions;
+}
+
+async function deleteKeys(
+  command: Command,
+  context: CommandContext,
+  { client, range, options: { all = false, yes, json } }: Deletion,
+): Promise<void> {
+  const { terminal } = context;
+  const isWhole = Object.values(range).every((text) => text === undefined || text === '');
+  // An empty prefix is often a variable of a script that was never set.
+  if (isWhole && !all) {
+    command.error('error: --delete needs a prefix, --from or --before; to delete every key, add --all');
+  }
+  if (all && !isWhole) command.error('error: --all goes without a prefix, --from and --before');
+  if (yes !== true && !canAsk(context)) {
+    command.error('error: there is no terminal to ask at: add --yes to go on without being asked');
+  }
+  const count = yes === true ? undefined : await client.countKeys(range);
+  if (
+    count !== undefined &&
+    !(await isConfirmed(
+      context,
+      `Delete ${counted(count, 'key')}${range.prefix === undefined ? '' : ` that begin with ${JSON.stringify(range.prefix)}`}?`,
+    ))
+  ) {
+    terminal.note('nothing was deleted');
+    context.exitWith('failed');
+    return;
+  }
+  const bar = terminal.progress('delete', (keys) => counted(keys, 'key'));
+  let deleted = 0;
+  try {
+    for await (deleted of client.deleteKeys(all ? { all: 'yes' } : range)) {
+      if (count !== undefined) bar.show(Math.min(deleted, count), count);
+    }
+  } finally {
+    bar.stop();
+  }
+  if (json === true) terminal.json({ deleted });
+  else terminal.success(`OK, ${counted(deleted, 'key')} deleted`);
+}

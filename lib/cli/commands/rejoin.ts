@@ -1,0 +1,105 @@
+import type { Command } from 'commander';
+import { ShiplogError } from '../../base/errors.ts';
+import type { ShiplogClient } from '../../client/admin/shiplog-client.ts';
+import type { StatusDocument } from '../../client/admin/status-document.ts';
+import { sleep } from '../../env/time/clock.ts';
+import { SALVAGE_DIRECTORY } from '../../cluster/salvage/salvage-file.ts';
+import { printable } from '../../env/observe/printable.ts';
+import {
+  CA_OPTION,
+  type CommandContext,
+  JSON_OPTION,
+  TOKEN_OPTION,
+  clientOf,
+  parseUrl,
+} from '../command-context.ts';
+import { canAsk, isConfirmed } from '../terminal/question.ts';
+
+/** Many operations take longer: then the status tells. */
+const SET_ASIDE_MS_MAX = 10_000;
+const LOOK_INTERVAL_MS = 200;
+
+export function addRejoinCommand(program: Command, context: CommandContext): void {
+  const rejoin: Command = program.command('rejoin');
+  rejoin
+    .summary('make a diverged node follow again')
+    .description(
+      'A replica that holds operations which the primary lacks stops following, ' +
+        'and waits for this command. The command shows why, asks you, and ' +
+        'makes the node save those operations in a salvage file and follow again. ' +
+        'A former primary does the same by itself. A replica whose ' +
+        "table is damaged replaces its data with the primary's, and keeps the old data beside it.",
+    )
+    .argument('<url>', 'the node that has diverged, or whose table is damaged', parseUrl)
+    .option('--yes', 'go on without asking')
+    .option(...TOKEN_OPTION)
+    .option(...CA_OPTION)
+    .option(...JSON_OPTION)
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ shiplog rejoin http://10.0.0.3:4455
+  $ shiplog rejoin http://10.0.0.3:4455 --yes`,
+    )
+    .action(async (url: string, options: { yes?: boolean; json?: boolean }) => {
+      const { terminal } = context;
+      if (options.yes !== true && !canAsk(context)) {
+        rejoin.error('error: there is no terminal to ask at: add --yes to go on without being asked');
+      }
+      const client = clientOf(context, url);
+      const before = await client.status();
+      const { name, state, fence, table } = before;
+      const isDamaged = fence === null && table.verdict === 'damaged';
+      if (fence === null && !isDamaged) {
+        throw new ShiplogError('bad-request', `${name} (${url}) needs no rejoin: it is ${state}`);
+      }
+      if (fence?.isForeign === true) {
+        throw new ShiplogError('bad-request', `${name} (${url}) has nothing to set aside: ${fence.reason}`);
+      }
+      terminal.note(
+        printable(
+          fence === null
+            ? `the table of ${name} is damaged since ${table.position}: ${table.reason}`
+            : `${name} is ${state}: ${fence.reason}`,
+        ),
+      );
+      const question = isDamaged
+        ? `Replace the data of ${name} by the primary's, and keep the old one beside it?`
+        : `Set these operations aside in a salvage file of ${name}, and have it follow the primary?`;
+      if (options.yes !== true && !(await isConfirmed(context, question))) {
+        terminal.note('nothing was changed');
+        context.exitWith('failed');
+        return;
+      }
+      await client.rejoin();
+      const file = isDamaged ? undefined : await untilSetAside(context, client, before);
+      if (options.json === true) {
+        terminal.json({ node: name, url, ...(file !== undefined && { salvageFile: file }) });
+      } else {
+        terminal.success(
+          `${name} ${isDamaged ? 'fetches a snapshot' : `sets them aside${file === undefined ? '' : ` in ${printable(file)}`}`} ` +
+            `and follows; \`shiplog status ${url}\` shows how far it is`,
+        );
+      }
+    });
+}
+
+/**
+ * @returns the path of the file on the node's machine; undefined where there is none yet, or nothing had to
+ * be set aside.
+ */
+async function untilSetAside(
+  { environment: { clock } }: CommandContext,
+  client: ShiplogClient,
+  before: StatusDocument,
+): Promise<string | undefined> {
+  const endMs = clock.monotonicMs() + SET_ASIDE_MS_MAX;
+  for (;;) {
+    const { salvage, fence, dataDirectory } = await client.status();
+    const name = salvage.find((each) => !before.salvage.includes(each));
+    if (name !== undefined) return `${dataDirectory}/${SALVAGE_DIRECTORY}/${name}`;
+    if (fence === null || clock.monotonicMs() > endMs) return undefined;
+    await sleep(clock, LOOK_INTERVAL_MS);
+  }
+}

@@ -1,0 +1,79 @@
+import type { Command } from 'commander';
+import type { AckLevel } from '../../protocol/ack-level.ts';
+import { ShiplogError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { TransportError, readBody } from '../../env/network/transport.ts';
+import {
+  ACK_OPTION,
+  CA_OPTION,
+  type CommandContext,
+  JSON_OPTION,
+  TOKEN_OPTION,
+  URL_OPTION,
+  clientOf,
+  describeWritten,
+  parseLifetime,
+  parseText,
+} from '../command-context.ts';
+import { decodeValue } from '../decode-value.ts';
+
+export function addSetCommand(program: Command, context: CommandContext): void {
+  program
+    .command('set')
+    .summary('write a value')
+    .description(
+      "Writes a value. The command succeeds once the value is on the primary's disk, " +
+        'or as durable as --ack says.',
+    )
+    .argument('<key>', 'the key, as it is (not percent-encoded)', parseText)
+    .argument('<value>', 'the value, or - for what standard input says', parseText)
+    .option(
+      '--ttl <duration>',
+      'how long the key lives: 30s, 30m, 7d; keep = as long as before (default: for ever)',
+      parseLifetime,
+    )
+    .option(...URL_OPTION)
+    .option(...TOKEN_OPTION)
+    .option(...CA_OPTION)
+    .option(...ACK_OPTION)
+    .option(...JSON_OPTION)
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ shiplog set greeting "hello, world"
+  $ shiplog set report - < report.txt
+  $ shiplog set order paid --ack 1
+  $ shiplog set session/42 ann --ttl 30m
+  $ shiplog set -- -5 minus-five
+
+Exit code 6: it is stored by the primary but was not confirmed in time, or it is not known whether it is.`,
+    )
+    .action(
+      async (
+        key: string,
+        value: string,
+        { url, ttl, ack, json }: { url?: string; ttl?: string; ack?: AckLevel; json?: boolean },
+      ) => {
+        const content = value === '-' ? await readText(context) : value;
+        const written = await clientOf(context, url).set(key, content, {
+          ...(ttl !== undefined && { ttl }),
+          ...(ack !== undefined && { ack }),
+        });
+        if (json === true) context.terminal.json({ key, ...written });
+        else context.terminal.success(`OK, ${JSON.stringify(key)} ${describeWritten('written', written)}`);
+      },
+    );
+}
+
+async function readText({ stdin }: CommandContext): Promise<string> {
+  const content = await readBody(stdin, LIMITS.valueBytesMax).catch((error: unknown) => {
+    if (!(error instanceof TransportError)) throw error;
+    throw new ShiplogError(
+      'value-too-large',
+      `standard input is larger than ${LIMITS.valueBytesMax} bytes, the largest value`,
+      { cause: error },
+    );
+  });
+  return decodeValue(content, 'standard input');
+}

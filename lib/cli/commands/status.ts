@@ -1,0 +1,108 @@
+import { type Command, InvalidArgumentError } from 'commander';
+import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
+import {
+  CA_OPTION,
+  type CommandContext,
+  JSON_OPTION,
+  TOKEN_OPTION,
+  URL_OPTION,
+  defaultUrl,
+  nodeTransport,
+  parseUrl,
+} from '../command-context.ts';
+import { SlowNodes } from '../status/slow-nodes.ts';
+import { StatusReport } from '../status/status-report.ts';
+import { type NodeAnswer, StatusSurvey, lacksAccess } from '../status/status-survey.ts';
+import { LiveStatus } from '../status/live-status.ts';
+
+const WATCH_INTERVAL_MS = 1_000;
+/** While one node is silent the picture stands still, so not for long. */
+const WATCH_TIMEOUT_MS = 2_000;
+
+export function addStatusCommand(program: Command, context: CommandContext): void {
+  program
+    .command('status')
+    .summary('show what the nodes of a cluster are doing')
+    .description('Shows a node and all members that it knows. With several URLs, shows only those nodes.')
+    .argument('[urls...]', 'nodes to ask', (url: string, before: string[] | undefined) => [
+      ...(before ?? []),
+      parseUrl(url),
+    ])
+    .option(...URL_OPTION)
+    .option('--watch [seconds]', 'repeat every second, or at this interval, until Ctrl-C', parseInterval)
+    .option(...TOKEN_OPTION)
+    .option(...CA_OPTION)
+    .option(...JSON_OPTION)
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ shiplog status
+  $ shiplog status http://10.0.0.1:4455
+  $ shiplog status http://10.0.0.1:4455 http://10.0.0.2:4455
+  $ shiplog status --watch
+  $ shiplog status http://10.0.0.1:4455 --watch 5 >> status.log
+  $ shiplog status --json | jq '.[].status.positions.visible'
+
+If a node takes more than a second, the command shows the others and waits up to 15 s for it.
+With --watch, --json prints one document a line for each time: {"time", "nodes"}.
+Exit code 4: at least one node did not answer; 77: one refuses the access token, or requires a client certificate (neither with --watch).`,
+    )
+    .action(
+      async (
+        named: string[],
+        { url, json, watch }: { url?: string; json?: boolean; watch?: number | true },
+      ) => {
+        const urls = [...new Set(url === undefined ? named : [url, ...named])];
+        const asJson = json === true;
+        if (watch !== undefined) {
+          return new LiveStatus(context, {
+            survey: quickSurvey(context, urls),
+            intervalMs: watch === true ? WATCH_INTERVAL_MS : watch,
+            isWhole: urls.length <= 1,
+            asJson,
+          }).run();
+        }
+        const report = new StatusReport(context);
+        const nodes = new SlowNodes(context, (known, slowUrls) => {
+          if (!asJson) report.showKnown(known, slowUrls);
+        });
+        const answers = await survey(context, urls, nodes);
+        if (asJson) context.terminal.json(answers);
+        else report.show(answers, urls.length <= 1);
+        if (answers.some(lacksAccess)) context.exitWith('noPermission');
+        else if (answers.some(({ status }) => status === null)) context.exitWith('unreachable');
+      },
+    );
+}
+
+async function survey(
+  context: CommandContext,
+  urls: readonly string[],
+  nodes: SlowNodes,
+): Promise<readonly NodeAnswer[]> {
+  // Where the default node is not there, nobody meant it: that is said as with any other command.
+  if (urls.length === 0) await nodes.clientAt(defaultUrl(context)).status();
+  return new StatusSurvey({ clientAt: (url) => nodes.clientAt(url), ...scopeOf(context, urls) }).ask();
+}
+
+export function quickSurvey(context: CommandContext, urls: readonly string[]): StatusSurvey {
+  const transport = nodeTransport(context);
+  const { clock } = context.environment;
+  const clientAt = (url: string): ShiplogClient =>
+    new ShiplogClient({ transport, clock, url, timeoutMs: WATCH_TIMEOUT_MS });
+  return new StatusSurvey({ clientAt, ...scopeOf(context, urls) });
+}
+
+function scopeOf(
+  context: CommandContext,
+  urls: readonly string[],
+): { readonly urls: readonly string[]; readonly followsMembers: boolean } {
+  return { urls: urls.length === 0 ? [defaultUrl(context)] : urls, followsMembers: urls.length <= 1 };
+}
+
+function parseInterval(text: string): number {
+  const seconds = Number(text);
+  if (/^\d+(\.\d+)?$/.test(text) && seconds >= 0.1 && seconds <= 3_600) return seconds * 1_000;
+  throw new InvalidArgumentError('Expected seconds, 0.1 to 3600; URLs go before --watch.');
+}

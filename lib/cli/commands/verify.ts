@@ -1,0 +1,115 @@
+import type { Command } from 'commander';
+import { isShiplogError } from '../../base/errors.ts';
+import { hex32 } from '../../base/integers.ts';
+import { type TableComparison, compareTables } from '../../client/admin/table-comparison.ts';
+import {
+  CA_OPTION,
+  type CommandContext,
+  JSON_OPTION,
+  TOKEN_OPTION,
+  clientOf,
+  parseUrl,
+} from '../command-context.ts';
+
+export function addVerifyCommand(program: Command, context: CommandContext): void {
+  const verify = program.command('verify');
+  verify
+    .summary('check a data directory, or compare nodes')
+    .description(
+      'With a directory: checks that log and table of a stopped node are sound and agree. ' +
+        'With two or more URLs: compares the tables of nodes at one position, ' +
+        'while they run and take writes, and makes each node ' +
+        'check that its rows are as it has written them.',
+    )
+    .argument('<dir-or-urls...>', 'one data directory, or the URLs of nodes')
+    .option(...TOKEN_OPTION)
+    .option(...CA_OPTION)
+    .option(...JSON_OPTION)
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ shiplog verify /var/lib/shiplog/primary
+  $ shiplog verify http://127.0.0.1:4455 http://127.0.0.1:4466
+
+Exit code 5: there is damage, or the nodes differ. 9: nothing wrong was found, but not everything could be checked.`,
+    )
+    .action(async (targets: string[], options: { json?: boolean }) => {
+      const isUrl = targets.map((target) => target.includes('://'));
+      if (targets.length === 1 && isUrl[0] === false) {
+        // It brings the database along, which the other commands do without.
+        const { verifyDataDirectory } = await import('../inspect/verify-directory.ts');
+        return verifyDataDirectory(context, targets[0]!, options.json === true);
+      }
+      if (isUrl.includes(false)) {
+        verify.error('error: expected one directory, or URLs that begin with http://');
+      }
+      if (targets.length < 2) {
+        verify.error('error: expected at least two URLs, a node is always equal to itself');
+      }
+      return compareNodes(context, targets.map(parseUrl), options.json === true);
+    });
+}
+
+async function compareNodes(
+  context: CommandContext,
+  urls: readonly string[],
+  asJson: boolean,
+): Promise<void> {
+  const { terminal, environment } = context;
+  const comparison = await compareTables(
+    urls.map((url) => clientOf(context, url)),
+    environment.clock,
+  ).catch((error: unknown) => {
+    if (!isShiplogError(error, 'timeout')) throw error;
+    terminal.fail(`not checked: ${error.message}`);
+    context.exitWith('notChecked');
+  });
+  if (comparison === undefined) return;
+  if (asJson) {
+    terminal.json(comparison);
+  } else {
+    terminal.table(
+      ['node', 'position', 'chain', 'rows', 'as written', 'sha256'],
+      comparison.digests.map(({ url, position, chain, rowCount, sha256, isSound }) => [
+        url,
+        position,
+        hex32(chain),
+        String(rowCount),
+        describeSound(isSound),
+        terminal.isInteractive ? sha256.slice(0, 12) : sha256,
+      ]),
+      ['chain', 'position'],
+    );
+  }
+  conclude(context, comparison);
+}
+
+function conclude({ terminal, exitWith }: CommandContext, { isEqual, digests }: TableComparison): void {
+  const damaged = digests.filter(({ isSound }) => isSound === false);
+  for (const { url } of damaged) {
+    terminal.fail(
+      `${url} has rows that differ from what it has written: if it is a replica, ` +
+        `\`shiplog rejoin ${url}\` replaces its data`,
+    );
+  }
+  if (!isEqual) {
+    terminal.fail(
+      'the nodes differ: keep all their data directories, ' +
+        'and look at each with `shiplog verify DIRECTORY` while it is stopped',
+    );
+  }
+  if (!isEqual || damaged.length > 0) return exitWith('notEqual');
+  const equal = `equal at ${digests[0]!.position}`;
+  const unchecked = digests.filter(({ isSound }) => isSound !== true);
+  if (unchecked.length === 0) return terminal.success(equal);
+  terminal.fail(
+    `${equal}, but these nodes could not check their own rows: ` +
+      `${unchecked.map(({ url }) => url).join(', ')} (their version can not, or their messages say why)`,
+  );
+  exitWith('notChecked');
+}
+
+function describeSound(isSound: boolean | null | undefined): string {
+  return isSound == null ? 'not checked' : isSound ? 'yes' : 'no';
+}

@@ -1,0 +1,128 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import type { Writable } from 'node:stream';
+import { type Command, Option } from 'commander';
+import { ShiplogError } from '../../base/errors.ts';
+import { fetchOver } from '../../client/admin/fetch-over.ts';
+import { type Change, connect } from '../../client/index.ts';
+import { printable } from '../../env/observe/printable.ts';
+import {
+  CA_OPTION,
+  type CommandContext,
+  JSON_OPTION,
+  TOKEN_OPTION,
+  URL_OPTION,
+  clientOf,
+  nodeTransport,
+  parseMin,
+  parseText,
+} from '../command-context.ts';
+import { writeResults } from '../terminal/write-results.ts';
+
+interface WatchFlags {
+  readonly url?: string;
+  readonly after?: string;
+  readonly initial?: boolean;
+  readonly exec?: string;
+  readonly json?: boolean;
+}
+
+export function addWatchCommand(program: Command, context: CommandContext, results: Writable): void {
+  program
+    .command('watch')
+    .summary('print changes of keys as they happen')
+    .description(
+      'Prints each change of the keys with a prefix, once and in order, until Ctrl-C. ' +
+        'It goes on where it was if the node is back within a minute.',
+    )
+    .argument('[prefix]', 'only keys that begin with it', parseText)
+    .option('--after <position>', 'begin after this position (default: now)', parseMin)
+    .addOption(new Option('--initial', 'first the keys as they are now').conflicts('after'))
+    .addOption(new Option('--exec <command>', 'run it for each change, one at a time').conflicts('json'))
+    .option(...URL_OPTION)
+    .option(...TOKEN_OPTION)
+    .option(...CA_OPTION)
+    .option(...JSON_OPTION)
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ shiplog watch order/
+  $ shiplog watch order/ --json --after 1.c04d-42
+  $ shiplog watch config/nginx --initial --exec 'cat > site.conf'
+
+The command gets the value on standard input, and the variables KEY, CHANGE
+(set, deleted or expired) and, at the end of a batch, POSITION. If it fails,
+the watch ends. Exit code 8: the log does not have the position any more.`,
+    )
+    .action(async (prefix: string | undefined, { url, after, initial, exec, json }: WatchFlags) => {
+      const node = clientOf(context, url);
+      // A wrong address is told at once.
+      await node.isHealthy();
+      const end = new AbortController();
+      void Promise.race([context.takeSignals().stop, context.terminal.outputClosed]).then(() => end.abort());
+      const changes = connect(node.url, { fetch: fetchOver(nodeTransport(context)), timeout: '1min' }).watch({
+        prefix,
+        after,
+        initial,
+        signal: end.signal,
+      });
+      try {
+        if (exec === undefined) {
+          await writeResults(
+            results,
+            linesOf(
+              changes,
+              json === true ? JSON.stringify : (change) => context.terminal.fitted(lineOf(change)),
+            ),
+          );
+        } else {
+          for await (const change of changes) await runFor(change, exec, context);
+        }
+      } catch (error) {
+        if (!end.signal.aborted) throw error;
+      }
+    });
+}
+
+async function* linesOf(
+  changes: AsyncIterable<Change>,
+  format: (change: Change) => string,
+): AsyncGenerator<string> {
+  for await (const change of changes) yield `${format(change)}\n`;
+}
+
+function lineOf(change: Change): string {
+  return printable(
+    `${verbOf(change).padEnd(8)}${change.key}${change.value === undefined ? '' : `  ${change.value}`}`,
+  );
+}
+
+function verbOf({ deleted }: Change): string {
+  return deleted === undefined ? 'set' : deleted === 'expired' ? 'expired' : 'deleted';
+}
+
+/** Key and value never become a part of the command line. */
+async function runFor(change: Change, command: string, { variables }: CommandContext): Promise<void> {
+  const { key, value = '', position = '' } = change;
+  if (key.includes('\0')) {
+    throw new ShiplogError(
+      'bad-key',
+      `the key ${JSON.stringify(key)} has a zero byte, which no variable can hold: use --json`,
+    );
+  }
+  const child = spawn('/bin/sh', ['-c', command], {
+    stdio: ['pipe', 'inherit', 'inherit'],
+    env: { ...variables, KEY: key, CHANGE: verbOf(change), POSITION: position },
+  });
+  // The command need not read it.
+  child.stdin.on('error', () => {}).end(value);
+  const [code] = (await once(child, 'exit')) as [number | null];
+  if (code !== 0) {
+    throw new ShiplogError(
+      'bad-request',
+      `the command ended with ${code === null ? 'a signal' : `exit code ${code}`} for the key ` +
+        JSON.stringify(key),
+    );
+  }
+}

@@ -1,0 +1,70 @@
+/**
+ * Some files hold data that Shiplog can't store as it is, or that can be read in two ways.
+ * An import never changes such data in silence: it stops until the user chooses, or it prints a notice.
+ */
+import { ShiplogError } from '../../base/errors.ts';
+
+export const BINARY_CHOICES = ['skip', 'base64'] as const;
+export const QUOTE_CHOICES = ['literal', 'csv'] as const;
+export type QuoteStyle = (typeof QUOTE_CHOICES)[number];
+
+/** The flags of `shiplog import` that settle such cases. */
+export interface ImportChoices {
+  /** For keys with an etcd lease or a Consul session: `skip`, `never`, or a time to live. */
+  readonly leased?: string;
+  readonly binary?: (typeof BINARY_CHOICES)[number];
+  readonly flags?: 'drop';
+  readonly quotes?: QuoteStyle;
+}
+
+/** The import can't go on until the user adds a flag. */
+export class ChoiceNeededError extends ShiplogError {
+  /** The flag that the suggested command adds. */
+  readonly suggestion: ImportChoices;
+
+  constructor(message: string, suggestion: ImportChoices) {
+    super('bad-request', message);
+    this.suggestion = suggestion;
+  }
+}
+
+const EXAMPLES_MAX = 5;
+
+/** Collects what an import has changed or assumed, for a summary at its end. */
+export class ImportNotices {
+  readonly #notices = new Map<string, { count: number; readonly examples: string[] }>();
+  #leftOutCount = 0;
+
+  /** The number of records that were read and not imported. */
+  get leftOutCount(): number {
+    return this.#leftOutCount;
+  }
+
+  /** One line for each kind of notice, with its first examples. */
+  get lines(): readonly string[] {
+    return [...this.#notices].map(([notice, { count, examples }]) => {
+      const rest = count > examples.length ? ` and ${count - examples.length} more` : '';
+      return `${notice}: ${examples.join(', ')}${rest}`;
+    });
+  }
+
+  add(notice: string, example: string): void {
+    const entry = this.#notices.get(notice) ?? { count: 0, examples: [] };
+    entry.count += 1;
+    if (entry.examples.length < EXAMPLES_MAX) entry.examples.push(example);
+    this.#notices.set(notice, entry);
+  }
+
+  addLeftOut(reason: string, key: string): void {
+    this.#leftOutCount += 1;
+    this.add(`left out, ${reason}`, key);
+  }
+}
+
+/** What the reader of a file format needs besides the text. */
+export interface ReadContext {
+  readonly choices: ImportChoices;
+  readonly notices: ImportNotices;
+  /** The node ignores this many records at the start, so they need no choice. */
+  readonly skip: number;
+}

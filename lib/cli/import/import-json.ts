@@ -1,0 +1,138 @@
+/** Cuts JSON into pieces that are small enough to be parsed, as it arrives. */
+import { ShiplogError } from '../../base/errors.ts';
+import { KIB, LIMITS } from '../../base/limits.ts';
+
+/**
+ * - `members`: the members of an object, each as `"name": value`
+ * - `documents`: objects that follow one another, or are the elements of an array
+ * - `one-array`: the elements of an array; the text after it is returned
+ */
+export type JsonContainer = 'members' | 'documents' | 'one-array';
+
+/**
+ * The text of each piece; for each chunk those that end in it.
+ * @throws ShiplogError `bad-json` where the end is missing, or something follows it.
+ */
+export async function* jsonPieces(
+  text: AsyncIterable<string>,
+  container: JsonContainer,
+): AsyncGenerator<readonly string[], string> {
+  const splitter = new JsonSplitter(container);
+  for await (const chunk of text) yield splitter.split(chunk);
+  return splitter.end();
+}
+
+/** What can change the state outside a string, and inside. */
+const OUTSIDE = /["{}[\],]/g;
+const INSIDE = /["\\]/g;
+
+const TAIL_LENGTH_MAX = 64 * KIB;
+
+class JsonSplitter {
+  /** Of the brackets whose content is cut. */
+  readonly #containerDepth: { readonly '[': 0 | 1; readonly '{': 0 | 1 };
+  #depth = 0;
+  /** 1 within an array or object whose parts are the pieces. */
+  #pieceDepth: 0 | 1 = 0;
+  #isInString = false;
+  /** A chunk ended with the backslash of an escape. */
+  #isEscaped = false;
+  #rest = '';
+  readonly #isOnlyOne: boolean;
+  #isDone = false;
+  /** The start of the text after the array, for `one-array`. */
+  #tail = '';
+  /** A comma came, so that another piece has to follow. */
+  #isPieceDue = false;
+
+  constructor(container: JsonContainer) {
+    this.#containerDepth = container === 'members' ? { '[': 0, '{': 1 } : { '[': 1, '{': 0 };
+    this.#isOnlyOne = container === 'one-array';
+  }
+
+  split(chunk: string): readonly string[] {
+    const pieces: string[] = [];
+    if (this.#isDone) {
+      if (this.#tail.length < TAIL_LENGTH_MAX) this.#tail += chunk;
+      return pieces;
+    }
+    let from = 0;
+    let index = 0;
+    if (this.#isEscaped && chunk !== '') {
+      this.#isEscaped = false;
+      index = 1;
+    }
+    const take = (end: number): string => {
+      const piece = this.#rest + chunk.slice(from, end);
+      this.#rest = '';
+      return piece;
+    };
+    for (;;) {
+      const pattern = this.#isInString ? INSIDE : OUTSIDE;
+      pattern.lastIndex = index;
+      const match = pattern.exec(chunk);
+      if (match === null) break;
+      const token = match[0];
+      const at = match.index;
+      index = at + 1;
+      if (token === '"') {
+        this.#isInString = !this.#isInString;
+      } else if (token === '\\') {
+        this.#isEscaped = index === chunk.length;
+        index += 1;
+      } else if (token === '{' || token === '[') {
+        if (this.#depth === 0 && this.#containerDepth[token] === 1) {
+          if (take(at).trim() !== '') throw unexpected();
+          this.#pieceDepth = 1;
+          from = index;
+        }
+        this.#depth += 1;
+      } else if (token === ',') {
+        if (this.#depth !== this.#pieceDepth) continue;
+        if (this.#depth === 0) throw unexpected();
+        pieces.push(take(at));
+        from = index;
+        this.#isPieceDue = true;
+      } else {
+        this.#depth -= 1;
+        if (this.#depth < 0) throw unexpected();
+        if (this.#depth > 0) continue;
+        const piece = take(this.#pieceDepth === 1 ? at : index);
+        if (piece.trim() !== '' || this.#isPieceDue) pieces.push(piece);
+        from = index;
+        this.#pieceDepth = 0;
+        this.#isPieceDue = false;
+        if (!this.#isOnlyOne) continue;
+        this.#isDone = true;
+        this.#tail = chunk.slice(index);
+        return pieces;
+      }
+    }
+    this.#rest += chunk.slice(from);
+    if (this.#rest.length > LIMITS.importLineBytesMax) {
+      throw new ShiplogError(
+        'value-too-large',
+        `a record has more than ${LIMITS.importLineBytesMax} bytes, more than any key and value take`,
+      );
+    }
+    return pieces;
+  }
+
+  end(): string {
+    if (this.#depth > 0) {
+      throw new ShiplogError(
+        'bad-json',
+        'the JSON ends before its last bracket is closed: is the file complete?',
+      );
+    }
+    if (this.#rest.trim() !== '') throw unexpected();
+    return this.#tail;
+  }
+}
+
+function unexpected(): ShiplogError {
+  return new ShiplogError(
+    'bad-json',
+    'the file is not JSON: there is something between or behind its objects',
+  );
+}

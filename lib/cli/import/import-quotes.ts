@@ -1,0 +1,136 @@
+/**
+ * Tables with tabs or bars come in two dialects. Spreadsheets quote cells as in CSV. To psql, mysql and
+ * jq, a quotation mark is an ordinary character. This module tells the two apart by a sample that begins
+ * at the first quotation mark, and rewrites the second dialect as the first, line for line.
+ */
+import { ShiplogError } from '../../base/errors.ts';
+import { KIB, LIMITS } from '../../base/limits.ts';
+import { ChoiceNeededError, type QuoteStyle, type ReadContext } from './import-choices.ts';
+import type { TableFormat } from './import-format.ts';
+
+/** `unsure`: the only quotation marks enclose plain text, as in `"dark"`. They are kept, with a notice. */
+type Dialect = QuoteStyle | 'unsure';
+
+const SAMPLE_LENGTH = 64 * KIB;
+const UNQUOTED_DELIMITERS = ['\t', '|'];
+const LINE_END = /\r\n|\n|\r/g;
+const KEPT_NOTICE = 'kept the quotation marks around a cell (if a spreadsheet added them, use --quotes csv)';
+const BOTH_CHOICES = '--quotes csv reads them as a spreadsheet does, --quotes literal keeps them';
+
+/**
+ * Yields the text of a table with CSV quoting.
+ * @throws ChoiceNeededError where the table can be read in both ways, and a wrong guess would garble it.
+ */
+export async function* withCsvQuoting(
+  text: AsyncIterable<string>,
+  { delimiter, isSpaced }: TableFormat,
+  { choices, notices }: ReadContext,
+): AsyncGenerator<string, void> {
+  let dialect: Dialect | undefined = choices.quotes;
+  if (!UNQUOTED_DELIMITERS.includes(delimiter)) dialect ??= 'csv';
+  if (dialect === 'csv') return yield* text;
+
+  const cellOrLineEnd = new RegExp(`${LINE_END.source}|[^${delimiter}\r\n]+`, 'g');
+  let line = 1;
+  const rewrite = (lines: string): string => {
+    if (dialect === 'csv') return lines;
+    return lines.replaceAll(cellOrLineEnd, (token) => {
+      if (/^[\r\n]/.test(token)) line += 1;
+      if (!token.includes('"')) return token;
+      const cell = isSpaced ? token.trim() : token;
+      if (dialect === 'unsure' && cell.startsWith('"')) {
+        if (needsCsvQuoting(cell)) throw ambiguous(`in line ${line}`);
+        notices.add(KEPT_NOTICE, `line ${line}`);
+      }
+      return `"${cell.replaceAll('"', '""')}"`;
+    });
+  };
+
+  let sample = '';
+  for await (const lines of wholeLines(text)) {
+    if (dialect !== undefined || (sample === '' && !lines.includes('"'))) {
+      yield rewrite(lines);
+      continue;
+    }
+    sample += lines;
+    if (sample.length - sample.indexOf('"') < SAMPLE_LENGTH) continue;
+    dialect = detectDialect(sample, delimiter, { line, isWhole: false });
+    yield rewrite(sample);
+  }
+  if (dialect !== undefined) return;
+  dialect = detectDialect(sample, delimiter, { line, isWhole: true });
+  yield rewrite(sample);
+}
+
+/** Cuts the text at line ends, and never between a CR and its LF. */
+async function* wholeLines(text: AsyncIterable<string>): AsyncGenerator<string, void> {
+  let rest = '';
+  for await (const chunk of text) {
+    rest += chunk;
+    const end = Math.max(rest.lastIndexOf('\n'), rest.slice(0, -1).lastIndexOf('\r')) + 1;
+    if (end > 0) yield rest.slice(0, end);
+    rest = rest.slice(end);
+    if (rest.length > LIMITS.importLineBytesMax) {
+      const message = `a line of the table has more than ${LIMITS.importLineBytesMax} bytes`;
+      throw new ShiplogError('value-too-large', message);
+    }
+  }
+  if (rest !== '') yield rest;
+}
+
+interface SamplePlace {
+  /** The number of the sample's first line. */
+  readonly line: number;
+  /** True where the file ends with the sample. */
+  readonly isWhole: boolean;
+}
+
+/** Reads the sample as CSV, and looks for cells that only one of the dialects would have. */
+function detectDialect(sample: string, delimiter: string, { line, isWhole }: SamplePlace): Dialect {
+  const cell = new RegExp(`(?: *"([^"]*(?:""[^"]*)*)" *|[^"${delimiter}\r\n]*)([${delimiter}\r\n]|$)`, 'y');
+  let isCsv = false;
+  let isAfterQuotedCell = false;
+  let ambiguousIndex: number | undefined;
+  for (let index = 0; index < sample.length; index = cell.lastIndex) {
+    const match = cell.exec(sample);
+    if (match === null) {
+      // The sample may end within a cell that has several lines.
+      const isCutOff = !isWhole && /^ *"[^"]*(?:""[^"]*)*$/.test(sample.slice(index));
+      // A file that has shown CSV quoting is damaged here, which the parser will report.
+      if (!isCutOff) return isCsv ? 'csv' : 'literal';
+      if (!spansRows(sample.slice(index).trimEnd(), delimiter)) isCsv = true;
+      else ambiguousIndex ??= index;
+      break;
+    }
+    const [, quoted, end] = match;
+    if (quoted !== undefined) {
+      const needsQuotes = /["\r\n]/.test(quoted) || quoted.includes(delimiter);
+      if (spansRows(quoted, delimiter)) ambiguousIndex ??= index;
+      // A program that quotes the key as well as the value quotes every cell.
+      else if (needsQuotes || isAfterQuotedCell) isCsv = true;
+    }
+    isAfterQuotedCell = quoted !== undefined && end === delimiter;
+  }
+  if (isCsv) return 'csv';
+  if (ambiguousIndex === undefined) return 'unsure';
+  throw ambiguous(`in line ${line + sample.slice(0, ambiguousIndex).split(LINE_END).length - 1}`);
+}
+
+/** True where the further lines of a quoted cell could also be rows of their own. */
+function spansRows(content: string, delimiter: string): boolean {
+  const furtherLines = content
+    .split(LINE_END)
+    .slice(1)
+    .filter((line) => line !== '');
+  return furtherLines.length > 0 && furtherLines.every((line) => line.includes(delimiter));
+}
+
+/** True for a cell with doubled quotation marks inside, or with an opening one that is not closed. */
+function needsCsvQuoting(cell: string): boolean {
+  return /^"[^"]*(?:""[^"]*)*"?$/.test(cell) && !/^"[^"]*"$/.test(cell);
+}
+
+function ambiguous(place: string): ChoiceNeededError {
+  const message = `the quotation marks ${place} of the table can be read in two ways: ${BOTH_CHOICES}`;
+  return new ChoiceNeededError(message, { quotes: 'csv' });
+}

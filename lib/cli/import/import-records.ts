@@ -1,0 +1,142 @@
+/** Turns what a file holds into the records that `/import` takes, one a line. */
+import { ShiplogError, messageOf } from '../../base/errors.ts';
+import { MIB } from '../../base/limits.ts';
+import { ChoiceNeededError, type ReadContext } from './import-choices.ts';
+import { dotenvEntries } from './import-dotenv.ts';
+import { type ForeignEntry, consulEntryOf, etcdEntryOf, etcdPieces, recordOf } from './import-foreign.ts';
+import { type ImportFormat, OBJECT_OF_OTHERS_HINT, foreignFormatOf } from './import-format.ts';
+import { jsonPieces } from './import-json.ts';
+import { withCsvQuoting } from './import-quotes.ts';
+import { tableRows } from './import-table.ts';
+
+export interface KeyValue {
+  readonly key: unknown;
+  readonly value: unknown;
+}
+
+/** Those that can't be told by looking at a file, or whose values would have to be guessed. */
+export const NAMED_FORMATS = ['consul', 'etcd', 'dotenv'] as const;
+export type NamedFormat = (typeof NAMED_FORMATS)[number];
+
+export type RecordFormat =
+  Exclude<ImportFormat, { kind: 'lines' | 'foreign' }> | { readonly kind: NamedFormat };
+
+const DOTENV_LENGTH_MAX = 16 * MIB;
+
+/**
+ * The lines of the records in `text`, in their order.
+ * @throws ShiplogError naming a record that can't be read, after all before it.
+ */
+export async function* recordLines(
+  text: AsyncIterable<string>,
+  format: RecordFormat,
+  context: ReadContext,
+): AsyncGenerator<Uint8Array, void> {
+  let count = 0;
+  for await (const batch of recordsOf(text, format, context)) {
+    let lines = '';
+    let failure: ShiplogError | undefined;
+    try {
+      for (const record of batch) {
+        // A record that is left out becomes an empty line, so that the node still counts it.
+        lines += record === undefined ? '\n' : `${JSON.stringify(record)}\n`;
+        count += 1;
+      }
+    } catch (error) {
+      const message = `record ${count + 1}: ${messageOf(error)}`;
+      failure =
+        error instanceof ChoiceNeededError
+          ? new ChoiceNeededError(message, error.suggestion)
+          : new ShiplogError('bad-request', message, { cause: error });
+    }
+    if (lines !== '') yield Buffer.from(lines);
+    if (failure !== undefined) throw failure;
+  }
+}
+
+/**
+ * In batches, as they arrive; a record is read when it is its turn, so that one that is wrong holds back none
+ * before it.
+ */
+function recordsOf(
+  text: AsyncIterable<string>,
+  format: RecordFormat,
+  context: ReadContext,
+): AsyncIterable<Iterable<unknown>> {
+  switch (format.kind) {
+    case 'documents':
+      return converted(jsonPieces(text, 'documents'), documentOf);
+    case 'object':
+      return converted(jsonPieces(text, 'members'), memberOf);
+    case 'table':
+      return tableRows(withCsvQuoting(text, format, context), format);
+    case 'consul':
+      return converted(jsonPieces(text, 'documents'), foreignConverter(consulEntryOf, context));
+    case 'etcd':
+      return converted(etcdPieces(text), foreignConverter(etcdEntryOf, context));
+    case 'dotenv':
+      return dotenvFile(text);
+  }
+}
+
+async function* converted<T>(
+  batches: AsyncIterable<readonly T[]>,
+  convert: (each: T) => unknown,
+): AsyncGenerator<Iterable<unknown>, void> {
+  for await (const batch of batches) {
+    yield (function* () {
+      for (const each of batch) yield convert(each);
+    })();
+  }
+}
+
+/** What else is wrong with it the node says. */
+function documentOf(piece: string): unknown {
+  const document: unknown = JSON.parse(piece);
+  const foreign = typeof document === 'object' && document !== null ? foreignFormatOf(document) : undefined;
+  if (foreign !== undefined) throw new ShiplogError('bad-request', foreign.hint);
+  return document;
+}
+
+function memberOf(piece: string): KeyValue {
+  const member = Object.entries(JSON.parse(`{${piece}}`) as object)[0];
+  if (member === undefined) throw new ShiplogError('bad-json', 'there is a comma too many');
+  const [key, value] = member as [string, unknown];
+  if (typeof value !== 'string') {
+    throw new ShiplogError(
+      'bad-request',
+      `the value of ${JSON.stringify(key)} is no string; ${OBJECT_OF_OTHERS_HINT}`,
+    );
+  }
+  return { key, value };
+}
+
+function foreignConverter(
+  entryOf: (piece: string) => ForeignEntry,
+  context: ReadContext,
+): (piece: string) => unknown {
+  let count = 0;
+  return (piece) => {
+    count += 1;
+    const entry = entryOf(piece);
+    try {
+      return recordOf(entry, context);
+    } catch (error) {
+      if (!(error instanceof ChoiceNeededError) || count > context.skip) throw error;
+      context.notices.addLeftOut('by --skip', JSON.stringify(entry.key.toString()));
+      return undefined;
+    }
+  };
+}
+
+/** Such files are small. */
+async function* dotenvFile(text: AsyncIterable<string>): AsyncGenerator<readonly KeyValue[], void> {
+  let whole = '';
+  for await (const chunk of text) {
+    whole += chunk;
+    if (whole.length > DOTENV_LENGTH_MAX) {
+      throw new ShiplogError('bad-request', `the dotenv file has more than ${DOTENV_LENGTH_MAX} characters`);
+    }
+  }
+  yield dotenvEntries(whole);
+}

@@ -1,0 +1,100 @@
+/** What `shiplog import` was given, as the lines that `/import` takes. */
+import { ShiplogError } from '../../base/errors.ts';
+import { type ImportChoices, ImportNotices } from './import-choices.ts';
+import { type ImportFormat, recognizeFormat } from './import-format.ts';
+import { type NamedFormat, recordLines } from './import-records.ts';
+import { commandLine } from '../next-command.ts';
+
+export interface ImportSourceOptions {
+  readonly bytes: AsyncIterable<Uint8Array>;
+  /** For messages that name a command; `-` is standard input. */
+  readonly file: string;
+  /** Undefined where the content tells. */
+  readonly format: NamedFormat | undefined;
+  readonly choices?: ImportChoices;
+  /** The number of records at the start that the node ignores. */
+  readonly skip?: number;
+}
+
+/** What the node counts as a line, by its name in the file. */
+export type ImportUnit = 'line' | 'record';
+
+export class ImportSource {
+  readonly notices = new ImportNotices();
+  readonly #options: ImportSourceOptions;
+  #unit: ImportUnit = 'line';
+
+  constructor(options: ImportSourceOptions) {
+    this.#options = options;
+  }
+
+  /** Known when the first line is there. */
+  get unit(): ImportUnit {
+    return this.#unit;
+  }
+
+  /** @throws ShiplogError where the file is of another format, or is damaged. */
+  async *lines(): AsyncGenerator<Uint8Array, void> {
+    const source = this.#options.bytes[Symbol.asyncIterator]();
+    try {
+      const head: Buffer[] = [];
+      const format = await this.#recognize(source, head);
+      const whole = joined(head, source);
+      if (format.kind === 'foreign') throw new ShiplogError('bad-request', this.#withFile(format.hint));
+      if (format.kind === 'lines') {
+        yield* whole;
+        return;
+      }
+      this.#unit = 'record';
+      const { choices = {}, skip = 0 } = this.#options;
+      yield* recordLines(decoded(whole), format, { choices, skip, notices: this.notices });
+    } finally {
+      await source.return?.();
+    }
+  }
+
+  /** Reads no more than it takes: the lines of a pipe may come one a minute. */
+  async #recognize(
+    source: AsyncIterator<Uint8Array>,
+    head: Buffer[],
+  ): Promise<ImportFormat | { readonly kind: NamedFormat }> {
+    const { format } = this.#options;
+    if (format !== undefined) return { kind: format };
+    for (;;) {
+      const { done, value } = await source.next();
+      if (done !== true) head.push(Buffer.from(value.buffer, value.byteOffset, value.length));
+      const recognized = recognizeFormat(Buffer.concat(head), done === true);
+      if (recognized !== undefined) return recognized;
+    }
+  }
+
+  #withFile(hint: string): string {
+    const { file } = this.#options;
+    return file === '-' ? hint : hint.replaceAll('FILE', () => commandLine([file], {}));
+  }
+}
+
+async function* joined(
+  head: readonly Uint8Array[],
+  rest: AsyncIterator<Uint8Array>,
+): AsyncGenerator<Uint8Array, void> {
+  yield* head;
+  for (let next = await rest.next(); next.done !== true; next = await rest.next()) yield next.value;
+}
+
+/** @throws ShiplogError `bad-utf8`: replacing what can't be read would change a value in silence. */
+async function* decoded(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<string, void> {
+  const decoder = new TextDecoder('utf-8', { fatal: true });
+  try {
+    for await (const chunk of bytes) yield decoder.decode(chunk, { stream: true });
+    yield decoder.decode();
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ERR_ENCODING_INVALID_ENCODED_DATA') throw error;
+    throw new ShiplogError(
+      'bad-utf8',
+      'the file is not UTF-8 text: save it as UTF-8, or convert it, ' +
+        'such as with iconv -f WINDOWS-1252 -t UTF-8',
+      { cause: error },
+    );
+  }
+}

@@ -1,0 +1,100 @@
+import { finished } from 'node:stream';
+import { CsvError, parse } from 'csv-parse';
+import { ShiplogError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { type TableFormat, columnName } from './import-format.ts';
+import type { KeyValue } from './import-records.ts';
+
+/** Files that several programs wrote to have different ones. */
+const LINE_ENDS = ['\r\n', '\n', '\r'];
+
+/**
+ * The rows of a table whose header names the columns `key` and `value`; empty rows are none.
+ * @throws ShiplogError `bad-request` naming the line.
+ */
+export async function* tableRows(
+  text: AsyncIterable<string>,
+  { delimiter, headerLine, isSpaced }: TableFormat,
+): AsyncGenerator<readonly KeyValue[], void> {
+  let columns: Columns | undefined;
+  let rows: KeyValue[] = [];
+  // Taken here, not from the stream: that forgets at an error what it has read before.
+  const takeRow = (cells: readonly string[], { lines }: { readonly lines: number }): null => {
+    if (columns === undefined) columns = columnsOf(cells);
+    else if (cells.some((cell) => cell.trim() !== '')) rows.push(rowOf(cells, columns, lines));
+    return null;
+  };
+  const parser = parse({
+    delimiter,
+    record_delimiter: LINE_ENDS,
+    from_line: headerLine,
+    trim: isSpaced,
+    skip_empty_lines: true,
+    relax_column_count: true,
+    max_record_size: LIMITS.importLineBytesMax,
+    on_record: takeRow,
+  });
+  // Told to whoever writes, too.
+  parser.on('error', () => {});
+  const takeRows = (): readonly KeyValue[] => {
+    const taken = rows;
+    rows = [];
+    return taken;
+  };
+  for await (const chunk of text) {
+    const failure = await new Promise<Error | null | undefined>((resolve) => parser.write(chunk, resolve));
+    yield takeRows();
+    if (failure) throw tableError(failure);
+  }
+  const failure = await new Promise<Error | null | undefined>((resolve) =>
+    finished(parser.end(), { readable: false }, resolve),
+  );
+  yield takeRows();
+  if (failure) throw tableError(failure);
+}
+
+function tableError(error: Error): Error {
+  if (!(error instanceof CsvError)) return error;
+  const hint = error.code.includes('QUOTE') ? '; if quotation marks are text here, add --quotes literal' : '';
+  return new ShiplogError('bad-request', `the table can't be read: ${error.message}${hint}`, {
+    cause: error,
+  });
+}
+
+interface Columns {
+  readonly key: number;
+  readonly value: number;
+}
+
+function columnsOf(header: readonly string[]): Columns {
+  const names = header.map(columnName);
+  const other = names.findIndex(
+    (name, index) => name !== '' && ((name !== 'key' && name !== 'value') || names.indexOf(name) !== index),
+  );
+  // What would be left out might be missed later.
+  if (other !== -1) {
+    throw new ShiplogError(
+      'bad-request',
+      `the table has the column ${JSON.stringify(header[other])}, expected key and value, each once`,
+    );
+  }
+  return { key: names.indexOf('key'), value: names.indexOf('value') };
+}
+
+/** Spreadsheets leave empty cells behind the last column. */
+function rowOf(cells: readonly string[], columns: Columns, line: number): KeyValue {
+  const [key, value] = [cells[columns.key], cells[columns.value]];
+  if (key === undefined || value === undefined) {
+    throw new ShiplogError('bad-request', `the row that ends in line ${line} of the table has too few cells`);
+  }
+  const isOther = (cell: string, index: number): boolean =>
+    cell !== '' && index !== columns.key && index !== columns.value;
+  if (cells.some(isOther)) {
+    throw new ShiplogError(
+      'bad-request',
+      `the row that ends in line ${line} of the table has too many cells: ` +
+        'a value with a delimiter in it needs quotation marks',
+    );
+  }
+  return { key, value };
+}

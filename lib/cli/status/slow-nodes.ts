@@ -1,0 +1,109 @@
+/**
+ * A frozen node accepts a connection and never answers, so a request waits for its whole timeout.
+ * A shorter timeout would fail on slow links. Commands show what they know after a second instead.
+ */
+import { type FoundPrimary, findPrimary } from '../../client/admin/find-primary.ts';
+import { ShiplogClient, type ShiplogClientOptions } from '../../client/admin/shiplog-client.ts';
+import type { StatusDocument } from '../../client/admin/status-document.ts';
+import { printable } from '../../env/observe/printable.ts';
+import { type CommandContext, defaultUrl, nodeTransport } from '../command-context.ts';
+import { type NodeAnswer, failedAnswer } from './status-survey.ts';
+
+const SLOW_AFTER_MS = 1_000;
+
+/** Makes clients, and warns of the nodes that leave a status request unanswered for a second. */
+export class SlowNodes {
+  readonly #context: CommandContext;
+  readonly #showKnown: (answers: readonly NodeAnswer[], slowUrls: readonly string[]) => void;
+  /** The nodes in the order of their requests; undefined while a node has not answered. */
+  readonly #answers = new Map<string, NodeAnswer | undefined>();
+  readonly #reportedUrls = new Set<string>();
+
+  /** @param showKnown runs before the warning, if any node has answered. */
+  constructor(
+    context: CommandContext,
+    showKnown: (answers: readonly NodeAnswer[], slowUrls: readonly string[]) => void,
+  ) {
+    this.#context = context;
+    this.#showKnown = showKnown;
+  }
+
+  clientAt(url: string, timeoutMs?: number): ShiplogClient {
+    const options = {
+      transport: nodeTransport(this.#context),
+      clock: this.#context.environment.clock,
+      url,
+      ...(timeoutMs !== undefined && { timeoutMs }),
+    };
+    return new ObservedClient(options, (status) => this.#observe(url, status));
+  }
+
+  async #observe(url: string, request: Promise<StatusDocument>): Promise<StatusDocument> {
+    this.#answers.set(url, undefined);
+    const timer = this.#context.environment.clock.setTimer(SLOW_AFTER_MS, () => this.#report());
+    try {
+      const status = await request;
+      this.#answers.set(url, { url, status });
+      return status;
+    } catch (error) {
+      this.#answers.set(url, failedAnswer(url, error));
+      throw error;
+    } finally {
+      timer.cancel();
+    }
+  }
+
+  #report(): void {
+    const { terminal } = this.#context;
+    const slowUrls = [...this.#answers.keys()].filter(
+      (url) => this.#answers.get(url) === undefined && !this.#reportedUrls.has(url),
+    );
+    if (slowUrls.length === 0) return;
+    const answers = [...this.#answers.values()].filter((answer) => answer !== undefined);
+    if (answers.length > 0) this.#showKnown(answers, slowUrls);
+    const members = answers.flatMap(({ status }) => status?.members ?? []);
+    for (const url of slowUrls) {
+      this.#reportedUrls.add(url);
+      const name = members.find((member) => member.url === url)?.name;
+      terminal.warn(`${name === undefined ? url : `${name} (${url})`} has not answered yet`);
+    }
+    if (this.#answers.size === 1) terminal.note('Still waiting. To ask another node, give its URL.');
+  }
+}
+
+interface FindOptions {
+  /** The node to ask first; undefined for the default node. */
+  readonly url: string | undefined;
+  /** How long to wait for the other members; undefined for the client's usual timeout. */
+  readonly memberTimeoutMs?: number | undefined;
+}
+
+/** Runs `findPrimary`. If a node is slow, this names it and says what the others have answered. */
+export function findPrimaryWithProgress(
+  context: CommandContext,
+  { url, memberTimeoutMs }: FindOptions,
+): Promise<FoundPrimary> {
+  const nodes = new SlowNodes(context, (answers) => {
+    for (const { url: nodeUrl, status, error } of answers) {
+      const said = status === null ? error : `${status.name}, ${status.state} at ${status.positions.visible}`;
+      context.terminal.note(printable(`${nodeUrl}: ${said}`));
+    }
+  });
+  const first = nodes.clientAt(url ?? defaultUrl(context));
+  return findPrimary(first, (memberUrl) => nodes.clientAt(memberUrl, memberTimeoutMs));
+}
+
+type StatusObserver = (request: Promise<StatusDocument>) => Promise<StatusDocument>;
+
+class ObservedClient extends ShiplogClient {
+  readonly #observe: StatusObserver;
+
+  constructor(options: ShiplogClientOptions, observe: StatusObserver) {
+    super(options);
+    this.#observe = observe;
+  }
+
+  override status(): Promise<StatusDocument> {
+    return this.#observe(super.status());
+  }
+}

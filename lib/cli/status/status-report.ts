@@ -1,0 +1,45 @@
+import type { CommandContext } from '../command-context.ts';
+import type { NodeAnswer } from './status-survey.ts';
+import { STATUS_HEADING, STATUS_SPARE, remarksOn, statusRow } from './status-table.ts';
+import type { Terminal } from '../terminal/terminal.ts';
+
+/** Prints the status table and its remarks, in several parts if some nodes answer late. */
+export class StatusReport {
+  readonly #terminal: Terminal;
+  /** The URLs that have a row, and whether that row shows a status. */
+  readonly #rows = new Map<string, boolean>();
+  readonly #remarks = new Set<string>();
+
+  constructor({ terminal }: CommandContext) {
+    this.#terminal = terminal;
+  }
+
+  /** Shows the answers so far. A pipe gets one row for each node, so there a slow node's row has to wait. */
+  showKnown(answers: readonly NodeAnswer[], slowUrls: readonly string[]): void {
+    const placeholders = this.#terminal.isInteractive ? slowUrls.map((url) => ({ url, status: null })) : [];
+    this.show([...answers, ...placeholders], false);
+  }
+
+  /** Shows what is new in `answers`. `isWhole` is true if they cover all known members. */
+  show(answers: readonly NodeAnswer[], isWhole: boolean): void {
+    this.#showRows(answers);
+    const remarks = remarksOn(answers, isWhole).filter((remark) => !this.#remarks.has(remark));
+    for (const remark of remarks) {
+      this.#remarks.add(remark);
+      this.#terminal.warn(remark);
+    }
+  }
+
+  #showRows(answers: readonly NodeAnswer[]): void {
+    const terminal = this.#terminal;
+    const changed = answers.filter(({ url, status }) => this.#rows.get(url) !== (status !== null));
+    if (changed.length === 0) return;
+    if (terminal.isInteractive || this.#rows.size === 0) {
+      const rows = answers.map((answer) => statusRow(answer, answers));
+      terminal.table(STATUS_HEADING, rows, STATUS_SPARE);
+    } else {
+      terminal.appendRows(changed.map((answer) => statusRow(answer, answers)));
+    }
+    for (const { url, status } of changed) this.#rows.set(url, status !== null);
+  }
+}

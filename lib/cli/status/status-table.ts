@@ -1,0 +1,227 @@
+/** What nodes said about themselves, as rows of a table and as remarks below it. Pure. */
+import { COMMANDS } from '../../base/installation.ts';
+import { epochTagOf } from '../../protocol/position.ts';
+import { takesWrites } from '../../client/admin/find-primary.ts';
+import type { StatusDocument } from '../../client/admin/status-document.ts';
+import { commandLine } from '../next-command.ts';
+import { type NodeAnswer, lacksAccess } from './status-survey.ts';
+import { readableDuration } from '../terminal/terminal.ts';
+
+export const STATUS_HEADING: readonly string[] = [
+  'node',
+  'role',
+  'state',
+  'epoch',
+  'visible',
+  'durable',
+  'lag',
+  'followers',
+  'uptime',
+  'url',
+];
+export const STATUS_SPARE: readonly string[] = ['durable', 'epoch', 'uptime', 'followers', 'visible', 'url'];
+
+export function statusRow(answer: NodeAnswer, answers: readonly NodeAnswer[]): readonly string[] {
+  const { url, status } = answer;
+  if (status === null) return silentRow(answer, answers);
+  return [
+    status.name,
+    roleOf(status),
+    stateOf(status),
+    epochOf(status),
+    status.positions.visible,
+    status.positions.durable,
+    lagOf(status),
+    followersOf(status),
+    readableDuration(status.uptimeMs),
+    url,
+  ];
+}
+
+/** What somebody should know or do, a line each. `isWhole`: all members that are known were asked. */
+export function remarksOn(answers: readonly NodeAnswer[], isWhole: boolean): readonly string[] {
+  return [
+    ...answers.flatMap(({ url, error }) => (error === undefined ? [] : [`${url}: ${error}`])),
+    ...answers.flatMap(({ url, status }) => (status === null ? [] : remarksOf(url, status))),
+    ...remarksOnOutsiders(answers),
+    ...remarksOnPrimaries(answers, isWhole),
+  ];
+}
+
+function remarksOf(url: string, status: StatusDocument): string[] {
+  const { name, upstream, fence, promise, salvage, table } = status;
+  const remarks: string[] = [];
+  if (upstream !== null && upstream.lastError !== null && upstream.lastError !== fence?.reason) {
+    remarks.push(
+      `${name} ${upstream.connected ? 'stores nothing' : 'gets nothing'} from ${upstream.url}: ` +
+        upstream.lastError,
+    );
+  }
+  if (fence !== null) {
+    remarks.push(`${name} is out of service (${fence.kind}): ${fence.reason}`);
+    if (fence.kind === 'diverged' && fence.isForeign !== true) {
+      remarks.push(`  to make it set these operations aside and follow: shiplog rejoin ${url}`);
+    }
+  }
+  if (table.verdict === 'damaged') {
+    remarks.push(`the table of ${name} is damaged since ${table.position}: ${table.reason}`);
+    if (!takesWrites(status)) {
+      remarks.push(`  to make it replace its data with the primary's: shiplog rejoin ${url}`);
+    }
+  }
+  if (promise !== null && !takesWrites(status)) {
+    remarks.push(
+      `${name} has promised itself to epoch ${promise.epoch.number}.${epochTagOf(promise.epoch.id)} ` +
+        `of ${promise.targetUrl}; if that promotion was interrupted: ` +
+        `${COMMANDS.promote} ${promise.targetUrl}`,
+    );
+  }
+  if (salvage.length > 0) {
+    remarks.push(
+      `${name} keeps operations that a failover left behind: ${salvage.join(', ')}; to look at them, ` +
+        `on its machine: shiplog salvage show --data-dir ${status.dataDirectory} --url ${url}`,
+    );
+  }
+  if (takesWrites(status) && status.doubt === 'alone') {
+    remarks.push(
+      `${name} hears of no other member: if one of them was promoted meanwhile, ` +
+        `what is written to ${name} will be lost to the cluster`,
+    );
+  }
+  if (takesWrites(status)) remarks.push(...remarksOnMembers(url, status), ...remarksOnAddresses(status));
+  return remarks;
+}
+
+/** Only the primary knows. While somebody is away, nobody becomes settled. */
+function remarksOnMembers(url: string, { nodeId, members, followers }: StatusDocument): string[] {
+  const others = members.filter((member) => member.nodeId !== nodeId);
+  const unsettled = others.filter((member) => member.isSettled !== true);
+  if (unsettled.length === 0) return [];
+  const away = others.filter(
+    (member) => !followers.some((follower) => follower.nodeId === member.nodeId && follower.connected),
+  );
+  const who = unsettled.map((member) => member.name).join(', ');
+  // One that was emptied has come back as another member of the same name.
+  const awayInWords = away.map(({ name }) =>
+    others.filter((member) => member.name === name).length > 1 ? `the former ${name}` : name,
+  );
+  const waitingFor =
+    away.length === 0
+      ? ''
+      : `; away: ${awayInWords.join(', ')} (where it is gone for good: ` +
+        `${commandLine(['shiplog', 'forget', away[0]!.name], { url })})`;
+  return [`not counted for ack yet: ${who}; every replica has to know all members first${waitingFor}`];
+}
+
+/**
+ * Behind tunnels, for instance. Who is not reached there misses a change of the primary. One that was emptied
+ * has its former name, too.
+ */
+function remarksOnAddresses({ members }: StatusDocument): string[] {
+  return [...Map.groupBy(members, ({ url }) => url)].flatMap(([url, sharing]) => {
+    const names = [...new Set(sharing.map(({ name }) => name))];
+    return names.length < 2
+      ? []
+      : [
+          `${names.join(' and ')} say that they are at ${url}: ` +
+            'set advertise to URLs that lead other nodes to them, or name them in peers',
+        ];
+  });
+}
+
+/** Where a configuration still names a former primary, nobody would notice before a promotion. */
+function remarksOnOutsiders(answers: readonly NodeAnswer[]): string[] {
+  const statuses = answers.flatMap(({ status }) => (status === null ? [] : [status]));
+  const primary = statuses.find(takesWrites);
+  if (primary === undefined) return [];
+  return statuses.flatMap(({ name, nodeId, clusterId, state, upstream }) => {
+    const isOutsider =
+      state === 'following' &&
+      clusterId === primary.clusterId &&
+      !primary.members.some((member) => member.nodeId === nodeId);
+    if (!isOutsider || upstream === null || upstream.url === primary.url) return [];
+    return [
+      `${name} follows a replica, ${upstream.url}: it counts for no ack, and can't be promoted; ` +
+        `where it should, start it with --follow ${primary.url}`,
+    ];
+  });
+}
+
+function remarksOnPrimaries(answers: readonly NodeAnswer[], isWhole: boolean): string[] {
+  const statuses = answers.flatMap(({ status }) => (status === null ? [] : [status]));
+  const primaries = statuses.filter(takesWrites);
+  const clusters = new Set(primaries.map((status) => status.clusterId));
+  if (primaries.length > 1 && clusters.size === 1) {
+    return [
+      `${primaries.length} nodes act as the primary: ` +
+        `${primaries.map((status) => `${status.name} (epoch ${epochOf(status)})`).join(', ')}; ` +
+        'the later epoch is the valid one, and the other node steps down as soon as the two can connect',
+    ];
+  }
+  // A node without data does not know of any.
+  const isKnown = isWhole && statuses.some(({ state }) => state !== 'bootstrapping');
+  if (!isKnown || primaries.length > 0) return [];
+  return [
+    'none of these nodes is the primary, so writes fail; if the primary is gone for good, ' +
+      `promote a replica: ${COMMANDS.promote} URL`,
+  ];
+}
+
+function silentRow(answer: NodeAnswer, answers: readonly NodeAnswer[]): readonly string[] {
+  const { url } = answer;
+  const statuses = answers.flatMap(({ status }) => (status === null ? [] : [status]));
+  const member = statuses.flatMap((status) => status.members).find((each) => each.url === url);
+  const follower = statuses
+    .filter(takesWrites)
+    .flatMap((status) => status.followers)
+    .find((each) => each.nodeId === member?.nodeId);
+  return [
+    member?.name ?? '-',
+    '-',
+    lacksAccess(answer) ? 'no access' : 'no answer',
+    '-',
+    '-',
+    '-',
+    follower === undefined ? '-' : `${follower.lagOperations} ops`,
+    '-',
+    '-',
+    url,
+  ];
+}
+
+/** The role in the data directory outlives the power that it gave. */
+function roleOf({ role, fence }: StatusDocument): string {
+  return role === 'primary' && fence !== null ? 'former primary' : role;
+}
+
+/** With what takes long: `bootstrapping, snapshot 45 %`. */
+function stateOf(status: StatusDocument): string {
+  const tasks = status.tasks.map(({ name, doneBytes, totalBytes }) =>
+    totalBytes === null || totalBytes === 0
+      ? name
+      : `${name} ${Math.floor((doneBytes / totalBytes) * 100)} %`,
+  );
+  return [status.state, ...tasks].join(', ');
+}
+
+/** As positions begin. */
+function epochOf({ epoch }: StatusDocument): string {
+  return epoch === null ? '-' : `${epoch.number}.${epochTagOf(epoch.id)}`;
+}
+
+function lagOf({ upstream, inStep }: StatusDocument): string {
+  if (upstream === null) return '-';
+  if (inStep === true) return 'in step';
+  if (!upstream.connected || upstream.lagOperations === null) return 'unknown';
+  return upstream.lagMs === null
+    ? `${upstream.lagOperations} ops`
+    : `${upstream.lagOperations} ops, ${readableDuration(upstream.lagMs)}`;
+}
+
+/** A former primary remembers those who follow another one now. */
+function followersOf({ role, followers }: StatusDocument): string {
+  const connected = followers.filter((follower) => follower.connected).length;
+  return followers.length === 0 || (role === 'replica' && connected === 0)
+    ? '-'
+    : `${connected} of ${followers.length}`;
+}

@@ -1,0 +1,61 @@
+/** The way to the node that served this page, with the token of this tab. */
+import { refusalOf } from '../errors.ts';
+import { type Client, connect, isShiplogError } from '../index.ts';
+import type { NodeStatus } from '../../node/node-api.ts';
+import { byId, say } from './page.ts';
+
+const STORED_AS = 'token';
+const STATUS_TIMEOUT_MS = 3_000;
+
+export class Access {
+  db = this.#connect();
+  /** The node has refused the token, or its lack: there is no use in asking again. */
+  isRefused = false;
+
+  constructor(onToken: () => void) {
+    const input = byId('input', 'token');
+    byId('button', 'change-token').hidden = this.#token === undefined;
+    byId('button', 'change-token').addEventListener('click', () => this.#askForToken());
+    byId('form', 'token-form').addEventListener('submit', () => {
+      // A line of a token file begins with the scope.
+      sessionStorage.setItem(STORED_AS, input.value.trim().split(' ').at(-1)!);
+      input.value = '';
+      this.db = this.#connect();
+      this.isRefused = false;
+      onToken();
+    });
+  }
+
+  async status(): Promise<NodeStatus> {
+    const headers = this.#token === undefined ? {} : { authorization: `Bearer ${this.#token}` };
+    const response = await fetch('/status', { headers, signal: AbortSignal.timeout(STATUS_TIMEOUT_MS) });
+    if (!response.ok) throw refusalOf(response.status, await response.text());
+    return (await response.json()) as NodeStatus;
+  }
+
+  /** Tells of a failed call in `note`, and asks for a token where that is the cause. */
+  report(note: HTMLElement, error: unknown): void {
+    const text = isShiplogError(error) ? error.message : 'this node does not answer';
+    say(note, `${text[0]!.toUpperCase()}${text.slice(1)}.`, 'bad');
+    if (!isShiplogError(error, 'token-required')) return;
+    say(note, 'This needs an access token.');
+    this.isRefused = true;
+    this.#askForToken();
+  }
+
+  get #token(): string | undefined {
+    return sessionStorage.getItem(STORED_AS) ?? undefined;
+  }
+
+  #connect(): Client {
+    return connect(location.origin, { token: this.#token });
+  }
+
+  #askForToken(): void {
+    const note = byId('p', 'token-note');
+    if (this.isRefused && this.#token !== undefined) say(note, 'The node does not know this token.', 'bad');
+    else say(note, 'It is kept in this tab only.');
+    byId('button', 'change-token').hidden = false;
+    byId('dialog', 'token-dialog').showModal();
+  }
+}

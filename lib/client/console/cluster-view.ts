@@ -1,0 +1,82 @@
+import type { NodeStatus } from '../../node/node-api.ts';
+import type { Access } from './access.ts';
+import { Chart } from './chart.ts';
+import { type MemberRow, lagMsOf, memberRows, troubleOf } from './members.ts';
+import { byId, element, say } from './page.ts';
+
+/** Members, lag and throughput. */
+export class ClusterView {
+  readonly #access: Access;
+  readonly #load = new Chart(byId('div', 'load-chart'), [byId('span', 'reads'), byId('span', 'writes')]);
+  readonly #lag = new Chart(byId('div', 'lag-chart'), [byId('span', 'lag')]);
+  #last: NodeStatus | undefined;
+  #members: readonly MemberRow[] = [];
+
+  constructor(access: Access) {
+    this.#access = access;
+  }
+
+  async refresh(): Promise<void> {
+    const trouble = byId('p', 'trouble');
+    const status = await this.#access.status().catch((error: unknown): undefined => {
+      this.#access.report(trouble, error);
+    });
+    this.#load.add([rateOf('reads', status, this.#last), rateOf('writes', status, this.#last)]);
+    this.#lag.add([status === undefined ? null : lagMsOf(status)]);
+    // Links to the others are needed most when this node is gone.
+    this.#showMembers(
+      status === undefined
+        ? this.#members.map((member) => ({ ...member, role: 'unknown', lag: '–', tone: '' }))
+        : memberRows(status),
+    );
+    this.#last = status;
+    if (status === undefined) return;
+    document.title = `${status.name} · Shiplog`;
+    say(
+      byId('p', 'node'),
+      `${status.name} · position ${status.positions.visible} · version ${status.version}`,
+    );
+    say(trouble, troubleOf(status).join('\n'), 'bad');
+  }
+
+  /** Rows stay while the members do: a link may have the focus. */
+  #showMembers(members: readonly MemberRow[]): void {
+    const body = byId('tbody', 'members');
+    const namesOf = (rows: readonly MemberRow[]): string =>
+      rows.map(({ name, url }) => `${name} ${url}`).join();
+    if (namesOf(members) !== namesOf(this.#members)) {
+      body.replaceChildren(
+        ...members.map((member) =>
+          element('tr', {}, element('td', {}, nameOf(member)), element('td', {}), element('td', {})),
+        ),
+      );
+    }
+    this.#members = members;
+    for (const [index, { role, lag, tone }] of members.entries()) {
+      const { cells } = body.rows[index]!;
+      say(cells[1]!, role);
+      say(cells[2]!, lag, tone);
+    }
+  }
+}
+
+function nameOf({ name, url, isOwn }: MemberRow): Node | string {
+  return isOwn ? `${name} (here)` : element('a', { href: url }, name);
+}
+
+/** Per second. Null where the node was away in between. */
+function rateOf(
+  name: keyof NodeStatus['counts'],
+  now: NodeStatus | undefined,
+  before: NodeStatus | undefined,
+): number | null {
+  if (
+    now === undefined ||
+    before === undefined ||
+    now.uptimeMs <= before.uptimeMs ||
+    now.counts[name] < before.counts[name]
+  ) {
+    return null;
+  }
+  return (1_000 * (now.counts[name] - before.counts[name])) / (now.uptimeMs - before.uptimeMs);
+}

@@ -1,0 +1,77 @@
+/** What one node's status says of all members. Only the primary knows how far other replicas are. */
+import type { MemberStatus, NodeStatus } from '../../node/node-api.ts';
+
+export interface MemberRow extends Pick<MemberStatus, 'name' | 'url'>, Lag {
+  readonly isOwn: boolean;
+  readonly role: string;
+}
+
+interface Lag {
+  readonly lag: string;
+  readonly tone: 'good' | 'bad' | '';
+}
+
+const BEHIND_MS = 1_000;
+const AWAY: Lag = { lag: 'not connected', tone: 'bad' };
+const NONE: Lag = { lag: '–', tone: '' };
+
+export function memberRows(status: NodeStatus): readonly MemberRow[] {
+  const { members, nodeId: ownId } = status;
+  const all: readonly MemberStatus[] = members.some(({ nodeId }) => nodeId === ownId)
+    ? members
+    : [...members, status];
+  return all.map((member) => ({
+    name: member.name,
+    url: member.url,
+    isOwn: member.nodeId === ownId,
+    ...standingOf(member, status),
+  }));
+}
+
+/** The largest that this node knows of. */
+export function lagMsOf({ role, followers, upstream }: NodeStatus): number | null {
+  return role === 'primary' ? Math.max(0, ...followers.map(({ lagMs }) => lagMs)) : (upstream?.lagMs ?? null);
+}
+
+export function troubleOf({ role, upstream, fence, table, salvage, doubt }: NodeStatus): readonly string[] {
+  return [
+    role === 'replica' &&
+      upstream?.connected === false &&
+      `No connection to ${upstream.url}. If the primary is gone for good, run shiplog promote.`,
+    doubt === 'alone' && 'This primary hears of no replica.',
+    fence !== null && `Out of service: ${fence.reason}`,
+    table.verdict === 'damaged' && `The table is damaged: ${table.reason}`,
+    salvage.length > 0 && 'A failover left writes behind: run shiplog salvage show.',
+  ].filter((text) => text !== false);
+}
+
+function standingOf({ nodeId, url }: MemberStatus, status: NodeStatus): Lag & Pick<MemberRow, 'role'> {
+  const { role, upstream, followers, members, inStep } = status;
+  if (nodeId === status.nodeId) {
+    return { role, ...(role === 'primary' ? NONE : lagOf(upstream && { ...upstream, inStep })) };
+  }
+  if (role === 'primary') {
+    return { role: 'replica', ...lagOf(followers.find((follower) => follower.nodeId === nodeId)) };
+  }
+  // A node that is no member follows a replica, and a member may know its primary by another URL.
+  const others = members.filter((member) => member.nodeId !== status.nodeId);
+  const primary =
+    others.length === members.length
+      ? undefined
+      : others.find((member) => others.length === 1 || member.url === upstream?.url);
+  if (primary?.url === url) return { role: 'primary', ...(upstream?.connected === true ? NONE : AWAY) };
+  return { role: primary === undefined ? 'unknown' : 'replica', lag: "see the primary's page", tone: '' };
+}
+
+function lagOf(
+  replica:
+    | { readonly connected: boolean; readonly inStep: boolean; readonly lagMs: number | null }
+    | null
+    | undefined,
+): Lag {
+  if (replica?.connected !== true || replica.lagMs === null) return AWAY;
+  if (replica.inStep) return { lag: 'in step', tone: 'good' };
+  return replica.lagMs < BEHIND_MS
+    ? { lag: `${replica.lagMs} ms`, tone: '' }
+    : { lag: `${Math.round(replica.lagMs / 1_000)} s behind`, tone: 'bad' };
+}

@@ -1,0 +1,107 @@
+/**
+ * Sends calls, and remembers the latest position that their answers named. Every read asks for at least that
+ * one.
+ */
+import { parsePosition } from '../protocol/position.ts';
+import { CodedError } from '../base/coded-error.ts';
+import { piecesOf, textOf } from './body.ts';
+import type { CallOptions } from './call-types.ts';
+import { type Call, type CallRequest, refused } from './calls.ts';
+import { PositionLost, refusalOf } from './errors.ts';
+import type { Nodes } from './nodes.ts';
+
+/**
+ * Below 0 if `one` is the earlier position of a cluster, 0 if they are equal, else above 0.
+ * @throws ShiplogError `bad-request`.
+ */
+export function comparePositions(one: string, other: string): number {
+  const [first, second] = [parsePosition(one), parsePosition(other)];
+  if (first === undefined || second === undefined) {
+    throw new CodedError('bad-request', `got ${first ? other : one}, expected a position`);
+  }
+  return first.epochNumber - second.epochNumber || first.lsn - second.lsn;
+}
+
+export class Session {
+  readonly nodes: Nodes;
+  position: string | undefined;
+  /** The last one of an earlier epoch. The next read asks whether it has survived: writes don't. */
+  #former: string | undefined;
+
+  constructor(nodes: Nodes) {
+    this.nodes = nodes;
+  }
+
+  note(position: string | null | undefined): void {
+    const known = this.position;
+    if (position == null || position === known || comparePositions(position, known ?? position) < 0) return;
+    // Another epoch has another primary.
+    if (known && parseInt(known, 10) !== parseInt(position, 10)) {
+      this.nodes.findPrimary();
+      this.#former ??= known;
+    }
+    this.position = position;
+  }
+
+  run<Result>(call: Call<Result>, options: CallOptions): Promise<Result> {
+    const former = this.#former;
+    if (!former || call.isWrite) return this.#run(call, options, this.position);
+    return this.#run(call, options, former).then(() => {
+      this.#former = undefined;
+      return this.run(call, options);
+    });
+  }
+
+  #run<Result>(call: Call<Result>, options: CallOptions, min: string | undefined): Promise<Result> {
+    const running = this.nodes.send(call, options, min, async (response, deadline) => {
+      const text = await textOf(response, deadline.signal);
+      deadline.cancel();
+      this.note(response.headers.get('shiplog-position'));
+      return response.ok
+        ? call.read(text, response.headers)
+        : refused(call, refusalOf(response.status, text));
+    });
+    return running.catch(this.#fail);
+  }
+
+  /**
+   * The documents of an answer that grows, one a line. It fails when the node is silent for `silentMs` while
+   * the caller waits.
+   */
+  async lines<Line>(
+    request: CallRequest,
+    options: CallOptions,
+    silentMs: number,
+    min?: string,
+  ): Promise<AsyncGenerator<Line, void>> {
+    const opening = this.nodes.send(request, options, min, async (response, deadline) => {
+      if (!response.ok) throw refusalOf(response.status, await textOf(response, deadline.signal));
+      const next = piecesOf(response.body!.pipeThrough(new TextDecoderStream()), deadline.signal);
+      return (async function* () {
+        try {
+          for (let rest = ''; ;) {
+            deadline.set(silentMs);
+            const value = await next();
+            deadline.set();
+            if (value === undefined) return;
+            const lines = value.split('\n');
+            lines[0] = rest + lines[0]!;
+            rest = lines.pop()!;
+            for (const line of lines) yield JSON.parse(line) as Line;
+          }
+        } finally {
+          deadline.abort();
+        }
+      })();
+    });
+    return opening.catch(this.#fail);
+  }
+
+  /** The caller hears once that its position is lost. Later calls go on with what the cluster has. */
+  readonly #fail = (error: unknown): never => {
+    const lost = error instanceof PositionLost && error.extra['position'];
+    if (lost === this.position) this.position = undefined;
+    if (lost === this.#former) this.#former = undefined;
+    throw error;
+  };
+}

@@ -1,0 +1,58 @@
+/** Lets one change of this node's role run at a time. */
+import { Broadcast } from '../../base/async/broadcast.ts';
+import { type Clock, deadlineAfter } from '../../env/time/clock.ts';
+
+export interface RoleChange {
+  /** A `search` for the primary runs about once a second and is mostly brief, so others may wait for it. */
+  readonly kind: 'search' | 'promotion' | 'other';
+  /** Completes the message "the node is busy …". No logic reads it. */
+  readonly activity: string;
+}
+
+/** This is shorter than the time for which the target of a promotion waits for a promise. */
+const WAIT_TIMEOUT_MS = 5_000;
+
+export class ChangeLock {
+  readonly #clock: Clock;
+  readonly #busyError: (holder: RoleChange) => Error;
+  readonly #released = new Broadcast();
+  #holder: RoleChange | undefined;
+
+  /** @param busyError makes the error for a change that does not get the lock. */
+  constructor(clock: Clock, busyError: (holder: RoleChange) => Error) {
+    this.#clock = clock;
+    this.#busyError = busyError;
+  }
+
+  get holder(): RoleChange | undefined {
+    return this.#holder;
+  }
+
+  /**
+   * Runs `work` under the lock.
+   * @throws the busy error if the lock is taken.
+   */
+  async run<Value>(change: RoleChange, work: () => Promise<Value>): Promise<Value> {
+    if (this.#holder !== undefined) throw this.#busyError(this.#holder);
+    this.#holder = change;
+    try {
+      return await work();
+    } finally {
+      this.#holder = undefined;
+      this.#released.fire();
+    }
+  }
+
+  /** Like `run`, but first waits up to `WAIT_TIMEOUT_MS` for a search to release the lock. */
+  async runAfterSearch<Value>(change: RoleChange, work: () => Promise<Value>): Promise<Value> {
+    if (this.#holder?.kind === 'search') {
+      const deadline = deadlineAfter(this.#clock, WAIT_TIMEOUT_MS, () => new Error('the deadline'));
+      while (this.#holder?.kind === 'search' && !deadline.signal.aborted) {
+        // At the deadline, `run` reports the holder.
+        await this.#released.next(deadline.signal).catch(() => {});
+      }
+      deadline.cancel();
+    }
+    return this.run(change, work);
+  }
+}

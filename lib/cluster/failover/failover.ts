@@ -1,0 +1,802 @@
+/**
+ * The node's part in changes of the primary: answers other nodes, watches them, and decides whom to
+ * follow. Decisions rest on histories (judge-peer); acts are the host's. One change at a time: while
+ * one runs, requests for another are refused.
+ *
+ *   /peer/state     both sides learn each other's history; a later epoch fences, a primary is followed
+ *   /peer/promise   a replica gives itself to a promotion, durably, before it says where it is
+ *   /peer/withdraw  the target gave that promotion up
+ *   /peer/handover  the primary ends its epoch for a target
+ *
+ * Every second the members are asked who have no live stream to us, or all where we follow nobody.
+ */
+import { type Epoch, type EpochRef, isEpochRef, isWithinReach } from '../../protocol/epoch-history.ts';
+import { type ErrorCode, ShiplogError } from '../../base/errors.ts';
+import { isId } from '../../base/id.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { type Timer, sleep } from '../../env/time/clock.ts';
+import { DiskFullError } from '../../env/disk/disk.ts';
+import { randomId } from '../../env/random.ts';
+import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
+import { LogOnce } from '../../env/observe/log-once.ts';
+import { commitsWrites } from '../role-machine.ts';
+import { ChangeLock, type RoleChange } from './change-lock.ts';
+import type { FailoverHost, FenceKind } from './failover-host.ts';
+import { isPrimary, isClone, mayGiveWay } from './find-clone.ts';
+import { judgePeer, sharedWith } from './judge-peer.ts';
+import { peerAnswer, readPeerCall } from './peer-calls.ts';
+import { PeerQuestions } from './peer-questions.ts';
+import {
+  type PeerState,
+  encodePeerState,
+  hasForgotten,
+  hasHeardLess,
+  parsePeerState,
+  parsePromise,
+} from './peer-state.ts';
+import type { Vote, VoteBook } from './vote-book.ts';
+import { SWITCHOVER_BEHIND_MAX } from './promotion-plan.ts';
+
+/** While writes wait for the outcome, nobody should wait for a whole second. */
+const HANDED_OVER_INTERVAL_MS = 200;
+/** Writes wait so long for whoever does not answer. */
+const BRIEFLY_MS = 300;
+/** States that others told by themselves, until the next round. Whoever is not among them is asked. */
+const TOLD_MAX = 32;
+/** Promises whose targets have not said what became of them. */
+const PROMISES_MAX = 64;
+
+export class Failover {
+  readonly peers: PeerQuestions;
+  readonly #host: FailoverHost;
+  readonly #book: VoteBook;
+  /** What others told since the last round, by node id. */
+  readonly #told = new Map<string, PeerState>();
+  /** Who has told something and is in no list here, with the monotonic ms. */
+  readonly #strangers = new Map<string, { readonly state: PeerState; readonly heardMs: number }>();
+  readonly #lock: ChangeLock;
+  #timer: Timer | undefined;
+  #isRound = false;
+  #isWanted = false;
+  /** The round that is under way goes on with the answers that it has. */
+  #stopAsking = (): void => {};
+  #round: Promise<void> = Promise.resolve();
+  #isStopped = false;
+  readonly #trouble: LogOnce;
+  readonly #addressTrouble: LogOnce;
+  /** A primary that lives under this node's id, and to which it may have to give way. */
+  #clone: PeerState | undefined;
+  #reign: { readonly epochId: string | null; readonly lsn: number } | undefined;
+
+  constructor(host: FailoverHost, book: VoteBook) {
+    this.#host = host;
+    this.#book = book;
+    this.#lock = new ChangeLock(host.environment.clock, (holder) => this.busyWith(holder));
+    this.peers = new PeerQuestions(host, book);
+    this.peers.onOwnId = (answer) => this.#noteOwnId(answer);
+    this.#trouble = new LogOnce(host.logger, 'the change of role did not succeed; trying again');
+    this.#addressTrouble = new LogOnce(host.logger, 'the primary is out of reach');
+  }
+
+  get book(): VoteBook {
+    return this.#book;
+  }
+
+  /** Why this node does not take up the role that it should have. */
+  get trouble(): string | undefined {
+    return this.#trouble.reason ?? this.#addressTrouble.reason;
+  }
+
+  // ——— the watch ———
+
+  start(): void {
+    this.#schedule();
+    this.wake();
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#timer?.cancel();
+    await this.#round;
+  }
+
+  #schedule(): void {
+    const { clock, random } = this.#host.environment;
+    // Jittered, so that nodes that lost the same primary don't ask in step.
+    const intervalMs =
+      this.#host.state === 'handed-over' ? HANDED_OVER_INTERVAL_MS : LIMITS.heartbeatIntervalMs;
+    this.#timer = clock.setTimer(intervalMs * (0.75 + random.uniform() / 2), () => {
+      this.#host.saveAgain();
+      this.wake();
+      if (!this.#isStopped) this.#schedule();
+    });
+  }
+
+  /** Looks at the members now: something has changed. */
+  wake(): void {
+    this.#isWanted = true;
+    if (this.#isRound || this.#isStopped) return;
+    this.#isRound = true;
+    this.#round = this.#rounds();
+  }
+
+  async #rounds(): Promise<void> {
+    while (this.#isWanted && !this.#isStopped) {
+      this.#isWanted = false;
+      try {
+        await this.#look();
+        this.#trouble.end();
+      } catch (error) {
+        // The next round tries again; an operator reads why it takes so long.
+        this.#trouble.note(error);
+      }
+    }
+    this.#isRound = false;
+  }
+
+  async #look(): Promise<void> {
+    // A withdrawal counts only in an answer to a question asked after the promise: older words of the
+    // target, still on their way, know nothing of it.
+    const before: Before = {
+      promiseIds: this.#book.promises.map(({ epoch }) => epoch.id),
+      endedId: this.#host.ended?.nextEpoch.id,
+    };
+    const { promise: enough, resolve } = Promise.withResolvers<void>();
+    this.#stopAsking = resolve;
+    const asked = await this.peers.askAround(this.#told, enough);
+    const states = new Map([...this.#told, ...asked]);
+    this.#told.clear();
+    if (this.#clone !== undefined && this.changeUnderWay === undefined && !this.#isStopped) {
+      return this.#settleWithClone(this.#clone);
+    }
+    if (this.#isStopped || (states.size === 0 && !this.#hasOwnPromise())) return;
+    const peers = [...states.values()];
+    this.#judgeAsPrimary(peers);
+    await this.#noteMoved(peers);
+    if (this.changeUnderWay !== undefined) return;
+    await this.#dropReplaced(peers);
+    await this.exclusively({ kind: 'search', activity: 'looking for the primary' }, async () => {
+      await this.#settleOwnPromise(peers, before);
+      await this.#decide(peers, asked, before);
+    });
+  }
+
+  /** Where no primary tells of it, a member's own word says where it is: a promotion has to ask it there. */
+  async #noteMoved(peers: readonly PeerState[]): Promise<void> {
+    const { members, state } = this.#host;
+    if (commitsWrites(state) || this.#host.peerState().isFollowing) return;
+    for (const peer of peers) {
+      const known = members.all.find(({ nodeId }) => nodeId === peer.nodeId);
+      if (known === undefined || known.url === peer.url) continue;
+      await members.add(peer).catch((error: unknown) => {
+        // It is known until the next start, and saved when there is room.
+        if (!(error instanceof DiskFullError)) throw error;
+      });
+    }
+  }
+
+  /**
+   * Before this node answers writes that no other one has: is it still the primary? Whoever is gone is not
+   * waited for.
+   */
+  async askBriefly(): Promise<void> {
+    await this.announce(sleep(this.#host.environment.clock, BRIEFLY_MS)).catch((error: unknown) =>
+      this.#trouble.note(error),
+    );
+  }
+
+  /**
+   * Tells all members what has happened here, wherever they are.
+   * @param enough as of `PeerQuestions.askAround`
+   */
+  async announce(enough?: Promise<void>): Promise<void> {
+    const { members, nodeId, peerUrls } = this.#host;
+    const memberUrls = members.all.filter((member) => member.nodeId !== nodeId).map((member) => member.url);
+    const answers = await this.peers.askStates([...memberUrls, ...peerUrls], enough);
+    for (const state of answers.values()) this.#noteTold(state);
+    this.#judgeAsPrimary([...answers.values()]);
+  }
+
+  #noteTold(state: PeerState): void {
+    setLast(this.#told, state.nodeId, state);
+    const isKnown = this.#host.members.all.some(({ nodeId }) => nodeId === state.nodeId);
+    if (!isKnown) {
+      setLast(this.#strangers, state.nodeId, { state, heardMs: this.#host.environment.clock.monotonicMs() });
+    }
+  }
+
+  /**
+   * Nodes of this cluster that look for the primary, too, and became members while this one was away. One
+   * that has heard less of the primary than this node is none of them: it was forgotten itself, and so may
+   * those be whom it knows.
+   */
+  get strangers(): readonly PeerState[] {
+    const sinceMs = this.#host.environment.clock.monotonicMs() - LIMITS.peerSilentMs;
+    const own = this.#host.peerState();
+    return [...this.#strangers.values()].flatMap(({ state, heardMs }) =>
+      heardMs >= sinceMs && state.clusterId === own.clusterId && !hasHeardLess(state, own) ? [state] : [],
+    );
+  }
+
+  // ——— what others' states mean ———
+
+  /** Fencing waits for nobody: from the moment of evidence on nothing is acknowledged. */
+  #judgeAsPrimary(peers: readonly PeerState[]): void {
+    for (const peer of peers) {
+      const { state } = this.#host;
+      if (state !== 'primary' && state !== 'handing-over' && state !== 'starting') return;
+      this.judgeRival(peer);
+    }
+  }
+
+  /**
+   * A node that was emptied comes back in its old place with another id. For the old one nobody will ever
+   * answer, and until it is forgotten no newcomer counts and no failover is sure. Its disk may come back all
+   * the same, with the members of that time: one of them, beside the primary that it does not ask, has to
+   * know who took its place, or it could be promoted without a word of that one.
+   */
+  async #dropReplaced(peers: readonly PeerState[]): Promise<void> {
+    const { members, logger } = this.#host;
+    if (this.#host.state !== 'primary') return;
+    const own = this.#host.peerState();
+    const termStartLsn = this.#termStartLsn(own);
+    // One that is settled has known all the others: it is none of them, whatever they are called.
+    const isNew = (peer: PeerState): boolean =>
+      members.all.some(({ nodeId, isSettled }) => nodeId === peer.nodeId && isSettled !== true);
+    const present = [own, ...peers.filter((peer) => peer.isReady && peer.isFollowing)].filter(isNew);
+    for (const { nodeId, name, url } of members.all) {
+      const holdsAll = (peer: PeerState | undefined): boolean =>
+        peer !== undefined && peer.end.lsn >= (this.#host.confirmedLsn(nodeId) ?? termStartLsn);
+      const successor = present.find(
+        (peer) => peer.nodeId !== nodeId && peer.name === name && peer.url === url && holdsAll(peer),
+      );
+      if (successor === undefined) continue;
+      const witnesses = members.all.filter(
+        (member) =>
+          member.isSettled === true && member.nodeId !== nodeId && member.nodeId !== successor.nodeId,
+      );
+      if (witnesses.length < 2) continue;
+      // What it says of itself is not enough: it has to answer there.
+      if (successor !== own && !holdsAll((await this.peers.askStates([url])).get(successor.nodeId))) continue;
+      // Who has lost its address may be alive, and confirm what nobody else has.
+      if (this.#host.state !== 'primary' || this.#host.isStreamingTo(nodeId)) continue;
+      logger.info('a member has come back with a new node id: its former id is removed from the members', {
+        member: name,
+        url,
+        formerNodeId: nodeId,
+      });
+      await this.#host.dropMember(nodeId);
+    }
+  }
+
+  /**
+   * Whoever has not been heard since this node became the primary, or started, has confirmed nothing beyond
+   * this.
+   */
+  #termStartLsn({ end }: PeerState): number {
+    const { reignEpochId: epochId } = this.#host;
+    const reign = this.#reign?.epochId === epochId ? this.#reign : { epochId, lsn: end.lsn };
+    this.#reign = reign;
+    return reign.lsn;
+  }
+
+  /** Two that could not see each other when they started are both the primary. */
+  #noteOwnId(answer: PeerState): void {
+    const { state } = this.#host;
+    const own = this.#host.peerState();
+    if (
+      (!commitsWrites(state) && state !== 'fenced') ||
+      !isPrimary(answer) ||
+      !isClone(own, answer) ||
+      !mayGiveWay(own, answer)
+    ) {
+      return;
+    }
+    this.#clone = answer;
+    this.wake();
+  }
+
+  async #settleWithClone(clone: PeerState): Promise<void> {
+    this.#clone = undefined;
+    const activity = 'finding out which of two primaries with its id stays';
+    await this.exclusively({ kind: 'other', activity }, () => this.#host.giveWay(clone, false));
+  }
+
+  /** @returns true where this node, primary or about to be, was fenced. */
+  judgeRival(peer: PeerState): boolean {
+    const own = this.#host.peerState();
+    const verdict = judgePeer(own, peer);
+    const who = `${peer.name} (${peer.url})`;
+    switch (verdict.kind) {
+      case 'superseded':
+        this.#fence(
+          'superseded',
+          `${who} holds epoch ${peer.history.current!.number}, ` +
+            `which was opened after LSN ${verdict.forkLsn} of this node's history`,
+        );
+        return true;
+      case 'conflict':
+        this.#fence(
+          'conflict',
+          `${who} and this node each have an epoch ${peer.history.current!.number} of their own: ` +
+            'promote one of the two',
+        );
+        return true;
+      case 'ahead':
+        this.#fence(
+          'lost-data',
+          `${who} holds epoch ${own.history.current!.number} up to LSN ${peer.end.lsn}, this node, ` +
+            `its primary, only up to ${own.end.lsn}: this node has lost durable data; ` +
+            `promote ${peer.url}`,
+        );
+        return true;
+      case 'foreign':
+      case 'same-epoch':
+      case 'behind':
+        return false;
+    }
+  }
+
+  #fence(kind: FenceKind, reason: string): void {
+    this.#host.fence(kind, reason);
+    this.wake();
+  }
+
+  async #decide(
+    peers: readonly PeerState[],
+    asked: ReadonlyMap<string, PeerState>,
+    before: Before,
+  ): Promise<void> {
+    const { state } = this.#host;
+    switch (state) {
+      case 'following':
+      case 'handed-over':
+      case 'promised':
+      case 'fenced':
+      case 'diverged':
+      case 'bootstrapping':
+        break;
+      case 'starting':
+      case 'primary':
+      case 'handing-over':
+      case 'stopping':
+      case 'failed':
+        return;
+    }
+    if (state === 'fenced') {
+      await this.#host.untilIdle();
+      if (this.#host.state !== 'fenced') return;
+    }
+    const primary = this.#primaryAmong(peers);
+    if (primary !== undefined) return this.#turnTo(primary, peers, asked);
+    // Also in a state that a promise does not change: it keeps the node from following a lower number.
+    await this.#releaseIfWithdrawn(asked, before);
+    if (state === 'handed-over' && !this.#isOvertaken(peers)) await this.#takeBackIfWithdrawn(asked, before);
+    if (state === 'following' && !this.#host.peerState().isFollowing) this.#host.followAgain();
+  }
+
+  #hasOwnPromise(): boolean {
+    return this.#book.own !== undefined;
+  }
+
+  /**
+   * A promotion of this node that came to no end: an error in its middle, a crash of the primary that
+   * promoted itself. Where the old epoch was ended for it, it is finished, else it is given up; nobody
+   * who waits for its outcome would learn of one otherwise. Called while no promotion is under way here.
+   */
+  async #settleOwnPromise(peers: readonly PeerState[], before: Before): Promise<void> {
+    const { own: promise } = this.#book;
+    const { state, ended } = this.#host;
+    // One that is younger than the question was made and left since: its time is the next round.
+    if (promise === undefined || !before.promiseIds.includes(promise.epoch.id)) return;
+    if (state === 'starting' || state === 'stopping' || state === 'failed') return;
+    if (
+      (state === 'following' || state === 'promised') &&
+      ended?.nextEpoch.id === promise.epoch.id &&
+      !this.#isOvertaken(peers)
+    ) {
+      this.#host.logger.warn('finishing a promotion of this node that was interrupted', {
+        epoch: promise.epoch.number,
+      });
+      await this.#host.openEpoch('switchover', promise.epoch, 0);
+      void this.announce();
+      return;
+    }
+    if (this.#host.peerState().history.find(promise.epoch.id) === undefined) {
+      this.#host.logger.warn('giving up a promotion of this node that was interrupted', {
+        epoch: promise.epoch.number,
+      });
+    }
+    await this.giveUp(promise);
+  }
+
+  /** Has somebody opened a later epoch? Then this node must not, whoever gave up what it was waiting for. */
+  #isOvertaken(peers: readonly PeerState[]): boolean {
+    const own = this.#host.peerState();
+    return peers.some((peer) => judgePeer(own, peer).kind === 'superseded');
+  }
+
+  /** From here on nothing can come of it; a node without any promise follows again. */
+  async giveUp({ epoch }: Vote): Promise<void> {
+    await this.#book.withdraw(epoch.id);
+    if (this.#host.state === 'promised' && this.#book.promise === null) this.#host.resumeFollowing();
+  }
+
+  /** The primary of the latest epoch that a promise allows us to follow. */
+  #primaryAmong(peers: readonly PeerState[]): PeerState | undefined {
+    const own = this.#host.peerState();
+    let found: PeerState | undefined;
+    for (const peer of peers) {
+      if (peer.state !== 'primary') continue;
+      const { kind } = judgePeer(own, peer);
+      if (kind === 'foreign' || kind === 'behind' || kind === 'conflict') continue;
+      const epoch = peer.history.current!;
+      if (!this.#mayFollow(epoch)) continue;
+      const best = found?.history.current;
+      // Two of one number stop each other: whom to follow shows when one of them was promoted.
+      if (best !== undefined && best.number === epoch.number && best.id !== epoch.id) return undefined;
+      if (best === undefined || epoch.number > best.number) found = peer;
+    }
+    return found;
+  }
+
+  #mayFollow(epoch: EpochRef): boolean {
+    return this.#book.promises.every(
+      (promise) =>
+        promise.kind === 'switchover' || epoch.id === promise.epoch.id || epoch.number > promise.epoch.number,
+    );
+  }
+
+  async #turnTo(
+    primary: PeerState,
+    peers: readonly PeerState[],
+    asked: ReadonlyMap<string, PeerState>,
+  ): Promise<void> {
+    const { state, isRejoinAllowed, isDamaged, upstreamUrl, followsPrimary } = this.#host;
+    const own = this.#host.peerState();
+    const isSameEpoch = primary.history.current!.id === own.history.current?.id;
+    // What made it stop is in this very epoch: only a later one, or an operator, can mend that.
+    if (state === 'diverged' && isSameEpoch) return;
+    const forkLsn = sharedWith(own, primary);
+    if (state === 'following' && this.#keepsUpstream(isSameEpoch, forkLsn >= own.end.lsn)) {
+      return this.#host.followAgain();
+    }
+    // Only its own word says where it is.
+    if (primary.url === own.url && !asked.has(primary.nodeId)) {
+      if (!own.isFollowing) {
+        this.#addressTrouble.note(
+          `${primary.name} is the primary, and gives ${primary.url} as its address, ` +
+            `which is this node's own: correct advertise there, ` +
+            `or add a URL to peers here that leads to ${primary.name}`,
+        );
+      }
+      return;
+    }
+    this.#addressTrouble.end();
+    if (state === 'bootstrapping') {
+      // It asks on by itself, and its next attempt goes to the primary.
+      const isGivenThere = !followsPrimary && peers.some((peer) => peer.url === upstreamUrl && peer.isReady);
+      if (upstreamUrl !== primary.url && !isGivenThere) await this.#host.follow(primary);
+      return;
+    }
+    if (forkLsn >= own.end.lsn) {
+      if (isDamaged) return this.#replaceDamaged(primary);
+      if (state === 'following' && upstreamUrl === primary.url) return this.#host.followAgain();
+      await this.#host.follow(primary);
+      return;
+    }
+    const beyond = own.history.epochs.filter((epoch) => (epoch.lastLsn ?? own.end.lsn) > forkLsn);
+    if (isRejoinAllowed || beyond.every((epoch) => this.#isOwnTerm(own, epoch))) {
+      if (state !== 'fenced') {
+        this.#fence(
+          'superseded',
+          `${primary.name} (${primary.url}) has opened epoch ${primary.history.current!.number} after ` +
+            `LSN ${forkLsn}`,
+        );
+      }
+      const opened = primary.history.epochs.find((epoch) => epoch.firstLsn === forkLsn + 1);
+      await this.#host.setAside(forkLsn, primary.url, opened);
+      return;
+    }
+    if (state === 'diverged') return;
+    await this.#host.diverge(
+      `this node holds operations from LSN ${forkLsn + 1} through ${own.end.lsn} that ${primary.name} ` +
+        `(${primary.url}) does not have, and that this node did not write as a primary: ` +
+        `to set them aside and follow, run shiplog rejoin ${own.url}`,
+    );
+  }
+
+  /**
+   * Was this node the primary all through this epoch? It may have opened others since: for a handover that
+   * came to nothing, or to settle a promise.
+   */
+  #isOwnTerm({ history }: PeerState, { firstLsn }: Epoch): boolean {
+    const { reignBeganIn, reignEpochId } = this.#host;
+    const first = reignBeganIn === null ? undefined : history.find(reignBeganIn);
+    const last = reignEpochId === null ? undefined : history.find(reignEpochId);
+    return (
+      first !== undefined && last !== undefined && firstLsn >= first.firstLsn && firstLsn <= last.firstLsn
+    );
+  }
+
+  /**
+   * Following again would only be refused again. Which log is damaged nobody can tell from here: an operator
+   * decides.
+   */
+  async #replaceDamaged(primary: PeerState): Promise<void> {
+    if (this.#host.isRejoinAllowed) await this.#host.replaceDamaged(primary.url);
+  }
+
+  /**
+   * A link that is down for a moment is no reason to leave an upstream, and for one that was given nor is a
+   * new primary.
+   */
+  #keepsUpstream(isSameEpoch: boolean, isContained: boolean): boolean {
+    const { isLeftBehind, followsPrimary } = this.#host;
+    if (isLeftBehind || this.#host.upstreamSilentMs() >= LIMITS.peerSilentMs) return false;
+    return isSameEpoch || (!followsPrimary && isContained);
+  }
+
+  async #releaseIfWithdrawn(asked: ReadonlyMap<string, PeerState>, before: Before): Promise<void> {
+    for (const promise of this.#book.promises) {
+      const target = asked.get(promise.targetNodeId);
+      if (target === undefined || !before.promiseIds.includes(promise.epoch.id)) continue;
+      if (
+        target.promises.some(({ epoch }) => epoch.id === promise.epoch.id) ||
+        !this.#isGivenUp(promise.epoch, target, asked)
+      ) {
+        continue;
+      }
+      this.#host.logger.info('the promotion that this node was promised to was given up', {
+        epoch: promise.epoch.number,
+        target: promise.targetUrl,
+      });
+      await this.giveUp(promise);
+    }
+  }
+
+  /**
+   * Is nothing left of an epoch that its target is no longer promised to? Its own word is enough, unless it
+   * has forgotten: then all others have to say so.
+   */
+  #isGivenUp(epoch: EpochRef, target: PeerState, asked: ReadonlyMap<string, PeerState>): boolean {
+    const knowsNothing = (peer: PeerState | undefined): boolean => {
+      // A peer that starts has not read its log yet, and the same may hold in an unknown state.
+      if (peer === undefined || peer.state === 'starting' || peer.state === 'unknown') return false;
+      return peer.history.find(epoch.id) === undefined;
+    };
+    if (!knowsNothing(target)) return false;
+    const { members, nodeId } = this.#host;
+    return (
+      !hasForgotten(target, epoch) ||
+      members.all.every((member) => member.nodeId === nodeId || knowsNothing(asked.get(member.nodeId)))
+    );
+  }
+
+  /** The target has durably given up the epoch that we ended ours for: we go on in another one. */
+  async #takeBackIfWithdrawn(asked: ReadonlyMap<string, PeerState>, before: Before): Promise<void> {
+    const { ended } = this.#host;
+    if (ended === undefined || ended.nextEpoch.id !== before.endedId || this.#book.promise !== null) return;
+    const target = asked.get(ended.targetNodeId);
+    if (
+      target === undefined ||
+      target.promises.length > 0 ||
+      !this.#isGivenUp(ended.nextEpoch, target, asked)
+    ) {
+      return;
+    }
+    // The number that was given up, and none beyond: whoever was promoted meanwhile without a word of this
+    // node has the target's promise for a later one, and must not be overruled.
+    const { number } = ended.nextEpoch;
+    this.#host.logger.warn('the target has given up the switchover: this node takes writes again', {
+      target: target.url,
+      epoch: number,
+    });
+    await this.#host.openEpoch('switchover', { number, id: randomId(this.#host.environment.random) }, 0);
+    void this.announce();
+  }
+
+  // ——— one change at a time ———
+
+  get changeUnderWay(): RoleChange | undefined {
+    return this.#lock.holder;
+  }
+
+  /** @throws ShiplogError `promotion-under-way` while another change runs. */
+  exclusively<Value>(change: RoleChange, work: () => Promise<Value>): Promise<Value> {
+    return this.#lock.run(change, work);
+  }
+
+  /** Like `exclusively`, but waits a few seconds if the search for the primary holds the lock. */
+  exclusivelySoon<Value>(change: RoleChange, work: () => Promise<Value>): Promise<Value> {
+    return this.#lock.runAfterSearch(change, work);
+  }
+
+  /** The message names this node, because the target of a promotion shows it, too. */
+  busyWith({ activity }: RoleChange): ShiplogError {
+    const { name, url } = this.#host.peerState();
+    const message = `${name} (${url}) is busy ${activity}; try again in a moment`;
+    return new ShiplogError('promotion-under-way', message, { retryAfterS: 1 });
+  }
+
+  // ——— what others ask ———
+
+  async servePeer(path: string, request: TransportRequest): Promise<TransportResponse | undefined> {
+    switch (path) {
+      case '/peer/state':
+        return this.#serveState(await readPeerCall(request));
+      case '/peer/promise':
+        return this.#servePromise(await readPeerCall(request));
+      case '/peer/withdraw':
+        return this.#serveWithdraw(await readPeerCall(request));
+      case '/peer/handover':
+        return this.#serveHandover(await readPeerCall(request));
+      default:
+        return undefined;
+    }
+  }
+
+  #serveState(content: unknown): TransportResponse {
+    const peer = parsePeerState(content);
+    if (peer.nodeId === this.#host.nodeId) this.#noteOwnId(peer);
+    else {
+      this.#noteTold(peer);
+      this.#judgeAsPrimary([peer]);
+      // Whatever else it tells can wait for the next round: two that woke each other would never rest.
+      if (peer.state === 'primary') {
+        this.#stopAsking();
+        this.wake();
+      }
+    }
+    return peerAnswer(encodePeerState(this.#host.peerState()));
+  }
+
+  async #servePromise(content: Readonly<Record<string, unknown>>): Promise<TransportResponse> {
+    const { clusterId, promise: wanted, isForced } = content;
+    const promise = parsePromise(wanted);
+    if (promise.targetNodeId === this.#host.nodeId) {
+      throw new ShiplogError(
+        'duplicate-node',
+        'this node has asked itself: the member that it looks for is somewhere else',
+      );
+    }
+    const activity = `promising itself to ${promise.targetUrl}`;
+    return this.exclusivelySoon({ kind: 'other', activity }, async () => {
+      const own = this.#host.peerState();
+      if (clusterId !== own.clusterId) {
+        throw new ShiplogError(
+          'other-cluster',
+          `this node belongs to cluster ${own.clusterId}, ` +
+            `the promotion to ${isId(clusterId) ? clusterId : 'none'}`,
+        );
+      }
+      if (!this.#book.promises.some(({ epoch }) => epoch.id === promise.epoch.id)) {
+        this.#refusePromise(own, promise, isForced === true);
+        // Durable first, then nothing more is confirmed, and only then we say where we are.
+        await this.#book.make(promise);
+      }
+      await this.#host.pauseFollowing();
+      return peerAnswer(encodePeerState(this.#host.peerState()));
+    });
+  }
+
+  #refusePromise(own: PeerState, promise: Vote, isForced: boolean): void {
+    const { state } = this.#host;
+    const refuse = (why: string, code: ErrorCode = 'promotion-refused'): never => {
+      throw new ShiplogError(code, `${own.name} (${own.url}) ${why}`, {
+        extra: { state: encodePeerState(own) },
+      });
+    };
+    if (state === 'primary' || state === 'handing-over') {
+      refuse(`is the primary of epoch ${own.history.current?.number}`);
+    }
+    if (state === 'starting' || state === 'stopping' || state === 'failed') refuse(`is ${state}`);
+    const highest = this.#numberMax;
+    // Made since the target chose its number, or given up since: the next number may do.
+    if (promise.epoch.number <= highest) {
+      refuse(
+        `has promised itself to epoch ${highest} already, asked for ${promise.epoch.number}: try again`,
+        'promotion-under-way',
+      );
+    }
+    if (!isWithinReach(promise.epoch.number, highest)) {
+      refuse(`knows of epoch ${highest}, and does not believe in an epoch ${promise.epoch.number}`);
+    }
+    if (this.#book.promises.length >= PROMISES_MAX) {
+      refuse(`has promised itself to ${PROMISES_MAX} promotions that came to no end`);
+    }
+    // A primary that promotes itself asks those that follow it.
+    const isFromPrimary = own.heard?.primaryNodeId === promise.targetNodeId;
+    if (own.isFollowing && state === 'following' && !isFromPrimary && !isForced) {
+      refuse(
+        'still has a live stream from the primary: if that is gone, try again in a few seconds',
+        'promotion-under-way',
+      );
+    }
+  }
+
+  async #serveWithdraw(content: Readonly<Record<string, unknown>>): Promise<TransportResponse> {
+    const { epoch, nodeId } = content;
+    if (!isEpochRef(epoch) || !isId(nodeId)) {
+      throw new ShiplogError('bad-request', 'a withdrawal names an epoch and the target');
+    }
+    await this.exclusivelySoon({ kind: 'other', activity: 'ending a promise' }, async () => {
+      const promise = this.#book.promises.find(
+        (each) => each.epoch.id === epoch.id && each.targetNodeId === nodeId,
+      );
+      if (promise !== undefined) await this.giveUp(promise);
+    });
+    return peerAnswer({});
+  }
+
+  async #serveHandover(content: Readonly<Record<string, unknown>>): Promise<TransportResponse> {
+    const { clusterId, epoch, target } = content;
+    const state = parsePeerState(target);
+    if (!isEpochRef(epoch)) throw new ShiplogError('bad-request', 'a handover names the next epoch');
+    const nextEpoch = { number: epoch.number, id: epoch.id };
+    const activity = `handing over to ${state.url}`;
+    const end = await this.exclusivelySoon({ kind: 'other', activity }, async () => {
+      const own = this.#host.peerState();
+      const refuse = (why: string): never => {
+        throw new ShiplogError('promotion-refused', `${own.name} (${own.url}) ${why}`);
+      };
+      if (clusterId !== own.clusterId) {
+        throw new ShiplogError('other-cluster', `this node belongs to cluster ${own.clusterId}`);
+      }
+      if (this.#host.state !== 'primary') refuse(`is ${this.#host.state}, not the primary`);
+      if (!this.#host.members.all.some((member) => member.nodeId === state.nodeId)) {
+        refuse(`does not know ${state.name} as a member`);
+      }
+      if (epoch.number <= this.#numberMax) refuse(`is beyond epoch ${epoch.number} already`);
+      if (!isWithinReach(epoch.number, this.#numberMax)) {
+        refuse(
+          `is in epoch ${own.history.current?.number}, and does not believe in an epoch ${epoch.number}`,
+        );
+      }
+      const behind = own.end.lsn - (this.#host.confirmedLsn(state.nodeId) ?? state.end.lsn);
+      if (behind > SWITCHOVER_BEHIND_MAX) {
+        refuse(`finds ${state.name} ${behind} operations behind: wait until it has caught up`);
+      }
+      return this.#host.endEpoch(state.nodeId, nextEpoch);
+    });
+    this.wake();
+    return peerAnswer({ end });
+  }
+
+  /**
+   * Highest number of an epoch that this node has opened, seen or promised itself to, or for which its log
+   * was ended: its target may have opened that one.
+   */
+  get #numberMax(): number {
+    return Math.max(
+      numberMaxOf(this.#host.peerState()),
+      this.#book.numberMax,
+      this.#host.ended?.nextEpoch.number ?? 0,
+    );
+  }
+
+  // ——— what the target of a promotion asks ———
+
+  /** For a new epoch: the one after all that are known, here and to others. */
+  nextNumber(toldNumbers: readonly number[]): number {
+    const known = this.#numberMax;
+    return 1 + Math.max(known, ...toldNumbers.filter((number) => isWithinReach(number, known)));
+  }
+}
+
+/** Ids are for the asking: more of them push out the oldest. */
+function setLast<Value>(map: Map<string, Value>, nodeId: string, value: Value): void {
+  map.delete(nodeId);
+  map.set(nodeId, value);
+  if (map.size > TOLD_MAX) map.delete(map.keys().next().value!);
+}
+
+/** What held when the members were asked. */
+interface Before {
+  readonly promiseIds: readonly string[];
+  readonly endedId: string | undefined;
+}
+
+function numberMaxOf(peer: PeerState): number {
+  return Math.max(peer.history.current?.number ?? 0, ...peer.promises.map(({ epoch }) => epoch.number));
+}

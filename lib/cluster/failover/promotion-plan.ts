@@ -1,0 +1,538 @@
+/**
+ * Who may become the primary, judged from what all members say about themselves. Pure, and asked
+ * twice: before anything happens, for the plan, and again with what the members reported after they
+ * had promised, which is what counts.
+ */
+import { counted } from '../../base/counted.ts';
+import { unreachable } from '../../base/errors.ts';
+import { COMMANDS } from '../../base/installation.ts';
+import { epochTagOf, formatPosition } from '../../protocol/position.ts';
+import type { Member } from '../membership/member-list.ts';
+import { isPrimary } from './find-clone.ts';
+import { judgePeer } from './judge-peer.ts';
+import { type PeerState, forgetfulTargets } from './peer-state.ts';
+import type { Vote } from './vote-book.ts';
+import type {
+  PlannedMember,
+  PromotionKind,
+  PromotionPlan,
+  PromotionRefusal,
+  PromoteOptions,
+} from '../../protocol/promotion-document.ts';
+
+export interface PromotionFacts {
+  readonly own: PeerState;
+  readonly members: readonly Member[];
+  /** What each other member answered; absent where it did not. */
+  readonly answers: ReadonlyMap<string, PeerState>;
+  /** Nodes that answered, and have no data yet. */
+  readonly newcomers: readonly PeerState[];
+  /** The primary of the last epoch, as far as this node knows. */
+  readonly primaryNodeId: string | null;
+  /**
+   * Why this node is fenced or diverged, if it is: evidence of another history, also where its witnesses are
+   * gone.
+   */
+  readonly fenceReason: string | null;
+  /** What is wrong with the rows of this node's table, where something is. */
+  readonly tableDamage?: string | null;
+  /** Whether writes wait for replicas in step. */
+  readonly keepsStep: boolean;
+  readonly options: PromoteOptions;
+  /**
+   * True once the answers were given after a promise: a stream that was alive before is no reason any more.
+   */
+  readonly havePromised: boolean;
+}
+
+/** The judgement, with what the caller needs to carry it out. */
+export interface JudgedPromotion {
+  readonly plan: PromotionPlan;
+  readonly kind: PromotionKind;
+  /** The live primary of a switchover. */
+  readonly primary: PeerState | undefined;
+  /**
+   * LSN up to which operations are known to have been announced; at most this node's end where nothing is
+   * given up.
+   */
+  readonly announcedLsn: number;
+  /**
+   * All that stands against it is that another replica still has a stream: where the primary is gone, that
+   * one notices within seconds.
+   */
+  readonly waitsForSilence: boolean;
+}
+
+/** A switchover waits for the target with writes stopped: it must not be far behind when it begins. */
+export const SWITCHOVER_BEHIND_MAX = 10_000;
+
+export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
+  const { own } = facts;
+  const primary = livePrimaryOf(facts);
+  const warnings: string[] = [];
+  const announcedLsn = highestAnnounced(facts);
+  let kind: PromotionKind;
+  let refusal: PromotionRefusal | null;
+  switch (own.state) {
+    case 'starting':
+    case 'stopping':
+    case 'failed':
+    case 'unknown':
+    case 'bootstrapping':
+      kind = 'failover';
+      refusal = refuse(
+        'not-ready',
+        `${own.name} is ${own.state}: it can't be promoted until it has a consistent ` +
+          `state${own.state === 'bootstrapping' ? '. Where no snapshot will come, a restart opens the data that it had, if any' : ''}`,
+      );
+      break;
+    case 'handing-over':
+      kind = 'none';
+      refusal = refuse('promotion-under-way', `${own.name} is handing over to another node at this moment`);
+      break;
+    case 'primary':
+      // Somebody has promised itself beyond this epoch, to a target that is gone: a later epoch settles it.
+      kind = hasLaterPromise(facts) ? 'failover' : 'none';
+      refusal = kind === 'none' ? null : judgeFailover(facts, announcedLsn, warnings);
+      if (kind === 'none' && facts.answers.size === 0 && facts.members.length > 1) {
+        warnings.push(
+          'no other member answers: if one of them was promoted meanwhile, ' +
+            `what is written to ${own.name} will be lost to the cluster`,
+        );
+      }
+      break;
+    case 'handed-over':
+    case 'following':
+    case 'promised':
+    case 'fenced':
+    case 'diverged':
+      if (primary !== undefined && !facts.havePromised) {
+        kind = 'switchover';
+        refusal = judgeSwitchover(facts, primary);
+      } else {
+        refusal = judgeFailover(facts, announcedLsn, warnings);
+        kind = 'failover';
+      }
+      break;
+    default:
+      return unreachable(own.state);
+  }
+  if (kind === 'failover' && refusal !== null && facts.options.force) {
+    const verdict = judgeForce(facts, announcedLsn, refusal);
+    if (verdict === null) {
+      kind = 'forced';
+      warnings.push(...forcedWarnings(facts, refusal));
+    }
+    refusal = verdict;
+  }
+  if (kind !== 'none' && facts.tableDamage != null) {
+    warnings.push(
+      `the table of ${own.name} is damaged: ${facts.tableDamage}. Once it is the primary, ` +
+        'all others are compared with it: first find out which table is right (shiplog verify ' +
+        'DIRECTORY, while a node is stopped)',
+    );
+  }
+  return {
+    kind,
+    primary,
+    announcedLsn,
+    waitsForSilence: refusal !== null && kind === 'failover' && stillStreaming(facts) !== undefined,
+    plan: {
+      kind,
+      target: planned(own, facts),
+      primary: primary === undefined ? plannedById(facts.primaryNodeId, facts) : planned(primary, facts),
+      members: plannedMembers(facts),
+      refusal,
+      warnings,
+    },
+  };
+}
+
+/** The primary that can hand over: the one of the latest epoch, where it answers as such. */
+function livePrimaryOf({ own, answers }: PromotionFacts): PeerState | undefined {
+  let found: PeerState | undefined;
+  for (const peer of answers.values()) {
+    if (peer.state !== 'primary' && peer.state !== 'handing-over') continue;
+    const { kind } = judgePeer(own, peer);
+    if (kind === 'foreign' || kind === 'behind' || kind === 'conflict') continue;
+    if (found === undefined || peer.history.current!.number > found.history.current!.number) found = peer;
+  }
+  return found;
+}
+
+function judgeSwitchover({ own }: PromotionFacts, primary: PeerState): PromotionRefusal | null {
+  if (own.state === 'fenced' || own.state === 'diverged') {
+    return refuse(
+      'promotion-refused',
+      `${own.name} is ${own.state}: it has to rejoin before it can be promoted`,
+    );
+  }
+  if (primary.state === 'handing-over') {
+    return {
+      ...refuse('promotion-under-way', `${primary.name} is handing over to another node at this moment`),
+      command: `${COMMANDS.promote} ${own.url}`,
+    };
+  }
+  const behind = primary.end.lsn - own.end.lsn;
+  const obstacle = own.isFollowing ? undefined : promiseAgainst(own, primary);
+  if (obstacle !== undefined) {
+    const what =
+      `${own.name} has promised itself to ${obstacle.targetUrl} for epoch ${obstacle.epoch.number}, ` +
+      `and can't follow ${primary.name}, the running primary, until that promotion has ended`;
+    return {
+      ...refuse(
+        'promotion-refused',
+        `${what}: wait for ${obstacle.targetUrl}, or end it by promoting ${primary.name} again`,
+      ),
+      command: `${COMMANDS.promote} ${primary.url}`,
+    };
+  }
+  if (!own.isFollowing) {
+    return refuse(
+      'promotion-refused',
+      `${own.name} has no stream from ${primary.name}, which is alive: wait until it follows`,
+    );
+  }
+  if (primary.members.every(({ nodeId }) => nodeId !== own.nodeId)) {
+    return refuse(
+      'promotion-refused',
+      `${primary.name} does not know ${own.name} as a member: if ${own.name} follows another replica, ` +
+        `start it with --follow ${primary.url}, then run this again`,
+    );
+  }
+  if (behind > SWITCHOVER_BEHIND_MAX) {
+    return refuse(
+      'promotion-refused',
+      `${own.name} is ${behind} operations behind ${primary.name}: wait until it has caught up`,
+    );
+  }
+  return null;
+}
+
+/**
+ * One that forbids following this primary: waiting for a stream would be in vain while its target is away.
+ */
+function promiseAgainst(own: PeerState, { history }: PeerState): Vote | undefined {
+  const { id, number } = history.current!;
+  return own.promises.find(
+    ({ kind, epoch, targetNodeId }) =>
+      kind === 'failover' && targetNodeId !== own.nodeId && epoch.id !== id && epoch.number >= number,
+  );
+}
+
+function judgeFailover(
+  facts: PromotionFacts,
+  announcedLsn: number,
+  warnings: string[],
+): PromotionRefusal | null {
+  const { own, answers, primaryNodeId } = facts;
+  if (own.history.current === undefined) return refuse('not-ready', `${own.name} holds no data yet`);
+  const unlessForced = (why: string): PromotionRefusal => ({
+    ...refuse('promotion-refused', why),
+    command: forceCommand(facts, announcedLsn),
+  });
+  const better = furthest(facts);
+  if (better !== undefined) {
+    const at =
+      `${better.name} (${better.url}) is at ${positionOf(better, better.end.lsn)}, ` +
+      `${own.name} at ${positionOf(own, own.end.lsn)}`;
+    if (!better.isReady) {
+      return {
+        ...unlessForced(`${at}, but ${better.name} has no consistent state yet: wait until it has`),
+        betterUrl: better.url,
+      };
+    }
+    return {
+      code: 'promotion-refused',
+      message: `${at}: promote ${better.name}`,
+      betterUrl: better.url,
+      command: `${COMMANDS.promote} ${better.url}`,
+    };
+  }
+  const uncounted = whyUncounted(facts);
+  if (uncounted !== null) return unlessForced(uncounted);
+  // By force all that came over it is counted all the same: whoever has it ends it with its promise, and then
+  // says where it is.
+  const streaming = stillStreaming(facts);
+  if (streaming !== undefined) {
+    return unlessForced(
+      `${streaming.name} (${streaming.url}) still follows the primary, which ${own.name} can't reach`,
+    );
+  }
+  if (announcedLsn > own.end.lsn) {
+    return unlessForced(
+      `the primary has announced ${positionOf(own, announcedLsn)}, ` +
+        `${own.name} ends at ${positionOf(own, own.end.lsn)}: ` +
+        `${counted(announcedLsn - own.end.lsn, 'operation')} would be given up`,
+    );
+  }
+  if (facts.members.some((member) => isFormerSelf(facts, member))) {
+    warnings.push(
+      `${own.name} lost its data once, and has taken the primary's since. ` +
+        `What it was before is still a member: afterwards, run shiplog forget ${own.name}`,
+    );
+  }
+  if (primaryNodeId !== null && !answers.has(primaryNodeId) && primaryNodeId !== own.nodeId) {
+    if (facts.keepsStep) {
+      warnings.push(
+        'this loses nothing that was answered at ack=step without "Shiplog-Step: alone": ' +
+          `a replica in step has each such write, and no replica has more than ${own.name}`,
+      );
+    }
+    warnings.push('writes that only the old primary has will be in its salvage file when it comes back');
+  }
+  return null;
+}
+
+/** Undefined also where there are other reasons against a failover, which no waiting mends. */
+function stillStreaming(facts: PromotionFacts): PeerState | undefined {
+  if (facts.havePromised || furthest(facts) !== undefined || whyUncounted(facts) !== null) return undefined;
+  const mayConfirm = ({ state, isFollowing }: PeerState): boolean =>
+    isFollowing && (state === 'following' || state === 'unknown');
+  return [...facts.answers.values()].find((peer) => mayConfirm(peer) && !isOwnFollower(facts, peer));
+}
+
+/**
+ * Why there may be operations that nobody has told of, so that no number says how many are given up; null
+ * where there is no reason.
+ */
+function whyUncounted(facts: PromotionFacts): string | null {
+  const { own, answers, members, primaryNodeId, fenceReason } = facts;
+  if (!isListed(facts)) {
+    return (
+      `${own.name} has no list of members from the primary yet: ` +
+      'members that it does not know may hold operations that it lacks'
+    );
+  }
+  const peers = [...answers.values()];
+  const rival = peers.find((peer) => judgePeer(own, peer).kind === 'conflict');
+  if (rival !== undefined) {
+    return (
+      `${rival.name} (${rival.url}) and ${own.name} each have an epoch ${rival.history.current!.number} ` +
+      'of their own: the writes of one of them will be lost'
+    );
+  }
+  if (fenceReason !== null) return `${own.name} is ${own.state}: ${fenceReason}`;
+  // Where one of the two nodes that had what was acknowledged has lost it, nobody may be left out.
+  const isSure = forgetfulTargets([own, ...peers]).length === 0;
+  const unheard = members.filter(
+    (member) =>
+      member.nodeId !== own.nodeId &&
+      !answers.has(member.nodeId) &&
+      !(isSure && member.nodeId === primaryNodeId),
+  );
+  // All that this node ever held it has taken from the primary since, if nobody else was there to take it
+  // from.
+  const silent = answers.size === 0 && unheard.every((member) => isFormerSelf(facts, member)) ? [] : unheard;
+  // One may be left out, since what is acknowledged is on two. Where that is not the primary, since it is the
+  // target, it is somebody whom it was told to forget: others are still promised to that one, and this is to
+  // end their waiting.
+  const isForgotten =
+    isSure &&
+    own.state === 'primary' &&
+    silent.length === 1 &&
+    own.members.every(({ nodeId }) => nodeId !== silent[0]!.nodeId);
+  if (silent.length > 0 && !isForgotten) {
+    const nodes = [own, ...peers, ...facts.newcomers];
+    const names = silent
+      .map((member) =>
+        nodes.some((node) => isInPlaceOf(node, member))
+          ? `what ${member.name} (${member.url}) was before it lost its data`
+          : `${member.name} (${member.url})`,
+      )
+      .join(', ');
+    return (
+      `${names} can't be asked, and may hold operations that ${own.name} lacks: ` +
+      `bring ${silent.length === 1 ? 'it' : 'them'} back and run this again, which loses nothing`
+    );
+  }
+  const heardLater = [own, ...peers].find(
+    (peer) => peer.heard !== null && peer.heard.epoch.number > own.history.current!.number,
+  );
+  if (heardLater !== undefined) {
+    return (
+      `${heardLater.name} has heard of epoch ${heardLater.heard!.epoch.number}, ` +
+      `of which ${own.name} holds nothing`
+    );
+  }
+  return null;
+}
+
+/**
+ * A node that lost its data comes back in its place with another id, and its former one stays a member for a
+ * while.
+ */
+function isInPlaceOf(node: PeerState, former: Member): boolean {
+  return node.nodeId !== former.nodeId && node.name === former.name && node.url === former.url;
+}
+
+/** Where both are settled, they have known each other: two nodes that call themselves the same. */
+function isFormerSelf({ own, primaryNodeId }: PromotionFacts, member: Member): boolean {
+  return (
+    member.nodeId !== primaryNodeId &&
+    isInPlaceOf(own, member) &&
+    own.members.some(({ nodeId, isSettled }) => nodeId === own.nodeId && isSettled !== true)
+  );
+}
+
+/**
+ * Does the target's list of members come from the primary of the last epoch? That one adds itself and
+ * whoever follows it. A node that has just fetched its snapshot has none, or knows its own followers alone.
+ */
+function isListed({ own, primaryNodeId }: PromotionFacts): boolean {
+  const isMember = (nodeId: string): boolean => own.members.some((member) => member.nodeId === nodeId);
+  return primaryNodeId !== null && isMember(primaryNodeId) && isMember(own.nodeId);
+}
+
+/** Where the target is the primary itself, the live stream that another node has is its own. */
+function isOwnFollower({ own }: PromotionFacts, peer: PeerState): boolean {
+  return own.state === 'primary' && peer.heard?.primaryNodeId === own.nodeId;
+}
+
+/** Whoever holds more of the history than this node does. */
+function furthest({ own, answers }: PromotionFacts): PeerState | undefined {
+  let found: PeerState | undefined;
+  for (const peer of answers.values()) {
+    const { kind } = judgePeer(own, peer);
+    if (kind !== 'ahead' && kind !== 'superseded') continue;
+    if (found === undefined || isFurther(peer, found)) found = peer;
+  }
+  return found;
+}
+
+function isFurther(one: PeerState, other: PeerState): boolean {
+  const byEpoch = one.history.current!.number - other.history.current!.number;
+  return byEpoch === 0 ? one.end.lsn > other.end.lsn : byEpoch > 0;
+}
+
+function highestAnnounced({ own, answers }: PromotionFacts): number {
+  const epochId = own.history.current?.id;
+  let lsn = own.end.lsn;
+  for (const peer of [own, ...answers.values()]) {
+    if (peer.heard !== null && peer.heard.epoch.id === epochId) lsn = Math.max(lsn, peer.heard.lsn);
+    if (peer.history.current?.id === epochId) lsn = Math.max(lsn, peer.end.lsn);
+  }
+  return lsn;
+}
+
+function hasLaterPromise({ own, answers }: PromotionFacts): boolean {
+  const number = own.history.current?.number ?? 0;
+  return [...answers.values()].some(
+    (peer) =>
+      peer.clusterId === own.clusterId &&
+      peer.promises.some(({ kind, epoch }) => kind === 'failover' && epoch.number > number),
+  );
+}
+
+/** Null where the operator's word is enough. */
+function judgeForce(
+  facts: PromotionFacts,
+  announcedLsn: number,
+  refusal: PromotionRefusal,
+): PromotionRefusal | null {
+  const { acceptLoss } = facts.options;
+  if (refusal.code === 'not-ready' || refusal.code === 'promotion-under-way') return refusal;
+  const loss = lossByForce(facts, announcedLsn);
+  if (isAccepted(loss, acceptLoss)) return null;
+  const why =
+    loss === 'unknown'
+      ? 'how many operations would be given up by force can not be counted'
+      : `${counted(loss, 'operation')} would be given up, --accept-loss allows ${acceptLoss ?? 'none'}`;
+  return { ...refusal, message: `${refusal.message}; ${why}`, command: forceCommand(facts, announcedLsn) };
+}
+
+/** A number covers only what can be counted. */
+export function isAccepted(loss: number | 'unknown', acceptLoss: PromoteOptions['acceptLoss']): boolean {
+  return acceptLoss === 'unknown' || (acceptLoss !== null && loss !== 'unknown' && loss <= acceptLoss);
+}
+
+function forcedWarnings(facts: PromotionFacts, overridden: PromotionRefusal): string[] {
+  const { own, members, answers, primaryNodeId } = facts;
+  const replicas = members.filter((member) => member.nodeId !== primaryNodeId);
+  const asked = replicas.filter((member) => member.nodeId === own.nodeId || answers.has(member.nodeId));
+  const warnings = [`overridden: ${overridden.message}`];
+  if (asked.length < replicas.length) {
+    // One of those who confirmed such a write was asked: it is safe where the target has all that they have.
+    const hasMost = [...answers.values()].every(
+      (peer) => !['ahead', 'superseded', 'conflict'].includes(judgePeer(own, peer).kind),
+    );
+    const safe = hasMost ? `: writes at ack > ${replicas.length - asked.length} are safe` : '';
+    warnings.push(
+      `${asked.length} of ${replicas.length} replicas answered${safe}; ` +
+        `other writes after ${positionOf(own, own.end.lsn)} may be only on nodes that did not answer`,
+    );
+  }
+  return warnings;
+}
+
+function forceCommand(facts: PromotionFacts, announcedLsn: number): string {
+  return `${COMMANDS.promote} ${facts.own.url} --force --accept-loss ${lossByForce(facts, announcedLsn)}`;
+}
+
+/** How many operations the target lacks. What is in another epoch can't be counted from its own. */
+function lossByForce(facts: PromotionFacts, announcedLsn: number): number | 'unknown' {
+  const { own } = facts;
+  const better = furthest(facts);
+  const isCounted =
+    (better === undefined || better.history.current!.id === own.history.current!.id) &&
+    whyUncounted(facts) === null;
+  return isCounted ? announcedLsn - own.end.lsn : 'unknown';
+}
+
+function refuse(code: string, message: string): PromotionRefusal {
+  return { code, message, betterUrl: null, command: null };
+}
+
+export function positionOf(peer: PeerState, lsn: number): string {
+  const epoch = peer.history.epochAt(lsn) ?? peer.history.current;
+  return epoch === undefined
+    ? 'nothing'
+    : formatPosition({ epochNumber: epoch.number, epochTag: epochTagOf(epoch.id), lsn });
+}
+
+function plannedMembers(facts: PromotionFacts): readonly PlannedMember[] {
+  return facts.members.map((member) =>
+    member.nodeId === facts.own.nodeId
+      ? planned(facts.own, facts)
+      : (plannedById(member.nodeId, facts) ?? unanswered(member)),
+  );
+}
+
+function plannedById(nodeId: string | null, facts: PromotionFacts): PlannedMember | null {
+  if (nodeId === null) return null;
+  const answer = nodeId === facts.own.nodeId ? facts.own : facts.answers.get(nodeId);
+  if (answer !== undefined) return planned(answer, facts);
+  const member = facts.members.find((each) => each.nodeId === nodeId);
+  return member === undefined ? null : unanswered(member);
+}
+
+function unanswered(member: Member): PlannedMember {
+  return {
+    nodeId: member.nodeId,
+    name: member.name,
+    url: member.url,
+    role: null,
+    state: null,
+    position: null,
+    behindTarget: null,
+  };
+}
+
+function planned(peer: PeerState, { own }: PromotionFacts): PlannedMember {
+  const { kind } = judgePeer(own, peer);
+  const isComparable = peer.nodeId === own.nodeId || kind === 'same-epoch' || kind === 'ahead';
+  return {
+    nodeId: peer.nodeId,
+    name: peer.name,
+    url: peer.url,
+    role: roleOf(peer),
+    state: peer.state,
+    position: positionOf(peer, peer.end.lsn),
+    behindTarget: isComparable ? own.end.lsn - peer.end.lsn : null,
+  };
+}
+
+function roleOf(peer: PeerState): string {
+  if (peer.state === 'unknown') return 'unknown';
+  return isPrimary(peer) ? 'primary' : 'replica';
+}

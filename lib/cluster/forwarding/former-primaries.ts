@@ -1,0 +1,83 @@
+/**
+ * Finds nodes that owe answers to forwarded writes, and from which no answer can be expected: this node
+ * has stopped forwarding to them, and they are silent.
+ *
+ * Neither fact is enough alone. A silent primary may resume. After a switchover, the former primary still
+ * answers every write that it was sent, and giving up would turn those answers into unknown outcomes.
+ */
+import { LIMITS } from '../../base/limits.ts';
+import { type Clock, type Timer, deadlineAfter, sleep } from '../../env/time/clock.ts';
+import { type Transport, readBody } from '../../env/network/transport.ts';
+
+export interface FormerPrimariesOptions {
+  readonly clock: Clock;
+  readonly transport: Transport;
+  /** Returns the URLs of the nodes that owe an answer. */
+  readonly awaitedUrls: () => ReadonlySet<string>;
+  /** Tells whether a new write would be forwarded to this URL. */
+  readonly forwardsTo: (url: string) => boolean;
+  readonly onSilent: (url: string) => void;
+}
+
+const CHECK_INTERVAL_MS = 250;
+const PROBE_TIMEOUT_MS = 1_000;
+
+export class FormerPrimaries {
+  readonly #options: FormerPrimariesOptions;
+  /** Holds the probes that are under way, by URL. */
+  readonly #probes = new Map<string, AbortController>();
+  #timer: Timer | undefined;
+  #isClosed = false;
+
+  constructor(options: FormerPrimariesOptions) {
+    this.#options = options;
+  }
+
+  /** Checks at intervals until no node owes an answer. */
+  watch(): void {
+    if (this.#timer !== undefined || this.#isClosed) return;
+    this.#timer = this.#options.clock.setTimer(CHECK_INTERVAL_MS, () => this.#check());
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#timer?.cancel();
+    for (const probe of this.#probes.values()) probe.abort(new Error('this node is stopping'));
+  }
+
+  #check(): void {
+    const { awaitedUrls, forwardsTo } = this.#options;
+    this.#timer = undefined;
+    const urls = awaitedUrls();
+    for (const url of urls) {
+      if (!this.#probes.has(url) && !forwardsTo(url)) void this.#probe(url);
+    }
+    if (urls.size > 0) this.watch();
+  }
+
+  async #probe(url: string): Promise<void> {
+    const { clock, forwardsTo, onSilent } = this.#options;
+    const probe = new AbortController();
+    this.#probes.set(url, probe);
+    const deadline = deadlineAfter(clock, PROBE_TIMEOUT_MS, () => new Error('no answer'));
+    const signal = AbortSignal.any([deadline.signal, probe.signal]);
+    const isAlive = await this.#answers(url, signal);
+    // A node that stops refuses new connections while it finishes its writes, so it gets the full time.
+    if (!isAlive) await sleep(clock, PROBE_TIMEOUT_MS, signal).catch(() => {});
+    deadline.cancel();
+    this.#probes.delete(url);
+    if (!isAlive && !this.#isClosed && !forwardsTo(url)) onSilent(url);
+  }
+
+  async #answers(url: string, signal: AbortSignal): Promise<boolean> {
+    try {
+      const request = { method: 'GET', target: '/peer/writes', headers: {}, signal } as const;
+      const response = await this.#options.transport.request(url, request);
+      await readBody(response.body, LIMITS.controlPayloadBytesMax);
+      // A proxy answers 5xx for a node that it can't reach.
+      return response.status < 500;
+    } catch {
+      return false;
+    }
+  }
+}

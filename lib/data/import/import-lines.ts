@@ -1,0 +1,193 @@
+/**
+ * What the lines of an import say, one after another: operations, or an export from its header to its footer.
+ */
+import { counted } from '../../base/counted.ts';
+import { ShiplogError } from '../../base/errors.ts';
+import { EXPORT_FORMAT } from '../../protocol/export-document.ts';
+import { KIB } from '../../base/limits.ts';
+import {
+  type DocumentShape,
+  type JsonObject,
+  checkFields,
+  checkKey,
+  checkValue,
+  parseJsonObject,
+} from '../../protocol/json-document.ts';
+import { EXPIRY_FIELDS, type RequestedOperation, putIn } from '../../protocol/requested-operation.ts';
+
+const EXPECTED = '{"key":"…","value":"…"} or {"del":"…"}';
+/**
+ * More fields than any line has, the header of an export included: a line of a hundred megabytes could have
+ * ten million.
+ */
+const LINE_SHAPE: DocumentShape = { depthMax: 1, entriesMax: 32 };
+/** A longer line of white space is left to the parser's bounds. */
+const EMPTY_LINE_BYTES_MAX = 1 * KIB;
+const SPACE = 0x20;
+const TAB = 0x09;
+const CARRIAGE_RETURN = 0x0d;
+const BYTE_ORDER_MARK = Buffer.from('\ufeff');
+
+export class ImportLines {
+  readonly #skip: number;
+  #line = 0;
+  #emptyLines = 0;
+  #isExport = false;
+  #hasFooter = false;
+
+  /**
+   * The first `skip` lines are in the cluster already: they are counted, and not read, but for the header and
+   * the footer of an export.
+   */
+  constructor(skip: number) {
+    this.#skip = skip;
+  }
+
+  /** Number of the line that was taken last; the first is 1. */
+  get line(): number {
+    return this.#line;
+  }
+
+  /**
+   * The operation of the next line; undefined where it has none, or is skipped.
+   * @throws ShiplogError saying what is wrong with it.
+   */
+  take(line: Buffer): RequestedOperation | undefined {
+    this.#line += 1;
+    const bytes = withoutMark(line);
+    if (isEmpty(bytes)) {
+      this.#emptyLines += 1;
+      return undefined;
+    }
+    if (this.#line <= this.#skip) {
+      if (this.#isFirst()) this.#isExport = typeOf(bytes) === 'header';
+      else if (this.#isExport) this.#hasFooter = bytes.includes('"footer"') && typeOf(bytes) === 'footer';
+      return undefined;
+    }
+    if (this.#hasFooter) {
+      throw new ShiplogError('bad-request', 'a line follows the footer of an export, expected nothing more');
+    }
+    const fields = parseJsonObject(bytes, 'the line', LINE_SHAPE);
+    if ('type' in fields) {
+      this.#takeFrame(fields);
+      return undefined;
+    }
+    return operationOf(fields);
+  }
+
+  /**
+   * After the last line.
+   * @throws ShiplogError `export-incomplete`, `bad-request` where there were fewer lines than were to be
+   * skipped.
+   */
+  end(): void {
+    if (this.#line < this.#skip) {
+      throw new ShiplogError(
+        'bad-request',
+        `the body has ${counted(this.#line, 'line')}, ${this.#skip} were to be skipped: is it the same file?`,
+      );
+    }
+    if (this.#isExport && !this.#hasFooter) {
+      throw new ShiplogError(
+        'export-incomplete',
+        'the export has no footer, so its end is missing; the lines that came were imported',
+      );
+    }
+  }
+
+  /** Of the lines that are not empty. */
+  #isFirst(): boolean {
+    return this.#line === this.#emptyLines + 1;
+  }
+
+  #takeFrame({ type, format, count, message }: JsonObject): void {
+    const keys = this.#line - this.#emptyLines - 2;
+    switch (type) {
+      case 'header':
+        if (!this.#isFirst()) {
+          throw new ShiplogError(
+            'bad-request',
+            'the header of an export stands here, expected it as the first line only',
+          );
+        }
+        if (format !== EXPORT_FORMAT) {
+          throw new ShiplogError(
+            'bad-request',
+            `the export has the format ${shown(format)}, this version takes ${EXPORT_FORMAT}`,
+          );
+        }
+        this.#isExport = true;
+        return;
+      case 'footer':
+        if (!this.#isExport) {
+          throw new ShiplogError(
+            'bad-request',
+            'the footer of an export stands here, but the first line is no header of one',
+          );
+        }
+        if (count !== keys) {
+          throw new ShiplogError(
+            'export-incomplete',
+            `the export counts ${shown(count)} keys, here are ${keys}: lines are missing, or were added`,
+          );
+        }
+        this.#hasFooter = true;
+        return;
+      case 'failed':
+        throw new ShiplogError(
+          'export-incomplete',
+          `the export broke off when it was made: ${shown(message)}`,
+        );
+      default:
+        throw new ShiplogError(
+          'bad-request',
+          `type is ${shown(type)}, expected header, footer, or a line like ${EXPECTED}`,
+        );
+    }
+  }
+}
+
+/** At any line: several files may have been joined. */
+function withoutMark(line: Buffer): Buffer {
+  return line[0] === BYTE_ORDER_MARK[0] && line.subarray(0, BYTE_ORDER_MARK.length).equals(BYTE_ORDER_MARK)
+    ? line.subarray(BYTE_ORDER_MARK.length)
+    : line;
+}
+
+function isEmpty(bytes: Buffer): boolean {
+  return (
+    bytes.length <= EMPTY_LINE_BYTES_MAX &&
+    bytes.every((byte) => byte === SPACE || byte === TAB || byte === CARRIAGE_RETURN)
+  );
+}
+
+function typeOf(bytes: Buffer): unknown {
+  try {
+    return parseJsonObject(bytes, 'the line', LINE_SHAPE)['type'];
+  } catch {
+    // It was taken before, so it was fine; and what is skipped is not judged.
+    return undefined;
+  }
+}
+
+function operationOf(fields: JsonObject): RequestedOperation {
+  if ('key' in fields === 'del' in fields) {
+    throw new ShiplogError(
+      'bad-request',
+      `the line has ${'key' in fields ? 'both key and del' : 'neither key nor del'}, expected ${EXPECTED}`,
+    );
+  }
+  if ('key' in fields) {
+    checkFields(fields, ['key', 'value', ...EXPIRY_FIELDS], 'the line');
+    return putIn(fields, {
+      key: checkKey(fields['key'], 'key'),
+      value: checkValue(fields['value'], 'value'),
+    });
+  }
+  checkFields(fields, ['del'], 'the line');
+  return { kind: 'delete', key: checkKey(fields['del'], 'del') };
+}
+
+function shown(value: unknown): string {
+  return (JSON.stringify(value) ?? 'missing').slice(0, 200);
+}

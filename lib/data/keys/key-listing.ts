@@ -1,0 +1,46 @@
+/** Pages of keys. They show all that reads show when the page is asked for: the store gets it first. */
+import type { EpochHistory } from '../../protocol/epoch-history.ts';
+import { type KeyRange, boundsOf } from '../../protocol/key-range.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { WRITE_KINDS } from '../../protocol/write-level.ts';
+import type { Store } from '../../storage/table/store.ts';
+import type { Engine } from '../../storage/engine.ts';
+import type { KeyCount, KeyList, KeyListRequest } from '../../node/node-api.ts';
+
+/** A table that has everything that is to be listed. */
+export interface Listed {
+  readonly store: Store;
+  readonly history: EpochHistory;
+  /** See `ListedRange`. */
+  readonly nowMs: number | undefined;
+}
+
+export function listedOf({ store, history, table }: Engine): Listed {
+  return { store, history, nowMs: table.writeLevel < WRITE_KINDS.expiry.level ? undefined : table.nowMs() };
+}
+
+export async function listKeys({ store, history, nowMs }: Listed, request: KeyListRequest): Promise<KeyList> {
+  const { limit, detail, isReverse = false, prefix = '', delimiter } = request;
+  const { lsn, entries, isLast } = await store.keyPage({
+    bounds: boundsOf(request),
+    nowMs,
+    limit,
+    detail,
+    isReverse,
+    prefix,
+    delimiter,
+    bytesMax: LIMITS.readBytesMax,
+  });
+  return {
+    position: history.positionOf(lsn),
+    entries: entries.map(({ lsn: keyLsn, ...entry }) =>
+      keyLsn === undefined ? entry : { ...entry, position: history.positionOf(keyLsn) },
+    ),
+    isLast,
+  };
+}
+
+export async function countKeys({ store, history, nowMs }: Listed, range: KeyRange): Promise<KeyCount> {
+  const { lsn, count } = await store.countKeys({ bounds: boundsOf(range), nowMs });
+  return { position: history.positionOf(lsn), count };
+}

@@ -1,0 +1,68 @@
+/** Which keys a watcher wants, and which watchers want a key. */
+import type { KeyRange } from '../../protocol/key-range.ts';
+
+export class KeySelection {
+  /** No key is covered by two of these prefixes and keys. */
+  readonly prefixes: readonly string[];
+  readonly keys: readonly string[];
+
+  /** Without any prefix or key, it selects all keys. */
+  constructor(wanted: Pick<KeySelection, 'prefixes' | 'keys'>) {
+    const prefixes = wanted.prefixes.length + wanted.keys.length === 0 ? [''] : [...new Set(wanted.prefixes)];
+    this.prefixes = prefixes.filter(
+      (prefix) => !prefixes.some((other) => other !== prefix && prefix.startsWith(other)),
+    );
+    this.keys = [...new Set(wanted.keys)].filter((key) => !prefixes.some((prefix) => key.startsWith(prefix)));
+  }
+
+  get ranges(): readonly KeyRange[] {
+    return [
+      ...this.prefixes.map((prefix) => ({ prefix })),
+      ...this.keys.map((key) => ({ from: key, before: `${key}\0` })),
+    ];
+  }
+
+  has(key: string): boolean {
+    return this.keys.includes(key) || this.prefixes.some((prefix) => key.startsWith(prefix));
+  }
+}
+
+/** Stands for the length of whole keys. */
+const WHOLE = Number.POSITIVE_INFINITY;
+
+/**
+ * Finds the members that have selected a key with one look-up for each length of prefix, however many members
+ * there are.
+ */
+export class SelectionIndex<Member> {
+  readonly #byLength = new Map<number, Map<string, Set<Member>>>();
+
+  add(member: Member, selection: KeySelection): void {
+    for (const [length, text] of entriesOf(selection)) {
+      const byText = this.#byLength.get(length) ?? new Map<string, Set<Member>>();
+      this.#byLength.set(length, byText.set(text, (byText.get(text) ?? new Set<Member>()).add(member)));
+    }
+  }
+
+  /** @param selection the one that `member` was added with. */
+  delete(member: Member, selection: KeySelection): void {
+    for (const [length, text] of entriesOf(selection)) {
+      const byText = this.#byLength.get(length)!;
+      const members = byText.get(text)!;
+      members.delete(member);
+      if (members.size === 0) byText.delete(text);
+      if (byText.size === 0) this.#byLength.delete(length);
+    }
+  }
+
+  forEachOf(key: string, visit: (member: Member) => void): void {
+    for (const [length, byText] of this.#byLength) byText.get(key.slice(0, length))?.forEach(visit);
+  }
+}
+
+function entriesOf({ prefixes, keys }: KeySelection): readonly (readonly [length: number, text: string])[] {
+  return [
+    ...prefixes.map((prefix) => [prefix.length, prefix] as const),
+    ...keys.map((key) => [WHOLE, key] as const),
+  ];
+}

@@ -1,0 +1,26 @@
+import { isShiplogError } from '../../base/errors.ts';
+import { type Clock, sleep } from './clock.ts';
+
+const RETRY_MS = 100;
+const RETRIES_MS_MAX = 10_000;
+
+/**
+ * For long work that can wait where others are in a hurry: tries again while the node is overloaded.
+ * @throws as `attempt`, after a while or once the signal is aborted.
+ */
+export async function whileOverloaded<Result>(
+  clock: Clock,
+  attempt: () => Promise<Result>,
+  signal?: AbortSignal,
+): Promise<Result> {
+  const begunMs = clock.monotonicMs();
+  for (;;) {
+    try {
+      return await attempt();
+    } catch (error) {
+      if (!isShiplogError(error, 'overloaded') || clock.monotonicMs() - begunMs > RETRIES_MS_MAX) throw error;
+      await sleep(clock, RETRY_MS, signal).catch(() => {});
+      if (signal?.aborted === true) throw error;
+    }
+  }
+}

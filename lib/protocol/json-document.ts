@@ -1,0 +1,213 @@
+/** JSON that clients send: objects of a known shape, and nothing else. */
+import { ShiplogError } from '../base/errors.ts';
+import { KIB, LIMITS } from '../base/limits.ts';
+import { decodeUtf8 } from '../base/utf8.ts';
+
+export type JsonObject = Readonly<Record<string, unknown>>;
+
+const SHAPE_CHECK_BYTES_MIN = 4 * KIB;
+
+/** What a document has at most. */
+export interface DocumentShape {
+  /** Levels of nesting. */
+  readonly depthMax: number;
+  /** Fields and elements, all together. */
+  readonly entriesMax: number;
+}
+
+/**
+ * Reads a document that has to be an object. `what` names it in messages.
+ * @param shape What has more fields is refused before it is built: a few megabytes of brackets would become
+ * hundreds of megabytes of objects. What lies deeper comes out empty, so that whoever expects a string there
+ * can say so. A short document can't hold enough of either to be worth a look.
+ * @throws ShiplogError `bad-utf8`, `bad-json`.
+ */
+export function parseJsonObject(bytes: Buffer, what: string, shape: DocumentShape): JsonObject {
+  const decoded = decodeUtf8(bytes);
+  if (!decoded.ok) {
+    throw new ShiplogError(
+      'bad-utf8',
+      `${what} is not valid UTF-8: byte 0x${bytes[decoded.index]!.toString(16).padStart(2, '0')} at ` +
+        `position ${decoded.index}`,
+    );
+  }
+  const fitting = bytes.length < SHAPE_CHECK_BYTES_MIN ? bytes : withinShape(bytes, shape);
+  if (fitting === undefined) {
+    throw new ShiplogError(
+      'bad-json',
+      `${what} has far more fields, numbers or white space than anything that is expected here`,
+    );
+  }
+  const text = fitting === bytes ? decoded.text : fitting.toString();
+  let parsed: unknown;
+  try {
+    parsed = JSON.parse(text);
+  } catch (error) {
+    throw new ShiplogError('bad-json', `${what} is not JSON: ${complaintOf(error)}`);
+  }
+  if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) {
+    throw new ShiplogError('bad-json', `${what} is ${kindOf(parsed)}, expected an object`);
+  }
+  return parsed as JsonObject;
+}
+
+/** @throws ShiplogError `bad-request` naming a field that is not among `known`. */
+export function checkFields(object: JsonObject, known: readonly string[], what: string): void {
+  for (const name of Object.keys(object)) {
+    if (!known.includes(name)) {
+      throw new ShiplogError(
+        'bad-request',
+        `${what} has the field ${JSON.stringify(name.slice(0, 100))}, expected ${known.join(', ')}`,
+      );
+    }
+  }
+}
+
+/**
+ * A value that came as a JSON string.
+ * @throws ShiplogError `bad-request`, `bad-utf8`, `value-too-large`.
+ */
+export function checkValue(value: unknown, where: string): string {
+  if (typeof value !== 'string') {
+    throw new ShiplogError('bad-request', `${where} is ${kindOf(value)}, expected a string`);
+  }
+  if (!value.isWellFormed()) {
+    throw new ShiplogError('bad-utf8', `${where} holds a lone surrogate, which no UTF-8 text can hold`);
+  }
+  // A UTF-16 unit is at most three bytes: most values need no counting.
+  if (value.length * 3 > LIMITS.valueBytesMax) {
+    const bytes = Buffer.byteLength(value);
+    if (bytes > LIMITS.valueBytesMax) throw valueTooLarge(`${bytes} bytes in ${where}`);
+  }
+  return value;
+}
+
+/**
+ * A key that came as a JSON string.
+ * @param where the field, for messages.
+ * @throws ShiplogError `bad-key`.
+ */
+export function checkKey(key: unknown, where: string): string {
+  if (typeof key !== 'string') {
+    throw new ShiplogError('bad-key', `${where} is ${kindOf(key)}, expected a key as a string`);
+  }
+  if (!key.isWellFormed()) {
+    throw new ShiplogError('bad-key', `${where} holds a lone surrogate, which no UTF-8 text can hold`);
+  }
+  // A UTF-16 unit is at most three bytes: most keys need no counting.
+  const bytes = key.length * 3 <= LIMITS.keyBytesMax ? key.length : Buffer.byteLength(key);
+  if (bytes === 0) {
+    throw new ShiplogError('bad-key', `${where} is empty, expected a key of at least one byte`);
+  }
+  if (bytes > LIMITS.keyBytesMax) {
+    throw new ShiplogError(
+      'bad-key',
+      `${where} is ${bytes} bytes long, expected at most ${LIMITS.keyBytesMax}`,
+    );
+  }
+  return key;
+}
+
+export function valueTooLarge(got: string): ShiplogError {
+  return new ShiplogError(
+    'value-too-large',
+    `the value has ${got}, expected at most ${LIMITS.valueBytesMax} bytes`,
+  );
+}
+
+/** For messages. */
+export function kindOf(parsed: unknown): string {
+  if (parsed === undefined) return 'missing';
+  if (parsed === null) return 'null';
+  if (Array.isArray(parsed)) return 'an array';
+  return typeof parsed === 'object' ? 'an object' : `a ${typeof parsed}`;
+}
+
+/** The parser's words without the text around the place, which may be long, and may be secret. */
+export function complaintOf(error: unknown): string {
+  return (error as Error).message.replace(/, "?\.{0,3}"[^]* is not valid JSON$/, '').slice(0, 200);
+}
+
+const QUOTE = 0x22;
+const COMMA = 0x2c;
+const BACKSLASH = 0x5c;
+const OPENING_BRACKET = 0x5b;
+const CLOSING_BRACKET = 0x5d;
+const OPENING_BRACE = 0x7b;
+const CLOSING_BRACE = 0x7d;
+/**
+ * For each field or element, beside what stands between quotation marks: a number or a gap of a hundred
+ * megabytes would keep everybody waiting.
+ */
+const LOOSE_BYTES_PER_ENTRY = 128;
+/**
+ * What is looked at byte by byte before the next quotation mark is searched for: a search for each takes
+ * longer where they are close.
+ */
+const NEAR_BYTES = 64;
+
+/**
+ * The document without what lies too deep; undefined where it has too much else. What is no JSON at all may
+ * be judged either way: the parser has the last word.
+ */
+function withinShape(bytes: Buffer, { depthMax, entriesMax }: DocumentShape): Buffer | undefined {
+  const kept: Buffer[] = [];
+  let keptFrom = 0;
+  let depth = 0;
+  let entries = 1;
+  let looseBytesLeft = LOOSE_BYTES_PER_ENTRY * entriesMax;
+  for (let index = 0; index < bytes.length; index += 1) {
+    const byte = bytes[index]!;
+    looseBytesLeft -= 1;
+    if (byte === QUOTE) {
+      index = endOfString(bytes, index);
+    } else if (byte === OPENING_BRACE || byte === OPENING_BRACKET) {
+      if (depth < depthMax) {
+        depth += 1;
+      } else {
+        kept.push(bytes.subarray(keptFrom, index + 1));
+        index = endOfNested(bytes, index);
+        keptFrom = index;
+        entries += 1;
+      }
+    } else if (byte === CLOSING_BRACE || byte === CLOSING_BRACKET) {
+      depth -= 1;
+    } else if (byte === COMMA) {
+      entries += 1;
+    }
+    if (entries > entriesMax || looseBytesLeft < 0) return undefined;
+  }
+  return kept.length === 0 ? bytes : Buffer.concat([...kept, bytes.subarray(keptFrom)]);
+}
+
+/** Index of the bracket that closes the one at `start`, or of the end. */
+function endOfNested(bytes: Buffer, start: number): number {
+  let depth = 0;
+  for (let index = start; index < bytes.length; index += 1) {
+    const byte = bytes[index]!;
+    if (byte === QUOTE) index = endOfString(bytes, index);
+    else if (byte === OPENING_BRACE || byte === OPENING_BRACKET) depth += 1;
+    else if (byte === CLOSING_BRACE || byte === CLOSING_BRACKET) depth -= 1;
+    if (depth === 0) return index;
+  }
+  return bytes.length;
+}
+
+/** Index of the quote that ends the string which begins at `start`, or of the end. */
+function endOfString(bytes: Buffer, start: number): number {
+  let index = start + 1;
+  for (;;) {
+    for (const nearIndex = Math.min(index + NEAR_BYTES, bytes.length); index < nearIndex; index += 1) {
+      const byte = bytes[index];
+      if (byte === QUOTE) return index;
+      // What it escapes is no end.
+      if (byte === BACKSLASH) index += 1;
+    }
+    const quote = bytes.indexOf(QUOTE, index);
+    if (quote === -1) return bytes.length;
+    let backslashes = 0;
+    while (quote - 1 - backslashes >= index && bytes[quote - 1 - backslashes] === BACKSLASH) backslashes += 1;
+    if (backslashes % 2 === 0) return quote;
+    index = quote + 1;
+  }
+}

@@ -1,0 +1,565 @@
+/**
+ * Operations as bytes: the payload of a frame, in the log, between nodes and in memory. lib/storage/wal/FORMAT.md
+ * draws them. On their way from a request to the table they stay bytes; objects are made of them only where
+ * somebody looks at them.
+ */
+import { isUtf8 } from 'node:buffer';
+import { assert, unreachable } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
+import { isZero, readU64, writeU64 } from '../base/integers.ts';
+import type {
+  AnswerOperation,
+  Batch,
+  ControlOperation,
+  DataOperation,
+  EpochBeginKind,
+  EpochBeginOperation,
+  Operation,
+} from './operation.ts';
+import { FIRST_WRITE_LEVEL, WRITE_KINDS } from './write-level.ts';
+
+export const OPERATION_HEADER_BYTES = 8;
+const EPOCH_BEGIN_BYTES = 80;
+const EPOCH_END_BYTES = 40;
+
+const KIND_PUT = 1;
+const KIND_DELETE = 2;
+const KIND_ANSWER = 3;
+const KIND_EPOCH_BEGIN = 16;
+const KIND_EPOCH_END = 17;
+
+const REQUEST_ID_BYTES = 16;
+export const FINGERPRINT_BYTES = 8;
+
+const FLAG_EXPIRY = 1;
+const FLAG_REQUEST_ID = 2;
+
+const BEGIN_KINDS: readonly (EpochBeginKind | undefined)[] = [
+  undefined,
+  'first',
+  'switchover',
+  'failover',
+  'forced',
+];
+const UNKNOWN_LOSS = 0xffff_ffff_ffff_ffffn;
+const ZERO_ID = '0'.repeat(32);
+
+export function encodedSize(operation: Operation): number {
+  switch (operation.kind) {
+    case 'put':
+      return (
+        OPERATION_HEADER_BYTES +
+        (operation.expiresAtMs === undefined ? 0 : 8) +
+        (operation.requestId === undefined ? 0 : 16) +
+        Buffer.byteLength(operation.key) +
+        Buffer.byteLength(operation.value)
+      );
+    case 'delete':
+      return (
+        OPERATION_HEADER_BYTES +
+        (operation.requestId === undefined ? 0 : 16) +
+        Buffer.byteLength(operation.key)
+      );
+    case 'answer':
+      return (
+        OPERATION_HEADER_BYTES + REQUEST_ID_BYTES + FINGERPRINT_BYTES + Buffer.byteLength(operation.outcome)
+      );
+    case 'epoch-begin':
+      return OPERATION_HEADER_BYTES + EPOCH_BEGIN_BYTES;
+    case 'epoch-end':
+      return OPERATION_HEADER_BYTES + EPOCH_END_BYTES;
+    default:
+      return unreachable(operation);
+  }
+}
+
+/** Puts without conditions and deadlines, as the log will hold them. */
+export interface EncodedPuts {
+  readonly payload: Buffer;
+  readonly operationCount: number;
+}
+
+/** A payload of operations, one after another. */
+export function encodeOperations(operations: readonly Operation[]): Buffer {
+  const payload = Buffer.allocUnsafe(
+    operations.reduce((size, operation) => size + encodedSize(operation), 0),
+  );
+  let offset = 0;
+  for (const operation of operations) offset = encodeOperation(operation, payload, offset);
+  return payload;
+}
+
+/**
+ * Writes one operation at `offset`.
+ * @returns the offset after it.
+ */
+export function encodeOperation(operation: Operation, target: Buffer, offset: number): number {
+  switch (operation.kind) {
+    case 'put':
+    case 'delete': {
+      const isPut = operation.kind === 'put';
+      const expiresAtMs = isPut ? operation.expiresAtMs : undefined;
+      let at = offset + OPERATION_HEADER_BYTES;
+      if (expiresAtMs !== undefined) {
+        writeU64(target, expiresAtMs, at);
+        at += 8;
+      }
+      if (operation.requestId !== undefined) at += target.write(operation.requestId, at, 'hex');
+      const keyBytes = writeText(operation.key, target, at);
+      at += keyBytes;
+      const valueBytes = isPut ? writeText(operation.value, target, at) : 0;
+      at += valueBytes;
+      encodeDataHeader(target, offset, {
+        kind: isPut ? KIND_PUT : KIND_DELETE,
+        flags:
+          (expiresAtMs === undefined ? 0 : FLAG_EXPIRY) |
+          (operation.requestId === undefined ? 0 : FLAG_REQUEST_ID),
+        keyBytes,
+        valueBytes,
+      });
+      return at;
+    }
+    case 'answer': {
+      const idStart = offset + OPERATION_HEADER_BYTES;
+      target.write(operation.requestId, idStart, 'hex');
+      target.write(operation.fingerprint, idStart + REQUEST_ID_BYTES, 'hex');
+      const outcomeStart = idStart + REQUEST_ID_BYTES + FINGERPRINT_BYTES;
+      const outcomeBytes = writeText(operation.outcome, target, outcomeStart);
+      encodeDataHeader(target, offset, {
+        kind: KIND_ANSWER,
+        flags: 0,
+        keyBytes: REQUEST_ID_BYTES,
+        valueBytes: FINGERPRINT_BYTES + outcomeBytes,
+      });
+      return outcomeStart + outcomeBytes;
+    }
+    case 'epoch-begin': {
+      const body = encodeControlHeader(KIND_EPOCH_BEGIN, EPOCH_BEGIN_BYTES, target, offset);
+      target[body] = BEGIN_KINDS.indexOf(operation.begin);
+      writeU64(target, operation.epoch.number, body + 8);
+      target.write(operation.epoch.id, body + 16, 'hex');
+      writeU64(target, operation.parent?.number ?? 0, body + 32);
+      target.write(operation.parent?.id ?? ZERO_ID, body + 40, 'hex');
+      writeU64(target, operation.parentEnd.lsn, body + 56);
+      target.writeUInt32LE(operation.parentEnd.chain, body + 64);
+      target.writeBigUInt64LE(
+        operation.acceptedLoss === null ? UNKNOWN_LOSS : BigInt(operation.acceptedLoss),
+        body + 72,
+      );
+      return body + EPOCH_BEGIN_BYTES;
+    }
+    case 'epoch-end': {
+      const body = encodeControlHeader(KIND_EPOCH_END, EPOCH_END_BYTES, target, offset);
+      target.write(operation.targetNodeId, body, 'hex');
+      writeU64(target, operation.nextEpoch.number, body + 16);
+      target.write(operation.nextEpoch.id, body + 24, 'hex');
+      return body + EPOCH_END_BYTES;
+    }
+    default:
+      return unreachable(operation);
+  }
+}
+
+/** Some bytes of a larger buffer. */
+export interface ByteRange {
+  readonly bytes: Buffer;
+  readonly start: number;
+  /** Exclusive. */
+  readonly end: number;
+}
+
+export function textOf({ bytes, start, end }: ByteRange): string {
+  return bytes.toString('utf8', start, end);
+}
+
+export function encodedPutSize(key: ByteRange, value: ByteRange, expiresAtMs: number | undefined): number {
+  return (
+    OPERATION_HEADER_BYTES +
+    (expiresAtMs === undefined ? 0 : 8) +
+    key.end -
+    key.start +
+    value.end -
+    value.start
+  );
+}
+
+/**
+ * Writes a put of a key and a value that are there as UTF-8 already, as `encodeOperation` would.
+ * @returns the offset after it.
+ */
+export function encodePut(
+  key: ByteRange,
+  value: ByteRange,
+  expiresAtMs: number | undefined,
+  target: Buffer,
+  offset: number,
+): number {
+  const keyBytes = key.end - key.start;
+  const valueBytes = value.end - value.start;
+  encodeDataHeader(target, offset, {
+    kind: KIND_PUT,
+    flags: expiresAtMs === undefined ? 0 : FLAG_EXPIRY,
+    keyBytes,
+    valueBytes,
+  });
+  let keyStart = offset + OPERATION_HEADER_BYTES;
+  if (expiresAtMs !== undefined) {
+    writeU64(target, expiresAtMs, keyStart);
+    keyStart += 8;
+  }
+  copyBytes(key, target, keyStart);
+  copyBytes(value, target, keyStart + keyBytes);
+  return keyStart + keyBytes + valueBytes;
+}
+
+/** For a put without a deadline whose key and value stand behind the header already. */
+export function encodePutHeader(target: Buffer, offset: number, keyBytes: number, valueBytes: number): void {
+  encodeDataHeader(target, offset, { kind: KIND_PUT, flags: 0, keyBytes, valueBytes });
+}
+
+function encodeDataHeader(
+  target: Buffer,
+  offset: number,
+  {
+    kind,
+    flags,
+    keyBytes,
+    valueBytes,
+  }: {
+    readonly kind: number;
+    readonly flags: number;
+    readonly keyBytes: number;
+    readonly valueBytes: number;
+  },
+): void {
+  assert(keyBytes > 0 && keyBytes <= LIMITS.keyBytesMax, `key of ${keyBytes} bytes reached the log`);
+  target[offset] = kind;
+  target[offset + 1] = flags;
+  target.writeUInt16LE(keyBytes, offset + 2);
+  target.writeUInt32LE(valueBytes, offset + 4);
+}
+
+/** Above it, calling into the runtime costs less than going byte by byte. */
+const SHORT_BYTES_MAX = 64;
+const SHORT_TEXT_MAX = 12;
+
+export function copyBytes({ bytes, start, end }: ByteRange, target: Buffer, offset: number): void {
+  if (end - start > SHORT_BYTES_MAX) {
+    bytes.copy(target, offset, start, end);
+    return;
+  }
+  for (let from = start, to = offset; from < end; from += 1, to += 1) target[to] = bytes[from]!;
+}
+
+/** @returns the number of bytes. */
+function writeText(text: string, target: Buffer, offset: number): number {
+  if (text.length > SHORT_TEXT_MAX) return target.write(text, offset);
+  for (let index = 0; index < text.length; index += 1) {
+    const code = text.charCodeAt(index);
+    if (code > 0x7f) return target.write(text, offset);
+    target[offset + index] = code;
+  }
+  return text.length;
+}
+
+function encodeControlHeader(kind: number, bodyBytes: number, target: Buffer, offset: number): number {
+  target.fill(0, offset, offset + OPERATION_HEADER_BYTES + bodyBytes);
+  target[offset] = kind;
+  target.writeUInt32LE(bodyBytes, offset + 4);
+  return offset + OPERATION_HEADER_BYTES;
+}
+
+/** A payload that is not exactly a list of known operations: written by a newer version, or damaged. */
+export class OperationFormatError extends Error {
+  constructor(message: string) {
+    super(message);
+    this.name = 'OperationFormatError';
+  }
+}
+
+/** Goes through the operations of a payload, and tells of each where it stands. */
+export class OperationCursor {
+  #bytes: Buffer;
+  #length: number;
+  kind = 0;
+  flags = 0;
+  /** Where its header begins. */
+  start = 0;
+  keyStart = 0;
+  /** Also the end of the key. */
+  valueStart = 0;
+  /** Also the end of the value, and where the next one begins. */
+  end: number;
+
+  /**
+   * @param start where an operation begins.
+   * @param end behind the last one.
+   */
+  constructor(bytes: Buffer, start = 0, end: number = bytes.length) {
+    this.#bytes = bytes;
+    this.#length = end;
+    this.end = start;
+  }
+
+  /** Continues with the same bytes in another buffer. */
+  reset(bytes: Buffer): void {
+    this.#bytes = bytes;
+    this.#length = bytes.length;
+  }
+
+  /** @param offset where an operation begins. */
+  goTo(offset: number): void {
+    this.end = offset;
+    this.next();
+  }
+
+  /**
+   * @returns false behind the last one.
+   * @throws OperationFormatError where one is cut off.
+   */
+  next(): boolean {
+    const bytes = this.#bytes;
+    const offset = this.end;
+    if (offset === this.#length) return false;
+    if (this.#length - offset < OPERATION_HEADER_BYTES) {
+      throw new OperationFormatError('an operation is cut off');
+    }
+    const flags = bytes[offset + 1]!;
+    const optionalBytes = ((flags & FLAG_EXPIRY) === 0 ? 0 : 8) + ((flags & FLAG_REQUEST_ID) === 0 ? 0 : 16);
+    this.kind = bytes[offset]!;
+    this.flags = flags;
+    this.start = offset;
+    this.keyStart = offset + OPERATION_HEADER_BYTES + optionalBytes;
+    this.valueStart = this.keyStart + bytes.readUInt16LE(offset + 2);
+    this.end = this.valueStart + bytes.readUInt32LE(offset + 4);
+    if (this.end > this.#length) {
+      throw new OperationFormatError(`an operation of ${this.end - offset} bytes is cut off`);
+    }
+    return true;
+  }
+
+  get isPut(): boolean {
+    return this.kind === KIND_PUT;
+  }
+
+  /** The deadline of a put; null = it never expires. */
+  get expiresAtMs(): number | null {
+    return (this.flags & FLAG_EXPIRY) === 0 ? null : expiryAt(this.#bytes, this.start);
+  }
+
+  /** Whether it deletes a key because that has expired: see `NO_REQUEST`. */
+  get isExpiry(): boolean {
+    return (
+      this.kind === KIND_DELETE &&
+      (this.flags & FLAG_REQUEST_ID) !== 0 &&
+      isZero(this.#bytes, this.keyStart - REQUEST_ID_BYTES, this.keyStart)
+    );
+  }
+
+  /** What a node has to know to take it: see `write-level`. */
+  get writeLevel(): number {
+    if (this.isAnswer) return WRITE_KINDS.answers.level;
+    return (this.flags & FLAG_EXPIRY) === 0 ? FIRST_WRITE_LEVEL : WRITE_KINDS.expiry.level;
+  }
+
+  /** Then the id of the request stands in place of the key, and the rest in place of the value. */
+  get isAnswer(): boolean {
+    return this.kind === KIND_ANSWER;
+  }
+
+  /** Whether it is a put or a delete: anything else has neither key nor value. */
+  get isData(): boolean {
+    return this.kind === KIND_PUT || this.kind === KIND_DELETE;
+  }
+}
+
+/**
+ * Whether a payload is exactly a list of so many operations that this version knows.
+ * @returns the control record, if it is one: that is always alone.
+ * @throws OperationFormatError: unknown kinds and flags are refused, never guessed.
+ */
+export function checkOperations(payload: Buffer, count: number): ControlOperation | undefined {
+  const cursor = new OperationCursor(payload);
+  let got = 0;
+  while (cursor.next()) {
+    got += 1;
+    if (got > count) throw new OperationFormatError(`more than the announced ${count} operations`);
+    if (cursor.isData) {
+      checkData(payload, cursor);
+      continue;
+    }
+    if (cursor.isAnswer) {
+      checkAnswer(payload, cursor);
+      continue;
+    }
+    const control = decodeControl(payload, cursor);
+    if (count > 1) throw new OperationFormatError(`an ${control.kind} record is not alone in its frame`);
+    if (cursor.end === payload.length) return control;
+  }
+  if (got !== count) throw new OperationFormatError(`got ${got} operations, expected ${count}`);
+  return undefined;
+}
+
+/**
+ * Decodes a whole payload.
+ * @throws OperationFormatError as `checkOperations`.
+ */
+export function decodeOperations(payload: Buffer, count: number): Operation[] {
+  const control = checkOperations(payload, count);
+  if (control !== undefined) return [control];
+  const operations: Operation[] = [];
+  const cursor = new OperationCursor(payload);
+  while (cursor.next()) {
+    operations.push(cursor.isAnswer ? decodeAnswer(payload, cursor) : decodeData(payload, cursor));
+  }
+  return operations;
+}
+
+export function operationsOf(batch: Batch): Operation[] {
+  return decodeOperations(batch.payload, operationCount(batch));
+}
+
+export function operationCount({ firstLsn, lastLsn }: Batch): number {
+  return lastLsn - firstLsn + 1;
+}
+
+function checkData(
+  payload: Buffer,
+  { isPut, flags, start, keyStart, valueStart, end }: OperationCursor,
+): void {
+  const allowedFlags = isPut ? FLAG_EXPIRY | FLAG_REQUEST_ID : FLAG_REQUEST_ID;
+  if ((flags & ~allowedFlags) !== 0) {
+    throw new OperationFormatError(`operation flags ${flags} are not known to this version`);
+  }
+  const keyBytes = valueStart - keyStart;
+  if (keyBytes === 0 || keyBytes > LIMITS.keyBytesMax) {
+    throw new OperationFormatError(`key of ${keyBytes} bytes`);
+  }
+  const valueBytes = end - valueStart;
+  if (valueBytes > LIMITS.valueBytesMax || (!isPut && valueBytes !== 0)) {
+    throw new OperationFormatError(`value of ${valueBytes} bytes`);
+  }
+  if (!isText(payload, keyStart, valueStart) || !isText(payload, valueStart, end)) {
+    throw new OperationFormatError('a key or value is not UTF-8');
+  }
+  if ((flags & FLAG_EXPIRY) !== 0 && Number.isNaN(expiryAt(payload, start))) {
+    throw new OperationFormatError('an expiry is out of range');
+  }
+}
+
+function checkAnswer(payload: Buffer, { flags, keyStart, valueStart, end }: OperationCursor): void {
+  const outcomeStart = valueStart + FINGERPRINT_BYTES;
+  if (
+    flags !== 0 ||
+    valueStart - keyStart !== REQUEST_ID_BYTES ||
+    outcomeStart > end ||
+    end - outcomeStart > LIMITS.answerOutcomeBytesMax ||
+    !isText(payload, outcomeStart, end)
+  ) {
+    throw new OperationFormatError(`an answer of ${end - keyStart} bytes with flags ${flags}`);
+  }
+}
+
+/** Of the answer at which the cursor stands. */
+export function decodeAnswer(
+  payload: Buffer,
+  { keyStart, valueStart, end }: OperationCursor,
+): AnswerOperation {
+  const outcomeStart = valueStart + FINGERPRINT_BYTES;
+  return {
+    kind: 'answer',
+    requestId: payload.toString('hex', keyStart, valueStart),
+    fingerprint: payload.toString('hex', valueStart, outcomeStart),
+    outcome: payload.toString('utf8', outcomeStart, end),
+  };
+}
+
+/** Whether the bytes are UTF-8. */
+export function isText(bytes: Buffer, start: number, end: number): boolean {
+  if (end - start <= SHORT_BYTES_MAX) {
+    let index = start;
+    while (index < end && bytes[index]! < 0x80) index += 1;
+    if (index === end) return true;
+  }
+  return isUtf8(bytes.subarray(start, end));
+}
+
+function expiryAt(payload: Buffer, start: number): number {
+  return readU64(payload, start + OPERATION_HEADER_BYTES);
+}
+
+function decodeData(
+  payload: Buffer,
+  { isPut, flags, start, keyStart, valueStart, end }: OperationCursor,
+): DataOperation {
+  const key = payload.toString('utf8', keyStart, valueStart);
+  return {
+    ...(isPut
+      ? { kind: 'put' as const, key, value: payload.toString('utf8', valueStart, end) }
+      : { kind: 'delete' as const, key }),
+    ...((flags & FLAG_EXPIRY) !== 0 && { expiresAtMs: expiryAt(payload, start) }),
+    // It stands right before the key.
+    ...((flags & FLAG_REQUEST_ID) !== 0 && { requestId: payload.toString('hex', keyStart - 16, keyStart) }),
+  };
+}
+
+function decodeControl(payload: Buffer, cursor: OperationCursor): ControlOperation {
+  switch (cursor.kind) {
+    case KIND_EPOCH_BEGIN:
+      return decodeEpochBegin(controlBody(payload, cursor, EPOCH_BEGIN_BYTES));
+    case KIND_EPOCH_END:
+      return decodeEpochEnd(controlBody(payload, cursor, EPOCH_END_BYTES));
+    default:
+      throw new OperationFormatError(`operation kind ${cursor.kind} is not known to this version`);
+  }
+}
+
+function decodeEpochBegin(body: Buffer): EpochBeginOperation {
+  const begin = BEGIN_KINDS[body[0]!];
+  const epoch = { number: readU64(body, 8), id: body.toString('hex', 16, 32) };
+  const parent = { number: readU64(body, 32), id: body.toString('hex', 40, 56) };
+  const parentEnd = { lsn: readU64(body, 56), chain: body.readUInt32LE(64) };
+  const loss = body.readBigUInt64LE(72);
+  const hasParent = parent.number !== 0 || parent.id !== ZERO_ID;
+  if (
+    begin === undefined ||
+    !isZero(body, 1, 8) ||
+    !isZero(body, 68, 72) ||
+    Number.isNaN(epoch.number) ||
+    Number.isNaN(parent.number) ||
+    Number.isNaN(parentEnd.lsn) ||
+    epoch.number <= parent.number ||
+    (loss !== UNKNOWN_LOSS && loss > BigInt(Number.MAX_SAFE_INTEGER))
+  ) {
+    throw new OperationFormatError('an epoch-begin record has a field that is not known to this version');
+  }
+  return {
+    kind: 'epoch-begin',
+    begin,
+    epoch,
+    parent: hasParent ? parent : null,
+    parentEnd,
+    acceptedLoss: loss === UNKNOWN_LOSS ? null : Number(loss),
+  };
+}
+
+function decodeEpochEnd(body: Buffer): ControlOperation {
+  const nextEpoch = { number: readU64(body, 16), id: body.toString('hex', 24, 40) };
+  if (Number.isNaN(nextEpoch.number)) {
+    throw new OperationFormatError('an epoch-end record has a field out of range');
+  }
+  return { kind: 'epoch-end', targetNodeId: body.toString('hex', 0, 16), nextEpoch };
+}
+
+function controlBody(
+  payload: Buffer,
+  { kind, flags, keyStart, valueStart, end }: OperationCursor,
+  bodyBytes: number,
+): Buffer {
+  if (flags !== 0 || valueStart !== keyStart || end - valueStart !== bodyBytes) {
+    throw new OperationFormatError(
+      `control record of kind ${kind} with flags ${flags} and ${end - valueStart} bytes`,
+    );
+  }
+  return payload.subarray(valueStart, end);
+}

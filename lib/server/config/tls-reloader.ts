@@ -1,0 +1,120 @@
+/**
+ * Takes over certificates and keys that were replaced while a node runs, and says in time when they end. A
+ * certificate and its key are two files: whichever changes, all are judged again, and only what fits is
+ * handed on.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import type { Clock, Timer } from '../../env/time/clock.ts';
+import type { Disk } from '../../env/disk/disk.ts';
+import type { TlsCredentials } from '../../env/network/tls-credentials.ts';
+import { FileReloader, type Reading } from './file-reloader.ts';
+import { type TlsFiles, expiryOf, namesOf, parseTls } from './tls-files.ts';
+
+export interface TlsReloaderOptions {
+  readonly clock: Clock;
+  readonly disk: Disk;
+  readonly files: TlsFiles;
+  /** Those that were read last. */
+  readonly credentials: TlsCredentials;
+  readonly onChange: (credentials: TlsCredentials) => void;
+  /** The files are wrong now, or don't fit each other: what was valid stays in use. */
+  readonly onInvalid: (error: Error) => void;
+  /** Once a day, from `EXPIRY_NOTICE_DAYS` before. `daysLeft` is below 0 where it has ended. */
+  readonly onExpiring: (expiry: Date, daysLeft: number) => void;
+}
+
+const DAY_MS = 86_400_000;
+export const EXPIRY_NOTICE_DAYS = 30;
+const PAIR_MS = 2_000;
+
+export class TlsReloader {
+  readonly #options: TlsReloaderOptions;
+  readonly #watches: readonly FileReloader[];
+  #credentials: TlsCredentials;
+  #lastError = '';
+  #complaint: Timer | undefined;
+  /**
+   * What each file said when it last held still: one that is just being written anew may lack its end, and a
+   * pipe is never read again.
+   */
+  readonly #readings = new Map<string, Reading>();
+  #timer: Timer | undefined;
+
+  constructor(options: TlsReloaderOptions) {
+    const { clock, disk, files, credentials } = options;
+    this.#options = options;
+    this.#credentials = credentials;
+    const { identity, serverCas, clientCas } = credentials;
+    const texts = [
+      [files.certFile, identity?.certificates],
+      [files.keyFile, identity?.key],
+      [files.caFile, serverCas],
+      [files.clientCaFile, clientCas],
+    ] as const;
+    for (const [file, text] of texts) {
+      if (file !== undefined && text !== undefined) this.#readings.set(file, { text });
+    }
+    const take = (file: string, reading: Reading): void => {
+      this.#readings.set(file, reading);
+      this.#judge();
+    };
+    this.#watches = [...new Set(namesOf(files))].map(
+      (file) => new FileReloader({ clock, disk, file, onReading: (reading) => take(file, reading) }),
+    );
+    this.#noticeExpiry();
+  }
+
+  /** Reads the files now, and says again what is wrong with them. */
+  reload(): void {
+    this.#lastError = '';
+    for (const watch of this.#watches) watch.reload();
+  }
+
+  async close(): Promise<void> {
+    this.#timer?.cancel();
+    this.#complaint?.cancel();
+    await Promise.all(this.#watches.map((watch) => watch.close()));
+  }
+
+  #judge(): void {
+    const { clock, files, onChange, onInvalid } = this.#options;
+    this.#complaint?.cancel();
+    let credentials: TlsCredentials;
+    try {
+      credentials = parseTls(files, (file) => {
+        const reading = this.#readings.get(file)!;
+        if ('error' in reading) throw reading.error;
+        return reading.text;
+      });
+    } catch (error) {
+      const { message } = error as Error;
+      // A certificate and its key are replaced one after the other, and fit together again a moment later.
+      this.#complaint = clock.setTimer(PAIR_MS, () => {
+        if (message !== this.#lastError) onInvalid(error as Error);
+        this.#lastError = message;
+      });
+      return;
+    }
+    this.#lastError = '';
+    if (isDeepStrictEqual(credentials, this.#credentials)) return;
+    this.#credentials = credentials;
+    onChange(credentials);
+    this.#noticeExpiry();
+  }
+
+  #noticeExpiry(): void {
+    const { clock, onExpiring } = this.#options;
+    const { identity } = this.#credentials;
+    this.#timer?.cancel();
+    if (identity === undefined) return;
+    const expiry = expiryOf(identity);
+    const daysLeft = daysUntil(expiry, clock);
+    if (daysLeft < EXPIRY_NOTICE_DAYS) onExpiring(expiry, daysLeft);
+    this.#timer = clock.setTimer(DAY_MS, () => this.#noticeExpiry());
+  }
+}
+
+/** Whole days, rounded down. */
+export function daysUntil(expiry: Date, clock: Clock): number {
+  return Math.floor((expiry.getTime() - clock.wallMs()) / DAY_MS);
+}

@@ -1,0 +1,61 @@
+import { formatPosition, parsePosition } from '../../protocol/position.ts';
+import { formatDeadline } from '../../protocol/row.ts';
+import type { CallOptions, ReadValue } from '../../client/call-types.ts';
+import { Client } from '../../client/client.ts';
+import type { Nodes } from '../../client/nodes.ts';
+import { isShown } from '../../http/data/until-shown.ts';
+import type { NodeApi } from '../../node/node-api.ts';
+
+interface OwnNode extends Pick<Replica, 'url' | 'failed' | 'close'> {
+  readonly node: NodeApi;
+}
+
+/**
+ * A client that reads single keys from the copy in this process. All other calls, and reads that have to
+ * wait, go over HTTP.
+ */
+export class Replica extends Client implements AsyncDisposable {
+  /** Where this node listens. */
+  readonly url: string;
+  /** Resolves with the reason if the node can't go on. Calls then go to the node that it followed. */
+  readonly failed: Promise<Error>;
+  /** Stops the node cleanly. Its data stays. */
+  readonly close: () => Promise<void>;
+  readonly #own: OwnNode;
+
+  constructor(nodes: Nodes, own: OwnNode) {
+    super(nodes);
+    this.#own = own;
+    this.url = own.url;
+    this.failed = own.failed;
+    this.close = own.close;
+  }
+
+  override at(position: string | undefined): Replica {
+    const replica = new Replica(this.session.nodes, this.#own);
+    replica.session.note(position);
+    return replica;
+  }
+
+  override async entry(key: string, options?: CallOptions): Promise<ReadValue | undefined> {
+    const { node } = this.#own;
+    options?.signal?.throwIfAborted();
+    const visible = node.visiblePosition();
+    const shown = formatPosition(visible);
+    const { position: min = shown } = this;
+    if (!key.isWellFormed() || !isShown(node, min === shown ? visible : parsePosition(min)!)) {
+      return super.entry(key, options);
+    }
+    const row = node.read(key);
+    const waiting = node.step.untilEverywhere(row?.position.lsn, key);
+    if (waiting !== undefined) await waiting;
+    this.session.note(shown);
+    if (row === undefined) return undefined;
+    const found = { value: row.value, position: formatPosition(row.position) };
+    return row.expiresAtMs == null ? found : { ...found, expires: formatDeadline(row.expiresAtMs) };
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+}

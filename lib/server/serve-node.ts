@@ -1,0 +1,309 @@
+/**
+ * The life of `shiplog serve`: configuration, logger, the node, readiness, changes of the
+ * configuration, and one way out whatever ends it: a signal, the parent process, or the node itself.
+ */
+import type { Readable } from 'node:stream';
+import type { AccessToken } from '../protocol/access-token.ts';
+import { counted } from '../base/counted.ts';
+import { messageOf } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
+import { type ConfigInput, PASSED_OVER, loadConfig } from './config/load.ts';
+import type { Config } from './config/schema.ts';
+import { describeScopes, readTokens } from './config/token-file.ts';
+import { watchTokens } from './config/token-reloader.ts';
+import { readTls } from './config/tls-files.ts';
+import { TlsReloader } from './config/tls-reloader.ts';
+import { type ConfigChange, ConfigReloader } from './config/config-reloader.ts';
+import type { Environment } from '../env/environment.ts';
+import type { TlsCredentials } from '../env/network/tls-credentials.ts';
+import type { Logger } from '../env/observe/logger.ts';
+import { type NodeLogger, createLogger } from '../env/observe/winston-logger.ts';
+import type { CommandContext } from '../cli/command-context.ts';
+import { exitCodeOf } from '../cli/exit-codes.ts';
+import type { NodeSignals } from './node-signals.ts';
+import { SystemdNotify } from './systemd-notify.ts';
+
+/** A node and its listener, as one thing that runs. */
+export interface ServedNode {
+  /** Where clients on this machine reach it. */
+  readonly url: string;
+  readonly role: string;
+  /** Takes over the options that are live. */
+  applyConfig(config: Config): void;
+  /** From here on these are valid, and no others. */
+  applyTokens(tokens: readonly AccessToken[]): void;
+  /** For new connections of clients. */
+  applyTls(credentials: TlsCredentials): void;
+  /** Clean stop: finishes what is in flight, syncs, closes. Resolves when all of it is done. */
+  stop(): Promise<void>;
+  /** Resolves when the node can't go on by itself. */
+  readonly failed: Promise<Error>;
+  /** Resolves once it has shown that it can do its part: a node that hangs does not. */
+  proveAlive(): Promise<void>;
+}
+
+export interface ServeInput {
+  readonly config: Config;
+  /** Undefined where none is asked for. */
+  readonly tokens: readonly AccessToken[] | undefined;
+  readonly tls: TlsCredentials;
+  readonly name: string;
+  readonly version: string;
+  readonly environment: Environment;
+  readonly logger: Logger;
+}
+
+export interface ServeOptions {
+  readonly input: ConfigInput;
+  /** Resolves once the node has recovered and its port is open. */
+  readonly start: (input: ServeInput) => Promise<ServedNode>;
+  readonly hostName: string;
+  readonly pid: number;
+  /** Standard input of the process, when its end means that the node has to stop. */
+  readonly parentLine?: Readable;
+}
+
+export async function serveNode(context: CommandContext, options: ServeOptions): Promise<void> {
+  const { environment, terminal } = context;
+  const { values: config, passedOver } = await loadConfig(environment.disk, options.input);
+  const tokens =
+    config.tokenFile === undefined ? undefined : await readTokens(environment.disk, config.tokenFile);
+  const tls = await readTls(environment.disk, config);
+  context.useTls(tls);
+  const name = config.name ?? `${options.hostName}-${config.port}`;
+  const nodeLogger = createNodeLogger(context, config, name);
+  const { logger } = nodeLogger;
+  if (passedOver.length > 0) logger.info(PASSED_OVER, { variables: passedOver.join(', ') });
+  const systemd = new SystemdNotify({
+    clock: environment.clock,
+    variables: context.variables,
+    pid: options.pid,
+    onFailure: (message) => logger.warn(message),
+  });
+  let node: ServedNode | undefined;
+  let watches: readonly Watch[] = [];
+  const signals = context.takeNodeSignals(() => {
+    logger.info('reading configuration, access tokens and certificates again', { because: 'SIGHUP' });
+    for (const watch of watches) watch.reload();
+  });
+  const stopWish = wishToStop(context, signals, options.parentLine);
+  let isStoppedAtStart = false;
+  /** What also fails while the node stops does not change why it does. */
+  let failedWith: number | undefined;
+
+  try {
+    const starting = options.start({
+      config,
+      tokens,
+      tls,
+      name,
+      version: context.version,
+      environment,
+      logger,
+    });
+    const started = await Promise.race([starting, stopWish]);
+    if (typeof started === 'string') {
+      logger.info('stopped while starting', { because: started });
+      isStoppedAtStart = true;
+    } else {
+      node = started;
+      watches = [
+        ...watchConfig(options.input, config, context, nodeLogger, node),
+        ...watchTokenFile(config, tokens, context, logger, node),
+        watchTlsFiles(config, tls, context, logger, node),
+      ];
+      // Not waited for, here and at the end: while systemd does not read, the node hears of a stop all the
+      // same.
+      void systemd.ready(`${node.role} at ${node.url}`, () => started.proveAlive());
+      terminal.write(`${name} listens at ${node.url}\n`);
+
+      const end = await Promise.race([stopWish, signals.killed, node.failed]);
+      if (typeof end !== 'string') throw end;
+      logger.info('stopping', { because: end });
+    }
+  } catch (error) {
+    for (const line of messageOf(error).split('\n')) logger.error(line);
+    failedWith = exitCodeOf(error);
+    context.exitWith(failedWith);
+  }
+  if (isStoppedAtStart) {
+    await nodeLogger.close();
+    // Recovery only repeats what the log says, so it may be left at any point.
+    context.exitNow('ok');
+  }
+
+  // Also ends a process that something else keeps alive after a clean stop: no stop may take longer.
+  environment.clock.setTimer(LIMITS.cleanStopMs, () => {
+    terminal.fail(
+      `did not stop within ${LIMITS.cleanStopMs} ms and was ended; the log keeps all that was acknowledged`,
+    );
+    context.exitNow(failedWith ?? 'failed');
+  });
+  await stopAll(context, { systemd, watches, node, nodeLogger, parentLine: options.parentLine, failedWith });
+}
+
+function createNodeLogger({ stderr }: CommandContext, config: Config, name: string): NodeLogger {
+  const isTerminal = (stderr as { isTTY?: boolean }).isTTY === true;
+  const format = config.logFormat === 'auto' ? (isTerminal ? 'human' : 'json') : config.logFormat;
+  return createLogger({ level: config.logLevel, format, name, destination: stderr });
+}
+
+/** Resolves with the reason. */
+function wishToStop(
+  context: CommandContext,
+  signals: NodeSignals,
+  parentLine: Readable | undefined,
+): Promise<string> {
+  void signals.stopNow.then((signal) => {
+    context.terminal.fail(`ended at once by a second ${signal}; the log keeps all that was acknowledged`);
+    return context.exitNow('failed');
+  });
+  const parentGone =
+    parentLine === undefined
+      ? []
+      : [
+          new Promise<string>((resolve) => {
+            // The parent holds the other end: it closes it, or the system does when the parent dies.
+            parentLine.once('error', () => resolve('the parent process is gone'));
+            parentLine.once('close', () => resolve('the parent process closed the line'));
+            parentLine.once('end', () => resolve('the parent process closed the line'));
+            parentLine.resume();
+          }),
+        ];
+  return Promise.race([signals.stop, ...parentGone]);
+}
+
+function watchConfig(
+  input: ConfigInput,
+  config: Config,
+  { environment: { clock, disk } }: CommandContext,
+  nodeLogger: NodeLogger,
+  node: ServedNode,
+): readonly Watch[] {
+  const { file } = input;
+  if (file === undefined) return [];
+  const { logger } = nodeLogger;
+  const watch = new ConfigReloader({
+    clock,
+    disk,
+    input: { ...input, file },
+    config,
+    onChange: ({ config: changed, applied, needsRestart }: ConfigChange) => {
+      nodeLogger.setLevel(changed.logLevel);
+      node.applyConfig(changed);
+      if (applied.length > 0) {
+        logger.info('the configuration file changed, and this is in effect', {
+          file,
+          options: applied.join(', '),
+        });
+      }
+      if (needsRestart.length > 0) {
+        logger.warn('the configuration file changed, and this needs a restart', {
+          file,
+          options: needsRestart.join(', '),
+        });
+      }
+    },
+    onInvalid: (error) => {
+      for (const line of error.message.split('\n')) {
+        logger.error('the configuration file is wrong, the node keeps its present configuration', {
+          reason: line,
+        });
+      }
+    },
+  });
+  return [watch];
+}
+
+function watchTokenFile(
+  { tokenFile: file }: Config,
+  tokens: readonly AccessToken[] | undefined,
+  { environment: { clock, disk } }: CommandContext,
+  logger: Logger,
+  node: ServedNode,
+): readonly Watch[] {
+  if (file === undefined || tokens === undefined) return [];
+  const watch = watchTokens({
+    clock,
+    disk,
+    file,
+    tokens,
+    onChange: (changed) => {
+      node.applyTokens(changed);
+      logger.info('the access tokens changed, and are in effect', { file, scopes: describeScopes(changed) });
+    },
+    onInvalid: (error) =>
+      logger.error('the file of access tokens is wrong, those that were valid stay valid', {
+        reason: error.message,
+      }),
+  });
+  return [watch];
+}
+
+function watchTlsFiles(
+  files: Config,
+  credentials: TlsCredentials,
+  { environment: { clock, disk }, useTls }: CommandContext,
+  logger: Logger,
+  node: ServedNode,
+): Watch {
+  return new TlsReloader({
+    clock,
+    disk,
+    files,
+    credentials,
+    onChange: (changed) => {
+      useTls(changed);
+      node.applyTls(changed);
+      logger.info('the certificates changed, and are in effect for new connections');
+    },
+    onInvalid: (error) =>
+      logger.error('the files of certificates are wrong, those that were read before stay in use', {
+        reason: error.message,
+      }),
+    onExpiring: (expiry, daysLeft) => {
+      const fields = { file: files.certFile, until: expiry.toISOString() };
+      if (daysLeft < 0) {
+        logger.error('the certificate has expired: clients and other nodes refuse to connect', fields);
+      } else {
+        logger.warn(`the certificate ends in ${counted(daysLeft, 'day')}`, fields);
+      }
+    },
+  });
+}
+
+/** Looks at files again and again, and takes over what has changed there. */
+interface Watch {
+  /** Looks now, and says again what is wrong with them. */
+  reload(): void;
+  close(): Promise<void>;
+}
+
+interface Running {
+  readonly systemd: SystemdNotify;
+  readonly watches: readonly Watch[];
+  readonly node: ServedNode | undefined;
+  readonly nodeLogger: NodeLogger;
+  readonly parentLine: Readable | undefined;
+  readonly failedWith: number | undefined;
+}
+
+async function stopAll(
+  context: CommandContext,
+  { systemd, watches, node, nodeLogger, parentLine, failedWith }: Running,
+): Promise<void> {
+  const { logger } = nodeLogger;
+  void systemd.stopping();
+  // Not waited for either: the files may be on another disk, which hangs.
+  for (const watch of watches) void watch.close();
+  try {
+    await node?.stop();
+    logger.info('stopped');
+  } catch (error) {
+    logger.error(`the node did not stop cleanly: ${messageOf(error)}`);
+    context.exitWith(failedWith ?? exitCodeOf(error));
+  }
+  parentLine?.destroy();
+  await context.environment.transport.close();
+  await nodeLogger.close();
+}

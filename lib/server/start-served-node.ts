@@ -1,0 +1,161 @@
+/** A node with its HTTP listener: what `shiplog serve` runs. */
+import { resolve } from 'node:path';
+import type { AccessToken } from '../protocol/access-token.ts';
+import { LIMITS } from '../base/limits.ts';
+import { type Config, urlOf } from './config/schema.ts';
+import { expiryOf } from './config/tls-files.ts';
+import { DataCalls } from '../http/data/data-calls.ts';
+import { AccessGuard } from '../http/access/access-guard.ts';
+import { createApp } from '../http/app.ts';
+import { BodyBudget } from '../base/body-budget.ts';
+import { CertificateGuard } from '../http/access/certificate-guard.ts';
+import { findPort } from './find-port.ts';
+import { HttpListener, type ListenerOptions } from '../http/connection/listener.ts';
+import { OpenStreams } from '../http/connection/open-streams.ts';
+import { WriteGuard } from '../http/access/write-guard.ts';
+import type { LiveNodeOptions } from '../node/node-options.ts';
+import { Node } from '../node/node.ts';
+import { sqliteStores } from '../storage/store-provider.ts';
+import { createMetrics } from '../env/observe/prometheus-metrics.ts';
+import type { ServeInput, ServedNode } from './serve-node.ts';
+
+export async function startServedNode({
+  config,
+  tokens,
+  tls,
+  name,
+  version,
+  environment,
+  logger,
+}: ServeInput): Promise<ServedNode & { readonly node: Node }> {
+  const { clock } = environment;
+  // Before recovery: a taken port is noticed before anything is founded, and where any port will do, the node
+  // knows its own URL from the start.
+  const port = await findPort({ host: config.host, port: config.port, clock, logger });
+  const metrics = createMetrics({ clock });
+  const localUrl = urlOf({ ...config, port });
+  const advertiseUrl = config.advertise ?? localUrl;
+  const requestBodies = new BodyBudget(config.requestBodiesBytesMax);
+  let access = new AccessGuard(tokens);
+  let peerTokens = peerTokensIn(tokens);
+  const certificates = tls.clientCas === undefined ? undefined : new CertificateGuard(clock);
+  const node = await Node.start({
+    environment,
+    logger,
+    metrics,
+    stores: sqliteStores({ keptMs: config.idempotencyMs, countMax: config.idempotencyKeysMax }),
+    version,
+    name,
+    // Others read it in the node's status: `shiplog salvage --data-dir` has to find it from everywhere.
+    dataDirectory: resolve(config.dataDir),
+    advertiseUrl,
+    follow: config.follow,
+    peers: config.peers,
+    isNewCluster: config.newCluster,
+    replicaWrites: config.replicaWrites,
+    segmentBytes: config.segmentBytes,
+    checkpointOperations: config.checkpointOperations,
+    cacheBytes: config.cacheBytes,
+    checkpointIntervalMs: config.checkpointIntervalMs,
+    scrubIntervalMs: config.scrubIntervalMs,
+    retention: {
+      bytesMin: config.retentionBytesMin,
+      msMin: config.retentionMsMin,
+      bytesMax: config.retentionBytesMax,
+      msMax: config.retentionMsMax,
+    },
+    requestBodyBytes: () => requestBodies.usedBytes,
+    peerTokens: () => peerTokens,
+    live: liveOptions(config),
+  });
+  const calls = new DataCalls({ node, clock, logger, requestBodies, metrics });
+  const streams = new OpenStreams();
+  const ownHosts = ({ allowedHosts }: Config): readonly string[] => [
+    ...allowedHosts,
+    config.host,
+    new URL(advertiseUrl).host,
+  ];
+  const handlerFor = (changed: Config): ListenerOptions['handler'] =>
+    createApp({
+      node,
+      clock,
+      logger,
+      allowedHosts: ownHosts(changed),
+      access: () => access,
+      certificates,
+      requestBodies,
+      calls,
+      streams,
+      bodyIdleMs: changed.bodyIdleMs,
+    }).callback();
+  // The application is cheap, so a change of its options makes a new one; requests in flight keep theirs.
+  let handler = handlerFor(config);
+  let guard = new WriteGuard(ownHosts(config));
+  const listener = new HttpListener({
+    host: config.host,
+    port,
+    handler: (request, response) => handler(request, response),
+    streams,
+    clock,
+    logger,
+    limits: {
+      connectionsMax: config.connectionsMax,
+      connectionsPerAddressMax: config.connectionsPerAddressMax,
+      waitingRequestsMax: config.waitingRequestsMax,
+    },
+    tls,
+    certificates,
+    fast: { calls, guard: () => guard, access: () => access },
+  });
+  metrics.readRequestsFrom(() => listener.counts);
+  let identity = tls.identity;
+  metrics.readCertificateExpiryFrom(() => (identity === undefined ? undefined : expiryOf(identity)));
+  const stopNode = async (): Promise<void> => {
+    await node.stop().finally(() => metrics.close());
+  };
+  try {
+    await listener.listen();
+    await node.takeUpRole();
+  } catch (error) {
+    node.beginStop();
+    await stopNode();
+    throw error;
+  }
+  return {
+    node,
+    url: localUrl,
+    role: node.role,
+    failed: node.failed,
+    proveAlive: () => node.proveAlive(),
+    applyConfig: (changed) => {
+      node.reconfigure(liveOptions(changed));
+      handler = handlerFor(changed);
+      guard = new WriteGuard(ownHosts(changed));
+    },
+    applyTokens: (changed) => {
+      access = new AccessGuard(changed);
+      peerTokens = peerTokensIn(changed);
+      streams.cutUnless((request) => access.allowsStill(request));
+      listener.cutUnless((request) => access.allowsStill(request));
+    },
+    applyTls: (changed) => {
+      identity = changed.identity;
+      listener.replaceCredentials(changed);
+    },
+    stop: async () => {
+      // Requests in flight are finished first: they may be writes that wait for their sync.
+      await listener.close({ graceMs: LIMITS.cleanStopMs / 2, endStreams: () => node.beginStop() });
+      await stopNode();
+    },
+  };
+}
+
+/** What this node shows to others. */
+function peerTokensIn(tokens: readonly AccessToken[] = []): readonly string[] {
+  return tokens.filter(({ scope }) => scope === 'replication').map(({ secret }) => secret);
+}
+
+function liveOptions(config: Config): LiveNodeOptions {
+  const { readyLagMs, forwardTimeoutMs, queueBytesMax, ackDefault, ackMinimum } = config;
+  return { readyLagMs, forwardTimeoutMs, queueBytesMax, ackDefault, ackMinimum };
+}

@@ -1,0 +1,97 @@
+/**
+ * Notices that the data directory, or the generation in it, is gone: removed, renamed, unmounted or replaced.
+ * A node has its files open and could go on writing to them, but the next start would find nothing of that.
+ */
+import { ShiplogError, messageOf } from '../../base/errors.ts';
+import type { Clock, Timer } from '../../env/time/clock.ts';
+import type { Logger } from '../../env/observe/logger.ts';
+import { LogOnce } from '../../env/observe/log-once.ts';
+import type { DataDirectory } from './data-directory.ts';
+import type { LossMark } from './loss-mark.ts';
+
+const LOOK_INTERVAL_MS = 1_000;
+/** For a look that has to be over before the process ends: a disk may hang. */
+const LAST_LOOK_MS_MAX = 1_000;
+
+export interface DirectoryMonitorOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly directory: Pick<DataDirectory, 'findMissing'>;
+  /** For the next start. */
+  readonly mark: Pick<LossMark, 'leave'>;
+  /** Called once: the node has to end. */
+  readonly onGone: (error: Error) => void;
+}
+
+export class DirectoryMonitor {
+  readonly #options: DirectoryMonitorOptions;
+  readonly #trouble: LogOnce;
+  #timer: Timer | undefined;
+  #isStopped = false;
+
+  constructor(options: DirectoryMonitorOptions) {
+    this.#options = options;
+    this.#trouble = new LogOnce(
+      options.logger,
+      'can not tell whether the data directory is still in its place',
+    );
+  }
+
+  start(): void {
+    if (this.#isStopped) return;
+    this.#timer = this.#options.clock.setTimer(LOOK_INTERVAL_MS, () => {
+      void this.#look().then((gone) => {
+        if (gone === undefined) this.start();
+        else if (!this.#isStopped) this.#options.onGone(gone);
+      });
+    });
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer?.cancel();
+  }
+
+  /**
+   * Log or database may notice it first, and report a missing file.
+   * @returns the reason for `failure`, or `failure` itself.
+   */
+  async reasonFor(failure: Error): Promise<Error> {
+    const patience = Promise.withResolvers<undefined>();
+    const timer = this.#options.clock.setTimer(LAST_LOOK_MS_MAX, () => patience.resolve(undefined));
+    const gone = await Promise.race([this.#lookForTheLastTime(), patience.promise]);
+    timer.cancel();
+    return gone ?? failure;
+  }
+
+  async #lookForTheLastTime(): Promise<Error | undefined> {
+    const gone = await this.#look();
+    if (gone === undefined) return undefined;
+    await this.#options.mark.leave().catch((error: unknown) => {
+      this.#options.logger.warn(
+        'nothing beside the data directory will tell the next start that this one is gone: ' +
+          'without follow or peers it would found a new cluster there',
+        { reason: messageOf(error) },
+      );
+    });
+    return gone;
+  }
+
+  async #look(): Promise<Error | undefined> {
+    const { directory } = this.#options;
+    try {
+      const path = await directory.findMissing();
+      this.#trouble.end();
+      if (path === undefined) return undefined;
+      return new ShiplogError(
+        'log-poisoned',
+        `${path} was removed, renamed, unmounted or replaced while this node was running: ` +
+          'put it back before you start the node again',
+      );
+    } catch (error) {
+      // Whether the disk still takes writes, the next write shows.
+      this.#trouble.note(error);
+      return undefined;
+    }
+  }
+}

@@ -1,0 +1,121 @@
+/**
+ * What the headers of `GET /snapshot` say about the file: written by the service, read by the
+ * download. `curl` users see the position; nodes need the rest.
+ */
+import { type LogPoint } from '../../protocol/epoch-history.ts';
+import { ShiplogError } from '../../base/errors.ts';
+import { hex32 } from '../../base/integers.ts';
+import { epochTagOf, formatPosition } from '../../protocol/position.ts';
+
+export interface SnapshotDescription extends LogPoint {
+  readonly sizeBytes: number;
+  readonly clusterId: string;
+  /** The epoch that the last operation in the file belongs to. */
+  readonly epoch: { readonly number: number; readonly id: string };
+}
+
+export const SNAPSHOT_CONTENT_TYPE = 'application/vnd.sqlite3';
+
+/**
+ * Of a request that takes a file before there is a digest of it. The file then has an interim ETag, by which
+ * `HEAD /snapshot` with `If-Match` tells the digest. Only nodes ask so: for everybody else the ETag is the
+ * SHA-256.
+ */
+export const UNDIGESTED = 'undigested';
+
+export function etagOf(sha256: string): string {
+  return `"sha256-${sha256}"`;
+}
+
+/** SHA-256 of the file, hex. Undefined for an interim ETag. */
+export function sha256Of(etag: string): string | undefined {
+  return /^"sha256-([0-9a-f]{64})"$/.exec(etag)?.[1];
+}
+
+/**
+ * Does the client have this file already? A proxy may have marked the ETag as weak, or added the name of a
+ * compression to it.
+ */
+export function isHeldBy(headers: Readonly<Record<string, string>>, etag: string): boolean {
+  const held = headers['if-none-match'];
+  const sha256 = sha256Of(etag);
+  if (held === undefined || sha256 === undefined) return false;
+  return held.trim() === '*' || held.includes(`"sha256-${sha256}`);
+}
+
+/** @param name another one for each file of a process */
+export function interimEtagOf(name: string): string {
+  return `"interim-${name}"`;
+}
+
+/** Without those that depend on the range. */
+export function snapshotHeaders(description: SnapshotDescription, etag: string): Record<string, string> {
+  const { clusterId, epoch, lsn, chain } = description;
+  const position = formatPosition({ epochNumber: epoch.number, epochTag: epochTagOf(epoch.id), lsn });
+  return {
+    'content-type': SNAPSHOT_CONTENT_TYPE,
+    'content-disposition': `attachment; filename="shiplog-${position}.sqlite"`,
+    'cache-control': 'no-cache, no-transform',
+    'accept-ranges': 'bytes',
+    etag,
+    'shiplog-position': position,
+    'shiplog-cluster': clusterId,
+    'shiplog-epoch': `${epoch.number}.${epoch.id}`,
+    'shiplog-chain': hex32(chain),
+  };
+}
+
+/** Of an answer without the file: what describes its bytes is left out. */
+export function unchangedHeaders(all: Readonly<Record<string, string>>): Record<string, string> {
+  return Object.fromEntries(
+    Object.entries(all).filter(([name]) => !name.startsWith('content-') && name !== 'accept-ranges'),
+  );
+}
+
+/** @throws ShiplogError `peer-protocol` where there is none. */
+export function readSnapshotEtag(headers: Readonly<Record<string, string>>): string {
+  return match(headers, 'etag', /^"(?:sha256-[0-9a-f]{64}|interim-[\w-]{1,64})"$/)[0];
+}
+
+/** @throws ShiplogError `peer-protocol`, naming the header that is wrong. */
+export function readSnapshotHeaders(
+  headers: Readonly<Record<string, string>>,
+  sizeBytes: number,
+): SnapshotDescription {
+  const [, lsn] = match(headers, 'shiplog-position', /^\d+\.[0-9a-f]{4}-(\d{1,15})$/);
+  const [, clusterId] = match(headers, 'shiplog-cluster', /^([0-9a-f]{32})$/);
+  const [, epochNumber, epochId] = match(headers, 'shiplog-epoch', /^(\d{1,15})\.([0-9a-f]{32})$/);
+  const [, chain] = match(headers, 'shiplog-chain', /^([0-9a-f]{8})$/);
+  return {
+    sizeBytes,
+    clusterId: clusterId!,
+    epoch: { number: Number(epochNumber), id: epochId! },
+    lsn: Number(lsn),
+    chain: Number.parseInt(chain!, 16),
+  };
+}
+
+/** From `Content-Length` of a 200, or `Content-Range` of a 206. */
+export function readSnapshotExtent(
+  status: number,
+  headers: Readonly<Record<string, string>>,
+): { readonly fromByte: number; readonly sizeBytes: number } {
+  if (status === 200) {
+    const [, length] = match(headers, 'content-length', /^(\d{1,15})$/);
+    return { fromByte: 0, sizeBytes: Number(length) };
+  }
+  const [, from, size] = match(headers, 'content-range', /^bytes (\d{1,15})-\d{1,15}\/(\d{1,15})$/);
+  return { fromByte: Number(from), sizeBytes: Number(size) };
+}
+
+function match(headers: Readonly<Record<string, string>>, name: string, pattern: RegExp): RegExpExecArray {
+  const value = headers[name];
+  const found = value === undefined ? null : pattern.exec(value);
+  if (found === null) {
+    throw new ShiplogError(
+      'peer-protocol',
+      `the snapshot's ${name} header is ${value ?? 'missing'}, expected ${pattern.source}`,
+    );
+  }
+  return found;
+}

@@ -1,0 +1,83 @@
+/** Databases that came from elsewhere, before they are anybody's store. Runs in a thread of the store. */
+import type { Database } from 'better-sqlite3';
+import { ShiplogError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import { assertSchema, readAppliedRecord } from './schema.ts';
+import { keepFewPages, mapBeginning, openUnchecked } from './sqlite-connection.ts';
+import type { AppliedRecord, FileCheck } from './store-calls.ts';
+
+/** @throws ShiplogError `data-directory-invalid` where the file is foreign, newer or damaged. */
+export function verifyDatabaseFile(path: string, depth: FileCheck): AppliedRecord {
+  return withFile(path, { readonly: true }, (database) => check(database, path, depth));
+}
+
+/** Verifies the file and gives it to another cluster. It is synced when this returns. */
+export function adoptDatabaseFile(path: string, clusterId: string): AppliedRecord {
+  return withFile(path, { readonly: false }, (database) => {
+    check(database, path, 'all');
+    // One file without companions, also where the backup was a copy of a live database.
+    database.pragma('journal_mode = DELETE');
+    database.pragma('synchronous = FULL');
+    database.prepare('UPDATE applied SET cluster_id = ?').run(clusterId);
+    return readAppliedRecord(database);
+  });
+}
+
+function check(database: Database, path: string, depth: FileCheck): AppliedRecord {
+  assertSchema(database, path);
+  if (depth === 'pages') {
+    keepFewPages(database);
+    // It has just been written: hardly a page has to come from the disk.
+    mapBeginning(database);
+  }
+  const verdict = database.pragma(depth === 'all' ? 'integrity_check(1)' : 'quick_check(1)', {
+    simple: true,
+  }) as string;
+  if (verdict !== 'ok') throw damaged(path, verdict);
+  const record = readAppliedRecord(database);
+  // No node writes such a row; one that is too long could not even be read.
+  const wrong = database
+    .prepare<
+      [number, number, number, number],
+      { lsn: number; keyBytes: number; valueBytes: number; isDeadlineWrong: number | null }
+    >(
+      `SELECT lsn, octet_length(key) AS keyBytes, octet_length(value) AS valueBytes, expires_at_ms NOT BETWEEN 0 AND ? AS isDeadlineWrong FROM kv
+      WHERE lsn > ? OR keyBytes > ? OR valueBytes > ? OR isDeadlineWrong LIMIT 1`,
+    )
+    .get(Number.MAX_SAFE_INTEGER, record.lsn, LIMITS.keyBytesMax, LIMITS.valueBytesMax);
+  if (wrong === undefined) return record;
+  if (wrong.lsn > record.lsn) {
+    throw damaged(path, `it holds a row of LSN ${wrong.lsn}, beyond its own position ${record.lsn}`);
+  }
+  if (wrong.isDeadlineWrong === 1) {
+    throw damaged(path, `it holds a row of LSN ${wrong.lsn} with a deadline out of range`);
+  }
+  throw damaged(
+    path,
+    `it holds a key of ${wrong.keyBytes} bytes with a value of ${wrong.valueBytes}, ` +
+      `allowed are ${LIMITS.keyBytesMax} and ${LIMITS.valueBytesMax}`,
+  );
+}
+
+function withFile<Result>(
+  path: string,
+  options: { readonly readonly: boolean },
+  run: (database: Database) => Result,
+): Result {
+  let database: Database | undefined;
+  try {
+    database = openUnchecked(path, options);
+    return run(database);
+  } catch (error) {
+    const { code } = error as { readonly code?: unknown };
+    const isDamage =
+      code === 'SQLITE_NOTADB' || (typeof code === 'string' && code.startsWith('SQLITE_CORRUPT'));
+    throw isDamage ? damaged(path, (error as Error).message) : error;
+  } finally {
+    database?.close();
+  }
+}
+
+function damaged(path: string, what: string): ShiplogError {
+  return new ShiplogError('data-directory-invalid', `${path} is damaged: ${what}`);
+}

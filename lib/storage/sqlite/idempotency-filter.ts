@@ -1,0 +1,60 @@
+/**
+ * Tells of most request ids that the table has no answer to them, without a query: nearly every request comes
+ * for the first time. It is one bit for the first bytes of each id, and ids are hashes.
+ */
+import type { Database, Statement } from 'better-sqlite3';
+
+const ID_BYTES = 3;
+const BITS = 2 ** (8 * ID_BYTES);
+/** A few milliseconds. */
+const ROWS_PER_READ = 8_192;
+/** Bits of removed answers stay, so it begins anew after so many more. */
+const NEW_IDS_MAX = BITS / 8;
+
+export class IdempotencyFilter {
+  readonly #select: Statement<[number], readonly [lastLsn: number | null, ids: string | null]>;
+  readonly #bits = new Uint8Array(BITS / 8);
+  #throughLsn = 0;
+  /** Ids that it has read since it first had all. */
+  #newCount: number | undefined;
+  #isWhole = false;
+
+  constructor(database: Database) {
+    const next = `SELECT lsn, request_id FROM answers WHERE lsn > ? ORDER BY lsn LIMIT ${ROWS_PER_READ}`;
+    this.#select = database
+      .prepare<[number], [number | null, string | null]>(
+        `SELECT max(lsn), group_concat(hex(substr(request_id, 1, ${ID_BYTES})), '') FROM (${next})`,
+      )
+      .raw();
+  }
+
+  /** The table may have more answers now. */
+  noteApplied(): void {
+    this.#isWhole = false;
+  }
+
+  /** Reads some of the ids that it lacks. */
+  catchUp(): void {
+    if (this.#isWhole) return;
+    if ((this.#newCount ?? 0) > NEW_IDS_MAX) {
+      this.#bits.fill(0);
+      [this.#throughLsn, this.#newCount] = [0, undefined];
+    }
+    const [lastLsn, hex] = this.#select.get(this.#throughLsn)!;
+    const ids = Buffer.from(hex ?? '', 'hex');
+    for (let at = 0; at < ids.length; at += ID_BYTES) {
+      const bit = ids.readUIntBE(at, ID_BYTES);
+      this.#bits[bit >> 3]! |= 1 << (bit & 7);
+    }
+    const count = ids.length / ID_BYTES;
+    this.#throughLsn = lastLsn ?? this.#throughLsn;
+    this.#isWhole = count < ROWS_PER_READ;
+    if (this.#isWhole || this.#newCount !== undefined) this.#newCount = (this.#newCount ?? 0) + count;
+  }
+
+  /** True for every id until it has read them all. */
+  mayHave(requestId: Buffer): boolean {
+    const bit = requestId.readUIntBE(0, ID_BYTES);
+    return !this.#isWhole || (this.#bits[bit >> 3]! & (1 << (bit & 7))) !== 0;
+  }
+}

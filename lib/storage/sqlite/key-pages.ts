@@ -1,0 +1,144 @@
+/**
+ * Pages of keys, in the order of their bytes. Each is of one state, costs what it returns, and leaves nothing
+ * open.
+ */
+import type { Database, Statement } from 'better-sqlite3';
+import { type KeyBounds, type KeyDetail, behindAll, foldedKey } from '../../protocol/key-range.ts';
+import { readAppliedState } from './schema.ts';
+import type { KeyPage, KeyPageRequest, ListedKey, ListedRange } from '../table/store.ts';
+
+/**
+ * A page on its way between threads. Entries that are nothing but keys travel as strings, which take a third
+ * of the time of objects.
+ */
+export type SentKeyPage = Omit<KeyPage, 'entries'> & { readonly entries: readonly (ListedKey | string)[] };
+
+export function readKeyPage(database: Database, request: KeyPageRequest): SentKeyPage {
+  return inOneState(database, () => {
+    const page = new PageInMaking(database, request);
+    page.fill();
+    return { lsn: readAppliedState(database).lsn, entries: page.entries, isLast: page.isLast };
+  });
+}
+
+export function countKeys(
+  database: Database,
+  range: ListedRange,
+): { readonly lsn: number; readonly count: number } {
+  return inOneState(database, () => {
+    const count = database
+      .prepare<unknown[], number>(`SELECT count(*) FROM kv WHERE ${conditionOf(range)}`)
+      .pluck()
+      .get(...parametersOf(range))!;
+    return { lsn: readAppliedState(database).lsn, count };
+  });
+}
+
+/**
+ * Bounds may hold bytes that no text can: as text SQLite compares them with keys, and uses its index. Keys
+ * that have expired are few, since the primary deletes them, and they have an index of their own: the one on
+ * keys is enough for the others.
+ */
+function conditionOf({ nowMs, throughLsn }: ListedRange): string {
+  return (
+    'key >= CAST(? AS TEXT) AND key < CAST(? AS ' +
+    `TEXT)${nowMs === undefined ? '' : ' AND key NOT IN (SELECT key FROM kv WHERE expires_at_ms <= ?)'}${throughLsn === undefined ? '' : ' AND lsn <= ?'}`
+  );
+}
+
+function parametersOf({
+  bounds: { low, high },
+  nowMs,
+  throughLsn,
+}: ListedRange): readonly (Uint8Array | number)[] {
+  return [low, high, ...[nowMs, throughLsn].filter((bound) => bound !== undefined)];
+}
+
+const COLUMNS: Readonly<Record<KeyDetail, string>> = {
+  key: 'key',
+  position: 'key, lsn, expires_at_ms AS expiresAtMs',
+  value: 'key, lsn, expires_at_ms AS expiresAtMs, value',
+};
+
+class PageInMaking {
+  entries: (ListedKey | string)[] = [];
+  isLast = false;
+  readonly #database: Database;
+  readonly #request: KeyPageRequest;
+  #bounds: KeyBounds;
+  #bytes = 0;
+
+  constructor(database: Database, request: KeyPageRequest) {
+    this.#database = database;
+    this.#request = request;
+    this.#bounds = request.bounds;
+  }
+
+  fill(): void {
+    const { detail, isReverse, prefix, delimiter, limit } = this.#request;
+    const statement = statementOf(
+      this.#database,
+      `SELECT ${COLUMNS[detail]} FROM kv WHERE ${conditionOf(this.#request)} ORDER BY ` +
+        `key${isReverse ? ' DESC' : ''} LIMIT ?`,
+    );
+    if (delimiter === undefined && detail !== 'value') {
+      // Faster than one row at a time.
+      const rows = statement.pluck(detail === 'key').all(...parametersOf(this.#request), limit + 1);
+      this.isLast = rows.length <= limit;
+      this.entries = rows.slice(0, limit);
+      return;
+    }
+    for (;;) {
+      let folded: string | undefined;
+      for (const row of statement
+        .pluck(false)
+        .iterate(...parametersOf({ ...this.#request, bounds: this.#bounds }), NO_LIMIT)) {
+        folded = foldedKey(row.key, prefix, delimiter);
+        if (this.#isFull(folded === undefined ? row.value : undefined)) return;
+        if (folded !== undefined) break;
+        this.entries.push(row);
+      }
+      if (folded === undefined) break;
+      this.#jumpOver(folded);
+    }
+    this.isLast = true;
+  }
+
+  /** Also before the entry that is about to come: only then is it certain that there is one. */
+  #isFull(value: string | undefined): boolean {
+    const { limit, bytesMax } = this.#request;
+    this.#bytes += value === undefined ? 0 : Buffer.byteLength(value);
+    return this.entries.length >= limit || (this.#bytes > bytesMax && this.entries.length > 0);
+  }
+
+  /** All keys in it are one entry, and none of the others is read. */
+  #jumpOver(folded: string): void {
+    this.entries.push({ key: folded, isFolded: true });
+    const { low, high } = this.#bounds;
+    this.#bounds = this.#request.isReverse
+      ? { low, high: Buffer.from(folded) }
+      : { low: behindAll(folded), high };
+  }
+}
+
+const NO_LIMIT = -1;
+const statements = new WeakMap<Database, Map<string, Statement<unknown[], ListedKey>>>();
+
+/** Prepared once for each database: there are few, whatever is asked for. */
+function statementOf(database: Database, sql: string): Statement<unknown[], ListedKey> {
+  const known = statements.get(database) ?? new Map<string, Statement<unknown[], ListedKey>>();
+  statements.set(database, known);
+  const statement = known.get(sql) ?? database.prepare<unknown[], ListedKey>(sql);
+  known.set(sql, statement);
+  return statement;
+}
+
+/** Writes go on meanwhile: what is read, and the position that is read with it, belong together. */
+function inOneState<Result>(database: Database, read: () => Result): Result {
+  database.exec('BEGIN');
+  try {
+    return read();
+  } finally {
+    database.exec('ROLLBACK');
+  }
+}

@@ -1,0 +1,223 @@
+/**
+ * What is in a Shiplog database, and how it is recognised.
+ *
+ *   kv       one row per key. An ordinary table with an index on the key, not WITHOUT ROWID: there a
+ *            row of more than a quarter of a page spills into pages of its own. With values of
+ *            1000 bytes that took 3 times the space and 5 times the time to write and to read;
+ *            with values of 100 bytes it saved 0.7 µs in a read and nothing in a write.
+ *   applied  one row: which cluster this is, and up to where its log is in kv
+ *   epochs   the epoch history up to there
+ *   answers  first answers to requests with idempotency keys: see answer-table
+ *
+ * From format 2 on, an index has the keys that expire, in the order of their deadlines; from format 3 on,
+ * there are answers.
+ *
+ * All change in one transaction (etcd#13766 tells what happens otherwise). Snapshots are
+ * databases of this same format.
+ */
+import type { Database } from 'better-sqlite3';
+import { type Epoch, EpochHistory } from '../../protocol/epoch-history.ts';
+import { ShiplogError } from '../../base/errors.ts';
+import { hex32 } from '../../base/integers.ts';
+import { FIRST_WRITE_LEVEL, WRITE_KINDS } from '../../protocol/write-level.ts';
+import type { AppliedState } from '../table/store.ts';
+import type { AppliedRecord } from './store-calls.ts';
+
+/** "Ship" in ASCII: `file` and `sqlite3 .dbinfo` show it. */
+export const APPLICATION_ID = 0x53686970;
+/**
+ * SQLite's user_version: the level of the writes that the table has, or had. Releases that don't know them
+ * must not open the file. A higher one than the last of these is refused, never guessed at.
+ */
+const FORMAT = {
+  first: FIRST_WRITE_LEVEL,
+  withDeadlines: WRITE_KINDS.expiry.level,
+  withAnswers: WRITE_KINDS.answers.level,
+} as const;
+
+const TABLES = {
+  // expires_at_ms is null for a row that never expires. digest was meant for row digests, which are in
+  // memory: it stays null.
+  kv: `CREATE TABLE kv(
+  key TEXT NOT NULL PRIMARY KEY,
+  value TEXT NOT NULL,
+  lsn INTEGER NOT NULL,
+  expires_at_ms INTEGER,
+  digest INTEGER
+) STRICT`,
+  applied: `CREATE TABLE applied(
+  one INTEGER PRIMARY KEY CHECK (one = 1),
+  cluster_id TEXT NOT NULL,
+  lsn INTEGER NOT NULL,
+  chain INTEGER NOT NULL
+) STRICT`,
+  epochs: `CREATE TABLE epochs(
+  number INTEGER PRIMARY KEY,
+  id TEXT NOT NULL,
+  first_lsn INTEGER NOT NULL,
+  last_lsn INTEGER,
+  end_chain INTEGER
+) STRICT`,
+} as const;
+
+/** Rows without a deadline are not in it, and cost nothing. */
+const DEADLINE_INDEX = {
+  kv_by_deadline: 'CREATE INDEX kv_by_deadline ON kv(expires_at_ms, key) WHERE expires_at_ms IS NOT NULL',
+} as const;
+/** First answers to requests that may come again. It is there from the first of them on. */
+const ANSWERS = `CREATE TABLE answers(
+  lsn INTEGER PRIMARY KEY,
+  request_id BLOB NOT NULL UNIQUE,
+  fingerprint BLOB NOT NULL,
+  outcome TEXT NOT NULL,
+  wall_ms INTEGER NOT NULL
+) STRICT`;
+
+/** Makes an empty database into one that holds nothing of `clusterId` yet. */
+export function createSchema(database: Database, clusterId: string): void {
+  // Each transaction fills the pages that it has freed with the last ones of the file. It can be chosen only
+  // while there is no table.
+  database.pragma('auto_vacuum = FULL');
+  database.exec('BEGIN IMMEDIATE');
+  for (const sql of Object.values(TABLES)) database.exec(sql);
+  database.pragma(`application_id = ${APPLICATION_ID}`);
+  database.pragma(`user_version = ${FORMAT.first}`);
+  database.prepare('INSERT INTO applied(one, cluster_id, lsn, chain) VALUES (1, ?, 0, 0)').run(clusterId);
+  database.exec('COMMIT');
+}
+
+/**
+ * To be called in the transaction that writes the first row with a deadline. Until then the file is as
+ * earlier releases make it, so data directories and snapshots pass between old and new nodes in both
+ * directions.
+ */
+export function allowDeadlines(database: Database): void {
+  if (formatOf(database) >= FORMAT.withDeadlines) return;
+  for (const sql of Object.values(DEADLINE_INDEX)) database.exec(sql);
+  database.pragma(`user_version = ${FORMAT.withDeadlines}`);
+}
+
+/** The same for the first answer that is kept. */
+export function allowAnswers(database: Database): void {
+  allowDeadlines(database);
+  database.exec(ANSWERS);
+  database.pragma(`user_version = ${FORMAT.withAnswers}`);
+}
+
+export function hasAnswers(database: Database): boolean {
+  return formatOf(database) >= FORMAT.withAnswers;
+}
+
+/** Whether rows may have deadlines, among others: see FORMAT. */
+export function formatOf(database: Database): number {
+  return database.pragma('user_version', { simple: true }) as number;
+}
+
+/** False of a file that an earlier release made: what deletes free there stays in it. */
+export function givesSpaceBack(database: Database): boolean {
+  return database.pragma('auto_vacuum', { simple: true }) !== 0;
+}
+
+/**
+ * Refuses whatever is not a Shiplog database of this format. Tables, triggers and views that are
+ * not ours are refused too: a snapshot comes from elsewhere, and a trigger in it would run here.
+ * @throws ShiplogError `data-directory-invalid`.
+ */
+export function assertSchema(database: Database, path: string): void {
+  const applicationId = database.pragma('application_id', { simple: true }) as number;
+  if (applicationId !== APPLICATION_ID) {
+    throw new ShiplogError(
+      'data-directory-invalid',
+      `${path} is no Shiplog database: its application id is 0x${hex32(applicationId)}, ` +
+        `expected 0x${hex32(APPLICATION_ID)}`,
+    );
+  }
+  const format = formatOf(database);
+  if (format < FORMAT.first || format > FORMAT.withAnswers) {
+    throw new ShiplogError(
+      'data-directory-invalid',
+      `${path} has format ${format}, this version of Shiplog reads up to ${FORMAT.withAnswers}: ` +
+        (format > FORMAT.withAnswers
+          ? 'run the newer Shiplog that wrote it'
+          : 'it was never completely written'),
+    );
+  }
+  // The indexes behind kv's key and the ids of requests have no SQL of their own. SQLite reserves their
+  // names: nobody else can have made them.
+  const found = database
+    .prepare<[], { name: string; sql: string | null }>(
+      "SELECT name, sql FROM sqlite_schema WHERE name NOT IN ('sqlite_autoindex_kv_1', " +
+        "'sqlite_autoindex_answers_1')",
+    )
+    .all();
+  const expected = new Map<string, string>(
+    Object.entries({
+      ...TABLES,
+      ...(format >= FORMAT.withDeadlines && DEADLINE_INDEX),
+      ...(format >= FORMAT.withAnswers && { answers: ANSWERS }),
+    }),
+  );
+  const foreign = found.find((entry) => expected.get(entry.name) !== entry.sql);
+  if (foreign !== undefined || found.length !== expected.size) {
+    throw new ShiplogError(
+      'data-directory-invalid',
+      `${path} has other tables than a Shiplog database: ` +
+        (foreign?.name ?? `${found.length}, expected ${expected.size}`),
+    );
+  }
+}
+
+interface EpochRow {
+  readonly number: number;
+  readonly id: string;
+  readonly first_lsn: number;
+  readonly last_lsn: number | null;
+  readonly end_chain: number | null;
+}
+
+/** One consistent view only where the caller holds a transaction or nobody else writes. */
+export function readAppliedState(database: Database): AppliedState {
+  const applied = database
+    .prepare<[], { cluster_id: string; lsn: number; chain: number }>(
+      'SELECT cluster_id, lsn, chain FROM applied',
+    )
+    .get();
+  if (applied === undefined) {
+    throw new ShiplogError('data-directory-invalid', `${database.name} does not say which position it holds`);
+  }
+  const epochs = database
+    .prepare<[], EpochRow>('SELECT number, id, first_lsn, last_lsn, end_chain FROM epochs ORDER BY number')
+    .all()
+    .map((row): Epoch => ({
+      number: row.number,
+      id: row.id,
+      firstLsn: row.first_lsn,
+      lastLsn: row.last_lsn,
+      endChain: row.end_chain,
+    }));
+  return {
+    clusterId: applied.cluster_id,
+    lsn: applied.lsn,
+    chain: applied.chain,
+    history: new EpochHistory(epochs),
+  };
+}
+
+/** The same as plain data, for other threads. */
+export function readAppliedRecord(database: Database): AppliedRecord {
+  const { clusterId, lsn, chain, history } = readAppliedState(database);
+  return { clusterId, lsn, chain, epochs: history.epochs };
+}
+
+/**
+ * The history is a handful of rows, written once in an epoch: all of them, so that nothing is merged by hand.
+ */
+export function replaceEpochs(database: Database, epochs: readonly Epoch[]): void {
+  database.exec('DELETE FROM epochs');
+  const insert = database.prepare(
+    'INSERT INTO epochs(number, id, first_lsn, last_lsn, end_chain) VALUES (?, ?, ?, ?, ?)',
+  );
+  for (const epoch of epochs) {
+    insert.run(epoch.number, epoch.id, epoch.firstLsn, epoch.lastLsn, epoch.endChain);
+  }
+}

@@ -1,0 +1,605 @@
+/**
+ * The table in SQLite.
+ *
+ *   main thread    one read-only connection: get(), a few microseconds, no transaction left behind
+ *   writer         the only connection that changes anything; one transaction per apply()
+ *   checkpointer   copies SQLite's WAL into the database file while the writer goes on; starts when it is needed
+ *   lister         reads pages of keys; likewise
+ *   on demand      one thread each for an export, a digest, a count
+ *
+ * Everything but the point reads happens in threads, so neither a transaction nor a sync nor a checkpoint
+ * holds the event loop.
+ */
+import SqliteDatabase, { type Database } from 'better-sqlite3';
+import { DAMAGE_REMEDY } from '../damage-remedy.ts';
+import type { DigestPoint } from '../../protocol/digest-point.ts';
+import { EpochHistory } from '../../protocol/epoch-history.ts';
+import { assert, isShiplogError, messageOf, ShiplogError } from '../../base/errors.ts';
+import type { IdempotencyRecord } from '../../protocol/idempotency-record.ts';
+import { MIB } from '../../base/limits.ts';
+import type { Batch } from '../../protocol/operation.ts';
+import { checkOperations, operationCount } from '../../protocol/operation-codec.ts';
+import type { KeyedRow, StoredRow } from '../../protocol/row.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import { DiskFullError } from '../../env/disk/disk.ts';
+import { bytesLacking } from '../../env/disk/free-bytes.ts';
+import { makeInPlaceFile } from '../../env/disk/in-place-file.ts';
+import { RealClock } from '../../env/time/real-clock.ts';
+import { PointReader } from './point-reader.ts';
+import { RowHints } from './row-hints.ts';
+import type {
+  AppliedState,
+  DueKey,
+  KeyPage,
+  KeyPageRequest,
+  ListedRange,
+  RowsCheck,
+  SnapshotFile,
+  Store,
+  TableCopy,
+  TableDigest,
+} from '../table/store.ts';
+import type { IdempotencyBounds } from './idempotency-table.ts';
+import { createSchema } from './schema.ts';
+import { removeCopy } from './snapshot-export.ts';
+import { assertSqliteVersion, openPointReader } from './sqlite-connection.ts';
+import { WAL_BYTES_MAX } from './sqlite-checkpointer.ts';
+import { sqliteCodeOf } from './sqlite-code.ts';
+import {
+  type ApplyRequest,
+  type KeyedRowsPage,
+  type OpenRequest,
+  type OpenedTable,
+  type RowsPage,
+  stateOf,
+} from './store-calls.ts';
+import { errorOf, StoreThread } from './store-thread.ts';
+import { removeRenewal } from './table-vacuum.ts';
+
+/**
+ * Creates an empty database for `clusterId`, complete and synced. The caller syncs the directory.
+ * @throws ShiplogError `data-directory-invalid` where there is something at `path` already.
+ */
+export function createSqliteDatabase(path: string, options: { readonly clusterId: string }): void {
+  let database: Database | undefined;
+  try {
+    database = new SqliteDatabase(path);
+    assertSqliteVersion(database);
+    const existing = database.prepare('SELECT count(*) FROM sqlite_schema').pluck().get() as number;
+    if (existing !== 0) {
+      throw new ShiplogError(
+        'data-directory-invalid',
+        `${path} exists already: a new database needs a new name`,
+      );
+    }
+    database.pragma('synchronous = FULL');
+    createSchema(database, options.clusterId);
+  } catch (error) {
+    throw storeError(error, `can't create ${path}`, sqliteCodeOf(error, path));
+  } finally {
+    database?.close();
+  }
+}
+
+export interface SqliteStoreOptions {
+  /** The database file. SQLite puts `-wal` and `-shm` files beside it. */
+  readonly path: string;
+  /** Says when a turn of the event loop ends. Default: the real one. */
+  readonly clock?: Pick<Clock, 'defer'>;
+  /** Default: 24 hours and a million. */
+  readonly idempotencyBounds?: IdempotencyBounds | undefined;
+}
+
+/** With less room on the disk, the WAL keeps its own: if others take the rest, deletes need it. */
+const WAL_KEPT_BELOW_BYTES = 256 * MIB;
+
+/** More than a transaction has, unless its values are very large. */
+const SHARED_BYTES_KEPT = 13 * MIB;
+
+export class SqliteStore implements Store {
+  readonly #path: string;
+  readonly #clock: Pick<Clock, 'defer'>;
+  readonly #hints: RowHints;
+  #reader: PointReader;
+  readonly writeLevel: number;
+  #givesSpaceBack: boolean;
+  #freeBytes: number;
+  readonly #writer: StoreThread;
+  /** Those that stay once they were needed. */
+  readonly #lasting = new Map<'checkpointer' | 'lister', Promise<StoreThread>>();
+  readonly #listings = new Set<Promise<unknown>>();
+  #isCheckpointed = false;
+  #isCheckpointing = false;
+  /** Pending while the file is being exchanged: nobody may begin to use it. */
+  #exchange: Promise<unknown> | undefined;
+  /** Threads that were started for one task. */
+  readonly #tasks = new Set<StoreThread>();
+  /** Those of them that make or read a copy of the table, and where that is. */
+  readonly #copies = new Map<StoreThread, string>();
+  #applied: AppliedState;
+  #rollingDigest: DigestPoint | undefined;
+  #isApplying = false;
+  #shared = new SharedArrayBuffer(0);
+  /** Shared with the threads that make digests: those of an earlier round end. */
+  readonly #digestRound = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+  #closed: Promise<void> | undefined;
+
+  /**
+   * Opens a database that exists; where the last process crashed, SQLite recovers it here.
+   * @throws ShiplogError `data-directory-invalid` where the file is no Shiplog database or of a newer
+   * format; `store-failed` where SQLite is too old or can't read it.
+   */
+  static async open(options: SqliteStoreOptions): Promise<SqliteStore> {
+    const writer = new StoreThread('writer');
+    const hints = new RowHints();
+    let reader: PointReader | undefined;
+    try {
+      removeRenewal(options.path);
+      makeInPlaceFile(`${options.path}-shm`);
+      // The writer first: it is the one that may recover, and that turns a snapshot into WAL mode.
+      const opened = await writer.call('open', {
+        path: options.path,
+        mode: 'write',
+        hints: hints.shared,
+        ...(options.idempotencyBounds !== undefined && { idempotencyBounds: options.idempotencyBounds }),
+      });
+      const clock = options.clock ?? new RealClock();
+      reader = new PointReader({ database: openPointReader(options.path), hints, clock });
+      return new SqliteStore({ path: options.path, clock, reader, writer, hints, opened });
+    } catch (error) {
+      reader?.close();
+      await writer.close();
+      if (isShiplogError(error, 'store-failed')) {
+        // Nobody shall throw data away because a disk had a bad moment.
+        const advice = error.message.includes('SQLITE_IOERR')
+          ? 'look at the disk before you start this node again'
+          : DAMAGE_REMEDY;
+        throw new ShiplogError('store-failed', `can't open ${options.path}: ${error.message}; ${advice}`, {
+          cause: error,
+        });
+      }
+      throw storeError(error, `can't open ${options.path}`);
+    }
+  }
+
+  private constructor(parts: {
+    readonly path: string;
+    readonly clock: Pick<Clock, 'defer'>;
+    readonly reader: PointReader;
+    readonly writer: StoreThread;
+    readonly hints: RowHints;
+    readonly opened: OpenedTable;
+  }) {
+    this.#path = parts.path;
+    this.#clock = parts.clock;
+    this.#reader = parts.reader;
+    this.#writer = parts.writer;
+    this.#hints = parts.hints;
+    this.#applied = stateOf(parts.opened);
+    this.writeLevel = parts.opened.writeLevel;
+    this.#givesSpaceBack = parts.opened.givesSpaceBack;
+    this.#freeBytes = parts.opened.freeBytes;
+  }
+
+  get applied(): AppliedState {
+    return this.#applied;
+  }
+
+  get rollingDigest(): DigestPoint | undefined {
+    return this.#rollingDigest;
+  }
+
+  /**
+   * May show a transaction a moment before the `apply` that wrote it resolves.
+   * @throws ShiplogError `store-failed`.
+   */
+  get(key: string): StoredRow | undefined {
+    try {
+      return this.#reader.get(key);
+    } catch (error) {
+      throw storeError(error, `can't read from ${this.#path}`);
+    }
+  }
+
+  dueKeys(untilMs: number, after: DueKey | undefined, countMax: number): readonly DueKey[] {
+    try {
+      return this.#reader.dueKeys(untilMs, after, countMax);
+    } catch (error) {
+      throw storeError(error, `can't read from ${this.#path}`);
+    }
+  }
+
+  answerTo(requestId: Buffer): IdempotencyRecord | undefined {
+    try {
+      return this.#reader.answerTo(requestId);
+    } catch (error) {
+      throw storeError(error, `can't read from ${this.#path}`);
+    }
+  }
+
+  async apply(batches: readonly Batch[]): Promise<void> {
+    if (batches.length === 0) return;
+    assert(!this.#isApplying, 'apply is called again before it returned');
+    const { request, next } = joined(this.#applied, batches, (bytes) => this.#sharedBytes(bytes));
+    this.#isApplying = true;
+    try {
+      const { digest, freeBytes } = await this.#writer.call('apply', request);
+      this.#reader.noteApplied();
+      this.#applied = next;
+      this.#freeBytes = freeBytes;
+      this.#rollingDigest = digest === null ? undefined : { lsn: next.lsn, digest };
+    } catch (error) {
+      throw storeError(error, `can't write to ${this.#path}`);
+    } finally {
+      this.#isApplying = false;
+    }
+  }
+
+  /**
+   * The writer reads its transaction from here. To hand it a new buffer each time would make V8 check every
+   * access to any buffer.
+   */
+  #sharedBytes(bytes: number): Uint8Array {
+    if (bytes > this.#shared.byteLength || this.#shared.byteLength > Math.max(bytes, SHARED_BYTES_KEPT)) {
+      this.#shared = new SharedArrayBuffer(Math.max(bytes, Math.min(2 * bytes, SHARED_BYTES_KEPT)));
+    }
+    return new Uint8Array(this.#shared, 0, bytes);
+  }
+
+  async checkRows(): Promise<RowsCheck | undefined> {
+    const check = await this.#writer.call('checkRows', undefined).catch((error: unknown) => {
+      throw storeError(error, `can't read ${this.#path}`);
+    });
+    if (check !== undefined) this.#rollingDigest = { lsn: check.lsn, digest: check.digest };
+    return check;
+  }
+
+  async checkpoint(): Promise<{ readonly lsn: number; readonly chain: number } | undefined> {
+    while (this.#exchange !== undefined) await this.#exchange;
+    this.#isCheckpointing = true;
+    try {
+      // The first one is made while a node starts. The writer has nothing else to do then, and every thread
+      // takes time to start.
+      if (!this.#isCheckpointed) {
+        this.#isCheckpointed = true;
+        return await this.#writer.call('emptyWalOrSync', undefined);
+      }
+      const checkpointer = await this.#lastingThread('checkpointer').catch(() => undefined);
+      // Where connections have taken all descriptors no thread can start: the writer has to do this, too.
+      if (checkpointer === undefined) {
+        return await this.#writer.call('emptyWal', { keepsRoom: this.#freeBytes < WAL_KEPT_BELOW_BYTES });
+      }
+      const { point, walBytes } = await checkpointer.call('checkpoint', undefined);
+      const isQuiet = point?.lsn === this.#applied.lsn;
+      if (point === undefined || (walBytes < WAL_BYTES_MAX && !isQuiet)) return point;
+      // Almost everything is copied, so the writer pauses for the little that came after, and gives the disk
+      // the WAL's space back.
+      return (
+        (await this.#writer.call('emptyWal', { keepsRoom: this.#freeBytes < WAL_KEPT_BELOW_BYTES })) ?? point
+      );
+    } catch (error) {
+      throw storeError(error, `can't checkpoint ${this.#path}`);
+    } finally {
+      this.#isCheckpointing = false;
+    }
+  }
+
+  sizeBytes(): number {
+    const { fileBytes, unusedBytes } = this.#size();
+    return fileBytes - unusedBytes;
+  }
+
+  unusedBytes(): number {
+    return this.#size().unusedBytes;
+  }
+
+  growthBytes(): number {
+    return bytesLacking(this.#path, this.#size().fileBytes);
+  }
+
+  #size(): ReturnType<PointReader['size']> {
+    try {
+      return this.#reader.size();
+    } catch (error) {
+      throw storeError(error, `can't read from ${this.#path}`);
+    }
+  }
+
+  get freeBytes(): number {
+    return this.#freeBytes;
+  }
+
+  get givesSpaceBack(): boolean {
+    return this.#givesSpaceBack;
+  }
+
+  async renew(): Promise<boolean> {
+    try {
+      if (await this.#writer.call('renew', undefined)) return true;
+      const exchange = this.#exchangeFile();
+      this.#exchange = exchange.catch(() => {});
+      return !(await exchange);
+    } catch (error) {
+      throw storeError(error, `can't move ${this.#path} into another file`);
+    } finally {
+      this.#exchange = undefined;
+    }
+  }
+
+  /**
+   * Another thread that has the old file open would look for its companions by a name that is the new one's,
+   * so there may be none.
+   * @returns false where there is one.
+   */
+  async #exchangeFile(): Promise<boolean> {
+    await Promise.allSettled(this.#listings);
+    const lasting = await Promise.all(
+      [...this.#lasting.values()].map((thread) => thread.catch(() => undefined)),
+    );
+    if (this.#isCheckpointing || this.#tasks.size > lasting.filter((thread) => thread !== undefined).length) {
+      return false;
+    }
+    this.#lasting.clear();
+    for (const thread of lasting) if (thread !== undefined) await this.#endTask(thread);
+    if (!(await this.#writer.call('finishRenewal', undefined))) return false;
+    try {
+      // In the same turn, before the writer answers that it has applied anything to the new file.
+      this.#reader.close();
+      this.#reader = new PointReader({
+        database: openPointReader(this.#path),
+        hints: this.#hints,
+        clock: this.#clock,
+      });
+    } catch (error) {
+      // Nobody can read what it writes.
+      await this.#writer.close();
+      throw error;
+    }
+    this.#givesSpaceBack = true;
+    return true;
+  }
+
+  async exportSnapshot(path: string): Promise<SnapshotFile> {
+    const thread = await this.#beginTask('export');
+    this.#copies.set(thread, path);
+    try {
+      const { epochs, clusterId, lsn, chain, sizeBytes } = await thread.call('exportSnapshot', { path });
+      const sha256 = this.#digestFile(thread, path);
+      // Maybe nobody waits for it.
+      sha256.catch(() => {});
+      const epoch = new EpochHistory(epochs).epochAt(lsn);
+      return {
+        path,
+        sizeBytes,
+        sha256,
+        clusterId,
+        lsn,
+        chain,
+        epoch: epoch === undefined ? NO_EPOCH : { number: epoch.number, id: epoch.id },
+      };
+    } catch (error) {
+      await this.#endTask(thread);
+      throw error;
+    }
+  }
+
+  async #digestFile(thread: StoreThread, path: string): Promise<string> {
+    try {
+      return await thread.call('digestFile', { path });
+    } finally {
+      await this.#endTask(thread);
+    }
+  }
+
+  beginDigest(): { readonly begun: Promise<void>; readonly digest: Promise<TableDigest> } {
+    const { lsn, chain } = this.#applied;
+    const currentRound = this.#digestRound;
+    const round = currentRound[0]!;
+    const begun = Promise.withResolvers<void>();
+    const digest = this.#inTask('digest', async (thread) => {
+      const pinned = await thread.call('pin', undefined);
+      assert(
+        pinned.lsn === lsn && pinned.chain === chain,
+        `something was applied before the digest of LSN ${lsn} had begun`,
+      );
+      begun.resolve();
+      return { lsn, chain, ...(await thread.call('digest', { currentRound, round })) };
+    });
+    // Where pinning fails both fail, and the caller need only look at one of them.
+    begun.promise.catch(() => {});
+    digest.catch(begun.reject);
+    return { begun: begun.promise, digest };
+  }
+
+  endDigests(): void {
+    this.#digestRound[0]! += 1;
+  }
+
+  countRows(): Promise<number> {
+    return this.#inTask('count', (thread) => thread.call('countRows', undefined));
+  }
+
+  async keyPage(request: KeyPageRequest): Promise<KeyPage> {
+    const page = await this.#list((thread) => thread.call('keyPage', request));
+    return {
+      ...page,
+      entries: page.entries.map((entry) => (typeof entry === 'string' ? { key: entry } : entry)),
+    };
+  }
+
+  countKeys(range: ListedRange): Promise<{ readonly lsn: number; readonly count: number }> {
+    return this.#list((thread) => thread.call('countKeys', range));
+  }
+
+  async #list<Result>(read: (thread: StoreThread) => Promise<Result>): Promise<Result> {
+    // While the file is being exchanged there is no thread, and whoever exchanges it waits for those that
+    // read already.
+    while (this.#exchange !== undefined) await this.#exchange;
+    const listing = this.#lastingThread('lister').then(read);
+    this.#listings.add(listing);
+    try {
+      return await listing;
+    } catch (error) {
+      throw storeError(error, `can't read ${this.#path}`);
+    } finally {
+      this.#listings.delete(listing);
+    }
+  }
+
+  async *rowsAfter(afterLsn: number): AsyncGenerator<KeyedRow, void> {
+    const thread = await this.#beginTask('rows');
+    try {
+      await thread.call('pin', undefined);
+      for (let afterRowId: number | null = 0; afterRowId !== null;) {
+        const page: RowsPage = await thread.call('rowsAfter', { afterLsn, afterRowId });
+        yield* page.rows;
+        afterRowId = page.lastRowId;
+      }
+    } finally {
+      await this.#endTask(thread);
+    }
+  }
+
+  async copyTable(path: string): Promise<TableCopy> {
+    const thread = await this.#beginTask('copy');
+    this.#copies.set(thread, path);
+    try {
+      const { rowCount, ...applied } = await thread.call('copyTable', { path });
+      return {
+        ...stateOf(applied),
+        rowCount,
+        rows: (prefix) => rowsOfCopy(thread, prefix),
+        close: () => this.#endTask(thread),
+      };
+    } catch (error) {
+      await this.#endTask(thread);
+      throw error;
+    }
+  }
+
+  close({ isProcessEnding } = { isProcessEnding: false }): Promise<void> {
+    this.#closed ??= this.#close(isProcessEnding);
+    return this.#closed;
+  }
+
+  async #close(isProcessEnding: boolean): Promise<void> {
+    const givenUp = isProcessEnding ? [...this.#copies] : [];
+    for (const [thread] of givenUp) thread.giveUp();
+    if (isProcessEnding) this.endDigests();
+    await Promise.all([...this.#tasks].map((thread) => thread.close()));
+    this.#reader.close();
+    // The writer last: whoever closes last copies the rest of the WAL, and that must not happen here.
+    await this.#writer.close();
+    // Their threads may go on writing to them: the space is free when the process is gone.
+    for (const [, path] of givenUp) removeCopy(path);
+  }
+
+  async #inTask<Result>(name: string, run: (thread: StoreThread) => Promise<Result>): Promise<Result> {
+    const thread = await this.#beginTask(name);
+    try {
+      return await run(thread);
+    } finally {
+      await this.#endTask(thread);
+    }
+  }
+
+  #lastingThread(name: 'checkpointer' | 'lister'): Promise<StoreThread> {
+    const running = this.#lasting.get(name);
+    if (running !== undefined) return running;
+    const started = this.#beginTask(name, name === 'checkpointer' ? 'write' : 'read').catch(
+      (error: unknown) => {
+        this.#lasting.delete(name);
+        throw error;
+      },
+    );
+    this.#lasting.set(name, started);
+    return started;
+  }
+
+  async #beginTask(name: string, mode: OpenRequest['mode'] = 'read'): Promise<StoreThread> {
+    while (this.#exchange !== undefined) await this.#exchange;
+    if (this.#closed !== undefined) throw new ShiplogError('store-failed', 'the store is closed');
+    const thread = new StoreThread(name, { isAwaited: name === 'lister' });
+    this.#tasks.add(thread);
+    try {
+      await thread.call('open', { path: this.#path, mode });
+      return thread;
+    } catch (error) {
+      await this.#endTask(thread);
+      throw error;
+    }
+  }
+
+  async #endTask(thread: StoreThread): Promise<void> {
+    await thread.close();
+    this.#tasks.delete(thread);
+    this.#copies.delete(thread);
+  }
+}
+
+/** What a table that holds nothing yet says instead of an epoch. */
+const NO_EPOCH = { number: 0, id: '0'.repeat(32) } as const;
+
+async function* rowsOfCopy(thread: StoreThread, prefix: string): AsyncGenerator<KeyedRow, void> {
+  for (let afterKey: string | null = null; ;) {
+    const { rows, isLast }: KeyedRowsPage = await thread.call('rowsByKey', { prefix, afterKey });
+    yield* rows;
+    if (isLast) return;
+    afterKey = rows.at(-1)!.key;
+  }
+}
+
+/** One transaction's worth of batches in one piece, and the state after it. */
+function joined(
+  applied: AppliedState,
+  batches: readonly Batch[],
+  memoryFor: (bytes: number) => Uint8Array,
+): { readonly request: ApplyRequest; readonly next: AppliedState } {
+  const payload = memoryFor(batches.reduce((size, batch) => size + batch.payload.length, 0));
+  let offset = 0;
+  let { lsn, chain, history } = applied;
+  for (const batch of batches) {
+    assert(
+      batch.firstLsn === lsn + 1,
+      `the batch holds LSNs ${batch.firstLsn} to ${batch.lastLsn}, expected ${lsn + 1} and on`,
+    );
+    // A control record is always alone.
+    const control = operationCount(batch) === 1 ? checkOperations(batch.payload, 1) : undefined;
+    if (control?.kind === 'epoch-begin') {
+      const { epoch, parentEnd } = control;
+      assert(
+        parentEnd.lsn === lsn && parentEnd.chain === chain,
+        `epoch ${epoch.number} begins after LSN ${parentEnd.lsn}, the table ends at ${lsn}`,
+      );
+      history = history.opened(epoch, parentEnd);
+    }
+    payload.set(batch.payload, offset);
+    offset += batch.payload.length;
+    lsn = batch.lastLsn;
+    chain = batch.chain;
+  }
+  return {
+    request: {
+      after: { lsn: applied.lsn, chain: applied.chain },
+      end: { lsn, chain },
+      payload,
+      wallMs: batches.at(-1)!.wallMs,
+      epochs: history === applied.history ? null : history.epochs,
+    },
+    next: { clusterId: applied.clusterId, lsn, chain, history },
+  };
+}
+
+/**
+ * Says which file, and what to do where it is damaged: for most of these errors the node stops, and somebody
+ * has to look.
+ */
+function storeError(error: unknown, what: string, code = (error as { readonly code?: unknown }).code): Error {
+  if (error instanceof DiskFullError) return new DiskFullError(`${what}: ${error.message}`, { cause: error });
+  const known = isShiplogError(error)
+    ? error
+    : errorOf(typeof code === 'string' ? code : 'unknown', messageOf(error), error);
+  if (!isShiplogError(known, 'store-failed')) return known;
+  const remedy = /SQLITE_(CORRUPT|NOTADB)/.test(known.message) ? `; ${DAMAGE_REMEDY}` : '';
+  return new ShiplogError('store-failed', `${what}: ${known.message}${remedy}`, { cause: error });
+}

@@ -1,0 +1,281 @@
+/**
+ * A worker thread of the store: one connection, one call at a time. The same file serves as the
+ * writer, as the checkpointer, and as the threads that come and go for exports, digests and counts;
+ * none of them can hold the event loop of the main thread.
+ */
+import type { Database } from 'better-sqlite3';
+import { constants, getPriority, setPriority } from 'node:os';
+import { parentPort, workerData } from 'node:worker_threads';
+import { ShiplogError, assert, messageOf } from '../../base/errors.ts';
+import { KEYED_ROW_FIELDS, type KeyedRow } from '../../protocol/row.ts';
+import { bytesLacking, freeBytesBeside } from '../../env/disk/free-bytes.ts';
+import { RowHints } from './row-hints.ts';
+import { TableDigester } from '../table/table-digest.ts';
+import { DEFAULT_IDEMPOTENCY_BOUNDS } from './idempotency-table.ts';
+import { adoptDatabaseFile, verifyDatabaseFile } from './database-file.ts';
+import { countKeys, readKeyPage } from './key-pages.ts';
+import { openReader, openWriter } from './sqlite-connection.ts';
+import { formatOf, givesSpaceBack, readAppliedRecord, readAppliedState } from './schema.ts';
+import { copyDatabase, digestFile, exportSnapshot } from './snapshot-export.ts';
+import { SqliteCheckpointer } from './sqlite-checkpointer.ts';
+import { sqliteCodeOf } from './sqlite-code.ts';
+import { SqliteWriter } from './sqlite-writer.ts';
+import {
+  type ApplyRequest,
+  type ApplyResult,
+  CLOSE_MESSAGE,
+  type CopiedTable,
+  type DigestRequest,
+  type KeyedRowsPage,
+  type KeyedRowsRequest,
+  type OpenRequest,
+  type OpenedTable,
+  type RowsPage,
+  type RowsRequest,
+  type StoreCallMessage,
+  type StoreCallName,
+  type StoreCalls,
+  type StoreReplyMessage,
+  type StoreThreadData,
+} from './store-calls.ts';
+import { TableVacuum } from './table-vacuum.ts';
+
+/** Of rows that go to the main thread at once; a single row may be longer. */
+const PAGE_ROWS_MAX = 1_000;
+const PAGE_LENGTH_MAX = 1024 * 1024;
+
+/** A tenth of a processor that the main thread wants for itself; all of one that is free. */
+const NICENESS = 10;
+
+const port = parentPort;
+assert(port !== null, 'sqlite-worker.ts runs as a worker thread only');
+
+class SqliteWorker {
+  #database: Database | undefined;
+  #writer: SqliteWriter | undefined;
+  #hints: RowHints | undefined;
+  #idempotencyBounds = DEFAULT_IDEMPOTENCY_BOUNDS;
+  #renewal: TableVacuum | undefined;
+
+  readonly calls: {
+    readonly [Name in StoreCallName]: (request: StoreCalls[Name]['request']) => StoreCalls[Name]['result'];
+  } = {
+    open: (request) => this.#open(request),
+    apply: (request) => this.#apply(request),
+    checkRows: () => this.#writerOrThrow().checkRows(),
+    emptyWal: (request) => this.#writerOrThrow().emptyWal(request),
+    emptyWalOrSync: () => this.#writerOrThrow().emptyWalOrSync(),
+    renew: () => this.#renew(),
+    finishRenewal: () => this.#finishRenewal(),
+    checkpoint: () => new SqliteCheckpointer(this.#databaseOrThrow()).checkpoint(),
+    exportSnapshot: ({ path }) => exportSnapshot(this.#databaseOrThrow(), path),
+    digestFile: ({ path }) => digestFile(path),
+    pin: () => this.#pin(),
+    digest: (request) => this.#digest(request),
+    rowsAfter: (request) => this.#rowsAfter(request),
+    copyTable: ({ path }) => this.#copyTable(path),
+    rowsByKey: (request) => this.#rowsByKey(request),
+    keyPage: (request) => readKeyPage(this.#databaseOrThrow(), request),
+    countKeys: (range) => countKeys(this.#databaseOrThrow(), range),
+    countRows: () => this.#databaseOrThrow().prepare('SELECT count(*) FROM kv').pluck().get() as number,
+    verifyFile: ({ path, check }) => verifyDatabaseFile(path, check),
+    adoptFile: ({ path, clusterId }) => adoptDatabaseFile(path, clusterId),
+  };
+
+  /** The file that a call writes: its own, or the open database. */
+  pathOf(request: StoreCallMessage['request']): string {
+    const { path } = (request ?? {}) as { readonly path?: string };
+    return path ?? this.#database?.name ?? '';
+  }
+
+  close(): void {
+    this.#renewal?.giveUp();
+    this.#database?.close();
+  }
+
+  #open({ path, mode, hints, idempotencyBounds = DEFAULT_IDEMPOTENCY_BOUNDS }: OpenRequest): OpenedTable {
+    assert(this.#database === undefined, 'a thread opens one database');
+    this.#database = mode === 'write' ? openWriter(path) : openReader(path);
+    if (mode === 'write') {
+      this.#hints = new RowHints(hints);
+      this.#idempotencyBounds = idempotencyBounds;
+      this.#writer = new SqliteWriter(this.#database, this.#hints, { idempotencyBounds });
+    }
+    return {
+      ...readAppliedRecord(this.#database),
+      writeLevel: formatOf(this.#database),
+      givesSpaceBack: givesSpaceBack(this.#database),
+      freeBytes: freeBytesAfterCheckpoint(this.#database),
+    };
+  }
+
+  #apply(request: ApplyRequest): ApplyResult {
+    const digest = this.#writerOrThrow().apply(request);
+    this.#renewal?.apply(request);
+    return { digest, freeBytes: freeBytesAfterCheckpoint(this.#databaseOrThrow()) };
+  }
+
+  #renew(): boolean {
+    this.#renewal ??= new TableVacuum(this.#databaseOrThrow(), this.#hints!, this.#idempotencyBounds);
+    return this.#renewing((renewal) => renewal.step());
+  }
+
+  #finishRenewal(): boolean {
+    const writer = this.#writerOrThrow();
+    const old = this.#databaseOrThrow();
+    if (writer.emptyWal() === undefined) return false;
+    this.#renewing((renewal) => renewal.seal());
+    // From here on the old file has no future: if anything fails now, nothing may be written any more.
+    this.#writer = undefined;
+    this.#renewal!.takeName();
+    this.#renewal = undefined;
+    this.#database = openWriter(old.name);
+    old.close();
+    // The sum of all rows is the same, so the next pass checks that none was lost on the way.
+    this.#writer = new SqliteWriter(this.#database, this.#hints!, {
+      idempotencyBounds: this.#idempotencyBounds,
+      digestSum: writer.digestSum,
+    });
+    return true;
+  }
+
+  #renewing<Result>(run: (renewal: TableVacuum) => Result): Result {
+    assert(this.#renewal !== undefined, 'a renewal is under way');
+    try {
+      return run(this.#renewal);
+    } catch (error) {
+      this.#renewal.giveUp();
+      this.#renewal = undefined;
+      throw error;
+    }
+  }
+
+  #pin(): { readonly lsn: number; readonly chain: number } {
+    const database = this.#databaseOrThrow();
+    // BEGIN alone pins nothing: the transaction starts to see one state with its first read.
+    database.exec('BEGIN');
+    const { lsn, chain } = readAppliedState(database);
+    return { lsn, chain };
+  }
+
+  #digest({ currentRound, round }: DigestRequest): { readonly rowCount: number; readonly sha256: string } {
+    const database = this.#databaseOrThrow();
+    assert(database.inTransaction, 'a digest is of a pinned state');
+    const digester = new TableDigester();
+    const rows = database
+      .prepare<[], [Buffer, Buffer, number, number | null]>(
+        'SELECT CAST(key AS BLOB), CAST(value AS BLOB), lsn, expires_at_ms FROM kv ORDER BY key',
+      )
+      .raw();
+    for (const [key, value, lsn, expiresAtMs] of rows.iterate()) {
+      if (currentRound[0] !== round) {
+        throw new ShiplogError(
+          'overloaded',
+          'the digest was given up, since writes would have had to wait for it; ' +
+            'ask again when there are fewer',
+        );
+      }
+      digester.add(key, value, { lsn, expiresAtMs });
+    }
+    database.exec('ROLLBACK');
+    return digester.finish();
+  }
+
+  #rowsAfter({ afterLsn, afterRowId }: RowsRequest): RowsPage {
+    const database = this.#databaseOrThrow();
+    assert(database.inTransaction, 'rows are read of a pinned state');
+    const statement = database.prepare<[number, number], KeyedRow & { readonly rowId: number }>(
+      `SELECT rowid AS rowId, ${KEYED_ROW_FIELDS} FROM kv WHERE rowid > ? AND lsn > ? ORDER BY rowid`,
+    );
+    const rows: KeyedRow[] = [];
+    let length = 0;
+    for (const { rowId, ...row } of statement.iterate(afterRowId, afterLsn)) {
+      rows.push(row);
+      length += row.key.length + row.value.length;
+      if (rows.length >= PAGE_ROWS_MAX || length >= PAGE_LENGTH_MAX) return { rows, lastRowId: rowId };
+    }
+    return { rows, lastRowId: null };
+  }
+
+  #copyTable(path: string): CopiedTable {
+    const database = this.#databaseOrThrow();
+    copyDatabase(database, path);
+    database.close();
+    this.#database = openReader(path);
+    return { ...readAppliedRecord(this.#database), rowCount: this.calls.countRows(undefined) };
+  }
+
+  #rowsByKey({ prefix, afterKey }: KeyedRowsRequest): KeyedRowsPage {
+    // Keys with one prefix stand together: SQLite compares their bytes.
+    const statement = this.#databaseOrThrow().prepare<[string], KeyedRow>(
+      `SELECT ${KEYED_ROW_FIELDS} FROM kv WHERE key ${afterKey === null ? '>=' : '>'} ? ORDER BY key`,
+    );
+    const rows: KeyedRow[] = [];
+    let length = 0;
+    for (const row of statement.iterate(afterKey ?? prefix)) {
+      if (!row.key.startsWith(prefix)) break;
+      rows.push(row);
+      length += row.key.length + row.value.length;
+      if (rows.length >= PAGE_ROWS_MAX || length >= PAGE_LENGTH_MAX) return { rows, isLast: false };
+    }
+    return { rows, isLast: true };
+  }
+
+  #databaseOrThrow(): Database {
+    assert(this.#database !== undefined, 'open comes first');
+    return this.#database;
+  }
+
+  #writerOrThrow(): SqliteWriter {
+    assert(this.#writer !== undefined, 'this thread may only read');
+    return this.#writer;
+  }
+}
+
+const worker = new SqliteWorker();
+if (!(workerData as StoreThreadData).isAwaited) stepBack();
+
+port.on('message', (message: StoreCallMessage | typeof CLOSE_MESSAGE) => {
+  if (message === CLOSE_MESSAGE) {
+    worker.close();
+    port.close();
+    return;
+  }
+  port.postMessage(replyTo(message));
+});
+
+/**
+ * What is durable is served from memory, so nobody waits for the store; where it shares a processor with
+ * the main thread, everybody would wait for that one. A sandbox may forbid it: then the system decides.
+ */
+function stepBack(): void {
+  // Elsewhere a priority is not of one thread but of the process.
+  if (process.platform !== 'linux') return;
+  try {
+    setPriority(Math.min(constants.priority.PRIORITY_LOW, getPriority() + NICENESS));
+  } catch {
+    // It would only have been better.
+  }
+}
+
+function replyTo({ id, name, request }: StoreCallMessage): StoreReplyMessage {
+  try {
+    return { id, outcome: 'done', result: worker.calls[name](request as never) };
+  } catch (error) {
+    return {
+      id,
+      outcome: 'failed',
+      code: sqliteCodeOf(error, worker.pathOf(request)),
+      message: messageOf(error),
+    };
+  }
+}
+
+function freeBytesAfterCheckpoint(database: Database): number {
+  const tableBytes =
+    (database.pragma('page_count', { simple: true }) as number) *
+    (database.pragma('page_size', { simple: true }) as number);
+  // In this order, a checkpoint that runs meanwhile is counted twice instead of never.
+  const growthBytes = bytesLacking(database.name, tableBytes);
+  return freeBytesBeside(database.name) - growthBytes;
+}

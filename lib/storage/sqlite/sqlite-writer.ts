@@ -1,0 +1,339 @@
+/** The one place that changes rows. Runs in the store's writer thread. */
+import type { Database, Statement } from 'better-sqlite3';
+import type { LogPoint } from '../../protocol/epoch-history.ts';
+import { assert } from '../../base/errors.ts';
+import { OperationCursor, isText } from '../../protocol/operation-codec.ts';
+import { KEYED_ROW_FIELDS, type KeyedRow, ROW_COLUMNS, columnsOf, digestOfRow } from '../../protocol/row.ts';
+import { SHORT_TEXT_BYTES_MAX } from '../../base/text-hash.ts';
+import { RollingDigest } from '../table/rolling-digest.ts';
+import type { RowHints } from './row-hints.ts';
+import type { RowsCheck } from '../table/store.ts';
+import {
+  type IdempotencyBounds,
+  IdempotencyTable,
+  type LoggedAnswer,
+  loggedAnswer,
+} from './idempotency-table.ts';
+import { LastWrites } from './last-writes.ts';
+import { ShortSleeps } from './short-sleeps.ts';
+import { allowDeadlines, givesSpaceBack, readAppliedState, replaceEpochs } from './schema.ts';
+import { sqliteCodeOf } from './sqlite-code.ts';
+import type { ApplyRequest, EmptyWalRequest } from './store-calls.ts';
+
+/**
+ * How long emptying the WAL waits for readers. Point reads take microseconds; for others it isn't worth it.
+ */
+const EMPTYING_WAIT_MS = 100;
+
+/** A third of what a row costs is the call for it. */
+const ROWS_PER_STATEMENT = 32;
+
+/** Rows that a slice of a check reads: what is to be applied waits a few milliseconds for it. */
+const SLICE_ROWS_MAX = 4096;
+const SLICE_LENGTH_MAX = 1024 * 1024;
+
+/** As `PRAGMA auto_vacuum` tells it. */
+const INCREMENTAL = 2;
+/** 2 MiB. */
+const PAGES_PER_STEP = 512;
+
+export interface SqliteWriterOptions {
+  readonly idempotencyBounds: IdempotencyBounds;
+  /** Of another writer that has had the same rows. */
+  readonly digestSum?: number | undefined;
+}
+
+export class SqliteWriter {
+  readonly #database: Database;
+  readonly #find: Statement<[(string | null)[]], (number | null)[]>;
+  readonly #lastRowId: Statement<[], number | null>;
+  readonly #put: Statement<[...RowValues]>;
+  readonly #putMany: Statement<[RowValues[number][]]>;
+  readonly #delete: Statement<[number]>;
+  readonly #advance: Statement<[number, number, number, number]>;
+  readonly #read: Statement<[number], KeyedRow>;
+  readonly #readAfter: Statement<[number], KeyedRow & { readonly rowId: number }>;
+  readonly #digest: RollingDigest;
+  readonly #hints: RowHints;
+  readonly #answers: IdempotencyTable;
+  readonly #sleeps = new ShortSleeps();
+  #passedRows = 0;
+  /** A full disk was in the way when deletes should have given space back. */
+  #owesSpace: boolean;
+
+  constructor(database: Database, hints: RowHints, { idempotencyBounds, digestSum }: SqliteWriterOptions) {
+    this.#database = database;
+    this.#answers = new IdempotencyTable(database, idempotencyBounds);
+    this.#owesSpace = database.pragma('auto_vacuum', { simple: true }) === INCREMENTAL;
+    this.#digest = new RollingDigest((rowId) => digestOfRow(this.#read.get(rowId)!), digestSum);
+    this.#hints = hints;
+    const ofKey = Array.from({ length: ROWS_PER_STATEMENT }, () => '(SELECT rowid FROM kv WHERE key = ?)');
+    this.#find = database.prepare<[(string | null)[]], (number | null)[]>(`SELECT ${ofKey.join(', ')}`).raw();
+    this.#lastRowId = database.prepare<[], number | null>('SELECT max(rowid) FROM kv').pluck();
+    this.#put = database.prepare(upsertOf(1));
+    this.#putMany = database.prepare<[RowValues[number][]]>(upsertOf(ROWS_PER_STATEMENT));
+    this.#delete = database.prepare('DELETE FROM kv WHERE rowid = ?');
+    this.#advance = database.prepare('UPDATE applied SET lsn = ?, chain = ? WHERE lsn = ? AND chain = ?');
+    this.#read = database.prepare(`SELECT ${KEYED_ROW_FIELDS} FROM kv WHERE rowid = ?`);
+    this.#readAfter = database.prepare(
+      `SELECT rowid AS rowId, ${KEYED_ROW_FIELDS} FROM kv WHERE rowid > ? ORDER BY rowid`,
+    );
+  }
+
+  get digestSum(): number | undefined {
+    return this.#digest.sum;
+  }
+
+  /**
+   * Rows, position, chain and history in one transaction, or nothing of it.
+   * @returns the rolling digest after it.
+   */
+  apply(request: ApplyRequest): string | null {
+    // Where there is room again, this transaction gives back what earlier ones have freed.
+    if (this.#owesSpace) {
+      this.#owesSpace = !this.#hadRoomTo(() => this.#database.pragma('auto_vacuum = FULL'));
+    }
+    try {
+      return this.#applyAtOnce(request);
+    } catch (error) {
+      if (!this.#isFullDisk(error) || !givesSpaceBack(this.#database)) throw error;
+    }
+    this.#database.pragma('auto_vacuum = INCREMENTAL');
+    this.#owesSpace = true;
+    try {
+      return this.#applyAtOnce(request);
+    } finally {
+      this.#giveSpaceBackInSteps();
+    }
+  }
+
+  /**
+   * To fill the pages that deletes have freed takes as much room in the WAL as they give back. On a full disk
+   * that is done after their transaction, some pages at a time: with each step the table becomes shorter, and
+   * the WAL begins again.
+   */
+  #giveSpaceBackInSteps(): void {
+    while (this.#database.pragma('freelist_count', { simple: true }) !== 0) {
+      const isShorter = this.#hadRoomTo(() =>
+        this.#database.exec(`PRAGMA incremental_vacuum(${PAGES_PER_STEP})`),
+      );
+      // The WAL may hold pages that the file had no room for, and that the table does without by now.
+      const isEmptied = this.#hadRoomTo(() => this.emptyWal({ keepsRoom: true }));
+      // The next transaction tries again.
+      if (!isShorter && !isEmptied) return;
+    }
+    this.#owesSpace = !this.#hadRoomTo(() => this.#database.pragma('auto_vacuum = FULL'));
+  }
+
+  #hadRoomTo(act: () => unknown): boolean {
+    try {
+      act();
+      return true;
+    } catch (error) {
+      if (!this.#isFullDisk(error)) throw error;
+      return false;
+    }
+  }
+
+  #isFullDisk(error: unknown): boolean {
+    return sqliteCodeOf(error, this.#database.name) === 'SQLITE_FULL';
+  }
+
+  #applyAtOnce(request: ApplyRequest): string | null {
+    this.#database.exec('BEGIN IMMEDIATE');
+    try {
+      this.#advanceTo(request);
+      this.#writeRows(request);
+      if (request.epochs !== null) replaceEpochs(this.#database, request.epochs);
+      this.#database.exec('COMMIT');
+      this.#digest.settle();
+    } catch (error) {
+      this.#digest.forget();
+      this.#answers.noteRollback();
+      // After some errors (a full disk is one) SQLite has rolled back by itself.
+      if (this.#database.inTransaction) this.#database.exec('ROLLBACK');
+      throw error;
+    }
+    return this.#digest.text;
+  }
+
+  /**
+   * Reads on through the table, between two transactions of the writer: no read transaction stays open that
+   * would hold up checkpoints.
+   * @returns what the pass has found; undefined while there are more rows to read.
+   */
+  checkRows(): RowsCheck | undefined {
+    if (this.#passedRows === 0) this.#hints.makeRoomFor(this.#lastRowId.get() ?? 0);
+    let rows = 0;
+    let length = 0;
+    for (const row of this.#readAfter.iterate(this.#digest.passedRowId)) {
+      this.#digest.pass(row.rowId, digestOfRow(row));
+      this.#hints.set(row.key, row.rowId);
+      this.#passedRows += 1;
+      rows += 1;
+      length += row.key.length + row.value.length;
+      if (rows < SLICE_ROWS_MAX && length < SLICE_LENGTH_MAX) continue;
+      this.#digest.settle();
+      return undefined;
+    }
+    const isSound = this.#digest.endPass();
+    const rowCount = this.#passedRows;
+    this.#passedRows = 0;
+    return { lsn: readAppliedState(this.#database).lsn, digest: this.#digest.text!, rowCount, isSound };
+  }
+
+  /**
+   * Copies what is left in the WAL into the database and gives the WAL's space back. Called on the writer's
+   * own thread, where nothing can be committed meanwhile.
+   * @returns the position that is checkpointed now, or undefined where a reader was in the way.
+   */
+  emptyWal({ keepsRoom }: EmptyWalRequest = { keepsRoom: false }): LogPoint | undefined {
+    const before = this.#database.pragma('busy_timeout', { simple: true }) as number;
+    this.#database.pragma(`busy_timeout = ${EMPTYING_WAIT_MS}`);
+    try {
+      const { lsn, chain } = readAppliedState(this.#database);
+      const [result] = this.#database.pragma(`wal_checkpoint(${keepsRoom ? 'RESTART' : 'TRUNCATE'})`) as [
+        { readonly busy: number },
+      ];
+      return result.busy === 0 ? { lsn, chain } : undefined;
+    } finally {
+      this.#database.pragma(`busy_timeout = ${before}`);
+    }
+  }
+
+  /**
+   * The same for a start, which need not wait for room on the disk: SQLite syncs the WAL before it copies
+   * anything, so what is applied survives there, too. The log may be what has filled the disk, and it is cut
+   * only up to what survives without it.
+   */
+  emptyWalOrSync(): LogPoint | undefined {
+    try {
+      return this.emptyWal();
+    } catch (error) {
+      if (!this.#isFullDisk(error)) throw error;
+      const { lsn, chain } = readAppliedState(this.#database);
+      return { lsn, chain };
+    }
+  }
+
+  /** Apply exactly what follows, or nothing (etcd#17247: applied twice after a reconnect). */
+  #advanceTo({ after, end }: ApplyRequest): void {
+    const { changes } = this.#advance.run(end.lsn, end.chain, after.lsn, after.chain);
+    if (changes === 1) return;
+    const { lsn, chain } = readAppliedState(this.#database);
+    assert(
+      false,
+      `the database holds LSN ${lsn} with chain ${chain}, the batch follows ${after.lsn} with ${after.chain}`,
+    );
+  }
+
+  #writeRows({ after, end, payload, wallMs }: ApplyRequest): void {
+    const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length);
+    const last = new LastWrites(bytes, end.lsn - after.lsn);
+    const answers: LoggedAnswer[] = [];
+    const operation = new OperationCursor(bytes);
+    for (let index = 0; operation.next(); index += 1) {
+      if (operation.isAnswer) answers.push(loggedAnswer(after.lsn + 1 + index, bytes, operation));
+      if (!operation.isData) continue;
+      this.#sleeps.count(1);
+      last.note(operation, index);
+    }
+    this.#answers.write(answers, wallMs, this.#sleeps);
+    const keys = Array.from({ length: last.count }, (_, place) => last.keyAt(place));
+    const lastRowId = this.#lastRowId.get() ?? 0;
+    // Behind all that there are.
+    const noRow = lastRowId + 1;
+    const rowIds = this.#rowIdsOf(keys, noRow);
+    // A pass that has been further, before the last rows were deleted, does not come back for those in their
+    // place.
+    let newRowId = Math.max(lastRowId, this.#digest.passedRowId);
+    let rows: RowValues[number][] = [];
+    let hasDeadline = false;
+    for (const place of inOrderOf(rowIds, noRow)) {
+      this.#sleeps.count(1);
+      const key = keys[place]!;
+      const index = last.indexes[place]!;
+      const isNew = rowIds[place] === noRow;
+      operation.goTo(last.offsets[place]!);
+      if (!operation.isPut) {
+        if (!isNew) this.#deleteRow(rowIds[place]!);
+        continue;
+      }
+      if (isNew) newRowId += 1;
+      const rowId = isNew ? newRowId : rowIds[place]!;
+      const row = {
+        key,
+        value: valueOf(bytes, operation),
+        lsn: after.lsn + 1 + index,
+        expiresAtMs: operation.expiresAtMs,
+      };
+      this.#digest.note(rowId, digestOfRow(row), isNew);
+      rows.push(rowId, ...columnsOf(row));
+      hasDeadline ||= row.expiresAtMs !== null;
+      if (rows.length < ROWS_PER_STATEMENT * VALUES_PER_ROW) continue;
+      this.#putMany.run(rows);
+      rows = [];
+    }
+    if (hasDeadline) allowDeadlines(this.#database);
+    for (let at = 0; at < rows.length; at += VALUES_PER_ROW) {
+      this.#put.run(...(rows.slice(at, at + VALUES_PER_ROW) as unknown as RowValues));
+    }
+  }
+
+  #rowIdsOf(keys: readonly string[], noRow: number): Float64Array {
+    const rowIds = new Float64Array(keys.length);
+    for (let start = 0; start < keys.length; start += ROWS_PER_STATEMENT) {
+      const some: (string | null)[] = keys.slice(start, start + ROWS_PER_STATEMENT);
+      while (some.length < ROWS_PER_STATEMENT) some.push(null);
+      this.#sleeps.count(some.length);
+      const found = this.#find.get(some)!;
+      for (let at = start; at < keys.length && at < start + ROWS_PER_STATEMENT; at += 1) {
+        rowIds[at] = found[at - start] ?? noRow;
+      }
+    }
+    return rowIds;
+  }
+
+  #deleteRow(rowId: number): void {
+    this.#digest.note(rowId, 0, false);
+    this.#delete.run(rowId);
+  }
+}
+
+type RowValues = readonly [rowId: number, ...ReturnType<typeof columnsOf>];
+const VALUES_PER_ROW = 1 + ROW_COLUMNS.length;
+
+/**
+ * A long value stays UTF-8: as a string it would be decoded once and encoded twice, for the digest and for
+ * SQLite.
+ */
+function valueOf(bytes: Buffer, { valueStart, end }: OperationCursor): string | Buffer {
+  return end - valueStart > SHORT_TEXT_BYTES_MAX && isText(bytes, valueStart, end)
+    ? bytes.subarray(valueStart, end)
+    : bytes.toString('utf8', valueStart, end);
+}
+
+/** Places in the order of their row ids: rows that share a page are written together. */
+function inOrderOf(rowIds: Float64Array, idMax: number): Float64Array {
+  const count = rowIds.length;
+  // Plain numbers are sorted in a third of the time, so id and place become one where there is room for both.
+  if ((idMax + 1) * count > Number.MAX_SAFE_INTEGER) {
+    return Float64Array.from(rowIds.keys()).sort((one, other) => rowIds[one]! - rowIds[other]!);
+  }
+  const order = rowIds.map((rowId, place) => rowId * count + place).sort();
+  // Nobody here makes negative ids, but somebody else may have.
+  return order.map((both) => (both < 0 ? (both % count) + count : both) % count);
+}
+
+/** Writes so many rows, each of another key. Whoever knows the row spares SQLite the search for its key. */
+function upsertOf(rows: number): string {
+  const places = `(?, ${ROW_COLUMNS.map((column) => (column === 'value' ? 'CAST(? AS TEXT)' : '?')).join(', ')})`;
+  const changes = ROW_COLUMNS.filter((column) => column !== 'key').map(
+    (column) => `${column} = excluded.${column}`,
+  );
+  return (
+    `INSERT INTO kv(rowid, ${ROW_COLUMNS.join(', ')}) VALUES ` +
+    `${Array.from({ length: rows }, () => places).join(', ')} ON CONFLICT(rowid) DO UPDATE SET ` +
+    changes.join(', ')
+  );
+}

@@ -1,0 +1,219 @@
+/**
+ * What is visible and not in the store yet: batches one after another, as the log has them, and for each key,
+ * and each request that was answered, where its last operation stands. The store gets all of them in one
+ * transaction, then all is forgotten at once.
+ *
+ *   bytes   payload ▸ payload ▸ … ▸ (free)
+ *   slots   hash u32 | 1 + offset of the operation, 0 = free | its LSN, counted from the first one
+ *
+ * A `Map` of rows would be simpler. But fifty thousand objects a second that live for a second are the most
+ * expensive that there are: the garbage collector moves each of them twice, then leaves them lying about.
+ */
+import { assert } from '../../base/errors.ts';
+import type { IdempotencyRecord } from '../../protocol/idempotency-record.ts';
+import { KIB } from '../../base/limits.ts';
+import type { Batch } from '../../protocol/operation.ts';
+import { OperationCursor, decodeAnswer } from '../../protocol/operation-codec.ts';
+import type { StoredRow } from '../../protocol/row.ts';
+import { hashOfKey, isSameKey } from './key-hash.ts';
+
+const SLOT_WORDS = 3;
+const HASH = 0;
+const REFERENCE = 1;
+const LSN = 2;
+const SLOTS_AT_FIRST = 1024;
+const BYTES_AT_FIRST = 64 * KIB;
+
+interface PendingBatch {
+  readonly batch: Omit<Batch, 'payload'>;
+  readonly start: number;
+  readonly end: number;
+}
+
+export class PendingRows {
+  #bytes = Buffer.allocUnsafeSlow(BYTES_AT_FIRST);
+  #length = 0;
+  #slots = new Uint32Array(SLOTS_AT_FIRST * SLOT_WORDS);
+  #usedSlots = 0;
+  #batches: PendingBatch[] = [];
+  /** Of the batches, those that the store has. */
+  #appliedCount = 0;
+  #operationCount = 0;
+  readonly #found: OperationCursor = new OperationCursor(this.#bytes);
+
+  get isEmpty(): boolean {
+    return this.#batches.length === 0;
+  }
+
+  get operationCount(): number {
+    return this.#operationCount;
+  }
+
+  get payloadBytes(): number {
+    return this.#length;
+  }
+
+  /** Of memory that it holds on to. */
+  get sizeBytes(): number {
+    return this.#bytes.length + this.#slots.byteLength;
+  }
+
+  /** The batches that the store does not have, in order. Their payloads are valid until `clear`. */
+  get unapplied(): Batch[] {
+    return this.#batches
+      .slice(this.#appliedCount)
+      .map(({ batch, start, end }) => ({ ...batch, payload: this.#bytes.subarray(start, end) }));
+  }
+
+  /**
+   * The store has so many more.
+   * @returns whether that were all.
+   */
+  noteApplied(count: number): boolean {
+    this.#appliedCount += count;
+    assert(this.#appliedCount <= this.#batches.length, 'the store has more batches than there were');
+    return this.#appliedCount === this.#batches.length;
+  }
+
+  /**
+   * Copies a batch. `onOperation` hears of each put, delete and answer: where it stands in `bytes`, valid
+   * during the call.
+   */
+  add(
+    { payload, firstLsn, lastLsn, epochNumber, wallMs, chain }: Batch,
+    onOperation: (bytes: Buffer, operation: OperationCursor, hash: number, lsn: number) => void,
+  ): void {
+    this.#makeRoom(payload.length);
+    const start = this.#length;
+    this.#length += payload.copy(this.#bytes, start);
+    this.#batches.push({
+      batch: { firstLsn, lastLsn, epochNumber, wallMs, chain },
+      start,
+      end: this.#length,
+    });
+    this.#operationCount += lastLsn - firstLsn + 1;
+    const operation = new OperationCursor(this.#bytes, start, this.#length);
+    for (let lsn = firstLsn; operation.next(); lsn += 1) {
+      if (!operation.isData && !operation.isAnswer) continue;
+      const hash = hashOfKey(this.#bytes, operation.keyStart, operation.valueStart);
+      this.#setSlot(hash, operation, lsn);
+      onOperation(this.#bytes, operation, hash, lsn);
+    }
+  }
+
+  /** @returns the key's row; null where it is deleted, undefined where nothing happened to it. */
+  get(source: Uint8Array, start: number, end: number, hash: number): StoredRow | null | undefined {
+    if (this.#usedSlots === 0) return undefined;
+    const slot = this.#slotOf(source, start, end, hash, false);
+    if (this.#slots[slot + REFERENCE] === 0) return undefined;
+    const { isPut, valueStart, end: valueEnd, expiresAtMs } = this.#found;
+    return isPut
+      ? {
+          value: this.#bytes.toString('utf8', valueStart, valueEnd),
+          lsn: this.#firstLsn + this.#slots[slot + LSN]!,
+          expiresAtMs,
+        }
+      : null;
+  }
+
+  /** Of the last operation on the key; undefined where there is none. */
+  lsnOf(source: Uint8Array, start: number, end: number, hash: number): number | undefined {
+    if (this.#usedSlots === 0) return undefined;
+    const slot = this.#slotOf(source, start, end, hash, false);
+    return this.#slots[slot + REFERENCE] === 0 ? undefined : this.#firstLsn + this.#slots[slot + LSN]!;
+  }
+
+  /**
+   * @param requestId 16 bytes.
+   * @returns undefined where no such request was answered.
+   */
+  answerTo(requestId: Buffer): IdempotencyRecord | undefined {
+    if (this.#usedSlots === 0) return undefined;
+    const slot = this.#slotOf(
+      requestId,
+      0,
+      requestId.length,
+      hashOfKey(requestId, 0, requestId.length),
+      true,
+    );
+    if (this.#slots[slot + REFERENCE] === 0) return undefined;
+    const { fingerprint, outcome } = decodeAnswer(this.#bytes, this.#found);
+    return { lsn: this.#firstLsn + this.#slots[slot + LSN]!, fingerprint, outcome };
+  }
+
+  /** As new, but with the memory that it has taken. */
+  clear(): void {
+    this.#length = 0;
+    this.#slots.fill(0);
+    this.#usedSlots = 0;
+    this.#batches = [];
+    this.#appliedCount = 0;
+    this.#operationCount = 0;
+  }
+
+  get #firstLsn(): number {
+    return this.#batches[0]!.batch.firstLsn;
+  }
+
+  #makeRoom(bytes: number): void {
+    const needed = this.#length + bytes;
+    if (needed <= this.#bytes.length) return;
+    const larger = Buffer.allocUnsafeSlow(Math.max(needed, 2 * this.#bytes.length));
+    this.#bytes.copy(larger, 0, 0, this.#length);
+    this.#bytes = larger;
+    this.#found.reset(larger);
+  }
+
+  #setSlot(hash: number, { start, keyStart, valueStart, isAnswer }: OperationCursor, lsn: number): void {
+    const slot = this.#slotOf(this.#bytes, keyStart, valueStart, hash, isAnswer);
+    const isNew = this.#slots[slot + REFERENCE] === 0;
+    this.#slots[slot + HASH] = hash;
+    this.#slots[slot + REFERENCE] = start + 1;
+    this.#slots[slot + LSN] = lsn - this.#firstLsn;
+    if (!isNew) return;
+    this.#usedSlots += 1;
+    if (2 * SLOT_WORDS * this.#usedSlots > this.#slots.length) this.#growIndex();
+  }
+
+  /**
+   * @param isAnswer the key is the id of a request.
+   * @returns the slot of a key, with `#found` at its operation, or the free one where it belongs.
+   */
+  #slotOf(source: Uint8Array, start: number, end: number, hash: number, isAnswer: boolean): number {
+    const slots = this.#slots;
+    const found = this.#found;
+    let slot = this.#firstSlotOf(hash);
+    for (;;) {
+      const reference = slots[slot + REFERENCE]!;
+      if (reference === 0) return slot;
+      if (slots[slot + HASH] === hash) {
+        found.goTo(reference - 1);
+        if (
+          found.isAnswer === isAnswer &&
+          found.valueStart - found.keyStart === end - start &&
+          isSameKey(this.#bytes, found.keyStart, source, start, end)
+        ) {
+          return slot;
+        }
+      }
+      slot += SLOT_WORDS;
+      if (slot === slots.length) slot = 0;
+    }
+  }
+
+  #firstSlotOf(hash: number): number {
+    return (hash & (this.#slots.length / SLOT_WORDS - 1)) * SLOT_WORDS;
+  }
+
+  #growIndex(): void {
+    const before = this.#slots;
+    const slots = new Uint32Array(2 * before.length);
+    this.#slots = slots;
+    for (let from = 0; from < before.length; from += SLOT_WORDS) {
+      if (before[from + REFERENCE] === 0) continue;
+      let slot = this.#firstSlotOf(before[from + HASH]!);
+      while (slots[slot + REFERENCE] !== 0) slot = slot + SLOT_WORDS === slots.length ? 0 : slot + SLOT_WORDS;
+      for (let word = 0; word < SLOT_WORDS; word += 1) slots[slot + word] = before[from + word]!;
+    }
+  }
+}

@@ -1,0 +1,154 @@
+/**
+ * What a node knows of its own table, from two witnesses: passes through all rows find what somebody else, or
+ * a disk, has changed; the primary's digests find what was applied wrongly. As long as neither has said
+ * anything, nothing is known. A difference between two nodes does not show which one is wrong, so nothing is
+ * repaired here: an operator decides.
+ */
+import type { DigestPoint, TableFinding } from '../../protocol/digest-point.ts';
+import type { EpochHistory } from '../../protocol/epoch-history.ts';
+import { messageOf } from '../../base/errors.ts';
+import { formatPosition } from '../../protocol/position.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import type { Logger } from '../../env/observe/logger.ts';
+import { TableAgreement } from './table-agreement.ts';
+import type { HeartbeatFrame } from '../../cluster/replication/stream-protocol.ts';
+import { TableScrubber } from './table-scrubber.ts';
+import type { RowsCheck, Store } from './store.ts';
+
+export interface TableHealthOptions {
+  readonly store: Store;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly scrubIntervalMs: number;
+  readonly history: () => EpochHistory;
+}
+
+const WHAT_TO_DO =
+  'on a replica, `shiplog rejoin URL` replaces its data; `shiplog verify URL URL` compares nodes, ' +
+  '`shiplog verify DIRECTORY` finds the rows while the node is stopped';
+
+export class TableHealth {
+  readonly #options: TableHealthOptions;
+  readonly #agreement: TableAgreement;
+  readonly #scrubber: TableScrubber;
+  /** Of the last pass that had something to hold the rows against. */
+  #checked: (TableFinding & { readonly reason: string }) | undefined;
+  #isReported = false;
+
+  constructor(options: TableHealthOptions) {
+    const { store, clock, scrubIntervalMs } = options;
+    this.#options = options;
+    this.#agreement = new TableAgreement(options.history);
+    this.#scrubber = new TableScrubber({
+      store,
+      clock,
+      intervalMs: scrubIntervalMs,
+      onChecked: (check) => this.#noteCheck(check),
+      onUnreadable: (error) => this.#noteUnreadable(error),
+    });
+  }
+
+  /** Undefined where nothing could be checked yet. */
+  get finding(): (TableFinding & { readonly reason: string | null }) | undefined {
+    const agreed = this.#agreement.finding;
+    if (this.#checked?.isSound === false) return this.#checked;
+    if (agreed?.isSound === false) return { ...agreed, reason: "its rows differ from the primary's" };
+    const lsn = Math.max(agreed?.lsn ?? 0, this.#checked?.lsn ?? 0);
+    return agreed === undefined && this.#checked === undefined
+      ? undefined
+      : { isSound: true, lsn, reason: null };
+  }
+
+  /** The last rolling digests of this table. */
+  get digests(): readonly DigestPoint[] {
+    return this.#agreement.newest;
+  }
+
+  /** To be called after every transaction of the store. */
+  noteApplied(): void {
+    const { rollingDigest } = this.#options.store;
+    if (rollingDigest === undefined) return;
+    this.#agreement.noteOwn(rollingDigest);
+    this.#report();
+  }
+
+  notePrimary({ digests, epoch }: HeartbeatFrame): void {
+    if (digests === undefined) return;
+    this.#agreement.notePrimary(digests, epoch.id);
+    this.#report();
+  }
+
+  /**
+   * This node is the primary from here on: its followers are held against its own table, and that against
+   * nobody's but itself.
+   */
+  beginTerm(): void {
+    if (this.#agreement.finding?.isSound === false) {
+      this.#options.logger.warn(
+        "the table of this new primary differed from the former primary's: " +
+          "from now on replicas are compared with this node's table",
+        {
+          whatToDo:
+            'if a replica is now called damaged, ' +
+            '`shiplog verify DIRECTORY` tells which of the two tables is right',
+        },
+      );
+    }
+    this.#agreement.forgetPrimary();
+    this.#report();
+  }
+
+  /**
+   * Reads the whole table now.
+   * @returns whether its rows are as they were written.
+   */
+  async check(): Promise<boolean> {
+    return (await this.#scrubber.check()).isSound === true;
+  }
+
+  #noteCheck({ isSound, lsn, rowCount }: RowsCheck): void {
+    if (isSound !== null) {
+      const since = isSound || this.#checked?.isSound !== false ? lsn : this.#checked.lsn;
+      this.#checked = {
+        isSound,
+        lsn: since,
+        reason: 'rows differ from what this node has written: another program has changed them, or the disk',
+      };
+      this.#options.logger.info('scrubbed the table', { rows: rowCount, isSound });
+    }
+    this.noteApplied();
+    this.#report();
+  }
+
+  #noteUnreadable(error: unknown): void {
+    this.#checked = {
+      isSound: false,
+      lsn: this.#options.store.applied.lsn,
+      reason: `it can not be read: ${messageOf(error)}`,
+    };
+    this.#report();
+  }
+
+  #report(): void {
+    const { logger, history } = this.#options;
+    const { finding } = this;
+    const isDamaged = finding?.isSound === false;
+    if (isDamaged === this.#isReported) return;
+    this.#isReported = isDamaged;
+    if (finding === undefined) return;
+    const position = formatPosition(history().positionOf(finding.lsn));
+    if (isDamaged) {
+      logger.error("this node's table is damaged", {
+        reason: finding.reason,
+        position,
+        whatToDo: WHAT_TO_DO,
+      });
+    } else {
+      logger.info("this node's table is sound again", { position });
+    }
+  }
+
+  async stop(): Promise<void> {
+    await this.#scrubber.stop();
+  }
+}

@@ -1,0 +1,633 @@
+/**
+ * The write-ahead log of one node: segments of frames, one group at a time appended and synced.
+ * Both roles append here, a primary operations, a replica the frames that it received.
+ *
+ *   append(group) ─▶ rotate? ─▶ encode in the tail ─▶ one write ─▶ one sync ─▶ durable rises ─▶ cursors
+ *
+ * The first failed sync poisons the log for good (fsyncgate: the next sync would report success
+ * for data that is gone). A full disk does not: the file is cut back to its last durable byte.
+ */
+import type { EpochHistory, EpochRef, LogPoint } from '../../protocol/epoch-history.ts';
+import { ShiplogError, assert, isShiplogError, messageOf } from '../../base/errors.ts';
+import { KIB, LIMITS } from '../../base/limits.ts';
+import type { Batch, ControlOperation, EpochEndOperation, Operation } from '../../protocol/operation.ts';
+import { checkOperations, encodeOperations } from '../../protocol/operation-codec.ts';
+import { Watermark } from '../../base/async/watermark.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import { type Disk, type DiskFile, DiskFullError, writeFully } from '../../env/disk/disk.ts';
+import type { Random } from '../../env/random.ts';
+import type { Logger } from '../../env/observe/logger.ts';
+import type { Metrics } from '../../env/observe/metrics.ts';
+import {
+  FRAME_HEADER_BYTES,
+  type FrameHeader,
+  chainOfFrame,
+  encodeFrame,
+  lastLsnOf,
+  sealFrameHeader,
+} from './frame.ts';
+import { endAfter, historyAfter } from './history-check.ts';
+import { damaged } from './log-damage.ts';
+import { MARK_BYTES, type MarkKind, encodeMark } from './mark.ts';
+import { type LogNeeds, type RetentionRules, type RetentionState, planRetention } from './retention.ts';
+import { Segment } from './segment.ts';
+import { SegmentFile } from './segment-file.ts';
+import { SALT_BYTES, SEGMENT_HEADER_BYTES, encodeSegmentHeader, segmentFileName } from './segment-header.ts';
+import { SegmentReader } from './segment-reader.ts';
+import { WalTail } from './wal-tail.ts';
+import { type RecoveredLog, recoverLog } from './wal-recovery.ts';
+
+const SPARE_NAME = 'next.spare';
+const RESERVE_NAME = 'reserve.spare';
+/** Disk space held back, so that a control record can be written when the disk is full. */
+const RESERVE_BYTES = 64 * KIB;
+
+/** One frame to be: operations of a primary's batch, or a frame as a peer sent it. */
+export type FrameSource =
+  | {
+      readonly type: 'operations';
+      readonly operationCount: number;
+      /** The operations, encoded, in parts that follow one another. */
+      readonly payloads: readonly Buffer[];
+      /** The record that the frame is, if it is one. */
+      readonly control: ControlOperation | undefined;
+      /** Epoch of the frame; with an epoch-begin record, the one that it opens. */
+      readonly epoch: EpochRef;
+      readonly wallMs: number;
+    }
+  | {
+      readonly type: 'frame';
+      readonly header: FrameHeader;
+      /** Header and payload; its own header checksum is set anew with this log's salt. */
+      readonly bytes: Buffer;
+      /** As above. Whoever received the frame has checked its operations. */
+      readonly control: ControlOperation | undefined;
+    };
+
+export function frameOf(
+  operations: readonly Operation[],
+  terms: { readonly epoch: EpochRef; readonly wallMs: number },
+): FrameSource {
+  const [first] = operations;
+  assert(first !== undefined, 'a frame has operations');
+  const control = first.kind === 'epoch-begin' || first.kind === 'epoch-end' ? first : undefined;
+  return {
+    type: 'operations',
+    operationCount: operations.length,
+    payloads: [encodeOperations(operations)],
+    control,
+    ...terms,
+  };
+}
+
+export interface WalOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+  readonly directory: string;
+  readonly clusterId: string;
+  /** Where the log of this data directory began: what the CURRENT file says. */
+  readonly base: LogPoint;
+  /** What the store holds without the log. */
+  readonly applied: LogPoint & { readonly history: EpochHistory };
+  /** What of it survives a crash; default: all. Nothing above may be removed from the log. */
+  readonly checkpointedLsn?: number;
+  /** A segment that has reached this is closed; groups are never split. */
+  readonly segmentBytes: number;
+  readonly tailBytesMax?: number;
+}
+
+export class Wal {
+  readonly directory: string;
+  readonly durable: Watermark;
+  readonly #options: WalOptions;
+  readonly #tail: WalTail;
+  /**
+   * Of the wall clock before the monotonic one when the log was opened: how old a segment is must not change
+   * when somebody sets the clock. The next start has to believe the wall clock again.
+   */
+  readonly #wallOffsetMs: number;
+  #segments: Segment[];
+  #activeFile: SegmentFile | undefined;
+  #isActiveSealed = false;
+  #end: LogPoint;
+  #history: EpochHistory;
+  #ended: EpochEndOperation | undefined;
+  #checkpointedLsn: number;
+  /** Segments, counted from the oldest, up to the newest that was found damaged. */
+  #damagedCount = 0;
+  #isActiveDamaged = false;
+  #isAppending = false;
+  /** Settles, never rejects, with the last append. */
+  #appending: Promise<unknown> = Promise.resolve();
+  #isReserveHeld = false;
+  #poison: ShiplogError | undefined;
+
+  private constructor(options: WalOptions, recovered: RecoveredLog) {
+    this.#options = options;
+    this.directory = options.directory;
+    this.#segments = [...recovered.segments];
+    this.#end = recovered.end;
+    this.#history = recovered.history;
+    this.#ended = recovered.ended;
+    this.#isActiveSealed = recovered.isSealed;
+    this.#checkpointedLsn = options.checkpointedLsn ?? options.applied.lsn;
+    this.durable = new Watermark('durable', recovered.end.lsn);
+    this.#wallOffsetMs = options.clock.wallMs() - options.clock.monotonicMs();
+    // Nothing was begun after now, whatever the clock said then.
+    for (const segment of recovered.segments) segment.begunMs = Math.min(segment.begunMs, this.#nowMs);
+    this.#tail = new WalTail(options.tailBytesMax ?? LIMITS.tailBytesMax);
+  }
+
+  /**
+   * Recovers the log in a directory, which may be empty.
+   * @throws ShiplogError `log-damaged`, naming file and offset.
+   */
+  static async open(options: WalOptions): Promise<Wal> {
+    const recovered = await recoverLog({ ...options, history: options.applied.history });
+    const wal = new Wal(options, recovered);
+    const last = recovered.segments.at(-1);
+    if (last !== undefined) {
+      wal.#activeFile = new SegmentFile(
+        await options.disk.open(last.path, { mode: 'write', dataSync: true }),
+        last.sizeBytes,
+        options.segmentBytes,
+      );
+    }
+    await wal.#keepReserve();
+    return wal;
+  }
+
+  /** The durable end of the log. */
+  get end(): LogPoint {
+    return this.#end;
+  }
+
+  /** Epoch history up to `end`. */
+  get history(): EpochHistory {
+    return this.#history;
+  }
+
+  /** The epoch-end record with which the log ends: until an epoch is opened it takes no write. */
+  get ended(): EpochEndOperation | undefined {
+    return this.#ended;
+  }
+
+  /** The end before the oldest frame that can be had from here: what is damaged is as good as gone. */
+  get start(): LogPoint {
+    return this.#segments[this.#damagedCount]?.header.before ?? this.#end;
+  }
+
+  get #nowMs(): number {
+    return this.#wallOffsetMs + this.#options.clock.monotonicMs();
+  }
+
+  get segments(): readonly Segment[] {
+    return this.#segments;
+  }
+
+  get tail(): WalTail {
+    return this.#tail;
+  }
+
+  get isPoisoned(): boolean {
+    return this.#poison !== undefined;
+  }
+
+  get checkpointedLsn(): number {
+    return this.#checkpointedLsn;
+  }
+
+  get sizeBytes(): number {
+    return this.#segments.reduce((sum, segment) => sum + segment.sizeBytes, 0);
+  }
+
+  /** Bytes of log after `lsn`, within a MiB: for lag and bounds, not for addressing. */
+  bytesAfter(lsn: number): number {
+    if (lsn >= this.#end.lsn) return 0;
+    let bytes = 0;
+    for (let index = this.#segments.length - 1; index >= 0; index -= 1) {
+      const segment = this.#segments[index]!;
+      if (segment.header.before.lsn <= lsn) {
+        return bytes + segment.sizeBytes - segment.boundaryBefore(lsn).offset;
+      }
+      bytes += segment.sizeBytes;
+    }
+    return bytes;
+  }
+
+  /**
+   * Appends one group of frames and syncs it; calls don't overlap. Resolves, with the batches as
+   * they stand in the log, once they would survive a power cut. Their payloads are valid until the next call.
+   * @throws ShiplogError `disk-full`: nothing was written, a later call may succeed.
+   * @throws ShiplogError `log-poisoned`: whether the group survives is not known, and nothing may be appended
+   * any more.
+   * @throws ShiplogError `peer-protocol`, `history-diverged`: a received frame does not follow; nothing was
+   * written.
+   */
+  append(sources: readonly FrameSource[]): Promise<readonly Batch[]> {
+    const appending = this.#append(sources);
+    this.#appending = appending.catch(() => {});
+    return appending;
+  }
+
+  async #append(sources: readonly FrameSource[]): Promise<readonly Batch[]> {
+    assert(!this.#isAppending, 'appends must not overlap: only one group is ever unsynced');
+    assert(sources.length > 0, 'a group has at least one frame');
+    if (this.#poison !== undefined) throw this.#poison;
+    this.#isAppending = true;
+    try {
+      return await this.#appendWithinSpace(sources);
+    } catch (error) {
+      // Once more, in the space that was held back for this.
+      if (
+        !isShiplogError(error, 'disk-full') ||
+        !sources.some(({ control }) => control !== undefined) ||
+        !(await this.#releaseReserve())
+      ) {
+        throw error;
+      }
+      return await this.#appendWithinSpace(sources);
+    } finally {
+      this.#isAppending = false;
+    }
+  }
+
+  async #appendWithinSpace(sources: readonly FrameSource[]): Promise<readonly Batch[]> {
+    if (!this.#needsRotation()) return this.#appendGroup(sources);
+    await this.#rotate(sources[0]!);
+    const batches = await this.#appendGroup(sources);
+    // Not before the group: it may need this very space.
+    await this.#keepReserve();
+    return batches;
+  }
+
+  async #appendGroup(sources: readonly FrameSource[]): Promise<readonly Batch[]> {
+    const segment = this.#segments.at(-1)!;
+    const group = this.#encodeGroup(sources, segment);
+    const startedMs = this.#options.clock.monotonicMs();
+    await this.#writeDurably(group.bytes);
+    this.#options.metrics.syncSeconds.observe((this.#options.clock.monotonicMs() - startedMs) / 1000);
+    this.#options.metrics.groupBytes.observe(group.bytes.length);
+    this.#tail.add(segment, segment.sizeBytes, group.bytes.length);
+    segment.sizeBytes += group.bytes.length;
+    segment.noteBoundary(group.end, segment.sizeBytes);
+    this.#end = group.end;
+    this.#history = group.history;
+    this.#ended = group.ended;
+    this.durable.advance(group.end.lsn);
+    return group.batches;
+  }
+
+  #encodeGroup(sources: readonly FrameSource[], segment: Segment) {
+    let size = MARK_BYTES;
+    for (const source of sources) size += frameSize(source);
+    const bytes = this.#tail.roomFor(size);
+    let end = this.#end;
+    let history = this.#history;
+    let ended = this.#ended;
+    let offset = encodeMark({ kind: 'sync', durable: end }, bytes, 0, segment.sizeBytes, segment.markSeed);
+    const batches: Batch[] = [];
+    for (const source of sources) {
+      const firstLsn = end.lsn + 1;
+      let frame: { end: number; chain: number };
+      let epochNumber: number;
+      let wallMs: number;
+      let operationCount: number;
+      if (source.type === 'operations') {
+        ({ wallMs, operationCount } = source);
+        epochNumber = source.epoch.number;
+        frame = encodeFrame(
+          { firstLsn, epochNumber, wallMs, operationCount, payloads: source.payloads },
+          bytes,
+          offset,
+          { chain: end.chain, seed: segment.frameSeed },
+        );
+      } else {
+        ({ epochNumber, wallMs, operationCount } = source.header);
+        frame = { end: offset + source.bytes.length, chain: checkedChain(source.header, source.bytes, end) };
+        source.bytes.copy(bytes, offset);
+        sealFrameHeader(bytes, offset, segment.frameSeed);
+      }
+      // A log that begins with a snapshot does not know how what came before it ended.
+      ended = endAfter(ended, firstLsn, source.control, end.lsn > this.start.lsn);
+      history = historyAfter(history, { firstLsn, epochNumber, chainBefore: end.chain }, source.control);
+      end = { lsn: firstLsn + operationCount - 1, chain: frame.chain };
+      batches.push({
+        firstLsn,
+        lastLsn: end.lsn,
+        epochNumber,
+        wallMs,
+        chain: end.chain,
+        payload: bytes.subarray(offset + FRAME_HEADER_BYTES, frame.end),
+      });
+      offset = frame.end;
+    }
+    assert(offset === size, `group of ${offset} bytes, announced ${size}`);
+    return { bytes, end, history, ended, batches };
+  }
+
+  /** Writes at the durable end; on a full disk, cuts back to where it was. */
+  async #writeDurably(bytes: Buffer, { isLast = false }: { readonly isLast?: boolean } = {}): Promise<void> {
+    const file = this.#activeFile!;
+    const offset = this.#segments.at(-1)!.sizeBytes;
+    try {
+      await (isLast ? file.appendLast(offset, bytes) : file.append(offset, bytes));
+    } catch (error) {
+      if (!(error instanceof DiskFullError)) throw this.#poisoned('a write', error);
+      await file.cut(offset).catch((cause: unknown) => {
+        throw this.#poisoned('cutting back after a full disk', cause);
+      });
+      // What is refused must not come back: some of it may have got to the disk, and a power cut could undo
+      // the cut. If it was the write's own sync that found no room, the kernel has dropped nothing but this
+      // group: the cut writes the block that it shared with the group before once more, and this sync brings
+      // it to the disk, or poisons the log.
+      await this.#sync(file);
+      throw new ShiplogError('disk-full', `the log can not grow: ${messageOf(error)}`, {
+        cause: error,
+        retryAfterS: 5,
+      });
+    }
+  }
+
+  async #sync(file: SegmentFile | DiskFile): Promise<void> {
+    try {
+      await file.sync();
+    } catch (error) {
+      throw this.#poisoned('a sync', error);
+    }
+  }
+
+  #poisoned(what: string, cause: unknown): ShiplogError {
+    const path = this.#segments.at(-1)?.path ?? this.directory;
+    this.#poison ??= new ShiplogError(
+      'log-poisoned',
+      `${what} of ${path} failed: ${messageOf(cause)}; the node has to be restarted`,
+      { cause },
+    );
+    this.#options.logger.error('the log is poisoned: no write is taken any more', {
+      path,
+      reason: messageOf(cause),
+    });
+    return this.#poison;
+  }
+
+  #needsRotation(): boolean {
+    const active = this.#segments.at(-1);
+    return (
+      active === undefined ||
+      this.#isActiveSealed ||
+      this.#isActiveDamaged ||
+      active.sizeBytes >= this.#options.segmentBytes
+    );
+  }
+
+  /**
+   * Seals the active segment and begins the next: header synced before the name exists, directory synced
+   * before any frame.
+   */
+  async #rotate(next: FrameSource): Promise<void> {
+    const { disk, random, clock } = this.#options;
+    if (this.#activeFile !== undefined && !this.#isActiveSealed) await this.#writeLastMark('seal');
+    const header = {
+      clusterId: this.#options.clusterId,
+      epoch: next.type === 'operations' ? next.epoch : this.#epochOf(next),
+      before: this.#end,
+      createdMs: clock.wallMs(),
+      frameSalt: random.bytes(SALT_BYTES),
+      markSalt: random.bytes(SALT_BYTES),
+    };
+    const sparePath = `${this.directory}/${SPARE_NAME}`;
+    const path = `${this.directory}/${segmentFileName(this.#end.lsn + 1)}`;
+    let file: DiskFile | undefined;
+    try {
+      await disk.remove(sparePath);
+      file = await disk.open(sparePath, { mode: 'create', dataSync: true });
+      await writeFully(file, 0, encodeSegmentHeader(header));
+      // A directory that has to grow for the name finds no space either; then nothing has changed.
+      await disk.rename(sparePath, path);
+    } catch (error) {
+      await file?.close();
+      if (!(error instanceof DiskFullError)) throw this.#poisoned('making a segment', error);
+      throw new ShiplogError('disk-full', `no room for another segment: ${messageOf(error)}`, {
+        cause: error,
+        retryAfterS: 5,
+      });
+    }
+    try {
+      await disk.syncDirectory(this.directory);
+    } catch (error) {
+      throw this.#poisoned('naming a segment', error);
+    }
+    await this.#activeFile?.close();
+    this.#activeFile = new SegmentFile(file, SEGMENT_HEADER_BYTES, this.#options.segmentBytes);
+    this.#isActiveSealed = false;
+    this.#isActiveDamaged = false;
+    this.#segments.push(new Segment(path, header, SEGMENT_HEADER_BYTES, this.#nowMs));
+  }
+
+  #epochOf(source: Extract<FrameSource, { type: 'frame' }>): EpochRef {
+    const { control } = source;
+    const epoch = control?.kind === 'epoch-begin' ? control.epoch : this.#history.current;
+    if (epoch === undefined) {
+      throw new ShiplogError('history-diverged', 'the first frame of a log must open an epoch');
+    }
+    return epoch;
+  }
+
+  /** The file ends with it. */
+  async #writeLastMark(kind: Exclude<MarkKind, 'sync'>): Promise<void> {
+    const segment = this.#segments.at(-1)!;
+    const bytes = this.#tail.roomFor(MARK_BYTES);
+    encodeMark({ kind, durable: this.#end }, bytes, 0, segment.sizeBytes, segment.markSeed);
+    await this.#writeDurably(bytes, { isLast: true });
+    this.#tail.add(segment, segment.sizeBytes, MARK_BYTES);
+    segment.sizeBytes += MARK_BYTES;
+    this.#isActiveSealed = kind === 'seal';
+  }
+
+  /** Holds disk space back. Where that fails the log does without: nothing acknowledged rests on it. */
+  async #keepReserve(): Promise<void> {
+    if (this.#isReserveHeld) return;
+    const { disk, logger } = this.#options;
+    const path = `${this.directory}/${RESERVE_NAME}`;
+    try {
+      const file = await disk.open(path, { mode: 'create' });
+      try {
+        await writeFully(file, 0, Buffer.alloc(RESERVE_BYTES));
+      } finally {
+        await file.close();
+      }
+      this.#isReserveHeld = true;
+    } catch (error) {
+      logger.warn('no disk space is held back for control records', { path, reason: messageOf(error) });
+      // Half a reserve would take the last space from the log itself.
+      await disk
+        .remove(path)
+        .catch((cause: unknown) =>
+          logger.warn('can not remove half a reserve', { path, reason: messageOf(cause) }),
+        );
+    }
+  }
+
+  async #releaseReserve(): Promise<boolean> {
+    if (!this.#isReserveHeld) return false;
+    await this.#options.disk.remove(`${this.directory}/${RESERVE_NAME}`);
+    this.#isReserveHeld = false;
+    return true;
+  }
+
+  /** All batches after `afterLsn` that are durable now, oldest first: what recovery replays. */
+  async *readBatches(afterLsn: number): AsyncGenerator<Batch> {
+    const throughLsn = this.#end.lsn;
+    // Not even looked for: what is there may be damaged.
+    if (afterLsn >= throughLsn) return;
+    for (const segment of [...this.#segments]) {
+      const next = this.#segments[this.#segments.indexOf(segment) + 1];
+      if (next !== undefined && next.header.before.lsn <= afterLsn) continue;
+      if (segment.header.before.lsn >= throughLsn) return;
+      const file = await this.#options.disk.open(segment.path, { mode: 'read' });
+      try {
+        const reader = new SegmentReader(file, segment, segment.boundaryBefore(afterLsn), segment.sizeBytes);
+        for (let record = await reader.next(); record !== undefined; record = await reader.next()) {
+          if (record.type === 'mark' || record.end.lsn <= afterLsn) continue;
+          if (record.header.firstLsn > throughLsn) return;
+          const { header, payload } = record;
+          checkOperations(payload, header.operationCount);
+          yield {
+            firstLsn: header.firstLsn,
+            lastLsn: lastLsnOf(header),
+            epochNumber: header.epochNumber,
+            wallMs: header.wallMs,
+            chain: header.chain,
+            payload,
+          };
+        }
+        if (reader.badReason !== undefined) throw damaged(segment.path, reader.offset, reader.badReason);
+      } finally {
+        await file.close();
+      }
+    }
+  }
+
+  /** What SQLite now holds without the log. */
+  setCheckpointed(point: LogPoint): void {
+    assert(point.lsn <= this.#end.lsn, `checkpointed LSN ${point.lsn} is above durable ${this.#end.lsn}`);
+    this.#checkpointedLsn = Math.max(this.#checkpointedLsn, point.lsn);
+  }
+
+  /**
+   * A frame of `segment` does not verify. The node lives on: SQLite has what it says, or gets it with the
+   * next checkpoint, and would not if the node ended now. But followers that need it have to take a snapshot
+   * (410). If it is in the last segment and no write follows, the next start refuses the log: only that
+   * segment tells whether the last epoch was ended.
+   */
+  noteDamage(segment: Segment, error: Error): void {
+    const index = this.#segments.indexOf(segment);
+    if (index === -1) return;
+    // A start reads the last segment whole: what comes next goes into another one.
+    if (index === this.#segments.length - 1) this.#isActiveDamaged = true;
+    this.#damagedCount = Math.max(this.#damagedCount, index + 1);
+    this.#options.logger.error(
+      'a segment of the log is damaged; followers that need it will take a snapshot',
+      { path: segment.path, reason: error.message },
+    );
+  }
+
+  /**
+   * Removes segments that nobody needs, or that there is no room for.
+   * @returns how many.
+   */
+  async removeOldSegments(
+    rules: RetentionRules,
+    needs: LogNeeds,
+    freeBytes = () => this.#options.disk.freeBytes(this.directory),
+  ): Promise<number> {
+    const removableWith = (bytes: number): readonly Segment[] =>
+      this.#segments.slice(0, planRetention(this.#retentionState(needs, bytes), rules));
+    // How much room there is matters only where log is kept for somebody.
+    const isAsked = removableWith(0).length > removableWith(Infinity).length;
+    const removable = removableWith(isAsked ? await freeBytes() : Infinity);
+    let removedCount = 0;
+    for (const segment of removable) {
+      // Another removal went on meanwhile: what it took is gone, the rest is its to plan.
+      if (this.#segments[0] !== segment) break;
+      this.#segments.shift();
+      this.#damagedCount = Math.max(0, this.#damagedCount - 1);
+      await this.#options.disk.remove(segment.path);
+      // Each on its own: after a crash at most the newest removal is undone, never one in the middle.
+      await this.#options.disk.syncDirectory(this.directory);
+      const isNeeded =
+        needs.neededAfterLsn !== null && this.#segments[0].header.before.lsn > needs.neededAfterLsn;
+      this.#options.logger.info(
+        isNeeded
+          ? 'removed a segment that a replica may need: it takes a snapshot then'
+          : 'removed a segment that nobody needs',
+        { path: segment.path },
+      );
+      removedCount += 1;
+    }
+    return removedCount;
+  }
+
+  #retentionState(needs: LogNeeds, freeBytes: number): RetentionState {
+    const segments = this.#segments;
+    return {
+      ...needs,
+      closedSegments: segments.slice(0, -1).map((segment, index) => ({
+        lastLsn: segments[index + 1]!.header.before.lsn,
+        sizeBytes: segment.sizeBytes,
+        endedMs: segments[index + 1]!.begunMs,
+      })),
+      activeBytes: segments.at(-1)?.sizeBytes ?? 0,
+      checkpointedLsn: this.#checkpointedLsn,
+      freeBytes,
+      nowMs: this.#nowMs,
+    };
+  }
+
+  /** Ends the log cleanly: the last group is then known to be durable after any restart. */
+  async close(): Promise<void> {
+    // The last mark stands where this group does, if it were written now.
+    await this.#appending;
+    if (this.#activeFile === undefined) return;
+    try {
+      if (this.#poison === undefined && !this.#isActiveSealed) await this.#writeLastMark('clean-stop');
+    } catch (error) {
+      // Without the mark the next start reads as after a crash, which loses nothing.
+      if (!isShiplogError(error, 'disk-full')) throw error;
+    } finally {
+      await this.#activeFile.close();
+      this.#activeFile = undefined;
+    }
+  }
+}
+
+function frameSize(source: FrameSource): number {
+  if (source.type === 'frame') return source.bytes.length;
+  let size = FRAME_HEADER_BYTES;
+  for (const payload of source.payloads) size += payload.length;
+  return size;
+}
+
+/** The chain after a received frame, which must follow `before` directly and exactly once. */
+function checkedChain(header: FrameHeader, bytes: Buffer, before: LogPoint): number {
+  if (header.firstLsn !== before.lsn + 1) {
+    throw new ShiplogError(
+      'peer-protocol',
+      `got a frame that begins with LSN ${header.firstLsn}, expected ${before.lsn + 1}`,
+    );
+  }
+  const chain = chainOfFrame(bytes, before.chain);
+  if (chain !== header.chain) {
+    // Not the verdict of a handshake: a bit that flipped on the way looks the same, and is sent again.
+    throw new ShiplogError(
+      'peer-protocol',
+      `the frame at LSN ${header.firstLsn} has chain ${header.chain}, ` +
+        `expected ${chain} after this node's log`,
+    );
+  }
+  return chain;
+}

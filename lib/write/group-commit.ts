@@ -1,0 +1,723 @@
+/**
+ * The primary's queue: while one write group syncs, the next one gathers. Conditions are decided
+ * when a group is closed, against what is visible plus the earlier operations of that group; an
+ * answer that rests on such an operation waits for its sync like the operation itself. Single writes
+ * of several clients share frames; what one client wants to happen together is a frame of its own.
+ */
+import type { EpochRef } from '../protocol/epoch-history.ts';
+import { ShiplogError, assert, isShiplogError, messageOf, unreachable } from '../base/errors.ts';
+import { KIB, LIMITS } from '../base/limits.ts';
+import { type DataOperation, NO_REQUEST, type PutOperation } from '../protocol/operation.ts';
+import {
+  type ByteRange,
+  type EncodedPuts,
+  decodeOperations,
+  encodedPutSize,
+} from '../protocol/operation-codec.ts';
+import { SpareMemory } from '../base/spare-memory.ts';
+import {
+  type AliasedRequest,
+  type DerivedOperation,
+  type RequestedOperation,
+  derive,
+  isDerived,
+} from '../protocol/requested-operation.ts';
+import { type Clock, nextTurn } from '../env/time/clock.ts';
+import type { Logger } from '../env/observe/logger.ts';
+import type { Metrics } from '../env/observe/metrics.ts';
+import type { VisibleTable } from '../storage/table/visible-table.ts';
+import type { FrameSource } from '../storage/wal/wal.ts';
+import { type PresentRow, decideBatch, writtenOutcome } from './batch-decision.ts';
+import type { Committer } from '../storage/committer.ts';
+import {
+  type BatchOutcome,
+  type BatchedOperation,
+  type CommitCondition,
+  type CommitOutcome,
+  type Encoded,
+  type Frame,
+  type NotWritten,
+  type PutListener,
+  type QueueEntry,
+  type QueuedBatch,
+  type SharedWrites,
+  type Deletion,
+  BatchFrame,
+  FoundKeys,
+  LoneAnswer,
+  QueuedPutBatch,
+  QueuedPuts,
+  QueuedWrite,
+  SharedFrame,
+  encodeWanted,
+} from './queued-writes.ts';
+import { replayedBatch, replayedWrite } from './idempotent-replay.ts';
+
+export interface GroupCommitOptions {
+  readonly committer: Committer;
+  readonly table: VisibleTable;
+  readonly clock: Clock;
+  readonly metrics: Metrics;
+  readonly logger: Logger;
+  /** The epoch in which this node may write now; undefined = it is not the primary. */
+  readonly writableEpoch: () => EpochRef | undefined;
+  /** Asked for every write: it may be changed while the node runs. */
+  readonly queueBytesMax: () => number;
+  /** Why nothing but deletes may be written. Undefined, also as the promise's result, where anything may. */
+  readonly refusalOfPuts?: () => Promise<ShiplogError | undefined> | undefined;
+}
+
+interface SubmitOptions {
+  /** Default: true. */
+  readonly awaitsSync?: boolean;
+  /** Where it may come again: then it is answered as it was the first time. */
+  readonly request?: AliasedRequest | undefined;
+}
+
+/** Some tenths of a millisecond, where every turn is busy. */
+const GATHER_TURNS_MAX = 8;
+/**
+ * Beyond this a write takes time in proportion to its bytes, so waiting for more would only leave the disk
+ * idle.
+ */
+const GATHER_BYTES_MAX = 256 * KIB;
+const WARNING_INTERVAL_MS = 60_000;
+/** Of values that share a frame with others, though nobody has counted them. */
+const TOUCHED_LENGTH_MAX = 16 * KIB;
+
+/** Who hears that nothing is written when the group is durable: the answer rests on it. */
+interface Dependent {
+  /** @param restsOnLsn the end of the group. */
+  resolve(restsOnLsn: number): void;
+  reject(error: unknown): void;
+}
+
+interface Group {
+  readonly epoch: EpochRef;
+  readonly frames: Frame[];
+  /** What is not written since an operation of this group comes before it. */
+  readonly dependents: Dependent[];
+  readonly earlier: EarlierWrites;
+  /** Of requests that may come again. */
+  readonly requestIds: Set<string>;
+}
+
+/** What a group does to its keys. Groups of nothing but puts never ask, so it is looked through only then. */
+class EarlierWrites {
+  readonly #noted: Encoded[] = [];
+  readonly #last = new Map<string, DataOperation>();
+
+  note(writes: Encoded): void {
+    this.#noted.push(writes);
+  }
+
+  has(key: string): boolean {
+    return this.last(key) !== undefined;
+  }
+
+  /** Whether the key exists after the writes noted so far; undefined where none of them is of this key. */
+  exists(key: string): boolean | undefined {
+    const last = this.last(key);
+    return last && last.kind === 'put';
+  }
+
+  /** Of the writes noted so far, the last one of this key. */
+  last(key: string): DataOperation | undefined {
+    for (const writes of this.#noted) {
+      for (const operation of writes instanceof FoundKeys
+        ? writes.deletes
+        : decodeOperations(writes.payload, writes.operationCount)) {
+        if (operation.kind === 'put' || operation.kind === 'delete') this.#last.set(operation.key, operation);
+      }
+    }
+    this.#noted.length = 0;
+    return this.#last.get(key);
+  }
+
+  /**
+   * What has become of a write that had to be worked out. Mostly that has asked for `last`: a counter may
+   * have thousands in one group.
+   */
+  noteResult(write: Encoded, put: PutOperation): void {
+    if (this.#noted.length > 0) this.#noted.push(write);
+    else this.#last.set(put.key, put);
+  }
+}
+
+export class GroupCommit {
+  readonly #options: GroupCommitOptions;
+  /** For the group that syncs, and the one that gathers. */
+  readonly #spare = new SpareMemory(3 * LIMITS.batchBytesMax);
+  #queue: QueueEntry[] = [];
+  #queueBytes = 0;
+  #queueOperations = 0;
+  #isRunning = false;
+  #isClosed = false;
+  /** As of the last group. */
+  #refusalOfPuts: ShiplogError | undefined;
+  #nextWarningMs = Number.NEGATIVE_INFINITY;
+  #idleWaiters: (() => void)[] = [];
+
+  constructor(options: GroupCommitOptions) {
+    this.#options = options;
+  }
+
+  get queueBytes(): number {
+    return this.#queueBytes;
+  }
+
+  get queueOperations(): number {
+    return this.#queueOperations;
+  }
+
+  /**
+   * Resolves after the sync that covers the operation, or as soon as it is certain that nothing is
+   * written; without `awaitsSync` as soon as it is certain that it will be, if the disk takes it.
+   * @throws ShiplogError `overloaded`, `stopping`, `not-primary`, `disk-full` (not written) or
+   * `outcome-unknown`.
+   */
+  submit(
+    operation: RequestedOperation,
+    condition?: CommitCondition,
+    { awaitsSync = true, request }: SubmitOptions = {},
+  ): Promise<CommitOutcome> {
+    return new Promise((resolve, reject) =>
+      this.tell({ operation, condition, awaitsSync, request, resolve, reject }),
+    );
+  }
+
+  /** As `submit`, told instead of promised. */
+  tell(wanted: ConstructorParameters<typeof QueuedWrite>[0]): void {
+    const write = new QueuedWrite(wanted);
+    try {
+      this.#admit(write.queuedBytes, write.operationCount);
+    } catch (error) {
+      write.reject(error);
+      return;
+    }
+    if (
+      !write.awaitsSync &&
+      write.request === undefined &&
+      isUnconditional(write) &&
+      this.#refusalOfPuts === undefined
+    ) {
+      write.resolve({ outcome: 'taken' });
+    }
+    this.#enqueue(write);
+  }
+
+  /**
+   * What `submit` does for a put without a condition, told instead of promised. Key and value are UTF-8;
+   * their bytes are copied.
+   */
+  put(key: ByteRange, value: ByteRange, expiresAtMs: number | undefined, listener: PutListener): void {
+    const bytes = encodedPutSize(key, value, expiresAtMs);
+    try {
+      this.#admit(bytes, 1);
+    } catch (error) {
+      listener.onFailed(error);
+      return;
+    }
+    let puts = this.#queue.at(-1);
+    if (puts?.kind !== 'puts' || !puts.hasRoomFor(bytes)) {
+      puts = new QueuedPuts(this.#options.committer, this.#spare);
+      this.#enqueue(puts);
+    }
+    puts.add(key, value, expiresAtMs, bytes, listener);
+  }
+
+  /**
+   * Operations that get one frame, and so consecutive LSNs, if all their conditions hold. A key may come more
+   * than once: the operations happen in their order. A delete of what does not exist is left out of the
+   * frame.
+   * @throws ShiplogError as `submit`; `batch-too-large` beyond the bounds of a frame.
+   */
+  submitBatch(
+    operations: readonly BatchedOperation[],
+    { awaitsSync = true, request }: SubmitOptions = {},
+  ): Promise<BatchOutcome> {
+    return new Promise((resolve, reject) => {
+      const operationCount = operations.length;
+      const payload = encodeWanted(operations, request);
+      checkBatchSize(operationCount, payload.length);
+      this.#admit(payload.length, operationCount);
+      this.#enqueue({
+        kind: 'batch',
+        request,
+        operations,
+        payload,
+        operationCount,
+        awaitsSync,
+        resolve,
+        reject,
+      });
+    });
+  }
+
+  /** What `submitBatch` does for puts without conditions. */
+  submitPuts(puts: EncodedPuts, { awaitsSync = true, request }: SubmitOptions = {}): Promise<BatchOutcome> {
+    return new Promise((resolve, reject) => {
+      checkBatchSize(puts.operationCount, puts.payload.length);
+      this.#admit(puts.payload.length, puts.operationCount);
+      this.#enqueue(new QueuedPutBatch(puts, { request, awaitsSync, resolve, reject }));
+    });
+  }
+
+  /**
+   * Deletes those of some keys that were found in the table, and are still meant when their turn comes.
+   * @throws ShiplogError as `submit`.
+   */
+  deleteFound(
+    keys: readonly string[],
+    isMeant: (key: string) => boolean,
+    cause: 'request' | 'expired' = 'request',
+  ): Promise<Deletion> {
+    return new Promise((resolve, reject) => {
+      const found = new FoundKeys(
+        keys.map((key) =>
+          cause === 'expired' ? { kind: 'delete', key, requestId: NO_REQUEST } : { kind: 'delete', key },
+        ),
+        isMeant,
+        { resolve, reject },
+      );
+      this.#admit(found.payload.length, found.operationCount);
+      this.#enqueue(found);
+    });
+  }
+
+  /** Counts what is about to be queued. */
+  #admit(bytes: number, operations: number): void {
+    if (this.#isClosed) throw new ShiplogError('stopping', 'this node is stopping; ask another one');
+    if (
+      this.#queueBytes + bytes > this.#options.queueBytesMax() ||
+      this.#queueOperations + operations > LIMITS.queueOperationsMax
+    ) {
+      this.#options.metrics.writesRefused.increment();
+      throw new ShiplogError(
+        'overloaded',
+        `${this.#queueOperations} writes with ${this.#queueBytes} bytes are waiting for the disk already`,
+      );
+    }
+    this.#queueBytes += bytes;
+    this.#queueOperations += operations;
+  }
+
+  #enqueue(entry: QueueEntry): void {
+    this.#queue.push(entry);
+    if (this.#isRunning) return;
+    this.#isRunning = true;
+    // Requests that arrived in the same turn of the event loop join this group.
+    this.#options.clock.defer(() => void this.#run());
+  }
+
+  async #run(): Promise<void> {
+    while (this.#queue.length > 0) {
+      const looking = this.#options.refusalOfPuts?.();
+      this.#refusalOfPuts = looking && (await looking);
+      const epoch = this.#options.writableEpoch();
+      if (epoch === undefined) {
+        this.#rejectQueue(new ShiplogError('not-primary', 'this node is not the primary (any more)'));
+        break;
+      }
+      const group = this.#closeGroup(epoch);
+      if (group.frames.length > 0) await this.#commit(group);
+      await this.#gather();
+    }
+    this.#isRunning = false;
+    for (const resolve of this.#idleWaiters.splice(0)) resolve();
+  }
+
+  /**
+   * Whoever was answered with the last group mostly writes again at once. These writes join those that have
+   * come meanwhile, as long as each turn of the event loop brings more: fewer syncs, and fewer groups to see
+   * through.
+   */
+  async #gather(): Promise<void> {
+    for (
+      let turn = 0;
+      turn < GATHER_TURNS_MAX && this.#queue.length > 0 && this.#queueBytes < GATHER_BYTES_MAX;
+      turn += 1
+    ) {
+      const before = this.#queueOperations;
+      await nextTurn(this.#options.clock);
+      // With the first turn the answers leave.
+      if (turn > 0 && this.#queueOperations === before) return;
+    }
+  }
+
+  /** Takes what fits into one group from the queue and decides every condition. */
+  #closeGroup(epoch: EpochRef): Group {
+    const group: Group = {
+      epoch,
+      frames: [],
+      dependents: [],
+      earlier: new EarlierWrites(),
+      requestIds: new Set(),
+    };
+    let shared: SharedFrame | undefined;
+    let groupBytes = 0;
+    let taken = 0;
+    for (const entry of this.#queue) {
+      const { operationCount } = entry;
+      const bytes = entry.kind === 'write' ? entry.queuedBytes : entry.payload.length;
+      if (groupBytes > 0 && groupBytes + bytes > LIMITS.batchBytesMax) break;
+      const framed = this.#judge(entry, group);
+      // Its condition names a position that does not exist yet: decide it against the durable state.
+      if (framed === 'depends') break;
+      taken += 1;
+      this.#queueBytes -= bytes;
+      this.#queueOperations -= operationCount;
+      if (framed === 'answered') continue;
+      groupBytes += framed.payload.length;
+      if (framed instanceof QueuedPutBatch) {
+        group.frames.push(framed.take());
+        shared = undefined;
+        continue;
+      }
+      if (framed instanceof BatchFrame) {
+        shared = undefined;
+        group.frames.push(framed);
+        continue;
+      }
+      if (shared === undefined || !shared.hasRoomFor(framed)) {
+        shared = new SharedFrame();
+        group.frames.push(shared);
+      }
+      shared.add(framed);
+    }
+    this.#queue = this.#queue.slice(taken);
+    return group;
+  }
+
+  /**
+   * What goes into the log is returned; whether the entry is answered by now or depends on the group, is
+   * told.
+   */
+  #judge(
+    entry: QueueEntry,
+    group: Group,
+  ): SharedWrites | BatchFrame | QueuedPutBatch | 'answered' | 'depends' {
+    if ('request' in entry && entry.request !== undefined) {
+      // Its first answer is on its way to the disk.
+      if (isAmong(group.requestIds, entry.request)) return 'depends';
+      if (this.#replay(entry, entry.request)) return 'answered';
+    }
+    if (this.#refusalOfPuts !== undefined && !onlyDeletes(entry)) {
+      this.#warnOfFullDisk(this.#refusalOfPuts);
+      entry.reject(this.#refusalOfPuts);
+      return 'answered';
+    }
+    try {
+      switch (entry.kind) {
+        case 'puts':
+          group.earlier.note(entry);
+          return entry;
+        case 'put-batch':
+          if (entry.request !== undefined) group.requestIds.add(entry.request.requestId);
+          group.earlier.note(entry);
+          return entry;
+        case 'write':
+          return this.#judgeWrite(entry, group);
+        case 'batch':
+          return this.#judgeBatch(entry, group);
+        case 'found':
+          if (entry.keepUnless((key) => group.earlier.has(key))) {
+            group.earlier.note(entry);
+            return entry;
+          }
+          entry.onNothingLeft();
+          return 'answered';
+        default:
+          return unreachable(entry);
+      }
+    } catch (error) {
+      // The store can't be read: nothing is written, and the others are none the worse.
+      entry.reject(error);
+      return 'answered';
+    }
+  }
+
+  /** @returns false for a request that comes for the first time, or was refused for the moment. */
+  #replay(entry: QueuedWrite | QueuedBatch | QueuedPutBatch, request: AliasedRequest): boolean {
+    try {
+      const { table } = this.#options;
+      const { requestId, aliasId } = request;
+      const first =
+        table.answerTo(requestId) ?? (aliasId === undefined ? undefined : table.answerTo(aliasId));
+      if (first === undefined) return false;
+      if (entry.kind === 'write') entry.resolve(replayedWrite(request, first));
+      else entry.resolve(replayedBatch(request, first));
+    } catch (error) {
+      entry.reject(error);
+    }
+    return true;
+  }
+
+  #judgeWrite(
+    write: QueuedWrite,
+    { earlier, dependents, frames, requestIds }: Group,
+  ): SharedWrites | 'answered' | 'depends' {
+    const { operation, request } = write;
+    const refusal =
+      this.#refusal(write, earlier) ??
+      (isDerived(operation) ? this.#derive(write, operation, earlier, frames.length === 0) : undefined);
+    if (refusal === 'depends') return refusal;
+    if (request !== undefined && refusal?.outcome !== 'not-counted') requestIds.add(request.requestId);
+    if (refusal !== undefined) {
+      if (request !== undefined && refusal.outcome !== 'not-counted') {
+        if (!write.awaitsSync) write.resolve(refusal);
+        const outcome =
+          refusal.outcome === 'absent' ? { absent: true as const } : { failed: refusal.currentLsn };
+        return new LoneAnswer(request, outcome, {
+          onWritten: (restsOnLsn) => write.resolve({ ...refusal, restsOnLsn }),
+          reject: write.reject,
+        });
+      }
+      if (earlier.has(operation.key) && write.awaitsSync) {
+        dependents.push({
+          resolve: (restsOnLsn) => write.resolve({ ...refusal, restsOnLsn }),
+          reject: write.reject,
+        });
+      } else {
+        write.resolve(refusal);
+      }
+      return 'answered';
+    }
+    if (!write.awaitsSync) write.onTaken();
+    if (!isDerived(operation)) earlier.note(write);
+    return write;
+  }
+
+  /**
+   * Makes the put of an operation that has to be worked out.
+   * @returns why there is none.
+   */
+  #derive(
+    write: QueuedWrite,
+    wanted: DerivedOperation,
+    earlier: EarlierWrites,
+    isFirst: boolean,
+  ): NotWritten | 'depends' | undefined {
+    const { table } = this.#options;
+    const put = derive(wanted, () => this.#present(wanted.key, earlier.last(wanted.key)), table.nowMs());
+    if (put === undefined) return { outcome: 'absent', restsOnLsn: table.visible.lsn };
+    if ('code' in put) return { outcome: 'not-counted', refusal: put, restsOnLsn: table.visible.lsn };
+    // The queue did not know how long the value is. One that could be too much for the frame gets another.
+    if (wanted.kind === 'touch' && !isFirst && put.value.length > TOUCHED_LENGTH_MAX) return 'depends';
+    write.become(put);
+    earlier.noteResult(write, put);
+    return undefined;
+  }
+
+  /**
+   * What a key holds.
+   * @param last its last write that is not visible yet
+   */
+  #present(key: string, last: DataOperation | undefined): PresentRow | undefined {
+    if (last !== undefined) return last.kind === 'put' ? last : undefined;
+    const row = this.#options.table.get(key);
+    return row && { key, value: row.value, lsn: row.lsn, expiresAtMs: row.expiresAtMs };
+  }
+
+  /** What of a batch goes into the log: all but deletes of what does not exist, or nothing. */
+  #judgeBatch(batch: QueuedBatch, group: Group): SharedWrites | BatchFrame | 'answered' | 'depends' {
+    const { table } = this.#options;
+    const { operations, request } = batch;
+    if (
+      operations.some(
+        ({ operation, condition }) => condition !== undefined && group.earlier.has(operation.key),
+      )
+    ) {
+      return 'depends';
+    }
+    const restsOnLsn = table.visible.lsn;
+    for (let index = 0; index < operations.length; index += 1) {
+      const { operation, condition } = operations[index]!;
+      if (condition === undefined) continue;
+      const currentLsn = table.get(operation.key)?.lsn ?? null;
+      if (condition(currentLsn)) continue;
+      if (request !== undefined) {
+        group.requestIds.add(request.requestId);
+        return new LoneAnswer(
+          request,
+          { failed: currentLsn, index },
+          {
+            onWritten: (lsn) =>
+              batch.resolve({ outcome: 'precondition-failed', index, currentLsn, restsOnLsn: lsn }),
+            reject: batch.reject,
+          },
+        );
+      }
+      batch.resolve({ outcome: 'precondition-failed', index, currentLsn, restsOnLsn });
+      return 'answered';
+    }
+
+    const decided = decideBatch(
+      operations,
+      (key) => this.#present(key, group.earlier.last(key)),
+      table.nowMs(),
+    );
+    if ('refusal' in decided) {
+      const refusal = { outcome: 'not-counted', ...decided, restsOnLsn } as const;
+      // An increment may rest on any operation before it.
+      if (batch.awaitsSync && group.frames.length > 0) {
+        group.dependents.push({
+          resolve: (endLsn) => batch.resolve({ ...refusal, restsOnLsn: endLsn }),
+          reject: batch.reject,
+        });
+      } else {
+        batch.resolve(refusal);
+      }
+      return 'answered';
+    }
+    const { isWritten, counts } = decided;
+    if (request !== undefined) group.requestIds.add(request.requestId);
+    if (!batch.awaitsSync) {
+      batch.resolve({ outcome: 'taken', isWritten, ...(counts !== undefined && { counts }) });
+    }
+    if (isWritten.includes(true)) {
+      const frame = new BatchFrame(batch, decided);
+      group.earlier.note(frame);
+      return frame;
+    }
+    if (request !== undefined) {
+      return new LoneAnswer(request, writtenOutcome(decided), {
+        onWritten: (lsn) => whollyAbsent(batch).resolve(lsn),
+        reject: batch.reject,
+      });
+    }
+    if (operations.some(({ operation }) => group.earlier.has(operation.key))) {
+      group.dependents.push(whollyAbsent(batch));
+    } else {
+      batch.resolve({ outcome: 'written', lsns: operations.map(() => null), endLsn: restsOnLsn });
+    }
+    return 'answered';
+  }
+
+  /** Why an operation is not written, or undefined where it is. */
+  #refusal(write: QueuedWrite, earlier: EarlierWrites): NotWritten | 'depends' | undefined {
+    const { operation, condition } = write;
+    if (condition === undefined && operation.kind !== 'delete') return undefined;
+    const existsInGroup = earlier.exists(operation.key);
+    if (condition !== undefined && existsInGroup !== undefined) return 'depends';
+    const { table } = this.#options;
+    const currentLsn = existsInGroup === undefined ? (table.get(operation.key)?.lsn ?? null) : null;
+    const restsOnLsn = table.visible.lsn;
+    if (condition !== undefined && !condition(currentLsn)) {
+      return { outcome: 'precondition-failed', currentLsn, restsOnLsn };
+    }
+    const exists = existsInGroup ?? currentLsn !== null;
+    return operation.kind === 'delete' && !exists ? { outcome: 'absent', restsOnLsn } : undefined;
+  }
+
+  async #commit(group: Group): Promise<void> {
+    const { committer, table, writableEpoch } = this.#options;
+    const wallMs = table.nowMs();
+    const { epoch } = group;
+    const sources = group.frames.map(({ operationCount, payloads }): FrameSource => ({
+      type: 'operations',
+      operationCount,
+      payloads,
+      control: undefined,
+      epoch,
+      wallMs,
+    }));
+    try {
+      const batches = await committer.commit(sources);
+      // The role again, after the sync: whoever took over meanwhile may not have these operations.
+      if (writableEpoch()?.id !== group.epoch.id) {
+        throw new ShiplogError(
+          'outcome-unknown',
+          'this node ceased to be the primary while the write was synced',
+        );
+      }
+      for (const [index, frame] of group.frames.entries()) frame.resolve(batches[index]!.firstLsn);
+      for (const dependent of group.dependents) dependent.resolve(batches.at(-1)!.lastLsn);
+    } catch (error) {
+      if (isShiplogError(error, 'disk-full')) this.#warnOfFullDisk(error);
+      const isCertain =
+        isShiplogError(error, 'disk-full') ||
+        isShiplogError(error, 'stopping') ||
+        isShiplogError(error, 'outcome-unknown');
+      const answer = isCertain ? error : unknownOutcome(error);
+      for (const waiting of [...group.frames, ...group.dependents]) waiting.reject(answer);
+    }
+  }
+
+  /** Now and then: there may be room for some writes and not for others, thousands of times a second. */
+  #warnOfFullDisk(error: ShiplogError): void {
+    const { clock, logger } = this.#options;
+    const nowMs = clock.monotonicMs();
+    if (nowMs < this.#nextWarningMs) return;
+    this.#nextWarningMs = nowMs + WARNING_INTERVAL_MS;
+    logger.warn('no disk space: writes are refused', { reason: error.message });
+  }
+
+  #rejectQueue(error: ShiplogError): void {
+    const queue = this.#queue;
+    this.#queue = [];
+    this.#queueBytes = 0;
+    this.#queueOperations = 0;
+    for (const write of queue) write.reject(error);
+  }
+
+  /** Takes no more, and resolves when all that was taken is answered. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.idle();
+  }
+
+  /** Resolves when all that was taken is answered. */
+  async idle(): Promise<void> {
+    if (!this.#isRunning) return;
+    await new Promise<void>((resolve) => this.#idleWaiters.push(resolve));
+  }
+}
+
+function onlyDeletes(entry: QueueEntry): boolean {
+  if (entry.kind === 'found') return true;
+  if (entry.kind === 'puts' || entry.kind === 'put-batch') return false;
+  return entry.kind === 'write'
+    ? entry.operation.kind === 'delete'
+    : entry.operations.every(({ operation }) => operation.kind === 'delete');
+}
+
+/** Nothing can keep it from being written but the disk. */
+function isUnconditional({ operation, condition }: BatchedOperation): boolean {
+  return condition === undefined && operation.kind === 'put';
+}
+
+function checkBatchSize(count: number, bytes: number): void {
+  assert(count > 0, 'a batch has operations');
+  if (count > LIMITS.batchOperationsMax) {
+    throw new ShiplogError(
+      'batch-too-large',
+      `the batch has ${count} operations, expected at most ${LIMITS.batchOperationsMax}`,
+    );
+  }
+  if (count > 1 && bytes > LIMITS.batchBytesMax) {
+    throw new ShiplogError(
+      'batch-too-large',
+      `the operations take ${bytes} bytes, expected at most ${LIMITS.batchBytesMax} in one batch`,
+    );
+  }
+}
+
+/** A batch of which nothing is left, since the group deletes its keys before it. */
+function whollyAbsent({ operations, resolve, reject }: QueuedBatch): Dependent {
+  return {
+    resolve: (endLsn) => resolve({ outcome: 'written', lsns: operations.map(() => null), endLsn }),
+    reject,
+  };
+}
+
+function unknownOutcome(cause: unknown): ShiplogError {
+  return new ShiplogError('outcome-unknown', `the write may or may not survive: ${messageOf(cause)}`, {
+    cause,
+  });
+}
+
+/** Whether the request is among these ids, in either spelling of its idempotency key. */
+function isAmong(requestIds: ReadonlySet<string>, { requestId, aliasId }: AliasedRequest): boolean {
+  return requestIds.has(requestId) || (aliasId !== undefined && requestIds.has(aliasId));
+}

@@ -1,0 +1,55 @@
+/** What a request is answered that has come before, from what the log said of it then. Pure. */
+import { expectedError } from '../base/errors.ts';
+import { type IdempotencyRecord, type IdempotentRequest, outcomeOf } from '../protocol/idempotency-record.ts';
+import type { BatchOutcome, CommitOutcome } from './queued-writes.ts';
+
+/** @throws ShiplogError `idempotency-key-reused` where it was another request. */
+export function replayedWrite(request: IdempotentRequest, first: IdempotencyRecord): CommitOutcome {
+  const { absent, failed, count } = outcomeFor(request, first);
+  const replay = { restsOnLsn: first.lsn, isReplayed: true } as const;
+  if (absent === true) return { outcome: 'absent', ...replay };
+  if (failed !== undefined) return { outcome: 'precondition-failed', currentLsn: failed, ...replay };
+  return { outcome: 'written', lsn: first.lsn - 1, ...(count !== undefined && { count }), isReplayed: true };
+}
+
+/** @throws as `replayedWrite`. */
+export function replayedBatch(request: IdempotentRequest, first: IdempotencyRecord): BatchOutcome {
+  const { written = '', counts, failed, index } = outcomeFor(request, first);
+  if (failed !== undefined) {
+    return {
+      outcome: 'precondition-failed',
+      index: index!,
+      currentLsn: failed,
+      restsOnLsn: first.lsn,
+      isReplayed: true,
+    };
+  }
+  let lsn = first.lsn - written.replaceAll('0', '').length - 1;
+  const lsns = Array.from(written, (each) => (each === '1' ? (lsn += 1) : null));
+  const counted =
+    counts === undefined
+      ? {}
+      : { counts: new Map(Object.entries(counts).map(([at, count]) => [Number(at), count])) };
+  // Where nothing was written, the answer rests on its own LSN.
+  return {
+    outcome: 'written',
+    lsns,
+    endLsn: written.includes('1') ? lsn : first.lsn,
+    ...counted,
+    isReplayed: true,
+  };
+}
+
+function outcomeFor(
+  { fingerprint }: IdempotentRequest,
+  first: IdempotencyRecord,
+): ReturnType<typeof outcomeOf> {
+  if (fingerprint !== first.fingerprint) {
+    throw expectedError(
+      'idempotency-key-reused',
+      'another request came under this idempotency key before: nothing is done; ' +
+        'give each request a key of its own',
+    );
+  }
+  return outcomeOf(first);
+}

@@ -1,0 +1,87 @@
+import { mkdtemp, readFile, readdir, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { type FakeNode, answerProblem, startFakeNode, tableRoute } from '../../client/admin/fake-node.ts';
+import { type Finished, shiplog } from '../shiplog-process.ts';
+
+describe('shiplog edit', () => {
+  let node: FakeNode;
+  let table: Map<string, string>;
+  let conditions: (string | undefined)[];
+  let isTaken: boolean;
+  let directory: string;
+
+  beforeEach(async () => {
+    table = new Map();
+    conditions = [];
+    isTaken = false;
+    directory = await mkdtemp(join(tmpdir(), 'shiplog-edit-test-'));
+    const route = tableRoute({ table });
+    node = await startFakeNode((request, response, body) => {
+      if (request.method === 'POST') {
+        conditions.push(request.headers['if-match'] ?? request.headers['if-none-match']);
+      }
+      if (isTaken && request.method === 'POST') answerProblem(response, 412, 'precondition-failed');
+      else route(request, response, body);
+    });
+  });
+  afterEach(async () => {
+    await node.close();
+    await rm(directory, { recursive: true });
+  });
+
+  /** `script`: what the editor does with its file, "$1". */
+  function edit(key: string, script: string): Promise<Finished> {
+    return shiplog(['edit', key, '--url', node.url], {
+      variables: { TMPDIR: directory, VISUAL: '', EDITOR: `f() { ${script}; }; f` },
+    });
+  }
+
+  it('writes what the editor saved, on the condition that the key is as it was, and leaves no file', async () => {
+    table.set('app.json', '{"a":1}');
+    const { code, stderr } = await edit('app.json', 'sed -i s/1/2/ "$1"; echo >>"$1"; ls -l "$1" >&2');
+    expect(stderr)
+      .to.match(/^-rw------- .*\.json\n/)
+      .and.to.include('✓ OK, "app.json" written at');
+    expect(code).to.equal(0);
+    expect(table.get('app.json'), 'without the line end that the editor has added').to.equal('{"a":2}');
+    expect(conditions).to.have.length(1);
+    expect(conditions[0]).to.match(/^"1\.c04d-\d+"$/);
+    expect(await readdir(directory)).to.deep.equal([]);
+  });
+
+  it('makes a key that is missing, and keeps the last line end of a value that had one', async () => {
+    expect((await edit('new', 'echo text >"$1"')).code).to.equal(0);
+    expect(table.get('new')).to.equal('text');
+    expect(conditions).to.deep.equal(['*']);
+    table.set('lines', 'a\n');
+    expect((await edit('lines', 'echo b >>"$1"')).code).to.equal(0);
+    expect(table.get('lines')).to.equal('a\nb\n');
+  });
+
+  it('writes nothing where nothing was changed', async () => {
+    table.set('k', 'v');
+    const { code, stderr } = await edit('k', 'true');
+    expect(stderr).to.include('nothing was written');
+    expect(code).to.equal(0);
+    expect(conditions).to.deep.equal([]);
+  });
+
+  it('keeps the text where somebody else was faster, where the editor fails, and where it is no text', async () => {
+    table.set('k', 'v');
+    isTaken = true;
+    for (const [script, message, kept] of [
+      ['echo mine >"$1"', /"k" was changed meanwhile/, 'mine\n'],
+      ['echo mine >"$1"; return 3', /the editor .* ended with exit code 3/, 'mine\n'],
+      ['printf "\\377" >"$1"', /is not UTF-8 text/, '\uFFFD'],
+    ] as const) {
+      const { code, stderr } = await edit('k', script);
+      expect(stderr).to.match(message);
+      expect(code).to.equal(1);
+      const file = /Your text is in (.*)/.exec(stderr)![1]!;
+      expect(await readFile(file, 'utf8')).to.equal(kept);
+    }
+    expect(table.get('k')).to.equal('v');
+  });
+});

@@ -1,0 +1,203 @@
+import { expect } from 'chai';
+import { spawnSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import type { ServerResponse } from 'node:http';
+import { chown, mkdir, mkdtemp, readFile, readdir, rm, stat, utimes, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { gzipSync } from 'node:zlib';
+import { createSqliteDatabase } from '../../../lib/storage/sqlite/sqlite-store.ts';
+import { type FakeNode, startFakeNode, tableRoute } from '../../client/admin/fake-node.ts';
+import { eventually } from '../../support/cluster.ts';
+import { requires } from '../../support/requires.ts';
+import { settled, until } from '../../support/until.ts';
+import { shiplog, spawnShiplog } from '../shiplog-process.ts';
+
+const CONTENT = Buffer.alloc(400_000, 'snapshot ');
+const HEADERS = {
+  'content-length': CONTENT.length,
+  etag: `"sha256-${createHash('sha256').update(CONTENT).digest('hex')}"`,
+  'shiplog-position': '1.c04d-42',
+  'shiplog-cluster': 'c'.repeat(32),
+  'shiplog-epoch': `1.c04d${'0'.repeat(28)}`,
+  'shiplog-chain': '0000beef',
+};
+
+describe('shiplog snapshot save', () => {
+  let directory: string;
+  let file: string;
+  let node: FakeNode | undefined;
+
+  beforeEach(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'shiplog-save-'));
+    file = join(directory, 'backup.sqlite');
+  });
+
+  afterEach(async () => {
+    await node?.close();
+    await rm(directory, { recursive: true });
+  });
+
+  /** `answer` sees the requests for the snapshot. */
+  async function start(
+    answer: (response: ServerResponse, isRange: boolean) => void,
+    status: object = {},
+  ): Promise<string> {
+    const table = tableRoute({ name: 'b', status });
+    node = await startFakeNode((request, response, body) => {
+      if (request.url!.startsWith('/snapshot')) answer(response, request.headers.range !== undefined);
+      else table(request, response, body);
+    });
+    return node.url;
+  }
+
+  it('brings the file and says its position on standard error; it replaces none', async () => {
+    const url = await start((response) => response.writeHead(200, HEADERS).end(CONTENT));
+    const { code, stdout, stderr } = await shiplog(['snapshot', 'save', url, file]);
+    expect({ code, stdout }).to.deep.equal({ code: 0, stdout: '' });
+    expect(stderr).to.match(/39\d(?:\.\d)? KiB at 1\.c04d-42/);
+    expect(node!.requests, 'with all that was there when it began').to.include('GET /snapshot?min=1.c04d-1');
+    expect((await readFile(file)).equals(CONTENT)).to.equal(true);
+    expect((await shiplog(['snapshot', 'save', url, file])).code).to.equal(1);
+  });
+
+  it('warns where the node knows that its table is damaged', async () => {
+    const url = await start((response) => response.writeHead(200, HEADERS).end(CONTENT), {
+      table: { verdict: 'damaged', position: '1.c04d-40', reason: 'somebody was there' },
+    });
+    const { code, stderr } = await shiplog(['snapshot', 'save', url, file]);
+    expect(code).to.equal(0);
+    expect(stderr).to.include(
+      'the table of b is damaged since 1.c04d-40: somebody was there; better back up another node',
+    );
+  });
+
+  it('leaves nothing where it is interrupted', async () => {
+    let isAsked = false;
+    const url = await start((response) => {
+      response.writeHead(200, HEADERS).write(CONTENT.subarray(0, 100_000));
+      isAsked = true;
+    });
+    const child = spawnShiplog(['snapshot', 'save', url, file]);
+    const exited = once(child, 'close');
+    await until(() => isAsked);
+    await eventually(async () => (await readdir(directory)).length === 1);
+    child.kill('SIGINT');
+    expect((await exited)[0]).to.equal(130);
+    expect(await readdir(directory)).to.deep.equal([]);
+  });
+
+  it('removes what processes have left that were killed, and nothing that somebody may be writing to', async () => {
+    const { pid: gone } = spawnSync('true');
+    const part = async (name: string, ageMs: number): Promise<void> => {
+      await writeFile(join(directory, name), 'half');
+      const touched = new Date(Date.now() - ageMs);
+      await utimes(join(directory, name), touched, touched);
+    };
+    const kept = [
+      `backup.sqlite.${process.pid}.part`,
+      `other.sqlite.${gone}.part`,
+      `backup.sqlite.old.${gone}.part`,
+      'backup.sqlite.part',
+    ];
+    for (const name of [`backup.sqlite.${gone}.part`, ...kept]) await part(name, 3_600_000);
+    // Who is not alive here may be on another machine, with the same disk.
+    await part(`backup.sqlite.${2 ** 30}.part`, 0);
+    const url = await start((response) => response.writeHead(200, HEADERS).end(CONTENT));
+    const { code, stderr } = await shiplog(['snapshot', 'save', url, file]);
+    expect(code, stderr).to.equal(0);
+    expect(await readdir(directory)).to.have.members([
+      'backup.sqlite',
+      `backup.sqlite.${2 ** 30}.part`,
+      ...kept,
+    ]);
+  });
+
+  it('twice into one file leaves a whole one', async () => {
+    const answers: ServerResponse[] = [];
+    const url = await start((response, isRange) => {
+      // What breaks off gets no more.
+      if (isRange) {
+        return void response
+          .writeHead(403, { 'content-type': 'application/problem+json' })
+          .end('{"code":"scope-required","title":"no","detail":"no"}');
+      }
+      response.writeHead(200, HEADERS).write(CONTENT.subarray(0, 100_000));
+      answers.push(response);
+    });
+    const first = shiplog(['snapshot', 'save', url, file]);
+    await until(() => answers.length === 1);
+    const second = shiplog(['snapshot', 'save', url, file]);
+    await until(() => answers.length === 2);
+    for (let turn = 0; turn < 10; turn += 1) await settled();
+    answers[0]!.end(CONTENT.subarray(100_000));
+    expect((await first).code).to.equal(0);
+    answers[1]!.destroy();
+    expect((await second).code).not.to.equal(0);
+    expect((await readFile(file)).equals(CONTENT)).to.equal(true);
+  });
+});
+
+describe('shiplog snapshot restore', () => {
+  it('says what is wrong with a file that can not be read, and takes it for no broken disk', async () => {
+    const directory = await mkdtemp(join(tmpdir(), 'shiplog-restore-'));
+    try {
+      const ofDirectory = await shiplog(['snapshot', 'restore', directory, join(directory, 'restored')]);
+      expect(ofDirectory)
+        .to.include({ code: 1 })
+        .with.property('stderr')
+        .that.match(/^shiplog: can not read \S+: there is a directory where a file is expected/);
+      expect(await readdir(directory)).to.deep.equal([]);
+    } finally {
+      await rm(directory, { recursive: true });
+    }
+  });
+
+  it('names the command for a file that is an export, and does not call it damaged', async () => {
+    const directory = await mkdtemp(join(tmpdir(), 'shiplog-restore-'));
+    try {
+      for (const [content, message] of [
+        [
+          '{"type":"header","format":1}\n{"key":"a","value":"1"}\n',
+          /is no snapshot, but holds JSON, .*: shiplog import \S+all\n$/,
+        ],
+        [gzipSync('SQLite format 3'), /compressed with gzip: unpack it with gunzip first\n$/],
+      ] as const) {
+        await writeFile(join(directory, 'all'), content);
+        const { code, stderr } = await shiplog([
+          'snapshot',
+          'restore',
+          join(directory, 'all'),
+          join(directory, 'restored'),
+        ]);
+        expect(stderr).to.match(message);
+        expect(code).to.equal(1);
+        expect(await readdir(directory)).to.deep.equal(['all']);
+      }
+    } finally {
+      await rm(directory, { recursive: true });
+    }
+  });
+
+  it("leaves all to the directory's owner, also where root restores", async function () {
+    requires(this, 'root');
+    const directory = await mkdtemp(join(tmpdir(), 'shiplog-restore-'));
+    try {
+      const backup = join(directory, 'backup.sqlite');
+      createSqliteDatabase(backup, { clusterId: 'c'.repeat(32) });
+      const restored = join(directory, 'restored');
+      await mkdir(restored);
+      await chown(restored, 12_345, 12_346);
+      const { code, stderr } = await shiplog(['snapshot', 'restore', backup, restored]);
+      expect(code, stderr).to.equal(0);
+      const paths = await readdir(restored, { recursive: true });
+      expect(paths).to.include.members(['CURRENT', 'gen-000001/store.sqlite']);
+      for (const path of paths) {
+        expect(await stat(join(restored, path)), path).to.include({ uid: 12_345, gid: 12_346 });
+      }
+    } finally {
+      await rm(directory, { recursive: true });
+    }
+  });
+});

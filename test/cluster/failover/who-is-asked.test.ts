@@ -1,0 +1,270 @@
+import { expect } from 'chai';
+import type { WriteResult } from '../../../lib/node/node-api.ts';
+import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
+import {
+  FaultyFile,
+  promote,
+  promotionEvents,
+  stateOf,
+  threeNodes,
+  untilEqual,
+  untilMembers,
+} from './three-nodes.ts';
+
+/**
+ * A write that two nodes have is safe as long as whoever is promoted has to ask one of them. Here both are
+ * gone.
+ */
+describe('a promotion that would lose a confirmed write is refused', () => {
+  it('where the node that has it became a member while the others were being asked', async () => {
+    const { cluster, primary: a, replica: b } = await MemoryCluster.pair();
+    await a.fill(10);
+    await untilMembers(cluster, 2, a, b);
+    await untilEqual(cluster, a, b);
+    await cluster.clock.advance(3_000);
+    // The primary's stream is alive; otherwise b gets no answer from it.
+    let questions = 0;
+    cluster.network.faultOf = ({ from, target }) => {
+      if (from !== b.url || target !== '/peer/state') return undefined;
+      questions += 1;
+      return { delayMs: 5_000 };
+    };
+    const promoting = promotionEvents(b);
+    await cluster.clock.untilTrue(() => questions === 2);
+    const c = cluster.machine('c', { follow: a.url });
+    await c.start();
+    await untilMembers(cluster, 3, a, b, c);
+    cluster.network.partition(a.url, b.url);
+    await paid(cluster, a);
+    expect((await cluster.clock.until(promoting)).at(-1)).to.include({ type: 'refused', betterUrl: c.url });
+    await cluster.stopAll();
+  });
+
+  it('where a replica that was followed for a moment did not know that node yet', async () => {
+    const { cluster, a, b, c, reader } = await withOldReader();
+    await untilMembers(cluster, 3, a, b, c);
+    await cluster.clock.advance(3_000);
+    await b.stop();
+    await paid(cluster, a);
+    a.crash();
+    c.crash();
+    await reader.start();
+    await b.start({ follow: reader.url });
+    await cluster.clock.advance(15_000);
+    await expectRefused(cluster, b, c);
+  });
+
+  it('where that node was forgotten, and nothing has come since but the list of members', async () => {
+    const { cluster, a, b, c } = await threeNodes();
+    await a.fill(10);
+    await untilEqual(cluster, a, b, c);
+    await cluster.clock.advance(3_000);
+    cluster.network.partition(a.url, b.url);
+    await cluster.clock.advance(15_000);
+    await paid(cluster, a);
+    await c.stop();
+    await a.node.forget('c');
+    cluster.network.faultOf = ({ from, target }) =>
+      from === b.url && target.startsWith('/wal') ? { responseBody: { stallAfterBytes: 400 } } : undefined;
+    cluster.network.cut();
+    cluster.network.heal();
+    await cluster.clock.advance(5_000);
+    expect(b.get('paid')).to.equal(undefined);
+    a.crash();
+    await cluster.clock.advance(15_000);
+    await expectRefused(cluster, b, c);
+  });
+
+  it('where a replica that was followed for a moment did not know that node, which counts since that moment', async () => {
+    const { cluster, a, b, c, reader } = await withOldReader();
+    // b has stored that c is a member, and does not hear what follows from that.
+    await cluster.clock.untilTrue(
+      () => a.node.status().members.length === 3 && b.node.status().members.length === 3,
+    );
+    cluster.network.partitionOneWay(a.url, b.url);
+    await cluster.clock.untilTrue(() => c.node.health().ok);
+    await paid(cluster, a);
+    expect(b.get('paid')).to.equal(undefined);
+    await b.stop();
+    a.crash();
+    c.crash();
+    cluster.network.heal();
+    await reader.start();
+    await b.start({ follow: reader.url });
+    await cluster.clock.advance(15_000);
+    await expectRefused(cluster, b, c);
+  });
+
+  it('where replicas that were followed had lists from before that node came, and the first one of them an older one', async () => {
+    const cluster = new MemoryCluster();
+    const a = cluster.machine('a');
+    await a.start();
+    const d = cluster.machine('d', { follow: a.url });
+    await d.start();
+    await untilMembers(cluster, 2, a, d);
+    await a.fill(10);
+    const reader = cluster.machine('reader', { follow: d.url });
+    await reader.start();
+    await untilEqual(cluster, a, d, reader);
+    await cluster.clock.advance(3_000);
+    await reader.stop();
+    const b = cluster.machine('b', { follow: a.url });
+    await b.start();
+    await untilMembers(cluster, 3, a, b, d);
+    await cluster.clock.advance(3_000);
+    await d.stop();
+    await a.node.forget('d');
+    const c = cluster.machine('c', { follow: a.url });
+    await c.start();
+    await untilMembers(cluster, 3, a, b, c);
+    await cluster.clock.advance(3_000);
+    await b.stop();
+    await paid(cluster, a);
+    a.crash();
+    c.crash();
+    // Its list lacks b and c, and then, from d, only c.
+    await reader.start();
+    await b.start({ follow: reader.url });
+    await cluster.clock.advance(5_000);
+    await d.start();
+    await cluster.clock.advance(15_000);
+    expect(await promote(cluster, b)).to.include({ type: 'refused' });
+    expect(stateOf(b)).to.equal('following');
+    await cluster.stopAll();
+  });
+
+  it('where that node was forgotten, and what the primary has said since found no room on the disk', async () => {
+    const cluster = new MemoryCluster();
+    const file = new FaultyFile();
+    const a = cluster.machine('a');
+    await a.start();
+    const b = cluster.machine('b', { follow: a.url }, file.disk);
+    const c = cluster.machine('c', { follow: a.url });
+    for (const each of [b, c]) await each.start();
+    await untilMembers(cluster, 3, a, b, c);
+    await a.fill(10);
+    await untilEqual(cluster, a, b, c);
+    await cluster.clock.advance(3_000);
+    // b's disk is full: it takes no more of the log.
+    file.failing = '/';
+    await paid(cluster, a);
+    await c.stop();
+    await a.node.forget('c');
+    await cluster.clock.advance(5_000);
+    expect(b.get('paid')).to.equal(undefined);
+    a.crash();
+    await cluster.clock.advance(15_000);
+    file.failing = undefined;
+    await cluster.clock.advance(5_000);
+    await expectRefused(cluster, b, c);
+  });
+
+  it('where that node was forgotten, came back and was promoted, and only others are promised to it', async () => {
+    const { cluster, a, b, c } = await threeNodes();
+    const { network } = cluster;
+    await a.fill(10);
+    await untilEqual(cluster, a, b, c);
+    await cluster.clock.advance(3_000);
+    await c.stop();
+    await a.node.forget('c');
+    await cluster.clock.advance(3_000);
+    network.partition(a.url, b.url);
+    network.partition(a.url, c.url);
+    await c.start();
+    await cluster.clock.advance(15_000);
+    // Neither b nor d hears of it.
+    network.faultOf = ({ from, to, target }) =>
+      from === c.url && to === b.url && target === '/peer/state' && b.node.status().state === 'promised'
+        ? { refuse: true }
+        : undefined;
+    expect(await promote(cluster, c)).to.include({ type: 'promoted', kind: 'failover' });
+    network.faultOf = () => undefined;
+    const d = cluster.machine('d', { follow: a.url });
+    network.partition(b.url, c.url);
+    network.partition(d.url, c.url);
+    await d.start();
+    await cluster.clock.advance(3_000);
+    network.partition(d.url, a.url);
+    network.join(a.url, c.url);
+    await untilEqual(cluster, a, c);
+    await paid(cluster, c);
+    a.crash();
+    c.crash();
+    await cluster.clock.advance(15_000);
+    await expectRefused(cluster, d, c);
+  });
+
+  it('where the list of members of the last primary found no room on the disk', async () => {
+    const cluster = new MemoryCluster();
+    const file = new FaultyFile();
+    const a = cluster.machine('a');
+    await a.start();
+    const b = cluster.machine('b', { follow: a.url });
+    const c = cluster.machine('c', { follow: a.url }, file.disk);
+    const d = cluster.machine('d', { follow: a.url });
+    for (const each of [b, c, d]) await each.start();
+    await untilMembers(cluster, 4, a, b, c, d);
+    await a.fill(10);
+    await untilEqual(cluster, a, b, c, d);
+    await cluster.clock.advance(3_000);
+    // d is forgotten and comes back, which b does not hear.
+    await d.stop();
+    cluster.network.partition(a.url, b.url);
+    await cluster.clock.advance(15_000);
+    await a.node.forget('d');
+    await untilMembers(cluster, 3, a, c);
+    await cluster.clock.advance(3_000);
+    a.crash();
+    await d.start();
+    await cluster.clock.advance(15_000);
+    file.failing = 'members.json';
+    expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
+    await untilEqual(cluster, b, c, d);
+    await cluster.clock.advance(3_000);
+    c.crash({}, file.disk);
+    await paid(cluster, b);
+    b.crash();
+    d.crash();
+    file.failing = undefined;
+    cluster.network.heal();
+    await a.start();
+    await c.start();
+    await cluster.clock.advance(15_000);
+    await expectRefused(cluster, c, b);
+  });
+});
+
+/** `c` has just joined; `reader` followed `b` before that, and is away. */
+async function withOldReader(): Promise<{
+  cluster: MemoryCluster;
+  a: Machine;
+  b: Machine;
+  c: Machine;
+  reader: Machine;
+}> {
+  const { cluster, primary: a, replica: b } = await MemoryCluster.pair();
+  await a.fill(10);
+  await untilMembers(cluster, 2, a, b);
+  const reader = cluster.machine('reader', { follow: b.url });
+  await reader.start();
+  await untilEqual(cluster, a, b, reader);
+  await cluster.clock.advance(3_000);
+  await reader.stop();
+  const c = cluster.machine('c', { follow: a.url });
+  await c.start();
+  return { cluster, a, b, c, reader };
+}
+
+async function paid(cluster: MemoryCluster, machine: Machine): Promise<WriteResult> {
+  return cluster.clock.until(machine.node.write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1 }));
+}
+
+async function expectRefused(cluster: MemoryCluster, target: Machine, missing: Machine): Promise<void> {
+  const outcome = await promote(cluster, target);
+  expect(outcome, JSON.stringify(outcome))
+    .to.include({ type: 'refused' })
+    .and.to.have.property('message')
+    .that.includes(`${missing.name} (${missing.url}) can't be asked`);
+  expect(stateOf(target)).to.not.equal('primary');
+  await cluster.stopAll();
+}

@@ -1,0 +1,98 @@
+import { expect } from 'chai';
+
+import { MIB } from '../../../lib/base/limits.ts';
+import { type Transport, TransportError, bodyOf } from '../../../lib/env/network/transport.ts';
+import { Forwarding, type ForwardingOptions } from '../../../lib/cluster/forwarding/forwarding.ts';
+import type { WriteRoute } from '../../../lib/node/node-api.ts';
+import { rejectionOf } from '../../env/rejection.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
+import { told } from '../../support/forward.ts';
+
+const WRITE = { method: 'POST', target: '/set/k', headers: {}, body: Buffer.from('v') };
+
+/** Of a replica whose primary takes no writes over a lasting connection. */
+function forwardingOver(transport: Transport, options: Partial<ForwardingOptions> = {}): Forwarding {
+  const peerTransport: Transport = {
+    request: () => Promise.reject(new TransportError('no channel', { mayHaveArrived: false })),
+    close: async () => {},
+  };
+  return new Forwarding({
+    transport,
+    peerTransport,
+    clock: new FakeClock(),
+    nodeId: () => 'n',
+    clusterId: () => 'c',
+    ownUrl: 'http://replica',
+    awaited: { add: (waiter) => waiter.onShown(), delete: () => {} },
+    epochId: () => undefined,
+    forwardsTo: () => true,
+    routeAfter: async () => undefined,
+    ...options,
+  });
+}
+
+/**
+ * Forwards a write to a replaced primary that never answers.
+ * @returns its status or error code.
+ */
+async function abandon(mayHaveArrived: boolean, next: WriteRoute | undefined): Promise<unknown> {
+  const clock = new FakeClock();
+  const request: Transport['request'] = (url, { signal }) =>
+    new Promise((resolve, reject) => {
+      if (url === 'http://next') resolve({ status: 200, headers: {}, body: bodyOf() });
+      signal!.addEventListener('abort', () => reject(new TransportError('aborted', { mayHaveArrived })));
+    });
+  const forwarding = forwardingOver(
+    { request, close: async () => {} },
+    { clock, forwardsTo: (url) => url === 'http://next', routeAfter: async () => next },
+  );
+  const outcome = told((listener) => forwarding.forward('http://former', WRITE, 60_000, listener)).then(
+    (answer) => (answer === 'local' ? answer : answer.status),
+    (error: { readonly code: string }) => error.code,
+  );
+  return await clock.until(outcome);
+}
+
+describe('a write that is passed on', () => {
+  it('takes little of an answer without end: many may come at once from a peer that has gone mad', async () => {
+    const chunk = Buffer.alloc(64 * 1024, 'x');
+    let takenBytes = 0;
+    const endless = async function* (): AsyncGenerator<Buffer> {
+      for (;;) {
+        takenBytes += chunk.length;
+        yield chunk;
+      }
+    };
+    const forwarding = forwardingOver({
+      request: async () => ({ status: 200, headers: {}, body: endless() }),
+      close: async () => {},
+    });
+    expect(
+      await rejectionOf(told((listener) => forwarding.forward('http://primary', WRITE, 1_000, listener))),
+    ).to.have.property('code', 'outcome-unknown');
+    expect(takenBytes).to.be.at.most(2 * MIB);
+  });
+
+  it('goes from a silent former primary to the next one only if it never arrived', async () => {
+    const next = { kind: 'forward', primaryUrl: 'http://next' } as const;
+    expect(await abandon(true, next)).to.equal('outcome-unknown');
+    expect(await abandon(false, next)).to.equal(200);
+    expect(await abandon(false, { kind: 'local' })).to.equal('local');
+    expect(await abandon(false, undefined)).to.equal('no-primary');
+  });
+
+  it('is not carried out by a node of another cluster, which may have taken the place of the primary', async () => {
+    const seen: unknown[] = [];
+    const forwarding = forwardingOver({
+      request: async (_url, { headers }) => {
+        seen.push(headers['shiplog-cluster']);
+        return { status: 421, headers: {}, body: bodyOf() };
+      },
+      close: async () => {},
+    });
+    expect(
+      await rejectionOf(told((listener) => forwarding.forward('http://primary', WRITE, 1_000, listener))),
+    ).to.have.property('code', 'no-primary');
+    expect(seen).to.deep.equal(['c']);
+  });
+});

@@ -1,0 +1,168 @@
+import { expect } from 'chai';
+import type { NodeOptions } from '../../../lib/node/node-options.ts';
+import { LEASE_MS } from '../../../lib/cluster/step/step-lease.ts';
+import { promote, promotionEvents } from '../failover/three-nodes.ts';
+import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
+
+const OPTIONS: Partial<NodeOptions> = {
+  live: {
+    readyLagMs: 5_000,
+    forwardTimeoutMs: 5_000,
+    queueBytesMax: 1 << 26,
+    ackDefault: 'step',
+    ackMinimum: 'memory',
+  },
+};
+
+describe('replicas in step', () => {
+  let cluster: MemoryCluster;
+  let primary: Machine;
+  let replicas: readonly Machine[];
+
+  beforeEach(async () => {
+    cluster = new MemoryCluster();
+    primary = cluster.machine('primary', OPTIONS);
+    await primary.start();
+    replicas = ['one', 'two'].map((name) => cluster.machine(name, { ...OPTIONS, follow: primary.url }));
+    for (const replica of replicas) await replica.start();
+    await untilInStep();
+  });
+  afterEach(() => cluster.stopAll());
+
+  const untilInStep = (): Promise<void> =>
+    cluster.clock.untilTrue(() =>
+      [primary, ...replicas].every((machine) => machine.isRunning && machine.node.status().inStep),
+    );
+
+  /** How long it took, in ms. */
+  async function put(value: string): Promise<number> {
+    const startMs = cluster.clock.monotonicMs();
+    await cluster.clock.until(primary.node.write({ kind: 'put', key: 'key', value }, {}));
+    return cluster.clock.monotonicMs() - startMs;
+  }
+
+  it('show each write as soon as it is answered', async () => {
+    for (let count = 0; count < 200; count += 1) {
+      await put(String(count));
+      expect(replicas.map((replica) => replica.get('key'))).to.deep.equal([String(count), String(count)]);
+    }
+  });
+
+  it('delay writes once where one is cut off, which knows by then that it is behind, and comes back', async () => {
+    const [one, two] = replicas as [Machine, Machine];
+    cluster.network.partition(primary.url, one.url);
+    const tookMs = await put('new');
+    expect(tookMs)
+      .to.be.greaterThan(0)
+      .and.to.be.at.most(2 * LEASE_MS);
+    expect(one.node.status().inStep).to.equal(false);
+    expect(two.get('key')).to.equal('new');
+    expect(await put('newer')).to.be.lessThan(LEASE_MS / 4);
+    cluster.network.heal();
+    await untilInStep();
+    expect(one.get('key')).to.equal('newer');
+  });
+
+  it('hold a read of what another one may not show yet, until all do', async () => {
+    const [one, two] = replicas as [Machine, Machine];
+    await put('old');
+    cluster.network.partition(primary.url, two.url);
+    const writing = put('new');
+    await cluster.clock.untilTrue(() => one.get('key') === 'new');
+    for (const { node } of [primary, one]) {
+      expect(node.step.untilEverywhere(undefined, 'another key')).to.equal(undefined);
+      const waiting = node.step.untilEverywhere(node.read('key')!.position.lsn, 'key');
+      expect(waiting).to.not.equal(undefined);
+      expect(two.node.status().inStep).to.equal(true);
+      expect(two.get('key')).to.equal('old');
+    }
+    const shownByAll = [primary, one].map(({ node }) =>
+      node.step.untilEverywhere(node.read('key')!.position.lsn, 'key')!,
+    );
+    await cluster.clock.until(Promise.all(shownByAll));
+    expect(two.node.status().inStep).to.equal(false);
+    await writing;
+  });
+
+  it('delay nothing where one stops, which gives its lease back before it cuts the connection', async () => {
+    cluster.network.latencyMs = () => 5;
+    const { node } = replicas[0]!;
+    node.beginStop();
+    await cluster.clock.until(node.stop());
+    expect(await put('new')).to.be.lessThan(LEASE_MS / 4);
+  });
+
+  it('leave the primary alone from the moment the last one stops', async () => {
+    for (const replica of replicas) await replica.stop();
+    await put('only here');
+    expect(primary.node.step.doubt).to.equal('alone');
+  });
+
+  it('find their leases gone after a suspend, in which only the time of day goes on', async () => {
+    cluster.clock.jumpWall(LEASE_MS);
+    expect([primary, ...replicas].map(({ node }) => node.step.doubt)).to.deep.equal([
+      'alone',
+      'behind',
+      'behind',
+    ]);
+    await untilInStep();
+  });
+
+  it('leave out one that is slow all the time, until it is quick again', async () => {
+    const [slow, quick] = replicas as [Machine, Machine];
+    cluster.network.latencyMs = (_from, to) =>
+      to === slow.url && cluster.clock.monotonicMs() % 1_500 < 400 ? 400 : 1;
+    const longestPutMs = async (duringMs: number): Promise<number> => {
+      let longestMs = 0;
+      for (
+        const endMs = cluster.clock.monotonicMs() + duringMs;
+        cluster.clock.monotonicMs() < endMs;
+        await cluster.clock.advance(50)
+      ) {
+        longestMs = Math.max(longestMs, await put('v'));
+      }
+      return longestMs;
+    };
+    expect(await longestPutMs(6_000)).to.be.within(200, 2 * LEASE_MS);
+    expect(await longestPutMs(20_000)).to.be.below(20);
+    expect([slow, quick].map(({ node }) => node.step.doubt)).to.deep.equal(['behind', undefined]);
+    cluster.network.latencyMs = () => 1;
+    await untilInStep();
+  });
+
+  it('confirm the writes that are under way in a switchover', async () => {
+    const [target, far] = replicas as [Machine, Machine];
+    const writes: Promise<unknown>[] = [];
+    // Only the frame of that write is slow.
+    const delaysMs = [150];
+    cluster.network.latencyMs = (from, to) =>
+      writes.length > 0 && from === primary.url && to === far.url ? (delaysMs.pop() ?? 1) : 1;
+    cluster.network.faultOf = (exchange) =>
+      void (
+        exchange.target === '/peer/handover' &&
+        writes.push(primary.put('key', 'last').catch((error: unknown) => error))
+      );
+    expect(await promote(cluster, target)).to.include({ type: 'promoted', kind: 'switchover' });
+    expect(await cluster.clock.until(writes[0]!)).to.include({ outcome: 'written', ack: 2 });
+  });
+
+  it('have all that was answered when the primary dies, and the plan says so', async () => {
+    await put('answered');
+    primary.crash();
+    const [first] = await cluster.clock.until(promotionEvents(replicas[0]!));
+    expect(first?.type === 'plan' && first.plan.warnings.join()).to.contain(
+      'loses nothing that was answered at ack=step',
+    );
+    expect(replicas[0]!.get('key')).to.equal('answered');
+  });
+
+  it('show what a primary answers that starts again', async () => {
+    primary.crash({ survives: 'nothing' });
+    await primary.start();
+    await put('after');
+    for (const replica of replicas) {
+      if (replica.node.status().inStep) expect(replica.get('key')).to.equal('after');
+    }
+    await untilInStep();
+  });
+});

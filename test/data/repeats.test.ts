@@ -1,0 +1,45 @@
+import { expect } from 'chai';
+import type { IdempotentRequest } from '../../lib/protocol/idempotency-record.ts';
+import type { WriteResult } from '../../lib/node/node-api.ts';
+import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
+
+const request = (id: string): IdempotentRequest => ({
+  requestId: id.repeat(32),
+  fingerprint: '0'.repeat(16),
+});
+
+async function lastOf<Item>(items: AsyncIterable<Item>): Promise<Item | undefined> {
+  let last: Item | undefined;
+  for await (const item of items) last = item;
+  return last;
+}
+
+describe('a request that comes again', () => {
+  const count = (cluster: MemoryCluster, machine: Machine, id: string): Promise<WriteResult> =>
+    cluster.clock.until(machine.node.write({ kind: 'increment', key: 'n', by: 1n }, {}, {}, request(id)));
+
+  it('finds its answer after a restart, and on a new primary that began with a snapshot', async () => {
+    const cluster = new MemoryCluster();
+    const a = cluster.machine('a');
+    await a.start();
+    const first = await count(cluster, a, '1');
+    await cluster.clock.advance(5_000);
+    await a.stop();
+    await a.start();
+    expect(await count(cluster, a, '1')).to.deep.equal({ ...first, isReplayed: true });
+    const b = cluster.machine('b', { follow: a.url });
+    await b.start();
+    await cluster.clock.untilTrue(
+      () => b.get('n') === '1' && a.node.status().members.every(({ isSettled }) => isSettled === true),
+    );
+    const second = await count(cluster, a, '2');
+    await cluster.clock.untilTrue(() => b.get('n') === '2');
+    expect(
+      await cluster.clock.until(lastOf(b.node.promote({ force: false, acceptLoss: null, isDryRun: false }))),
+    ).to.include({ type: 'promoted' });
+    expect(await count(cluster, b, '1')).to.deep.equal({ ...first, isReplayed: true });
+    expect(await count(cluster, b, '2')).to.deep.equal({ ...second, isReplayed: true });
+    expect(b.get('n')).to.equal('2');
+    await cluster.stopAll();
+  });
+});

@@ -1,0 +1,32 @@
+import { expect } from 'chai';
+import { DurableJsonFile, readDurableJson } from '../../../lib/env/disk/durable-file.ts';
+import { MemoryDisk } from '../../support/memory-disk.ts';
+import { rejectionOf } from '../rejection.ts';
+
+describe('a small durable file of a running node', () => {
+  it('is written in turn, each time as it is then, and not after its close', async () => {
+    const disk = new MemoryDisk({ seed: 1 });
+    await disk.makeDirectory('/node');
+    const file = new DurableJsonFile(disk, '/node', 'count.json');
+    let count = 0;
+    const writeNext = (): Promise<void> =>
+      file.write(
+        () => ({ count: count + 1 }),
+        (content) => {
+          count = content.count;
+        },
+      );
+    const writing = [writeNext(), writeNext()];
+    await Promise.resolve();
+    const closing = file.close();
+    const late = rejectionOf(writeNext());
+    await closing;
+    expect(disk.openFiles).to.deep.equal([]);
+    expect(await late).to.include({ code: 'stopping' });
+    expect((await Promise.allSettled(writing)).map(({ status }) => status)).to.deep.equal([
+      'fulfilled',
+      'rejected',
+    ]);
+    expect(await readDurableJson(disk, '/node', 'count.json')).to.deep.equal({ format: 1, count: 1 });
+  });
+});

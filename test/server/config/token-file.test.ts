@@ -1,0 +1,158 @@
+import { expect } from 'chai';
+import { EventEmitter, once } from 'node:events';
+import { mkdtemp, rename, rm, unlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type AccessToken, SCOPES } from '../../../lib/protocol/access-token.ts';
+import { ShiplogError } from '../../../lib/base/errors.ts';
+import {
+  countScopes,
+  describeScopes,
+  formatToken,
+  newToken,
+  parseClientToken,
+  parseTokens,
+  readTokens,
+} from '../../../lib/server/config/token-file.ts';
+import { watchTokens } from '../../../lib/server/config/token-reloader.ts';
+import type { FileReloader } from '../../../lib/server/config/file-reloader.ts';
+import { RealClock } from '../../../lib/env/time/real-clock.ts';
+import { RealDisk } from '../../../lib/env/disk/real-disk.ts';
+import { RealRandom } from '../../../lib/env/real-random.ts';
+
+const ONE = '1'.repeat(32);
+const TWO = `${'two-._~+/'.repeat(4)}==`;
+
+describe('the file of access tokens', () => {
+  it('has a token a line, several of a scope where they are replaced', () => {
+    expect(
+      parseTokens('t', `\uFEFF# ours\n\nadmin ${ONE}\r\n  client-read\t${TWO}  \nclient-read ${ONE}`),
+    ).to.deep.equal([
+      { scope: 'admin', secret: ONE },
+      { scope: 'client-read', secret: TWO },
+      { scope: 'client-read', secret: ONE },
+    ]);
+  });
+
+  it('reads what it makes, and makes another one each time', () => {
+    const made = SCOPES.map((scope) => newToken(scope, new RealRandom()));
+    expect(parseTokens('t', made.map(formatToken).join('\n'))).to.deep.equal(made);
+    expect(new Set(made.map(({ secret }) => secret)).size).to.equal(SCOPES.length);
+    for (const { secret } of made) expect(secret).to.match(/^[\w-]{43}$/);
+  });
+
+  const wrong: readonly (readonly [title: string, text: string, message: RegExp])[] = [
+    ['nothing', '# nothing\n\n', /^t has no token/],
+    [
+      'a token alone',
+      `\n${ONE}`,
+      /^t: line 2 begins with no scope, expected one of admin, replication, client-write, client-read/,
+    ],
+    ['an unknown scope', `root ${ONE}`, /^t: line 1 begins with no scope/],
+    ['a scope alone', 'admin', /^t: line 1 has no token behind the scope/],
+    [
+      'a short token',
+      `admin ${ONE.slice(1)}`,
+      /^t: line 1 has no token behind the scope, expected 32 to 256/,
+    ],
+    ['a long token', `admin ${'l'.repeat(257)}`, /^t: line 1/],
+    ['a token that no header can carry', `admin ${ONE}é`, /^t: line 1/],
+    ['more than a token', `admin ${ONE} ${TWO}`, /^t: line 1/],
+  ];
+  for (const [title, text, message] of wrong) {
+    it(`refuses ${title}, and repeats none of it`, () => {
+      expect(() => parseTokens('t', text))
+        .to.throw(ShiplogError, message)
+        .with.property('message')
+        .that.satisfies(
+          (said: string) => !said.includes('1111') && !said.includes('llll') && !said.includes('root'),
+        );
+    });
+  }
+
+  it('says how many there are of each scope', () => {
+    const tokens = parseTokens('t', `admin ${ONE}\nclient-read ${ONE}\nclient-read ${TWO}`);
+    expect(describeScopes(tokens)).to.equal(
+      'admin 1, replication none, client-write none, client-read 2, monitor none',
+    );
+    expect(countScopes(tokens)).to.deep.equal({
+      admin: 1,
+      replication: 0,
+      'client-write': 0,
+      'client-read': 2,
+      monitor: 0,
+    });
+  });
+
+  it('gives a client its token alone, its first, or that of an admin', () => {
+    expect(parseClientToken('t', `${ONE}\n`)).to.equal(ONE);
+    expect(parseClientToken('t', `client-write ${ONE}\nclient-read ${TWO}\n`)).to.equal(ONE);
+    expect(parseClientToken('t', `client-write ${ONE}\nadmin ${TWO}\n`)).to.equal(TWO);
+    expect(() => parseClientToken('t', 'secret')).to.throw(ShiplogError, /^t: line 1 begins with no scope/);
+  });
+
+  describe('while a node runs', () => {
+    let directory: string;
+    let file: string;
+    let events: EventEmitter;
+    let log: string[];
+    let watch: FileReloader;
+
+    beforeEach(async () => {
+      directory = await mkdtemp(join(tmpdir(), 'shiplog-tokens-'));
+      file = join(directory, 'tokens');
+      events = new EventEmitter();
+      log = [];
+      await writeFile(file, `admin ${ONE}\n`);
+      watch = watchTokens({
+        clock: new RealClock(),
+        disk: new RealDisk(),
+        file,
+        tokens: await readTokens(new RealDisk(), file),
+        onChange: (tokens) => {
+          log.push(describeScopes(tokens));
+          events.emit('told', tokens);
+        },
+        onInvalid: (error) => {
+          log.push(error.message);
+          events.emit('told', error);
+        },
+      });
+    });
+    afterEach(async () => {
+      await watch.close();
+      await rm(directory, { recursive: true });
+    });
+
+    async function told(): Promise<unknown> {
+      return ((await once(events, 'told')) as [unknown])[0];
+    }
+
+    it('takes over what it says, also where it is replaced', async () => {
+      await writeFile(file, `admin ${ONE}\nadmin ${TWO}\n`);
+      expect(await told()).to.deep.equal([
+        { scope: 'admin', secret: ONE },
+        { scope: 'admin', secret: TWO },
+      ] satisfies AccessToken[]);
+      await writeFile(`${file}.new`, `admin ${TWO}\n`);
+      await rename(`${file}.new`, file);
+      expect(await told()).to.deep.equal([{ scope: 'admin', secret: TWO }] satisfies AccessToken[]);
+    });
+
+    it('changes nothing while the file is empty, wrong or gone: no token must not mean that none is needed', async () => {
+      await writeFile(file, '');
+      expect(await told()).to.be.instanceOf(ShiplogError);
+      await writeFile(file, 'admin short\n');
+      expect(await told()).to.be.instanceOf(ShiplogError);
+      await unlink(file);
+      expect(await told()).to.be.instanceOf(Error);
+      await writeFile(file, `admin ${ONE}\n# as before\n`);
+      await new Promise((resolve) => setTimeout(resolve, 400));
+      await writeFile(file, `client-read ${ONE}\n`);
+      await told();
+      expect(log.slice(3)).to.deep.equal([
+        'admin none, replication none, client-write none, client-read 1, monitor none',
+      ]);
+    });
+  });
+});

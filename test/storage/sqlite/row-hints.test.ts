@@ -1,0 +1,61 @@
+import { expect } from 'chai';
+import { RowHints } from '../../../lib/storage/sqlite/row-hints.ts';
+
+const KEY_COUNT = 200_000;
+
+function hintedShare(hints: RowHints, keyCount: number): number {
+  let found = 0;
+  for (let rowId = 1; rowId <= keyCount; rowId += 1) if (hints.find(`key:${rowId}`) === rowId) found += 1;
+  return found / keyCount;
+}
+
+describe('RowHints', () => {
+  let hints: RowHints;
+
+  beforeEach(() => {
+    hints = new RowHints();
+  });
+
+  function giveAll(keyCount: number): void {
+    hints.makeRoomFor(keyCount);
+    for (let rowId = 1; rowId <= keyCount; rowId += 1) hints.set(`key:${rowId}`, rowId);
+  }
+
+  it('knows the row of almost every key, also on the other side of the thread', () => {
+    expect(hints.find('key:1')).to.equal(0);
+    giveAll(KEY_COUNT);
+    expect(hintedShare(hints, KEY_COUNT)).to.be.above(0.9);
+    expect(hintedShare(new RowHints(hints.shared), KEY_COUNT)).to.be.above(0.9);
+  });
+
+  it('names a row for few of the keys that it never heard of', () => {
+    giveAll(KEY_COUNT);
+    let named = 0;
+    for (let index = 0; index < KEY_COUNT; index += 1) if (hints.find(`other:${index}`) !== 0) named += 1;
+    expect(named / KEY_COUNT).to.be.below(0.03);
+  });
+
+  it('gives the last row that it was told', () => {
+    hints.set('key', 7);
+    hints.set('key', 8);
+    expect(hints.find('key')).to.equal(8);
+  });
+
+  it('keeps as many as it has room for, and makes no less room', () => {
+    giveAll(KEY_COUNT);
+    hints.makeRoomFor(10);
+    expect(hintedShare(hints, KEY_COUNT)).to.be.above(0.9);
+    const small = new RowHints();
+    for (let rowId = 1; rowId <= KEY_COUNT; rowId += 1) small.set(`key:${rowId}`, rowId);
+    expect(hintedShare(small, KEY_COUNT)).to.be.within(0.01, 0.05);
+  });
+
+  it('has none for row ids that it can not hold', () => {
+    for (const rowId of [-1, 0, 2 ** 24, 2 ** 32 + 1]) {
+      hints.set('key', rowId);
+      expect(hints.find('key'), `row ${rowId}`).to.equal(0);
+    }
+    hints.set('key', 2 ** 24 - 1);
+    expect(hints.find('key')).to.equal(2 ** 24 - 1);
+  });
+});

@@ -1,0 +1,215 @@
+import { expect } from 'chai';
+import * as fc from 'fast-check';
+import type { DataOperation } from '../../../lib/protocol/operation.ts';
+import { OperationCursor, encodeOperations } from '../../../lib/protocol/operation-codec.ts';
+import type { StoredRow } from '../../../lib/protocol/row.ts';
+import { hashOfKey } from '../../../lib/storage/table/key-hash.ts';
+import { RowCache } from '../../../lib/storage/table/row-cache.ts';
+
+const row = (value: string, lsn = 1, expiresAtMs: number | null = null): StoredRow => ({
+  value,
+  lsn,
+  expiresAtMs,
+});
+
+/** The cache, asked in texts. */
+class TextCache {
+  readonly #cache: RowCache;
+
+  constructor(bytesMax: number) {
+    this.#cache = new RowCache(bytesMax, () => 0);
+  }
+
+  keep(key: string, row?: StoredRow): void {
+    this.drop(key);
+    const bytes = Buffer.from(key);
+    this.#cache.keep(bytes, 0, bytes.length, hashOfKey(bytes, 0, bytes.length), row);
+  }
+
+  get(key: string): StoredRow | null | undefined {
+    const bytes = Buffer.from(key);
+    return this.#cache.get(bytes, 0, bytes.length, hashOfKey(bytes, 0, bytes.length));
+  }
+
+  /** As of a request. */
+  find(key: string): StoredRow | undefined {
+    const source = Buffer.from(`GET /get/${key} HTTP/1.1`);
+    const cache = this.#cache;
+    const place = cache.find(source, 9, source.length - 9);
+    return place === undefined
+      ? undefined
+      : {
+          value: cache.bytes.toString('utf8', cache.valueStartAt(place), cache.valueEndAt(place)),
+          lsn: cache.lsnAt(place),
+          expiresAtMs: cache.expiresAtMsAt(place),
+        };
+  }
+
+  renew(key: string, { value, lsn, expiresAtMs }: StoredRow): void {
+    this.#note({ kind: 'put', key, value, ...(expiresAtMs !== null && { expiresAtMs }) }, lsn);
+  }
+
+  drop(key: string): void {
+    this.#note({ kind: 'delete', key }, 1);
+  }
+
+  #note(operation: DataOperation, lsn: number): void {
+    const bytes = Buffer.concat([Buffer.from('before'), encodeOperations([operation])]);
+    const cursor = new OperationCursor(bytes, 6);
+    cursor.next();
+    this.#cache.renew(bytes, cursor, hashOfKey(bytes, cursor.keyStart, cursor.valueStart), lsn);
+  }
+}
+
+describe('RowCache', () => {
+  it('knows that there is no row, until one is written', () => {
+    const cache = new TextCache(10_000);
+    cache.keep('a');
+    cache.keep('b');
+    expect(cache.get('a')).to.equal(null);
+    cache.renew('a', row('', 7));
+    cache.renew('b', row('1', 8));
+    expect([cache.get('a'), cache.get('b')]).to.deep.equal([row('', 7), row('1', 8)]);
+  });
+
+  it('has what was kept, until it is dropped', () => {
+    const cache = new TextCache(10_000);
+    cache.keep('a', row('1'));
+    expect(cache.get('a')).to.deep.equal(row('1'));
+    cache.drop('a');
+    expect(cache.get('a')).to.equal(undefined);
+  });
+
+  it('finds a row by the bytes of its key, with all of its LSN, its deadline and its value', () => {
+    const cache = new TextCache(10_000);
+    const kept = row('žluťoučký 🐎', Number.MAX_SAFE_INTEGER - 2, Number.MAX_SAFE_INTEGER);
+    cache.keep('key', kept);
+    expect(cache.find('key')).to.deep.equal(kept);
+    expect(cache.get('key')).to.deep.equal(kept);
+    expect(cache.find('kez')).to.equal(undefined);
+  });
+
+  it('has of every key the row that was kept last, or none', () => {
+    const key = fc.constantFrom(
+      'a',
+      'b',
+      'c',
+      'ab',
+      'ba',
+      'abc',
+      'acb',
+      'a/b',
+      'k'.repeat(200),
+      'k'.repeat(1_000),
+      'café',
+      '🐎',
+    );
+    const step = fc.record({
+      key,
+      does: fc.constantFrom('keep', 'keep', 'keep', 'renew', 'renew', 'drop', 'get', 'find'),
+      value: fc.oneof(fc.string({ unit: 'grapheme', maxLength: 40 }), fc.constant('x'.repeat(900))),
+      lsn: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
+      expiresAtMs: fc.option(fc.maxSafeNat()),
+    });
+    let hits = 0;
+    let bytesFound = 0;
+    fc.assert(
+      fc.property(
+        fc.constantFrom(1_024, 3_000, 20_000),
+        fc.array(step, { minLength: 50, maxLength: 300, size: 'max' }),
+        (bytesMax, steps) => {
+          const cache = new TextCache(bytesMax);
+          const truth = new Map<string, StoredRow>();
+          for (const { key, does, value, lsn, expiresAtMs } of steps) {
+            if (does === 'keep') {
+              cache.keep(key, { value, lsn, expiresAtMs });
+              truth.set(key, { value, lsn, expiresAtMs });
+            } else if (does === 'renew') {
+              cache.renew(key, { value, lsn, expiresAtMs });
+              truth.set(key, { value, lsn, expiresAtMs });
+            } else if (does === 'drop') {
+              cache.drop(key);
+              truth.delete(key);
+            } else {
+              const found = does === 'get' ? cache.get(key) : cache.find(key);
+              if (found === undefined) continue;
+              hits += 1;
+              if (does === 'find') bytesFound += 1;
+              expect(found).to.deep.equal(truth.get(key));
+            }
+          }
+        },
+      ),
+      { numRuns: 300 },
+    );
+    expect(hits).to.be.greaterThan(1_000);
+    expect(bytesFound).to.be.greaterThan(500);
+  });
+
+  it('finds the same after keys were fetched ahead, whether it has them or not, and counts no read for that', () => {
+    for (const bytesMax of [0, 1_024, 100_000]) {
+      const cache = new RowCache(bytesMax, () => 0);
+      const keys = Buffer.from('abcdefghijklmnopqrstuvwxyz');
+      const ends = Uint32Array.from({ length: keys.length + 1 }, (_, index) => index);
+      for (let index = 0; index < keys.length; index += 2) {
+        cache.keep(keys, index, index + 1, hashOfKey(keys, index, index + 1), row('v'.repeat(index)));
+      }
+      const memory = Buffer.from(cache.bytes);
+      cache.prefetch(keys, ends, keys.length);
+      expect([cache.readCount, cache.bytes.equals(memory)]).to.deep.equal([0, true]);
+      expect(cache.get(keys, 24, 25, hashOfKey(keys, 24, 25))).to.deep.equal(
+        bytesMax === 0 ? undefined : row('v'.repeat(24)),
+      );
+    }
+  });
+
+  it('forgets next to none of its rows while it has room for all', () => {
+    const cache = new TextCache(64_000_000);
+    const keys = Array.from({ length: 48_000 }, (_, index) => `key${index}`);
+    for (const key of keys) cache.keep(key, row('v'));
+    for (const key of keys) if (cache.get(key) === undefined) cache.keep(key, row('v'));
+    expect(keys.filter((key) => cache.get(key) === undefined).length).to.be.below(keys.length / 5_000);
+  });
+
+  it('holds about as much as it may, and keeps what is read', () => {
+    const cache = new TextCache(20_000);
+    cache.keep('hot', row('1'));
+    let held = 0;
+    for (let index = 0; index < 1_000; index += 1) {
+      cache.keep(`k${index}`, row('x'.repeat(50)));
+      expect(cache.get('hot'), `after ${index} others`).to.deep.equal(row('1'));
+    }
+    for (let index = 0; index < 1_000; index += 1) if (cache.get(`k${index}`) !== undefined) held += 1;
+    // A row takes 76 bytes, and the index at most a quarter of all.
+    expect(held).to.be.within(100, 20_000 / 76);
+  });
+
+  it('keeps no row that would take a quarter of it, and none at all without room', () => {
+    const cache = new TextCache(2_000);
+    cache.keep('large', row('x'.repeat(500)));
+    expect(cache.get('large')).to.equal(undefined);
+    const none = new TextCache(0);
+    none.keep('a', row(''));
+    none.drop('a');
+    expect(none.get('a')).to.equal(undefined);
+    expect(none.find('a')).to.equal(undefined);
+  });
+
+  it('renews what it has, whatever the size, and nothing else', () => {
+    const cache = new TextCache(10_000);
+    cache.renew('a', row('1'));
+    expect(cache.get('a')).to.equal(undefined);
+    cache.keep('a', row('1'));
+    for (const renewed of [row('2', 2), row('longer', 3), row('', 2 ** 40)]) {
+      cache.renew('a', renewed);
+      expect(cache.get('a')).to.deep.equal(renewed);
+    }
+  });
+
+  it('forgets the old row where the new one is too large', () => {
+    const cache = new TextCache(2_000);
+    cache.keep('a', row('small'));
+    cache.keep('a', row('x'.repeat(1_000)));
+    expect(cache.get('a')).to.equal(undefined);
+  });
+});

@@ -1,0 +1,79 @@
+import { expect } from 'chai';
+import { Expirer } from '../../lib/write/expirer.ts';
+import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
+import { operationsOf } from '../../lib/protocol/operation-codec.ts';
+import { CommitUnderTest } from './commit-under-test.ts';
+
+async function expirerUnderTest() {
+  const test = await CommitUnderTest.create();
+  const { table, groupCommit, clock } = test;
+  const state = { isWritable: true, seconds: 0 };
+  const expirer = new Expirer({
+    table,
+    groupCommit,
+    clock,
+    logger: SILENT_LOGGER,
+    expired: { increment: () => {} },
+    isWritable: () => state.isWritable,
+    onSecond: () => (state.seconds += 1),
+  });
+  const setFor = (key: string, ttlMs: number): Promise<unknown> =>
+    groupCommit.submit({ kind: 'timed-put', key, value: 'v', expiry: { ttlMs } });
+  /** Of the log from there on. */
+  const deletesAfter = async (lsn: number): Promise<readonly (readonly string[])[]> => {
+    const frames: string[][] = [];
+    for await (const batch of test.wal.readBatches(lsn)) {
+      frames.push(
+        operationsOf(batch).flatMap((operation) => (operation.kind === 'delete' ? [operation.key] : [])),
+      );
+    }
+    return frames.filter((keys) => keys.length > 0);
+  };
+  return { test, state, expirer, setFor, deletesAfter };
+}
+
+describe('the expirer', () => {
+  it('deletes what has expired through the log, some at a time, and each key once', async () => {
+    const { test, expirer, setFor, deletesAfter } = await expirerUnderTest();
+    await test.clock.until(
+      Promise.all(Array.from({ length: 1_200 }, (_, index) => setFor(`k${index}`, 5_000))),
+    );
+    await test.clock.until(setFor('later', 3_600_000));
+    await test.clock.advance(100);
+    expirer.noteApplied();
+    const { lsn } = test.wal.end;
+    await test.clock.advance(10_000);
+    const frames = await test.clock.until(deletesAfter(lsn));
+    expect(frames.flat().toSorted()).to.deep.equal(
+      Array.from({ length: 1_200 }, (_, index) => `k${index}`).toSorted(),
+    );
+    expect(Math.max(...frames.map((keys) => keys.length))).to.be.at.most(512);
+    expect(test.table.get('later')?.value).to.equal('v');
+    expirer.stop();
+  });
+
+  it('has nothing to do, and no timer, while no key expires', async () => {
+    const { test, expirer, state } = await expirerUnderTest();
+    await test.clock.until(test.put('k', 'v'));
+    const { timerCount } = test.clock;
+    expirer.noteApplied();
+    await test.clock.advance(5_000);
+    expect(test.clock.timerCount).to.be.at.most(timerCount);
+    expect(state.seconds).to.equal(0);
+  });
+
+  it('deletes nothing on a replica, where the log comes from elsewhere', async () => {
+    const { test, expirer, state, setFor, deletesAfter } = await expirerUnderTest();
+    state.isWritable = false;
+    await test.clock.until(setFor('k', 1_000));
+    await test.clock.advance(100);
+    expirer.noteApplied();
+    await test.clock.advance(5_000);
+    expect(await test.clock.until(deletesAfter(0))).to.deep.equal([]);
+    expect(state.seconds).to.be.greaterThan(2);
+    state.isWritable = true;
+    await test.clock.advance(2_000);
+    expect(await test.clock.until(deletesAfter(0))).to.deep.equal([['k']]);
+    expirer.stop();
+  });
+});

@@ -1,0 +1,111 @@
+import { expect } from 'chai';
+import type { RequestedOperation } from '../../lib/protocol/requested-operation.ts';
+import type { BatchedOperation } from '../../lib/write/queued-writes.ts';
+import { row } from '../support/log-writer.ts';
+import { CommitUnderTest, Gate, watch } from './commit-under-test.ts';
+
+const incr = (key: string, by = 1n, max?: bigint): RequestedOperation => ({
+  kind: 'increment',
+  key,
+  by,
+  max,
+});
+const each = (operation: RequestedOperation): BatchedOperation => ({ operation });
+
+describe('increments in group commit', () => {
+  it('of one key share a group, each counting on from the one before', async () => {
+    const test = await CommitUnderTest.create();
+    await test.clock.until(test.put('hits', '5'));
+    const before = test.count('sync');
+    const outcomes = await test.clock.until(
+      Promise.all(Array.from({ length: 1_000 }, () => test.groupCommit.submit(incr('hits')))),
+    );
+    expect(
+      outcomes.map((outcome) => outcome.outcome === 'written' && [outcome.lsn, outcome.count]),
+    ).to.deep.equal(outcomes.map((_, index) => [3 + index, String(6 + index)]));
+    expect(test.count('sync') - before, 'one group').to.equal(1);
+    expect(test.table.get('hits')).to.deep.equal(row('1005', 1_002));
+  });
+
+  it('see what the same group sets, deletes and counts in batches before them', async () => {
+    const test = await CommitUnderTest.create();
+    const writes = [
+      test.groupCommit.submit(incr('k')),
+      test.put('k', '10'),
+      test.groupCommit.submit(incr('k')),
+      test.groupCommit.submitBatch([
+        each(incr('k', 4n)),
+        each({ kind: 'delete', key: 'k' }),
+        each(incr('k', -2n)),
+        each(incr('k')),
+        each({ kind: 'delete', key: 'none' }),
+      ]),
+      test.groupCommit.submit(incr('k')),
+      test.delete('k'),
+      test.groupCommit.submit(incr('k')),
+    ];
+    const outcomes = await test.clock.until(Promise.all(writes));
+    expect(outcomes).to.deep.equal([
+      { outcome: 'written', lsn: 2, count: '1' },
+      { outcome: 'written', lsn: 3 },
+      { outcome: 'written', lsn: 4, count: '11' },
+      {
+        outcome: 'written',
+        lsns: [5, 6, 7, 8, null],
+        endLsn: 8,
+        counts: new Map([
+          [0, '15'],
+          [2, '-2'],
+          [3, '-1'],
+        ]),
+      },
+      { outcome: 'written', lsn: 9, count: '0' },
+      { outcome: 'written', lsn: 10 },
+      { outcome: 'written', lsn: 11, count: '1' },
+    ]);
+    expect(test.count('sync'), 'one group').to.equal(1);
+    expect(test.table.get('k')).to.deep.equal(row('1', 11));
+  });
+
+  it('that are refused write nothing, and say so when what they rest on is durable', async () => {
+    const syncs = new Gate();
+    const test = await CommitUnderTest.create({
+      delay: (call) => (call.name === 'sync' ? syncs.pass() : Promise.resolve()),
+    });
+    const first = watch(test.groupCommit.submit(incr('k', 1n, 1n)));
+    const second = watch(test.groupCommit.submit(incr('k', 1n, 1n)));
+    const batch = watch(
+      test.groupCommit.submitBatch([
+        each({ kind: 'put', key: 'other', value: 'v' }),
+        each(incr('k', 1n, 1n)),
+      ]),
+    );
+    await test.clock.settle();
+    expect([first, second, batch].map(({ isSettled }) => isSettled)).to.deep.equal([false, false, false]);
+    syncs.open();
+    await test.clock.settle();
+    expect(first.value).to.deep.equal({ outcome: 'written', lsn: 2, count: '1' });
+    expect(second.value).to.deep.include({ outcome: 'not-counted', restsOnLsn: 2 });
+    expect(batch.value).to.deep.include({ outcome: 'not-counted', index: 1, restsOnLsn: 2 });
+    expect([test.table.get('other'), test.table.get('k')]).to.deep.equal([undefined, row('1', 2)]);
+    expect(await test.clock.until(test.groupCommit.submit(incr('k', 1n, 1n)))).to.deep.include({
+      outcome: 'not-counted',
+      restsOnLsn: 2,
+    });
+  });
+
+  it('are judged by a condition, too, and answered before the sync where nobody waits for it', async () => {
+    const test = await CommitUnderTest.create();
+    expect(await test.clock.until(test.groupCommit.submit(incr('k'), (lsn) => lsn !== null))).to.deep.equal({
+      outcome: 'precondition-failed',
+      currentLsn: null,
+      restsOnLsn: 1,
+    });
+    expect(
+      await test.clock.until(test.groupCommit.submit(incr('k'), undefined, { awaitsSync: false })),
+    ).to.deep.equal({ outcome: 'taken', count: '1' });
+    expect(
+      await test.clock.until(test.groupCommit.submitBatch([each(incr('k'))], { awaitsSync: false })),
+    ).to.deep.equal({ outcome: 'taken', isWritten: [true], counts: new Map([[0, '2']]) });
+  });
+});

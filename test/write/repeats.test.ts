@@ -1,0 +1,150 @@
+import { expect } from 'chai';
+import type { IdempotentRequest } from '../../lib/protocol/idempotency-record.ts';
+import { operationsOf } from '../../lib/protocol/operation-codec.ts';
+import type { RequestedOperation } from '../../lib/protocol/requested-operation.ts';
+import type { BatchedOperation, CommitCondition } from '../../lib/write/queued-writes.ts';
+import { rejectionOf } from '../env/rejection.ts';
+import { CommitUnderTest, watch } from './commit-under-test.ts';
+
+const request = (id: string, fingerprint = '0'): IdempotentRequest => ({
+  requestId: id.repeat(32),
+  fingerprint: fingerprint.repeat(16),
+});
+const put = (key: string, value = 'v'): RequestedOperation => ({ kind: 'put', key, value });
+const del = (key: string): RequestedOperation => ({ kind: 'delete', key });
+const incr = (key: string, max?: bigint): RequestedOperation => ({ kind: 'increment', key, by: 1n, max });
+
+async function kindsOf(test: CommitUnderTest): Promise<string[][]> {
+  const frames: string[][] = [];
+  for await (const batch of test.wal.readBatches(1)) frames.push(operationsOf(batch).map(({ kind }) => kind));
+  return frames;
+}
+
+describe('a request that comes again', () => {
+  let test: CommitUnderTest;
+  beforeEach(async () => {
+    test = await CommitUnderTest.create();
+  });
+
+  const submit = (
+    operation: RequestedOperation,
+    id: string,
+    condition?: CommitCondition,
+  ): ReturnType<CommitUnderTest['groupCommit']['submit']> =>
+    test.clock.until(test.groupCommit.submit(operation, condition, { request: request(id) }));
+
+  it('is carried out once, and gets its first answer again, whatever has happened since', async () => {
+    expect(await submit(incr('n'), 'a')).to.deep.equal({ outcome: 'written', lsn: 2, count: '1' });
+    expect(await submit(del('none'), 'b')).to.deep.equal({ outcome: 'absent', restsOnLsn: 4 });
+    expect(await submit(put('n'), 'c', (lsn) => lsn === null)).to.deep.equal({
+      outcome: 'precondition-failed',
+      currentLsn: 2,
+      restsOnLsn: 5,
+    });
+    expect(await submit(put('other'), 'd')).to.deep.equal({ outcome: 'written', lsn: 6 });
+    expect(await kindsOf(test)).to.deep.equal([['put', 'answer'], ['answer'], ['answer'], ['put', 'answer']]);
+    await test.clock.until(test.put('none', 'by now'));
+    await test.clock.until(test.delete('n'));
+    const { lsn } = test.wal.end;
+    expect(await submit(incr('n'), 'a')).to.deep.equal({
+      outcome: 'written',
+      lsn: 2,
+      count: '1',
+      isReplayed: true,
+    });
+    expect(await submit(del('none'), 'b')).to.deep.equal({
+      outcome: 'absent',
+      restsOnLsn: 4,
+      isReplayed: true,
+    });
+    expect(await submit(put('n'), 'c', (each) => each === null)).to.deep.equal({
+      outcome: 'precondition-failed',
+      currentLsn: 2,
+      restsOnLsn: 5,
+      isReplayed: true,
+    });
+    expect(await submit(put('other'), 'd')).to.deep.equal({ outcome: 'written', lsn: 6, isReplayed: true });
+    expect(test.wal.end.lsn, 'nothing was written').to.equal(lsn);
+  });
+
+  it('waits while the first one is under way', async () => {
+    const both = [
+      test.groupCommit.submit(incr('n'), undefined, { request: request('a') }),
+      test.groupCommit.submit(incr('n'), undefined, { request: request('a') }),
+    ];
+    const another = test.groupCommit.submit(incr('n'));
+    expect(await test.clock.until(Promise.all([...both, another]))).to.deep.equal([
+      { outcome: 'written', lsn: 2, count: '1' },
+      { outcome: 'written', lsn: 2, count: '1', isReplayed: true },
+      { outcome: 'written', lsn: 4, count: '2' },
+    ]);
+  });
+
+  it('is decided anew where it was refused for the moment', async () => {
+    await test.clock.until(test.put('n', '5'));
+    expect(await submit(incr('n', 5n), 'a')).to.include({ outcome: 'not-counted' });
+    await test.clock.until(test.delete('n'));
+    expect(await submit(incr('n', 5n), 'a')).to.include({ outcome: 'written', count: '1' });
+    expect(await submit(incr('n', 5n), 'a')).to.include({ count: '1', isReplayed: true });
+  });
+
+  it('and is another one is refused, and changes nothing', async () => {
+    await submit(put('k', '1'), 'a');
+    const error = await rejectionOf(
+      test.clock.until(test.groupCommit.submit(put('k', '2'), undefined, { request: request('a', '1') })),
+    );
+    expect(error).to.include({ code: 'idempotency-key-reused' });
+    expect(test.table.get('k')?.value).to.equal('1');
+  });
+
+  it('may be a batch', async () => {
+    const batch = (
+      id: string,
+      ...operations: readonly BatchedOperation[]
+    ): ReturnType<CommitUnderTest['groupCommit']['submitBatch']> =>
+      test.clock.until(test.groupCommit.submitBatch(operations, { request: request(id) }));
+    const written = [{ operation: put('a', '1') }, { operation: del('none') }, { operation: incr('a') }];
+    const first = { outcome: 'written', lsns: [2, null, 3], endLsn: 3, counts: new Map([[2, '2']]) };
+    expect(await batch('a', ...written)).to.deep.equal(first);
+    expect(await batch('a', ...written)).to.deep.equal({ ...first, isReplayed: true });
+    const absent = { outcome: 'written', lsns: [null], endLsn: 5 };
+    expect(await batch('b', { operation: del('none') })).to.deep.equal(absent);
+    await test.clock.until(test.put('none', 'by now'));
+    expect(await batch('b', { operation: del('none') })).to.deep.equal({ ...absent, isReplayed: true });
+    const refused = [
+      { operation: put('b') },
+      { operation: put('a'), condition: (lsn: number | null) => lsn === null },
+    ];
+    const failed = { outcome: 'precondition-failed', index: 1, currentLsn: 3, restsOnLsn: 7 };
+    expect(await batch('c', ...refused)).to.deep.equal(failed);
+    await test.clock.until(test.delete('a'));
+    expect(await batch('c', ...refused)).to.deep.equal({ ...failed, isReplayed: true });
+    expect(test.table.get('b')).to.equal(undefined);
+  });
+
+  it('may be answered before the sync, and is written once all the same', async () => {
+    const early = (): ReturnType<CommitUnderTest['groupCommit']['submit']> =>
+      test.groupCommit.submit(incr('n'), undefined, { awaitsSync: false, request: request('a') });
+    expect(await test.clock.until(early())).to.deep.equal({ outcome: 'taken', count: '1' });
+    await test.clock.settle();
+    expect(await test.clock.until(early())).to.deep.equal({
+      outcome: 'written',
+      lsn: 2,
+      count: '1',
+      isReplayed: true,
+    });
+  });
+
+  it('gets its answer on a full disk, too', async () => {
+    await submit(put('k'), 'a');
+    const full = new Error('full');
+    test.refusalOfPuts = () => Promise.resolve(full as never);
+    const [repeat, other] = [
+      watch(test.groupCommit.submit(put('k'), undefined, { request: request('a') })),
+      watch(test.groupCommit.submit(put('k'), undefined, { request: request('b') })),
+    ];
+    await test.clock.settle();
+    expect(repeat.value).to.include({ isReplayed: true });
+    expect(other.error).to.equal(full);
+  });
+});
