@@ -1,4 +1,7 @@
-/** Cuts a body into lines. What is kept between two chunks is one piece of a line, in one growing buffer. */
+/**
+ * Splits a stream of bytes into lines. Between two chunks the splitter keeps a copy of the incomplete last
+ * line, so the caller may reuse a chunk's memory once it has read all of that chunk's lines.
+ */
 import { ShiplogError } from './errors.ts';
 import { KIB } from './limits.ts';
 
@@ -6,12 +9,15 @@ const NEWLINE = 0x0a;
 const CAPACITY_MIN = 4 * KIB;
 
 export interface LineSplitterOptions {
+  /** The size limit of a line, not counting its newline. */
   readonly lineBytesMax: number;
+  /** Creates the error for a line above the limit. The default is a ShiplogError `value-too-large`. */
+  readonly tooLong?: () => Error;
   /**
-   * Asked before the buffer grows to `bytes`, and told when it is gone (0).
-   * @throws where there is no memory for it.
+   * The splitter calls this before its buffer grows to `bytes`, and with 0 when it frees the buffer. The
+   * callback may throw to refuse the memory.
    */
-  readonly reserve: (bytes: number) => void;
+  readonly reserve?: (bytes: number) => void;
 }
 
 export class LineSplitter {
@@ -24,10 +30,12 @@ export class LineSplitter {
   }
 
   /**
-   * The lines that end in `chunk`, without their newlines. Each is good until the next one is asked for.
-   * @throws ShiplogError `value-too-large` for a line beyond the bound.
+   * Yields the lines that end in `bytes`, without their newlines. A line is valid only until the caller takes
+   * the next one.
+   * @throws the `tooLong` error as soon as a line exceeds `lineBytesMax`, even if the line is incomplete.
    */
-  *lines(chunk: Buffer): Generator<Buffer, void> {
+  *lines(bytes: Uint8Array): Generator<Buffer, void> {
+    const chunk = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
     let from = 0;
     for (let end = chunk.indexOf(NEWLINE); end !== -1; end = chunk.indexOf(NEWLINE, from)) {
       const piece = chunk.subarray(from, end);
@@ -44,7 +52,7 @@ export class LineSplitter {
     if (from < chunk.length) this.#keep(chunk.subarray(from));
   }
 
-  /** What stands behind the last newline, or undefined where nothing does. */
+  /** Returns the bytes after the last newline, or undefined if there are none. */
   end(): Buffer | undefined {
     return this.#restBytes === 0 ? undefined : this.#rest.subarray(0, this.#restBytes);
   }
@@ -57,7 +65,7 @@ export class LineSplitter {
         this.#options.lineBytesMax,
         Math.max(CAPACITY_MIN, size, 2 * this.#rest.length),
       );
-      this.#options.reserve(capacity);
+      this.#options.reserve?.(capacity);
       const grown = Buffer.allocUnsafeSlow(capacity);
       this.#rest.copy(grown, 0, 0, this.#restBytes);
       this.#rest = grown;
@@ -68,20 +76,22 @@ export class LineSplitter {
 
   #forget(): void {
     this.#restBytes = 0;
-    // A large line shall not hold its memory for all the small ones behind it.
+    // Free a large buffer, so that one long line does not hold memory for the rest of the stream.
     if (this.#rest.length <= CAPACITY_MIN) return;
     this.#rest = EMPTY;
-    this.#options.reserve(0);
+    this.#options.reserve?.(0);
   }
 
   #check(size: number): void {
-    const { lineBytesMax } = this.#options;
-    if (size > lineBytesMax) {
-      throw new ShiplogError(
+    const { lineBytesMax, tooLong } = this.#options;
+    if (size <= lineBytesMax) return;
+    throw (
+      tooLong?.() ??
+      new ShiplogError(
         'value-too-large',
         `the line has more than ${lineBytesMax} bytes, more than any key and value take`,
-      );
-    }
+      )
+    );
   }
 }
 

@@ -55,4 +55,17 @@ describe('LineSplitter', () => {
       ).to.throw(/more than 100 bytes/);
     }
   });
+
+  it("throws the caller's error for a line that is too long", () => {
+    const splitter = new LineSplitter({ lineBytesMax: 3, tooLong: () => new RangeError('too long') });
+    expect(() => [...splitter.lines(Buffer.from('abcd'))]).to.throw(RangeError, 'too long');
+  });
+
+  it('accepts a view of an array that the caller then reuses', () => {
+    const splitter = new LineSplitter({ lineBytesMax: 10 });
+    const bytes = new TextEncoder().encode('-a\nb');
+    expect(Array.from(splitter.lines(bytes.subarray(1)), String)).to.deep.equal(['a']);
+    bytes.fill(0x0a);
+    expect(Array.from(splitter.lines(bytes.subarray(3)), String)).to.deep.equal(['b']);
+  });
 });
