@@ -1,5 +1,5 @@
 /** What clients ask of a node: reads, writes, and to wait until it shows a position. */
-import { type AckLevel, strongerAck } from '../protocol/ack-level.ts';
+import { type AckLevel, strongerAck, type ReachedAck } from '../protocol/ack-level.ts';
 import { ShiplogError, expectedError, isShiplogError, unreachable } from '../base/errors.ts';
 import type { KeyRange } from '../protocol/key-range.ts';
 import { LIMITS } from '../base/limits.ts';
@@ -8,7 +8,7 @@ import type { CountRefusal } from '../protocol/increment.ts';
 import { type ByteRange, type EncodedPuts, textOf } from '../protocol/operation-codec.ts';
 import { type Position, POSITION_ZERO, formatPosition } from '../protocol/position.ts';
 import type { KeyedRow, RowContent, StoredRow } from '../protocol/row.ts';
-import { setsDeadline } from '../protocol/requested-operation.ts';
+import { setsDeadline, type RequestedOperation } from '../protocol/requested-operation.ts';
 import { WRITE_KINDS } from '../protocol/write-level.ts';
 import type { GroupCommit } from '../write/group-commit.ts';
 import type { AcknowledgementWaiter, ReplicaLevel } from '../write/acknowledgements.ts';
@@ -28,25 +28,21 @@ import type {
   BatchResult,
   BatchWrite,
   BatchWriteOutcome,
-  CarryOutWrite,
-  ForwardListener,
-  HotReads,
-  KeyCount,
-  KeyList,
-  KeyListRequest,
   KeyRemoval,
-  ForwardedWrite,
-  ReachedAck,
-  ReadResult,
-  TableExport,
   TellListener,
-  RequestedOperation,
   WriteCondition,
   WriteDurability,
   WriteListener,
   WriteResult,
+} from './write-api.ts';
+import type {
+  CarryOutWrite,
+  ForwardListener,
+  ForwardedWrite,
   WriteRoute,
-} from '../node/node-api.ts';
+} from '../cluster/forwarding/forwarded-write.ts';
+import type { HotReads } from '../storage/hot-reads.ts';
+import type { KeyCount, KeyList, KeyListRequest, ReadResult, TableExport } from './read-api.ts';
 import type { NodeCore } from '../node/node-core.ts';
 import { RepeatedForward } from '../cluster/forwarding/repeated-forward.ts';
 import { WriteIntake } from '../cluster/forwarding/write-intake.ts';

@@ -19,8 +19,8 @@ import type {
   NodeStatus,
   TableStatus,
   UpstreamStatus,
-  Verdict,
-} from './node-api.ts';
+} from '../protocol/status-document.ts';
+import type { Verdict } from './node-api.ts';
 import type { NodeCore } from './node-core.ts';
 import type { StepReads } from '../cluster/step/step-reads.ts';
 

@@ -38,27 +38,22 @@ import { serveDigest } from '../cluster/replication/digest-route.ts';
 import { DirectoryMonitor } from '../storage/directory/directory-monitor.ts';
 import type {
   BatchResult,
-  CarryOutWrite,
-  ForwardListener,
-  HotReads,
-  KeyCount,
-  KeyList,
-  KeyListRequest,
   KeyRemoval,
-  NodeApi,
-  NodeRole,
-  NodeStatus,
-  ForwardedWrite,
-  ReadResult,
-  TableExport,
-  Verdict,
-  Watch,
-  WatchRequest,
   WriteDurability,
   WriteListener,
   WriteResult,
+} from '../data/write-api.ts';
+import type {
+  CarryOutWrite,
+  ForwardListener,
+  ForwardedWrite,
   WriteRoute,
-} from './node-api.ts';
+} from '../cluster/forwarding/forwarded-write.ts';
+import type { HotReads } from '../storage/hot-reads.ts';
+import type { KeyCount, KeyList, KeyListRequest, ReadResult, TableExport } from '../data/read-api.ts';
+import type { NodeApi, Verdict } from './node-api.ts';
+import type { NodeRole, NodeStatus } from '../protocol/status-document.ts';
+import type { Watch, WatchRequest } from '../data/watch/watch-api.ts';
 import { LossMark } from '../storage/directory/loss-mark.ts';
 import { NodeCore } from './node-core.ts';
 import type { LiveNodeOptions, NodeOptions } from './node-options.ts';

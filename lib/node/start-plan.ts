@@ -1,6 +1,6 @@
 /** What a starting node does, from what its data directory and its configuration say. Pure. */
 import { ShiplogError } from '../base/errors.ts';
-import type { NodeRole } from './node-api.ts';
+import type { NodeRole } from '../protocol/status-document.ts';
 
 export interface StartFacts {
   readonly hasData: boolean;

@@ -21,7 +21,7 @@ import { Scrubber } from './wal/scrubber.ts';
 import type { LogNeeds } from './wal/retention.ts';
 import { Wal } from './wal/wal.ts';
 import type { Current } from './directory/data-directory.ts';
-import type { CachedRows, HotReads } from '../node/node-api.ts';
+import type { CachedRows, HotReads } from './hot-reads.ts';
 import type { NodeOptions } from '../node/node-options.ts';
 
 export interface EngineOptions {

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { formatPosition } from '../../lib/protocol/position.ts';
-import type { BatchResult, BatchWrite, WriteDurability } from '../../lib/node/node-api.ts';
+import type { BatchResult, BatchWrite, WriteDurability } from '../../lib/data/write-api.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 

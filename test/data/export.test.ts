@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { LIMITS } from '../../lib/base/limits.ts';
 import { type RowDocument, documentOf } from '../../lib/protocol/row.ts';
 import { sleep } from '../../lib/env/time/clock.ts';
-import type { TableExport } from '../../lib/node/node-api.ts';
+import type { TableExport } from '../../lib/data/read-api.ts';
 import type { Store } from '../../lib/storage/table/store.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { MemoryCluster } from '../support/memory-cluster.ts';

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { spy } from 'sinon';
-import type { KeyListRequest, KeyRemoval } from '../../lib/node/node-api.ts';
+import type { KeyListRequest } from '../../lib/data/read-api.ts';
+import type { KeyRemoval } from '../../lib/data/write-api.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 
 async function keysOf(machine: Machine, request: Partial<KeyListRequest> = {}): Promise<readonly string[]> {

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { IdempotentRequest } from '../../lib/protocol/idempotency-record.ts';
-import type { WriteResult } from '../../lib/node/node-api.ts';
+import type { WriteResult } from '../../lib/data/write-api.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 
 const request = (id: string): IdempotentRequest => ({

@@ -7,36 +7,31 @@ import { LIMITS } from '../../lib/base/limits.ts';
 import type { DataOperation } from '../../lib/protocol/operation.ts';
 import { type ByteRange, decodeOperations, textOf } from '../../lib/protocol/operation-codec.ts';
 import { type Position, formatPosition } from '../../lib/protocol/position.ts';
-import { derive, isDerived } from '../../lib/protocol/requested-operation.ts';
+import { derive, isDerived, type RequestedOperation } from '../../lib/protocol/requested-operation.ts';
 import type { PromoteEvent, PromoteOptions } from '../../lib/protocol/promotion-document.ts';
 import type { TransportRequest, TransportResponse } from '../../lib/env/network/transport.ts';
 import type {
   BatchResult,
   BatchWrite,
   BatchWriteOutcome,
-  CarryOutWrite,
-  ForwardListener,
-  ForwardedResponse,
-  HotReads,
-  KeyCount,
-  KeyList,
-  KeyListRequest,
   KeyRemoval,
-  NodeApi,
-  NodeRole,
-  NodeStatus,
-  ForwardedWrite,
-  ReadResult,
-  StepReadsApi,
-  TableExport,
-  Verdict,
-  RequestedOperation,
   WriteCondition,
   WriteListener,
   WriteDurability,
   WriteResult,
+} from '../../lib/data/write-api.ts';
+import type {
+  CarryOutWrite,
+  ForwardListener,
+  ForwardedResponse,
+  ForwardedWrite,
   WriteRoute,
-} from '../../lib/node/node-api.ts';
+} from '../../lib/cluster/forwarding/forwarded-write.ts';
+import type { HotReads } from '../../lib/storage/hot-reads.ts';
+import type { KeyCount, KeyList, KeyListRequest, ReadResult, TableExport } from '../../lib/data/read-api.ts';
+import type { NodeApi, Verdict } from '../../lib/node/node-api.ts';
+import type { NodeRole, NodeStatus } from '../../lib/protocol/status-document.ts';
+import type { StepReadsApi } from '../../lib/cluster/step/step-reads-api.ts';
 import { Imports } from '../../lib/data/import/imports.ts';
 import { WriteIntake } from '../../lib/cluster/forwarding/write-intake.ts';
 import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { HotReads } from '../../lib/node/node-api.ts';
+import type { HotReads } from '../../lib/storage/hot-reads.ts';
 import { settled, until } from '../support/until.ts';
 import type { RawClient } from './raw-client.ts';
 import { TestServer } from './test-server.ts';

@@ -12,7 +12,7 @@ import { RealClock } from '../../lib/env/time/real-clock.ts';
 import { RealTransport } from '../../lib/env/network/real-transport.ts';
 import { type Transport, bodyOf, readBody } from '../../lib/env/network/transport.ts';
 import { DATA_HEADERS, writtenAnswer } from '../../lib/http/answer/data-answer.ts';
-import type { ForwardedResponse, ForwardedWrite } from '../../lib/node/node-api.ts';
+import type { ForwardedResponse, ForwardedWrite } from '../../lib/cluster/forwarding/forwarded-write.ts';
 import { WriteChannel } from '../../lib/cluster/forwarding/write-channel.ts';
 import { settled, until } from '../support/until.ts';
 import { TestServer } from './test-server.ts';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { Watch } from '../../lib/node/node-api.ts';
+import type { Watch } from '../../lib/data/watch/watch-api.ts';
 import { TestServer, problemOf } from './test-server.ts';
 
 const EVENT_STREAM = { headers: { accept: 'text/event-stream' } };

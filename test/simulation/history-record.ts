@@ -6,11 +6,10 @@
  * Times are numbers of one counter of events for the whole world: no two events share one, so "ended
  * before" is never in doubt.
  */
-import type { AckLevel } from '../../lib/protocol/ack-level.ts';
+import type { AckLevel, ReachedAck } from '../../lib/protocol/ack-level.ts';
 import type { EpochRef } from '../../lib/protocol/epoch-history.ts';
 import type { DataOperation, EpochBeginKind, Operation } from '../../lib/protocol/operation.ts';
 import type { Position } from '../../lib/protocol/position.ts';
-import type { ReachedAck } from '../../lib/node/node-api.ts';
 
 interface RecordBase {
   /** Unique in the run: violations name operations by it. */

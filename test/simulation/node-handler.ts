@@ -9,7 +9,7 @@ import type {
 } from '../../lib/env/network/transport.ts';
 import { positionAfterWrite } from '../../lib/http/answer/data-answer.ts';
 import type { Node } from '../../lib/node/node.ts';
-import type { WriteCondition, WriteDurability } from '../../lib/node/node-api.ts';
+import type { WriteCondition, WriteDurability } from '../../lib/data/write-api.ts';
 import { batchIn, resultBody } from './batch-exchange.ts';
 import { incrementHere } from './counting-client.ts';
 import { carryOutBy } from '../support/carry-out.ts';

@@ -8,7 +8,7 @@ import type { DataOperation } from '../../lib/protocol/operation.ts';
 import { type Position, formatPosition, parsePosition } from '../../lib/protocol/position.ts';
 import { errorFromProblem } from '../../lib/protocol/problem.ts';
 import type { Node } from '../../lib/node/node.ts';
-import type { WriteCondition } from '../../lib/node/node-api.ts';
+import type { WriteCondition } from '../../lib/data/write-api.ts';
 import { forwardBy } from '../support/forward.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { sendBatch } from './batch-exchange.ts';

@@ -6,7 +6,7 @@
 import { isShiplogError } from '../../lib/base/errors.ts';
 import type { Position } from '../../lib/protocol/position.ts';
 import type { Node } from '../../lib/node/node.ts';
-import type { WatchEvent } from '../../lib/node/node-api.ts';
+import type { WatchEvent } from '../../lib/data/watch/watcher.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { Connection } from './connection.ts';
 import type { World } from './world.ts';

@@ -6,7 +6,7 @@ import { type ErrorCode, type ShiplogError, isShiplogError, messageOf } from '..
 import { MIB } from '../../lib/base/limits.ts';
 import { type Position, formatPosition, parsePosition } from '../../lib/protocol/position.ts';
 import { sleep } from '../../lib/env/time/clock.ts';
-import type { NodeStatus } from '../../lib/node/node-api.ts';
+import type { NodeStatus } from '../../lib/protocol/status-document.ts';
 import type { LogFields } from '../../lib/env/observe/logger.ts';
 import type { FakeClock } from '../support/fake-clock.ts';
 import { MemoryNetwork } from '../support/memory-transport.ts';

@@ -1,7 +1,7 @@
 /** What the answer to a write, or that none came, says about it. */
 import { type ErrorCode, isShiplogError, unreachable } from '../../lib/base/errors.ts';
 import { type Position, parsePosition } from '../../lib/protocol/position.ts';
-import type { ReachedAck } from '../../lib/node/node-api.ts';
+import type { ReachedAck } from '../../lib/protocol/ack-level.ts';
 import type { Outcome } from './connection.ts';
 import type { MutationOutcome } from './history-record.ts';
 

@@ -8,7 +8,7 @@ import type {
   ForwardedResponse,
   ForwardedWriteSender,
   ReceivedWrite,
-} from '../../lib/node/node-api.ts';
+} from '../../lib/cluster/forwarding/forwarded-write.ts';
 
 /** Answers writes that come over a replica's lasting connection as `handler` answers a request with each. */
 export function carryOutBy(

@@ -9,7 +9,7 @@ import http from 'node:http';
 import https from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { NodeStatus } from '../../lib/node/node-api.ts';
+import type { NodeStatus } from '../../lib/protocol/status-document.ts';
 import { freePort } from './free-port.ts';
 import { LAUNCHER } from './program.ts';
 

@@ -2,10 +2,10 @@ import { formatPosition } from '../../lib/protocol/position.ts';
 import type {
   ForwardListener,
   ForwardedResponse,
-  NodeApi,
   ForwardedWrite,
-  WriteDurability,
-} from '../../lib/node/node-api.ts';
+} from '../../lib/cluster/forwarding/forwarded-write.ts';
+import type { NodeApi } from '../../lib/node/node-api.ts';
+import type { WriteDurability } from '../../lib/data/write-api.ts';
 
 export type Forwarded = ForwardedResponse | 'local';
 

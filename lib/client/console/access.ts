@@ -1,7 +1,7 @@
 /** The way to the node that served this page, with the token of this tab. */
 import { refusalOf } from '../errors.ts';
 import { type Client, connect, isShiplogError } from '../index.ts';
-import type { NodeStatus } from '../../node/node-api.ts';
+import type { NodeStatus } from '../../protocol/status-document.ts';
 import { byId, say } from './page.ts';
 
 const STORED_AS = 'token';

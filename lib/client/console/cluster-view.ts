@@ -1,4 +1,4 @@
-import type { NodeStatus } from '../../node/node-api.ts';
+import type { NodeStatus } from '../../protocol/status-document.ts';
 import type { Access } from './access.ts';
 import { Chart } from './chart.ts';
 import { type MemberRow, lagMsOf, memberRows, troubleOf } from './members.ts';

@@ -1,5 +1,5 @@
 /** What one node's status says of all members. Only the primary knows how far other replicas are. */
-import type { MemberStatus, NodeStatus } from '../../node/node-api.ts';
+import type { MemberStatus, NodeStatus } from '../../protocol/status-document.ts';
 
 export interface MemberRow extends Pick<MemberStatus, 'name' | 'url'>, Lag {
   readonly isOwn: boolean;

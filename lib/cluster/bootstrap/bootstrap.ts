@@ -17,7 +17,7 @@ import { SnapshotDownload } from '../../storage/snapshot/snapshot-download.ts';
 import type { SnapshotDescription } from '../../storage/snapshot/snapshot-headers.ts';
 import { type FrameSource, Wal } from '../../storage/wal/wal.ts';
 import type { Current, DataDirectory, Generation } from '../../storage/directory/data-directory.ts';
-import type { TaskStatus } from '../../node/node-api.ts';
+import type { TaskStatus } from '../../protocol/status-document.ts';
 import type { NodeOptions } from '../../node/node-options.ts';
 import { type SnapshotTrouble, snapshotTroubleOf } from './snapshot-failure.ts';
 

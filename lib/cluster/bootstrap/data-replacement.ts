@@ -11,7 +11,7 @@ import { isEnding } from '../role-machine.ts';
 import { Bootstrap, type OwnData } from './bootstrap.ts';
 import type { Current } from '../../storage/directory/data-directory.ts';
 import type { Engine } from '../../storage/engine.ts';
-import type { TaskStatus } from '../../node/node-api.ts';
+import type { TaskStatus } from '../../protocol/status-document.ts';
 import type { NodeCore } from '../../node/node-core.ts';
 import type { SnapshotTrouble } from './snapshot-failure.ts';
 

@@ -18,7 +18,7 @@ import { type Transport, TransportError, readBody } from '../../env/network/tran
 import { SharedTimer } from '../../env/time/shared-timer.ts';
 import type { AwaitedPositions, PositionWaiter } from '../../data/awaited-positions.ts';
 import { FormerPrimaries } from './former-primaries.ts';
-import type { ForwardListener, ForwardedResponse, ForwardedWrite, WriteRoute } from '../../node/node-api.ts';
+import type { ForwardListener, ForwardedResponse, ForwardedWrite, WriteRoute } from './forwarded-write.ts';
 import { type ForwardedWriteListener, WriteChannel } from './write-channel.ts';
 
 export interface ForwardingOptions {

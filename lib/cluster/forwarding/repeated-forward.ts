@@ -6,7 +6,7 @@ import { type ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { errorFromProblem } from '../../protocol/problem.ts';
 import type { Position } from '../../protocol/position.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
-import type { ForwardListener, ForwardedResponse, WriteRoute } from '../../node/node-api.ts';
+import type { ForwardListener, ForwardedResponse, WriteRoute } from './forwarded-write.ts';
 
 export interface RepeatedForwardOptions {
   readonly clock: Clock;

@@ -13,7 +13,7 @@ import type { Position } from '../../protocol/position.ts';
 import { Notifier } from '../../env/time/notifier.ts';
 import { type Clock, type Timer, deadlineAfter } from '../../env/time/clock.ts';
 import { type Transport, TransportError, readBody } from '../../env/network/transport.ts';
-import type { ForwardedResponse, ForwardedWrite } from '../../node/node-api.ts';
+import type { ForwardedResponse, ForwardedWrite } from './forwarded-write.ts';
 import {
   IncomingMessages,
   KNOWN_ANSWERS_HEADER,

@@ -12,7 +12,7 @@ import type { Clock, Timer } from '../../env/time/clock.ts';
 import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Position } from '../../protocol/position.ts';
-import type { CarryOutWrite, ForwardedResponse, ForwardedWriteSender } from '../../node/node-api.ts';
+import type { CarryOutWrite, ForwardedResponse, ForwardedWriteSender } from './forwarded-write.ts';
 import {
   IncomingMessages,
   KNOWN_ANSWERS_HEADER,

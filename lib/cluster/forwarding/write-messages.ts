@@ -19,7 +19,7 @@
 import { ShiplogError } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
-import type { ForwardedResponse, ForwardedWrite, ReceivedWrite } from '../../node/node-api.ts';
+import type { ForwardedResponse, ForwardedWrite, ReceivedWrite } from './forwarded-write.ts';
 
 export type WriteMessage =
   | {

@@ -7,7 +7,8 @@ import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
 import { keepsStep } from '../../write/acknowledgements.ts';
 import { deadlineAfter, sleep } from '../../env/time/clock.ts';
 import { LEASE_MS } from './step-lease.ts';
-import type { StepDoubt, StepReadsApi } from '../../node/node-api.ts';
+import type { StepDoubt } from '../../protocol/status-document.ts';
+import type { StepReadsApi } from './step-reads-api.ts';
 import type { NodeCore } from '../../node/node-core.ts';
 
 const SHOWN_MS_MAX = 1.1 * LEASE_MS;

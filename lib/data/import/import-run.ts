@@ -11,13 +11,10 @@ import { KIB, LIMITS } from '../../base/limits.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { whileOverloaded } from '../../env/time/while-overloaded.ts';
-import type {
-  BatchWrite,
-  ImportOptions,
-  NodeApi,
-  RunningImport,
-  RequestedOperation,
-} from '../../node/node-api.ts';
+import type { BatchWrite } from '../write-api.ts';
+import type { ImportOptions, RunningImport } from './import-api.ts';
+import type { NodeApi } from '../../node/node-api.ts';
+import type { RequestedOperation } from '../../protocol/requested-operation.ts';
 import { ImportLines } from './import-lines.ts';
 import { LineSplitter } from '../../base/line-splitter.ts';
 

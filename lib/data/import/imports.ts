@@ -8,7 +8,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { ImportRun, type ImportingNode } from './import-run.ts';
-import type { ImportAccount, ImportOptions, NodeImports, RunningImport } from '../../node/node-api.ts';
+import type { ImportAccount, ImportOptions, NodeImports, RunningImport } from './import-api.ts';
 
 export class Imports implements NodeImports {
   readonly #node: ImportingNode;

@@ -5,7 +5,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { WRITE_KINDS } from '../../protocol/write-level.ts';
 import type { Store } from '../../storage/table/store.ts';
 import type { Engine } from '../../storage/engine.ts';
-import type { KeyCount, KeyList, KeyListRequest } from '../../node/node-api.ts';
+import type { KeyCount, KeyList, KeyListRequest } from '../read-api.ts';
 
 /** A table that has everything that is to be listed. */
 export interface Listed {

@@ -11,7 +11,7 @@ import { whileOverloaded } from '../../env/time/while-overloaded.ts';
 import type { KeyPage } from '../../storage/table/store.ts';
 import type { VisibleTable } from '../../storage/table/visible-table.ts';
 import type { Listed } from './key-listing.ts';
-import type { KeyRemoval } from '../../node/node-api.ts';
+import type { KeyRemoval } from '../write-api.ts';
 
 export interface RemovalParts {
   /** Has everything that is to be deleted. */

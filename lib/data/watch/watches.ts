@@ -10,7 +10,7 @@ import { PIECE_BYTES, type ReadPage, Watcher } from './watcher.ts';
 import type { DataService } from '../data-service.ts';
 import type { Engine } from '../../storage/engine.ts';
 import { listedOf } from '../keys/key-listing.ts';
-import type { Watch, WatchRequest } from '../../node/node-api.ts';
+import type { Watch, WatchRequest } from './watch-api.ts';
 import type { NodeCore } from '../../node/node-core.ts';
 
 export class Watches {

@@ -6,7 +6,7 @@ import { type ShiplogError, expectedError, isShiplogError } from '../../base/err
 import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
 import { formatDeadline } from '../../protocol/row.ts';
-import type { ReachedAck } from '../../node/node-api.ts';
+import type { ReachedAck } from '../../protocol/ack-level.ts';
 import { formatETag } from '../request/conditions.ts';
 import type { ValueFormat } from '../request/media-type.ts';
 import { needsEscape, rangeOf } from './json-value.ts';

@@ -2,7 +2,8 @@
  * Decides what an answer says in `Shiplog-Step`: that its data may be old, or that a failover may lose its
  * write. Every answer to a call for data is stamped by this rule at the moment it leaves.
  */
-import type { StepDoubt, StepReadsApi } from '../../node/node-api.ts';
+import type { StepDoubt } from '../../protocol/status-document.ts';
+import type { StepReadsApi } from '../../cluster/step/step-reads-api.ts';
 
 /** What the stamp depends on, apart from the node's present state. */
 export interface StampedRequest {

@@ -1,7 +1,8 @@
 /** The events of a watch as text: a line of JSON each, or the same as server-sent events. */
 import { formatPosition } from '../../protocol/position.ts';
 import { formatDeadline } from '../../protocol/row.ts';
-import type { StepDoubt, WatchEvent } from '../../node/node-api.ts';
+import type { StepDoubt } from '../../protocol/status-document.ts';
+import type { WatchEvent } from '../../data/watch/watcher.ts';
 import type { Problem } from './problem.ts';
 import { NDJSON_TYPE } from './progress-lines.ts';
 

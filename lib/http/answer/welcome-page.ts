@@ -1,4 +1,4 @@
-import type { NodeStatus } from '../../node/node-api.ts';
+import type { NodeStatus } from '../../protocol/status-document.ts';
 
 /** `GET /`: what this is and what it can be asked, on one screen. */
 export function welcomePage({ name, role, version, url }: NodeStatus): string {

@@ -3,14 +3,9 @@ import { ShiplogError, unreachable } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { ByteRange, EncodedPuts } from '../../protocol/operation-codec.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
-import { EXPIRY_FIELDS, putIn } from '../../protocol/requested-operation.ts';
-import type {
-  BatchResult,
-  BatchWrite,
-  NodeApi,
-  RequestedOperation,
-  WriteCondition,
-} from '../../node/node-api.ts';
+import { EXPIRY_FIELDS, putIn, type RequestedOperation } from '../../protocol/requested-operation.ts';
+import type { BatchResult, BatchWrite, WriteCondition } from '../../data/write-api.ts';
+import type { NodeApi } from '../../node/node-api.ts';
 import {
   type DataAnswer,
   UsualAnswer,

@@ -1,6 +1,6 @@
 import type { ShiplogError } from '../../base/errors.ts';
 import { type ByteRange, copyBytes } from '../../protocol/operation-codec.ts';
-import type { StepDoubt } from '../../node/node-api.ts';
+import type { StepDoubt } from '../../protocol/status-document.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
 import type { DataAnswer } from '../answer/data-answer.ts';
 import type { StampedRequest } from '../answer/step-stamp.ts';

@@ -3,7 +3,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
-import type { ForwardedResponse, ForwardedWrite } from '../../node/node-api.ts';
+import type { ForwardedResponse, ForwardedWrite } from '../../cluster/forwarding/forwarded-write.ts';
 import {
   ACK_HEADER,
   DATA_HEADERS,

@@ -1,6 +1,8 @@
 /** What the writes of one key have in common. */
 import { ShiplogError, unreachable } from '../../base/errors.ts';
-import type { NodeApi, RequestedOperation, WriteResult } from '../../node/node-api.ts';
+import type { NodeApi } from '../../node/node-api.ts';
+import type { RequestedOperation } from '../../protocol/requested-operation.ts';
+import type { WriteResult } from '../../data/write-api.ts';
 import {
   type DataAnswer,
   countedAnswer,

@@ -3,7 +3,8 @@
  * the client.
  */
 import { ShiplogError } from '../../base/errors.ts';
-import type { NodeApi, WriteRoute } from '../../node/node-api.ts';
+import type { NodeApi } from '../../node/node-api.ts';
+import type { WriteRoute } from '../../cluster/forwarding/forwarded-write.ts';
 import { type DataAnswer, FOUND, UsualAnswer, withHeader } from '../answer/data-answer.ts';
 import { rangeOf } from '../answer/json-value.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';

@@ -9,11 +9,10 @@ import type { Position } from '../../protocol/position.ts';
 import type {
   ForwardListener,
   ForwardedResponse,
-  NodeApi,
-  WriteListener,
-  WriteResult,
   WriteRoute,
-} from '../../node/node-api.ts';
+} from '../../cluster/forwarding/forwarded-write.ts';
+import type { NodeApi } from '../../node/node-api.ts';
+import type { WriteListener, WriteResult } from '../../data/write-api.ts';
 import { type DataAnswer, putAnswer, writtenAnswer } from '../answer/data-answer.ts';
 import type { DataCalls } from './data-calls.ts';
 import type { BodyBounds, DataRequest } from './data-request.ts';

@@ -5,7 +5,7 @@ import { ACK_LEVEL_EXPECTED, parseAckLevel } from '../../protocol/ack-level.ts';
 import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { type Position, parsePosition } from '../../protocol/position.ts';
-import type { WriteDurability } from '../../node/node-api.ts';
+import type { WriteDurability } from '../../data/write-api.ts';
 import type { Query } from './query.ts';
 
 export interface Freshness {

@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 
 import { type Expiry, parseTtl } from '../../protocol/expiry.ts';
-import type { WriteCondition } from '../../node/node-api.ts';
+import type { WriteCondition } from '../../data/write-api.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
 import { scopeOf } from '../access/route-scopes.ts';
 import type { WriteGuard } from '../access/write-guard.ts';

@@ -7,7 +7,7 @@ import type { Router } from '@koa/router';
 import { isShiplogError, messageOf, ShiplogError } from '../../base/errors.ts';
 import { exportChunks, exportLine } from '../../protocol/export-document.ts';
 import { formatPosition } from '../../protocol/position.ts';
-import type { TableExport } from '../../node/node-api.ts';
+import type { TableExport } from '../../data/read-api.ts';
 import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { NDJSON_TYPE } from '../answer/progress-lines.ts';

@@ -10,7 +10,7 @@ import type {
   ForwardedResponse,
   ForwardedWriteSender,
   ReceivedWrite,
-} from '../../node/node-api.ts';
+} from '../../cluster/forwarding/forwarded-write.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
 import { DATA_HEADERS, type DataAnswer, positionOfPut, problemAnswer } from '../answer/data-answer.ts';
 import { DATA_CALLS } from '../data/data-calls.ts';

@@ -3,7 +3,7 @@ import type { Router } from '@koa/router';
 
 import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import { formatPosition } from '../../protocol/position.ts';
-import type { KeyRemoval } from '../../node/node-api.ts';
+import type { KeyRemoval } from '../../data/write-api.ts';
 import { DATA_HEADERS } from '../answer/data-answer.ts';
 import { type Progress, ProgressLines } from '../answer/progress-lines.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';

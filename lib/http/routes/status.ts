@@ -2,7 +2,8 @@
 import type { Router } from '@koa/router';
 
 import { ShiplogError } from '../../base/errors.ts';
-import type { NodeRole, Verdict } from '../../node/node-api.ts';
+import type { NodeRole } from '../../protocol/status-document.ts';
+import type { Verdict } from '../../node/node-api.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { Query } from '../request/query.ts';
 import { welcomePage } from '../answer/welcome-page.ts';

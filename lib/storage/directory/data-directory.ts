@@ -19,7 +19,7 @@ import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { DurableJsonFile, readDurableJson, writeDurableJson } from '../../env/disk/durable-file.ts';
 import { type Disk, DiskFullError, type DiskLock } from '../../env/disk/disk.ts';
 import type { Logger } from '../../env/observe/logger.ts';
-import type { NodeRole } from '../../node/node-api.ts';
+import type { NodeRole } from '../../protocol/status-document.ts';
 
 const NODE_FILE = 'node.json';
 const CURRENT_FILE = 'CURRENT';

@@ -7,7 +7,7 @@ import { compareTables } from '../../../lib/client/admin/table-comparison.ts';
 import type { Environment } from '../../../lib/env/environment.ts';
 import { createRealEnvironment } from '../../../lib/env/real-environment.ts';
 import { TransportError } from '../../../lib/env/network/transport.ts';
-import type { NodeStatus } from '../../../lib/node/node-api.ts';
+import type { NodeStatus } from '../../../lib/protocol/status-document.ts';
 import { TestServer } from '../../http/test-server.ts';
 import { type FakeNode, type FakeRoute, answerProblem, startFakeNode, tableRoute } from './fake-node.ts';
 

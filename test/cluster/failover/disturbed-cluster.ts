@@ -7,7 +7,7 @@ import { ERROR_KINDS, messageOf, unreachable } from '../../../lib/base/errors.ts
 import { sleep } from '../../../lib/env/time/clock.ts';
 import type { PromoteEvent, PromoteOptions } from '../../../lib/protocol/promotion-document.ts';
 import { Node } from '../../../lib/node/node.ts';
-import type { NodeStatus } from '../../../lib/node/node-api.ts';
+import type { NodeStatus } from '../../../lib/protocol/status-document.ts';
 import type { NodeOptions } from '../../../lib/node/node-options.ts';
 import { readSalvage } from '../../scenarios/journal.ts';
 import { nodeHandler } from '../../simulation/node-handler.ts';

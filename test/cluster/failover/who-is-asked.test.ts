@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { WriteResult } from '../../../lib/node/node-api.ts';
+import type { WriteResult } from '../../../lib/data/write-api.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
 import {
   FaultyFile,

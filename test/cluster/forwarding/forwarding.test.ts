@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { MIB } from '../../../lib/base/limits.ts';
 import { type Transport, TransportError, bodyOf } from '../../../lib/env/network/transport.ts';
 import { Forwarding, type ForwardingOptions } from '../../../lib/cluster/forwarding/forwarding.ts';
-import type { WriteRoute } from '../../../lib/node/node-api.ts';
+import type { WriteRoute } from '../../../lib/cluster/forwarding/forwarded-write.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { told } from '../../support/forward.ts';

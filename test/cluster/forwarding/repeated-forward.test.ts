@@ -1,7 +1,11 @@
 import { expect } from 'chai';
 import { type ErrorCode, ShiplogError } from '../../../lib/base/errors.ts';
 import { problemText } from '../../../lib/protocol/problem.ts';
-import type { ForwardListener, ForwardedResponse, WriteRoute } from '../../../lib/node/node-api.ts';
+import type {
+  ForwardListener,
+  ForwardedResponse,
+  WriteRoute,
+} from '../../../lib/cluster/forwarding/forwarded-write.ts';
 import { RepeatedForward } from '../../../lib/cluster/forwarding/repeated-forward.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { FakeClock } from '../../support/fake-clock.ts';

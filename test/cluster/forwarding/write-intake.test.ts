@@ -2,7 +2,7 @@ import { expect } from 'chai';
 
 import { MIB } from '../../../lib/base/limits.ts';
 import type { TransportResponse } from '../../../lib/env/network/transport.ts';
-import type { ForwardedWriteSender, ReceivedWrite } from '../../../lib/node/node-api.ts';
+import type { ForwardedWriteSender, ReceivedWrite } from '../../../lib/cluster/forwarding/forwarded-write.ts';
 import { WriteIntake } from '../../../lib/cluster/forwarding/write-intake.ts';
 import { IncomingMessages, OutgoingMessages } from '../../../lib/cluster/forwarding/write-messages.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import * as fc from 'fast-check';
 
 import { isShiplogError } from '../../../lib/base/errors.ts';
-import type { ForwardedWrite } from '../../../lib/node/node-api.ts';
+import type { ForwardedWrite } from '../../../lib/cluster/forwarding/forwarded-write.ts';
 import {
   IncomingMessages,
   OutgoingMessages,

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { formatPosition } from '../../../lib/protocol/position.ts';
-import type { Watch, WatchEvent, WatchRequest } from '../../../lib/node/node-api.ts';
+import type { Watch, WatchRequest } from '../../../lib/data/watch/watch-api.ts';
+import type { WatchEvent } from '../../../lib/data/watch/watcher.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { promote, untilEqual } from '../../cluster/failover/three-nodes.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';

@@ -13,7 +13,7 @@ import * as fc from 'fast-check';
 import type { AccessToken } from '../../../lib/protocol/access-token.ts';
 import { NO_TLS, type TlsCredentials } from '../../../lib/env/network/tls-credentials.ts';
 import { BodyBudget, type BodyReservation } from '../../../lib/base/body-budget.ts';
-import type { WriteRoute } from '../../../lib/node/node-api.ts';
+import type { WriteRoute } from '../../../lib/cluster/forwarding/forwarded-write.ts';
 import { TestCa, identityIn } from '../../support/test-ca.ts';
 import { TestServer } from '../test-server.ts';
 import { hotRequest, oddRequest } from './request-arbitraries.ts';

@@ -3,7 +3,7 @@ import { connect } from 'node:net';
 import { expect } from 'chai';
 import { EpochHistory } from '../../../lib/protocol/epoch-history.ts';
 import { KIB, MIB } from '../../../lib/base/limits.ts';
-import type { HotReads } from '../../../lib/node/node-api.ts';
+import type { HotReads } from '../../../lib/storage/hot-reads.ts';
 import { hashOfKey } from '../../../lib/storage/table/key-hash.ts';
 import { RowCache } from '../../../lib/storage/table/row-cache.ts';
 import { FakeNode } from '../fake-node.ts';

@@ -13,7 +13,7 @@ import { KIB } from '../../../lib/base/limits.ts';
 import { NO_TLS, type TlsCredentials } from '../../../lib/env/network/tls-credentials.ts';
 import { hashOfKey } from '../../../lib/storage/table/key-hash.ts';
 import { RowCache } from '../../../lib/storage/table/row-cache.ts';
-import type { HotReads } from '../../../lib/node/node-api.ts';
+import type { HotReads } from '../../../lib/storage/hot-reads.ts';
 import { requires } from '../../support/requires.ts';
 import { TestCa, identityIn } from '../../support/test-ca.ts';
 import { FakeNode } from '../fake-node.ts';

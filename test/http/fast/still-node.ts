@@ -2,14 +2,14 @@ import { ShiplogError } from '../../../lib/base/errors.ts';
 import type { Position } from '../../../lib/protocol/position.ts';
 import type {
   BatchResult,
-  HotReads,
-  ReadResult,
-  RequestedOperation,
   WriteCondition,
   WriteDurability,
   WriteListener,
   WriteResult,
-} from '../../../lib/node/node-api.ts';
+} from '../../../lib/data/write-api.ts';
+import type { HotReads } from '../../../lib/storage/hot-reads.ts';
+import type { ReadResult } from '../../../lib/data/read-api.ts';
+import type { RequestedOperation } from '../../../lib/protocol/requested-operation.ts';
 import { type ByteRange, textOf } from '../../../lib/protocol/operation-codec.ts';
 import { hashOfKey } from '../../../lib/storage/table/key-hash.ts';
 import { RowCache } from '../../../lib/storage/table/row-cache.ts';
