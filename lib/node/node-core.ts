@@ -105,7 +105,7 @@ export class NodeCore {
     this.acknowledgements = new Acknowledgements({
       clock: node.environment.clock,
       others: () => this.#confirmedMembers(),
-      everywhereLsn: () => this.#generation?.sender?.everywhereLsn ?? Number.POSITIVE_INFINITY,
+      minAppliedLsn: () => this.#generation?.sender?.minAppliedLsn ?? Number.POSITIVE_INFINITY,
     });
     this.upstream = new UpstreamLink({
       node,
@@ -113,7 +113,7 @@ export class NodeCore {
       members,
       followsPrimary: () => this.directory.identity.followsPrimary,
       listener,
-      onEverywhere: () => this.everywhere.fire(),
+      onMinAppliedLsn: () => this.everywhere.fire(),
       onSinkFailed: (error) => this.fail(error),
     });
   }
@@ -288,16 +288,16 @@ export class NodeCore {
 
   /** Do reads here show all that was answered at `ack=step`? */
   get isInStep(): boolean {
-    if (this.#state !== 'primary') return this.upstream.everywhereLsn >= 0 && this.upstream.isInStep;
+    if (this.#state !== 'primary') return this.upstream.minAppliedLsn >= 0 && this.upstream.isInStep;
     const sender = this.#generation?.sender;
-    return !keepsStep(this.live) || (sender !== undefined && sender.everywhereLsn >= 0 && sender.isFollowed);
+    return !keepsStep(this.live) || (sender !== undefined && sender.minAppliedLsn >= 0 && sender.isFollowed);
   }
 
   /** Up to here all nodes in step show the log; -1 while nobody knows, Infinity where there are no others. */
-  get everywhereLsn(): number {
+  get minAppliedLsn(): number {
     return this.#state === 'primary'
-      ? (this.#generation?.sender?.everywhereLsn ?? Number.POSITIVE_INFINITY)
-      : this.upstream.everywhereLsn;
+      ? (this.#generation?.sender?.minAppliedLsn ?? Number.POSITIVE_INFINITY)
+      : this.upstream.minAppliedLsn;
   }
 
   async openGeneration(): Promise<void> {

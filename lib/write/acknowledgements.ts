@@ -22,7 +22,7 @@ export interface AcknowledgementsOptions {
   /** All members but this node. */
   readonly others: () => readonly ConfirmedMember[];
   /** Up to where all replicas in step show this log; Infinity where there are none. */
-  readonly everywhereLsn: () => number;
+  readonly minAppliedLsn: () => number;
 }
 
 /**
@@ -137,7 +137,7 @@ export class Acknowledgements {
 
   /** What `reached` promises is told to the waiter: at once where enough replicas have the write. */
   add(level: ReplicaLevel, waiter: AcknowledgementWaiter): void {
-    if (level === 'step' ? waiter.lsn <= this.#options.everywhereLsn() : waiter.lsn <= this.#heldLsn) {
+    if (level === 'step' ? waiter.lsn <= this.#options.minAppliedLsn() : waiter.lsn <= this.#heldLsn) {
       const standing = this.#standing();
       if (waiter.lsn <= this.#reachedLsn(level, standing)) {
         return waiter.onReached(holdersOf(waiter.lsn, standing));
@@ -221,7 +221,7 @@ export class Acknowledgements {
       level === 'step' || (level === 'all' && standing.length === 0)
         ? Number.POSITIVE_INFINITY
         : (standing.at(level === 'all' ? -1 : level - 1) ?? -1);
-    return Math.min(held, this.#options.everywhereLsn());
+    return Math.min(held, this.#options.minAppliedLsn());
   }
 }
 

@@ -16,7 +16,7 @@ function underTest(...durable: (number | null)[]) {
   const acknowledgements = new Acknowledgements({
     clock,
     others: () => others,
-    everywhereLsn: () => step.lsn,
+    minAppliedLsn: () => step.lsn,
   });
   const confirm = (index: number, durableLsn: number | null): void => {
     others[index] = { nodeId: `n${index}`, durableLsn };

@@ -65,8 +65,8 @@ export interface LogReceiverOptions {
   readonly nodeName: string;
   readonly advertiseUrl: string;
   readonly onMembers: (members: readonly Member[]) => void;
-  /** More of the log is shown by all in step: see `everywhereLsn`. */
-  readonly onEverywhere?: () => void;
+  /** More of the log is shown by all in step: see `minAppliedLsn`. */
+  readonly onMinAppliedLsn?: () => void;
   /** Where `onMembers` puts them; absent where this node keeps none. */
   readonly members?: Pick<MemberList, 'savedDigest' | 'isSaved'>;
   /** What this node has found about its own table. */
@@ -175,8 +175,8 @@ export class LogReceiver {
   }
 
   /** Up to here all in step show the log, as the primary has told; Infinity where it grants no leases. */
-  get everywhereLsn(): number {
-    return this.#session?.everywhereLsn ?? Number.POSITIVE_INFINITY;
+  get minAppliedLsn(): number {
+    return this.#session?.minAppliedLsn ?? Number.POSITIVE_INFINITY;
   }
 
   /** Is the primary alive at the other end, as far as its heartbeats tell? */
@@ -384,7 +384,7 @@ export class LogReceiver {
       case 'end':
         throw new ShiplogError('stopping', `${upstreamUrl} ended the stream: ${control.reason}`);
       case 'everywhere':
-        return this.#options.onEverywhere?.();
+        return this.#options.onMinAppliedLsn?.();
       case 'lease':
         this.#grantedMs = this.#options.clock.monotonicMs();
         return;
@@ -430,7 +430,7 @@ class StreamSession {
   readonly #lease: HeldLease;
   /** Does the primary grant leases? */
   #mayAsk = false;
-  everywhereLsn = Number.POSITIVE_INFINITY;
+  minAppliedLsn = Number.POSITIVE_INFINITY;
   /** The primary knows that this node holds no lease any more. */
   #onLeft = (): void => {};
   #leaving: Promise<void> | undefined;
@@ -494,7 +494,7 @@ class StreamSession {
       // Primaries of 0.2 don't say.
       if (record.control.kind === 'heartbeat') this.#heard(record.control);
       if (record.control.kind === 'lease') this.#takeLease(record.control);
-      if (record.control.kind === 'everywhere') this.everywhereLsn = record.control.lsn;
+      if (record.control.kind === 'everywhere') this.minAppliedLsn = record.control.lsn;
       this.#onControl(record.control);
       if (record.control.kind === 'members') {
         this.#listCount = record.control.listCount ?? this.#listCount + 1;
@@ -524,7 +524,7 @@ class StreamSession {
     if (grant.ask === GIVES_BACK) return this.#onLeft();
     const wasInStep = this.isInStep;
     // What the others show comes next.
-    if (this.everywhereLsn === Number.POSITIVE_INFINITY) this.everywhereLsn = -1;
+    if (this.minAppliedLsn === Number.POSITIVE_INFINITY) this.minAppliedLsn = -1;
     this.#lease.take(grant, this.#options.sink.visibleLsn);
     if (!wasInStep) this.#notifier.ring();
   }

@@ -81,7 +81,7 @@ interface LiveStream {
   readonly pace: StepPace;
   /** To be sent. */
   grant: StepGrant | undefined;
-  /** The last `everywhereLsn` that was. */
+  /** The last `minAppliedLsn` that was. */
   toldLsn: number;
   /** There is more to send. */
   ring: () => void;
@@ -101,7 +101,7 @@ export class LogSender {
   /** To be asked before a new kind of write is taken. */
   readonly knownWrites: KnownWrites;
   readonly #leases: GrantedLeases;
-  #everywhereLsn = Number.POSITIVE_INFINITY;
+  #minAppliedLsn = Number.POSITIVE_INFINITY;
   /** No replica is in step, and the others were asked whether this is still the primary. */
   #isLeftAlone = false;
   #isAsking = false;
@@ -133,8 +133,8 @@ export class LogSender {
   }
 
   /** Up to here all replicas in step show the log; -1 while nobody knows, Infinity where there are none. */
-  get everywhereLsn(): number {
-    return this.#everywhereLsn;
+  get minAppliedLsn(): number {
+    return this.#minAppliedLsn;
   }
 
   /**
@@ -155,11 +155,11 @@ export class LogSender {
    * another one may be the primary by now.
    */
   #measureStep(): void {
-    const lsn = this.#leases.everywhereLsn((nodeId) => this.#followers.get(nodeId)?.appliedLsn ?? -1);
+    const lsn = this.#leases.minAppliedLsn((nodeId) => this.#followers.get(nodeId)?.appliedLsn ?? -1);
     const isAlone =
       lsn === Number.POSITIVE_INFINITY && this.#options.keepsStep() && this.#others().length > 0;
     this.#isLeftAlone &&= isAlone;
-    this.#everywhereLsn = isAlone && !this.#isLeftAlone ? -1 : lsn;
+    this.#minAppliedLsn = isAlone && !this.#isLeftAlone ? -1 : lsn;
     if (isAlone && !this.#isLeftAlone) void this.#askMembers();
   }
 
@@ -181,8 +181,8 @@ export class LogSender {
   /** With one replica alone, the primary shows all that it has. */
   #hasToTell({ nodeId, toldLsn }: LiveStream): boolean {
     return (
-      toldLsn !== this.#everywhereLsn &&
-      this.#everywhereLsn !== Number.POSITIVE_INFINITY &&
+      toldLsn !== this.#minAppliedLsn &&
+      this.#minAppliedLsn !== Number.POSITIVE_INFINITY &&
       this.#options.members.all.length > 2 &&
       nodeId !== undefined &&
       this.isInStep(nodeId)
@@ -567,7 +567,7 @@ export class LogSender {
           yield encodeControl({ kind: 'lease', ...grant });
         }
         if (this.#hasToTell(stream)) {
-          stream.toldLsn = this.#everywhereLsn;
+          stream.toldLsn = this.#minAppliedLsn;
           yield encodeControl({ kind: 'everywhere', lsn: stream.toldLsn });
         }
         if (

@@ -24,7 +24,7 @@ export interface UpstreamLinkOptions {
   /** Was the present upstream seen to be the primary? */
   readonly followsPrimary: () => boolean;
   readonly listener: () => UpstreamListener;
-  readonly onEverywhere: () => void;
+  readonly onMinAppliedLsn: () => void;
   readonly onSinkFailed: (error: unknown) => void;
 }
 
@@ -55,7 +55,7 @@ export class UpstreamLink {
       nodeName: name,
       advertiseUrl,
       onMembers: (list) => listener().heardMembers(list),
-      onEverywhere: this.#options.onEverywhere,
+      onMinAppliedLsn: this.#options.onMinAppliedLsn,
       members,
       tableFinding: () => findingOf(engine),
       onHeartbeat: (heartbeat) => {
@@ -147,10 +147,10 @@ export class UpstreamLink {
   }
 
   /** Up to here all in step show the log. Of two nodes, the primary shows all that it sends. */
-  get everywhereLsn(): number {
+  get minAppliedLsn(): number {
     return this.#receiver === undefined || this.#options.members.all.length <= 2
       ? Number.POSITIVE_INFINITY
-      : this.#receiver.everywhereLsn;
+      : this.#receiver.minAppliedLsn;
   }
 
   get isQuiet(): boolean {

@@ -14,7 +14,7 @@
  *
  * Nodes in step show a write one after the other, a moment before it is answered. So that nobody reads it on
  * one of them and what was before on another, a read that finds it waits until all are known to show it: up
- * to `everywhereLsn`, of which the primary tells the replicas.
+ * to `minAppliedLsn`, of which the primary tells the replicas.
  */
 import type { Clock } from '../../env/time/clock.ts';
 import { SharedTimer, type TimedWaiter } from '../../env/time/shared-timer.ts';
@@ -93,7 +93,7 @@ export class GrantedLeases {
   }
 
   /** Up to here all who hold one show the log; Infinity where nobody does. */
-  everywhereLsn(appliedLsnOf: (nodeId: string) => number): number {
+  minAppliedLsn(appliedLsnOf: (nodeId: string) => number): number {
     const nowMs = this.#clock.monotonicMs();
     let lsn = Number.POSITIVE_INFINITY;
     for (const { nodeId, deadlineMs, joinLsn } of this.#leases.values()) {

@@ -56,12 +56,12 @@ export class StepReads implements StepReadsApi {
   }
 
   untilEverywhere(lsn: number | undefined, key: string | ByteRange): Promise<void> | undefined {
-    const { everywhereLsn } = this.#core;
-    if (lsn !== undefined && lsn <= everywhereLsn) return undefined;
+    const { minAppliedLsn } = this.#core;
+    if (lsn !== undefined && lsn <= minAppliedLsn) return undefined;
     const { engine } = this.#core;
-    if (engine === undefined || engine.visibleLsn <= everywhereLsn) return undefined;
+    if (engine === undefined || engine.visibleLsn <= minAppliedLsn) return undefined;
     const restsOnLsn = lsn ?? engine.table.lastLsnOf(typeof key === 'string' ? key : textOf(key));
-    return restsOnLsn <= everywhereLsn || !this.#core.isInStep
+    return restsOnLsn <= minAppliedLsn || !this.#core.isInStep
       ? undefined
       : this.#shownEverywhere(restsOnLsn);
   }
@@ -74,7 +74,7 @@ export class StepReads implements StepReadsApi {
       () => new Error('nobody is in step by then who was'),
     );
     try {
-      while (lsn > core.everywhereLsn && core.isInStep) await core.everywhere.next(deadline.signal);
+      while (lsn > core.minAppliedLsn && core.isInStep) await core.everywhere.next(deadline.signal);
     } catch {
       // Who has said nothing for so long does not count any more.
     } finally {

@@ -98,7 +98,7 @@ export class Watches {
       );
     }
     return core.isInStep
-      ? Math.max(engine.wal.start.lsn, Math.min(engine.visibleLsn, core.everywhereLsn))
+      ? Math.max(engine.wal.start.lsn, Math.min(engine.visibleLsn, core.minAppliedLsn))
       : engine.visibleLsn;
   }
 }

@@ -442,7 +442,7 @@ describe('LogSender', () => {
     await clock.until(members.add({ nodeId: nodeId(7), name: 'away', url: 'http://away' }));
     await clock.until(sender.beginTerm());
     const begunMs = clock.monotonicMs();
-    await clock.untilTrue(() => sender.everywhereLsn === Number.POSITIVE_INFINITY);
+    await clock.untilTrue(() => sender.minAppliedLsn === Number.POSITIVE_INFINITY);
     expect(clock.monotonicMs() - begunMs).to.be.greaterThan(LEASE_MS);
   });
 

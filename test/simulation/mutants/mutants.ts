@@ -1018,7 +1018,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'cluster/step/step-reads.ts',
-        from: 'return restsOnLsn <= everywhereLsn || ',
+        from: 'return restsOnLsn <= minAppliedLsn || ',
         to: 'return restsOnLsn >= 0 || ',
       },
     ],
