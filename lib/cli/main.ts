@@ -12,14 +12,14 @@ import { ShiplogError, isShiplogError, messageOf } from '../base/errors.ts';
 import { COMMANDS, IS_CHECKOUT } from '../base/installation.ts';
 import { createRealEnvironment } from '../env/real-environment.ts';
 import { TransportError } from '../env/network/transport.ts';
-import { ClientTls } from './client-tls.ts';
-import { ClientToken } from './client-token.ts';
+import { ClientTls } from './connection/client-tls.ts';
+import { ClientToken } from './connection/client-token.ts';
 import type { CommandContext } from './command-context.ts';
 import { EXIT_CODES, type ExitReason, exitCodeOf } from './exit-codes.ts';
 import { userDataDirectory } from './local-cluster/local-data.ts';
-import { takeNodeSignals } from '../server/node-signals.ts';
+import { takeNodeSignals } from '../server/process/node-signals.ts';
 import { createProgram } from './program.ts';
-import { takeStopSignals } from '../server/stop-signals.ts';
+import { takeStopSignals } from '../server/process/stop-signals.ts';
 import { Terminal } from './terminal/terminal.ts';
 
 const PROJECT_DIRECTORY = resolve(import.meta.dirname, '../..');
@@ -162,7 +162,7 @@ function report(error: unknown): void {
   }
   context.terminal.fail(messageOf(error));
   // Over HTTPS the message says what is wrong with the connection.
-  if (error instanceof TransportError && !error.message.includes('https://')) {
+  if (error instanceof TransportError && !error.involvesTls) {
     context.terminal.note(
       'Is a node running there? ' +
         (isNodeNamed

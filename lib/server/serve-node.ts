@@ -2,7 +2,7 @@
  * The life of `shiplog serve`: configuration, logger, the node, readiness, changes of the
  * configuration, and one way out whatever ends it: a signal, the parent process, or the node itself.
  */
-import type { Readable } from 'node:stream';
+import type { Readable, Writable } from 'node:stream';
 import type { AccessToken } from '../protocol/access-token.ts';
 import { counted } from '../base/counted.ts';
 import { messageOf } from '../base/errors.ts';
@@ -10,7 +10,7 @@ import { LIMITS } from '../base/limits.ts';
 import { type ConfigInput, PASSED_OVER, loadConfig } from './config/load.ts';
 import type { Config } from './config/schema.ts';
 import { describeScopes, readTokens } from './config/token-file.ts';
-import { watchTokens } from './config/token-reloader.ts';
+import { createTokenReloader } from './config/token-reloader.ts';
 import { readTls } from './config/tls-files.ts';
 import { TlsReloader } from './config/tls-reloader.ts';
 import { type ConfigChange, ConfigReloader } from './config/config-reloader.ts';
@@ -18,39 +18,27 @@ import type { Environment } from '../env/environment.ts';
 import type { TlsCredentials } from '../env/network/tls-credentials.ts';
 import type { Logger } from '../env/observe/logger.ts';
 import { type NodeLogger, createLogger } from '../env/observe/winston-logger.ts';
-import type { CommandContext } from '../cli/command-context.ts';
-import { exitCodeOf } from '../cli/exit-codes.ts';
-import type { NodeSignals } from './node-signals.ts';
-import { SystemdNotify } from './systemd-notify.ts';
+import type { NodeSignals } from './process/node-signals.ts';
+import type { ServeInput, ServedNode } from './served-node.ts';
+import { SystemdNotify } from './process/systemd-notify.ts';
 
-/** A node and its listener, as one thing that runs. */
-export interface ServedNode {
-  /** Where clients on this machine reach it. */
-  readonly url: string;
-  readonly role: string;
-  /** Takes over the options that are live. */
-  applyConfig(config: Config): void;
-  /** From here on these are valid, and no others. */
-  applyTokens(tokens: readonly AccessToken[]): void;
-  /** For new connections of clients. */
-  applyTls(credentials: TlsCredentials): void;
-  /** Clean stop: finishes what is in flight, syncs, closes. Resolves when all of it is done. */
-  stop(): Promise<void>;
-  /** Resolves when the node can't go on by itself. */
-  readonly failed: Promise<Error>;
-  /** Resolves once it has shown that it can do its part: a node that hangs does not. */
-  proveAlive(): Promise<void>;
-}
-
-export interface ServeInput {
-  readonly config: Config;
-  /** Undefined where none is asked for. */
-  readonly tokens: readonly AccessToken[] | undefined;
-  readonly tls: TlsCredentials;
-  readonly name: string;
-  readonly version: string;
+/** What `serveNode` needs from the process in which it runs. */
+export interface ServeContext {
   readonly environment: Environment;
-  readonly logger: Logger;
+  readonly version: string;
+  /** The environment variables of the process. */
+  readonly variables: Readonly<Record<string, string | undefined>>;
+  /** The node writes its log to this stream. */
+  readonly stderr: Writable;
+  readonly terminal: { write(text: string): void; fail(message: string): void };
+  /** Sets the certificates for new outgoing connections. */
+  readonly useTls: (credentials: TlsCredentials) => void;
+  /** Installs the signal handlers of a node. SIGHUP calls `onReload`. */
+  readonly takeNodeSignals: (onReload: () => void) => NodeSignals;
+  /** Sets the exit code with which the process ends when it has no work left. */
+  readonly exitWith: (code: number) => void;
+  /** Ends the process at once. */
+  readonly exitNow: (reason: 'ok' | 'failed' | number) => never;
 }
 
 export interface ServeOptions {
@@ -59,11 +47,13 @@ export interface ServeOptions {
   readonly start: (input: ServeInput) => Promise<ServedNode>;
   readonly hostName: string;
   readonly pid: number;
+  /** Returns the exit code for an error that stops the node. */
+  readonly exitCodeOf: (error: unknown) => number;
   /** Standard input of the process, when its end means that the node has to stop. */
-  readonly parentLine?: Readable;
+  readonly parentPipe?: Readable;
 }
 
-export async function serveNode(context: CommandContext, options: ServeOptions): Promise<void> {
+export async function serveNode(context: ServeContext, options: ServeOptions): Promise<void> {
   const { environment, terminal } = context;
   const { values: config, passedOver } = await loadConfig(environment.disk, options.input);
   const tokens =
@@ -81,12 +71,12 @@ export async function serveNode(context: CommandContext, options: ServeOptions):
     onFailure: (message) => logger.warn(message),
   });
   let node: ServedNode | undefined;
-  let watches: readonly Watch[] = [];
+  let reloaders: readonly Reloader[] = [];
   const signals = context.takeNodeSignals(() => {
     logger.info('reading configuration, access tokens and certificates again', { because: 'SIGHUP' });
-    for (const watch of watches) watch.reload();
+    for (const reloader of reloaders) reloader.reload();
   });
-  const stopWish = wishToStop(context, signals, options.parentLine);
+  const stopRequest = waitForStopRequest(context, signals, options.parentPipe);
   let isStoppedAtStart = false;
   /** What also fails while the node stops does not change why it does. */
   let failedWith: number | undefined;
@@ -101,29 +91,29 @@ export async function serveNode(context: CommandContext, options: ServeOptions):
       environment,
       logger,
     });
-    const started = await Promise.race([starting, stopWish]);
+    const started = await Promise.race([starting, stopRequest]);
     if (typeof started === 'string') {
       logger.info('stopped while starting', { because: started });
       isStoppedAtStart = true;
     } else {
       node = started;
-      watches = [
-        ...watchConfig(options.input, config, context, nodeLogger, node),
-        ...watchTokenFile(config, tokens, context, logger, node),
-        watchTlsFiles(config, tls, context, logger, node),
+      reloaders = [
+        ...startConfigReloader(options.input, config, context, nodeLogger, node),
+        ...startTokenReloader(config, tokens, context, logger, node),
+        startTlsReloader(config, tls, context, logger, node),
       ];
       // Not waited for, here and at the end: while systemd does not read, the node hears of a stop all the
       // same.
       void systemd.ready(`${node.role} at ${node.url}`, () => started.proveAlive());
       terminal.write(`${name} listens at ${node.url}\n`);
 
-      const end = await Promise.race([stopWish, signals.killed, node.failed]);
+      const end = await Promise.race([stopRequest, signals.killed, node.failed]);
       if (typeof end !== 'string') throw end;
       logger.info('stopping', { because: end });
     }
   } catch (error) {
     for (const line of messageOf(error).split('\n')) logger.error(line);
-    failedWith = exitCodeOf(error);
+    failedWith = options.exitCodeOf(error);
     context.exitWith(failedWith);
   }
   if (isStoppedAtStart) {
@@ -139,51 +129,51 @@ export async function serveNode(context: CommandContext, options: ServeOptions):
     );
     context.exitNow(failedWith ?? 'failed');
   });
-  await stopAll(context, { systemd, watches, node, nodeLogger, parentLine: options.parentLine, failedWith });
+  await stopAll(context, options, { systemd, reloaders, node, nodeLogger, failedWith });
 }
 
-function createNodeLogger({ stderr }: CommandContext, config: Config, name: string): NodeLogger {
+function createNodeLogger({ stderr }: ServeContext, config: Config, name: string): NodeLogger {
   const isTerminal = (stderr as { isTTY?: boolean }).isTTY === true;
   const format = config.logFormat === 'auto' ? (isTerminal ? 'human' : 'json') : config.logFormat;
   return createLogger({ level: config.logLevel, format, name, destination: stderr });
 }
 
 /** Resolves with the reason. */
-function wishToStop(
-  context: CommandContext,
+function waitForStopRequest(
+  context: ServeContext,
   signals: NodeSignals,
-  parentLine: Readable | undefined,
+  parentPipe: Readable | undefined,
 ): Promise<string> {
   void signals.stopNow.then((signal) => {
     context.terminal.fail(`ended at once by a second ${signal}; the log keeps all that was acknowledged`);
     return context.exitNow('failed');
   });
   const parentGone =
-    parentLine === undefined
+    parentPipe === undefined
       ? []
       : [
           new Promise<string>((resolve) => {
             // The parent holds the other end: it closes it, or the system does when the parent dies.
-            parentLine.once('error', () => resolve('the parent process is gone'));
-            parentLine.once('close', () => resolve('the parent process closed the line'));
-            parentLine.once('end', () => resolve('the parent process closed the line'));
-            parentLine.resume();
+            parentPipe.once('error', () => resolve('the parent process is gone'));
+            parentPipe.once('close', () => resolve('the parent process closed the line'));
+            parentPipe.once('end', () => resolve('the parent process closed the line'));
+            parentPipe.resume();
           }),
         ];
   return Promise.race([signals.stop, ...parentGone]);
 }
 
-function watchConfig(
+function startConfigReloader(
   input: ConfigInput,
   config: Config,
-  { environment: { clock, disk } }: CommandContext,
+  { environment: { clock, disk } }: ServeContext,
   nodeLogger: NodeLogger,
   node: ServedNode,
-): readonly Watch[] {
+): readonly Reloader[] {
   const { file } = input;
   if (file === undefined) return [];
   const { logger } = nodeLogger;
-  const watch = new ConfigReloader({
+  const reloader = new ConfigReloader({
     clock,
     disk,
     input: { ...input, file },
@@ -212,18 +202,18 @@ function watchConfig(
       }
     },
   });
-  return [watch];
+  return [reloader];
 }
 
-function watchTokenFile(
+function startTokenReloader(
   { tokenFile: file }: Config,
   tokens: readonly AccessToken[] | undefined,
-  { environment: { clock, disk } }: CommandContext,
+  { environment: { clock, disk } }: ServeContext,
   logger: Logger,
   node: ServedNode,
-): readonly Watch[] {
+): readonly Reloader[] {
   if (file === undefined || tokens === undefined) return [];
-  const watch = watchTokens({
+  const reloader = createTokenReloader({
     clock,
     disk,
     file,
@@ -237,16 +227,16 @@ function watchTokenFile(
         reason: error.message,
       }),
   });
-  return [watch];
+  return [reloader];
 }
 
-function watchTlsFiles(
+function startTlsReloader(
   files: Config,
   credentials: TlsCredentials,
-  { environment: { clock, disk }, useTls }: CommandContext,
+  { environment: { clock, disk }, useTls }: ServeContext,
   logger: Logger,
   node: ServedNode,
-): Watch {
+): Reloader {
   return new TlsReloader({
     clock,
     disk,
@@ -273,7 +263,7 @@ function watchTlsFiles(
 }
 
 /** Looks at files again and again, and takes over what has changed there. */
-interface Watch {
+interface Reloader {
   /** Looks now, and says again what is wrong with them. */
   reload(): void;
   close(): Promise<void>;
@@ -281,21 +271,21 @@ interface Watch {
 
 interface Running {
   readonly systemd: SystemdNotify;
-  readonly watches: readonly Watch[];
+  readonly reloaders: readonly Reloader[];
   readonly node: ServedNode | undefined;
   readonly nodeLogger: NodeLogger;
-  readonly parentLine: Readable | undefined;
   readonly failedWith: number | undefined;
 }
 
 async function stopAll(
-  context: CommandContext,
-  { systemd, watches, node, nodeLogger, parentLine, failedWith }: Running,
+  context: ServeContext,
+  { parentPipe, exitCodeOf }: ServeOptions,
+  { systemd, reloaders, node, nodeLogger, failedWith }: Running,
 ): Promise<void> {
   const { logger } = nodeLogger;
   void systemd.stopping();
   // Not waited for either: the files may be on another disk, which hangs.
-  for (const watch of watches) void watch.close();
+  for (const reloader of reloaders) void reloader.close();
   try {
     await node?.stop();
     logger.info('stopped');
@@ -303,7 +293,7 @@ async function stopAll(
     logger.error(`the node did not stop cleanly: ${messageOf(error)}`);
     context.exitWith(failedWith ?? exitCodeOf(error));
   }
-  parentLine?.destroy();
+  parentPipe?.destroy();
   await context.environment.transport.close();
   await nodeLogger.close();
 }

@@ -17,7 +17,7 @@ import type { LiveNodeOptions } from '../node/node-options.ts';
 import { Node } from '../node/node.ts';
 import { sqliteStores } from '../storage/store-provider.ts';
 import { createMetrics } from '../env/observe/prometheus-metrics.ts';
-import type { ServeInput, ServedNode } from './serve-node.ts';
+import type { ServeInput, ServedNode } from './served-node.ts';
 
 export async function startServedNode({
   config,

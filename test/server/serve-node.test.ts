@@ -4,9 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { AccessToken } from '../../lib/protocol/access-token.ts';
 import { ShiplogError } from '../../lib/base/errors.ts';
-import { type ServeInput, type ServedNode, serveNode } from '../../lib/server/serve-node.ts';
+import { serveNode } from '../../lib/server/serve-node.ts';
+import type { ServeInput, ServedNode } from '../../lib/server/served-node.ts';
 import type { Config } from '../../lib/server/config/schema.ts';
 import type { TlsCredentials } from '../../lib/env/network/tls-credentials.ts';
+import { exitCodeOf } from '../../lib/cli/exit-codes.ts';
 import { type TestContext, createTestContext, until } from '../cli/test-context.ts';
 
 describe('serveNode', () => {
@@ -55,7 +57,8 @@ describe('serveNode', () => {
       start: more.start ?? start,
       hostName: 'host-7',
       pid: 1,
-      parentLine: context.stdin,
+      exitCodeOf,
+      parentPipe: context.stdin,
     });
   }
 

@@ -24,17 +24,17 @@ import {
   remarksOnBench,
   wholeNumber,
 } from '../bench/bench-report.ts';
+import type { CommandContext } from '../command-context.ts';
 import {
   ACK_OPTION,
   CA_OPTION,
-  type CommandContext,
   DEFAULT_URL,
   JSON_OPTION,
   TOKEN_OPTION,
-  clientOf,
   integerIn,
   parseUrl,
-} from '../command-context.ts';
+} from '../arguments/common-options.ts';
+import { clientOf } from '../connection/node-client.ts';
 import { LoadBar } from '../bench/load-bar.ts';
 
 interface BenchOptions {
@@ -183,7 +183,9 @@ class BenchRun {
       eachKeyOnce('set'),
       this.#stop.signal,
     );
-    if (gaveUp !== null) throw new TransportError(gaveUp, { mayHaveArrived: true });
+    if (gaveUp !== null) {
+      throw new TransportError(gaveUp, { mayHaveArrived: true, involvesTls: this.#url.startsWith('https:') });
+    }
     if (failed > 0) {
       throw new ShiplogError(
         'bad-request',

@@ -27,7 +27,8 @@ import {
   serveFlags,
   serveVariables,
 } from '../local-cluster/cluster-plan.ts';
-import { type CommandContext, integerIn } from '../command-context.ts';
+import type { CommandContext } from '../command-context.ts';
+import { integerIn } from '../arguments/common-options.ts';
 import { EXIT_CODES, exitCodeOf } from '../exit-codes.ts';
 import { remarksOn } from '../status/status-table.ts';
 

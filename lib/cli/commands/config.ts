@@ -7,8 +7,9 @@ import { countScopes, describeScopes, readTokens } from '../../server/config/tok
 import { refusalOf } from '../../server/config/trial-handshake.ts';
 import type { TlsCredentials, TlsIdentity } from '../../env/network/tls-credentials.ts';
 import { CertificateGuard } from '../../http/access/certificate-guard.ts';
-import { type CommandContext, JSON_OPTION } from '../command-context.ts';
-import { addConfigFlags, configInput, shownValue } from '../config-flags.ts';
+import type { CommandContext } from '../command-context.ts';
+import { JSON_OPTION } from '../arguments/common-options.ts';
+import { addConfigFlags, configInput, shownValue } from '../arguments/config-flags.ts';
 
 export function addConfigCommand(program: Command, context: CommandContext): void {
   const config = program

@@ -1,17 +1,17 @@
 import type { Command } from 'commander';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { ShiplogError } from '../../base/errors.ts';
+import type { CommandContext } from '../command-context.ts';
 import {
   ACK_OPTION,
   CA_OPTION,
-  type CommandContext,
   JSON_OPTION,
   TOKEN_OPTION,
   URL_OPTION,
-  clientOf,
-  describeWritten,
   parseText,
-} from '../command-context.ts';
+} from '../arguments/common-options.ts';
+import { describeWritten } from '../terminal/describe-written.ts';
+import { clientOf } from '../connection/node-client.ts';
 
 export function addDelCommand(program: Command, context: CommandContext): void {
   program

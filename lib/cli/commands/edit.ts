@@ -6,17 +6,11 @@ import { extname, join } from 'node:path';
 import type { Command } from 'commander';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
-import {
-  ACK_OPTION,
-  CA_OPTION,
-  type CommandContext,
-  TOKEN_OPTION,
-  URL_OPTION,
-  clientOf,
-  describeWritten,
-  parseText,
-} from '../command-context.ts';
-import { decodeValue } from '../decode-value.ts';
+import type { CommandContext } from '../command-context.ts';
+import { ACK_OPTION, CA_OPTION, TOKEN_OPTION, URL_OPTION, parseText } from '../arguments/common-options.ts';
+import { describeWritten } from '../terminal/describe-written.ts';
+import { clientOf } from '../connection/node-client.ts';
+import { decodeValue } from '../arguments/decode-value.ts';
 
 const DEFAULT_EDITOR = 'vi';
 

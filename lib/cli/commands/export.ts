@@ -6,18 +6,17 @@ import { ShiplogError } from '../../base/errors.ts';
 import type { ExportFooter } from '../../protocol/export-document.ts';
 import { ExportDownload } from '../../client/admin/export-download.ts';
 import { type Disk, writeFully } from '../../env/disk/disk.ts';
+import type { CommandContext } from '../command-context.ts';
 import {
   CA_OPTION,
-  type CommandContext,
   JSON_OPTION,
   TOKEN_OPTION,
   URL_OPTION,
-  defaultUrl,
-  nodeTransport,
   parseMin,
   parseText,
-} from '../command-context.ts';
-import { beginPartFile } from '../part-file.ts';
+} from '../arguments/common-options.ts';
+import { defaultUrl, nodeTransport } from '../connection/node-client.ts';
+import { beginPartFile } from '../files/part-file.ts';
 import { readableBytes } from '../terminal/terminal.ts';
 import { writeResults } from '../terminal/write-results.ts';
 

@@ -1,13 +1,7 @@
 import type { Command } from 'commander';
 import { ShiplogError } from '../../base/errors.ts';
-import {
-  CA_OPTION,
-  type CommandContext,
-  JSON_OPTION,
-  TOKEN_OPTION,
-  URL_OPTION,
-  parseText,
-} from '../command-context.ts';
+import type { CommandContext } from '../command-context.ts';
+import { CA_OPTION, JSON_OPTION, TOKEN_OPTION, URL_OPTION, parseText } from '../arguments/common-options.ts';
 import { findPrimaryWithProgress } from '../status/slow-nodes.ts';
 
 export function addForgetCommand(program: Command, context: CommandContext): void {

@@ -1,16 +1,16 @@
 import type { Command } from 'commander';
 import { ShiplogError } from '../../base/errors.ts';
 import { printable } from '../../env/observe/printable.ts';
+import type { CommandContext } from '../command-context.ts';
 import {
   CA_OPTION,
-  type CommandContext,
   JSON_OPTION,
   TOKEN_OPTION,
   URL_OPTION,
-  clientOf,
   parseMin,
   parseText,
-} from '../command-context.ts';
+} from '../arguments/common-options.ts';
+import { clientOf } from '../connection/node-client.ts';
 
 export function addGetCommand(program: Command, context: CommandContext): void {
   program

@@ -4,17 +4,16 @@ import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import { type ImportAccount, ImportUpload } from '../../client/admin/import-upload.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import { randomId } from '../../env/random.ts';
+import type { CommandContext } from '../command-context.ts';
 import {
   CA_OPTION,
-  type CommandContext,
   JSON_OPTION,
   TOKEN_OPTION,
   URL_OPTION,
-  defaultUrl,
-  nodeTransport,
   parseLifetime,
   parseSyncedAck,
-} from '../command-context.ts';
+} from '../arguments/common-options.ts';
+import { defaultUrl, nodeTransport } from '../connection/node-client.ts';
 import { exitCodeOf } from '../exit-codes.ts';
 import {
   BINARY_CHOICES,
@@ -24,7 +23,7 @@ import {
 } from '../import/import-choices.ts';
 import { NAMED_FORMATS, type NamedFormat } from '../import/import-records.ts';
 import { ImportSource, type ImportUnit } from '../import/import-source.ts';
-import { type ClientFiles, commandLine, flagsOf } from '../next-command.ts';
+import { type ClientFiles, commandLine, flagsOf } from '../terminal/command-line.ts';
 
 interface ImportOptions extends ClientFiles, ImportChoices {
   readonly url?: string;

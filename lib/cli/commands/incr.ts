@@ -1,17 +1,17 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { COUNT_EXPECTED, WINDOW_EXPECTED, parseCount, parseWindow } from '../../protocol/increment.ts';
+import type { CommandContext } from '../command-context.ts';
 import {
   ACK_OPTION,
   CA_OPTION,
-  type CommandContext,
   JSON_OPTION,
   TOKEN_OPTION,
   URL_OPTION,
-  clientOf,
   parseLifetime,
   parseText,
-} from '../command-context.ts';
+} from '../arguments/common-options.ts';
+import { clientOf } from '../connection/node-client.ts';
 
 interface IncrFlags {
   readonly url?: string;

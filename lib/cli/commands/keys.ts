@@ -5,17 +5,17 @@ import { LIMITS } from '../../base/limits.ts';
 import type { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import type { KeysOptions, KeysRange } from '../../client/call-types.ts';
 import { printable } from '../../env/observe/printable.ts';
+import type { CommandContext } from '../command-context.ts';
 import {
   CA_OPTION,
-  type CommandContext,
   JSON_OPTION,
   TOKEN_OPTION,
   URL_OPTION,
-  clientOf,
   integerIn,
   parseMin,
   parseText,
-} from '../command-context.ts';
+} from '../arguments/common-options.ts';
+import { clientOf } from '../connection/node-client.ts';
 import { canAsk, isConfirmed } from '../terminal/question.ts';
 import { writeResults } from '../terminal/write-results.ts';
 

@@ -1,6 +1,7 @@
 /** `shiplog` without a command, on a terminal: how the cluster is, and what to try next. */
 import { COMMANDS, IS_CHECKOUT } from '../../base/installation.ts';
-import { type CommandContext, defaultUrl } from '../command-context.ts';
+import type { CommandContext } from '../command-context.ts';
+import { defaultUrl } from '../connection/node-client.ts';
 import { quickSurvey } from './status.ts';
 import { StatusReport } from '../status/status-report.ts';
 import { lacksAccess } from '../status/status-survey.ts';

@@ -18,15 +18,10 @@ import type {
 } from '../../protocol/promotion-document.ts';
 import { TransportError } from '../../env/network/transport.ts';
 import { printable } from '../../env/observe/printable.ts';
-import {
-  CA_OPTION,
-  type CommandContext,
-  TOKEN_OPTION,
-  clientOf,
-  defaultUrl,
-  parseUrl,
-} from '../command-context.ts';
-import { type ClientFiles, commandLine, flagsOf } from '../next-command.ts';
+import type { CommandContext } from '../command-context.ts';
+import { CA_OPTION, TOKEN_OPTION, parseUrl } from '../arguments/common-options.ts';
+import { clientOf, defaultUrl } from '../connection/node-client.ts';
+import { type ClientFiles, commandLine, flagsOf } from '../terminal/command-line.ts';
 import { canAsk, isConfirmed } from '../terminal/question.ts';
 import { findPrimaryWithProgress } from '../status/slow-nodes.ts';
 import type { StepBar } from '../terminal/step-bar.ts';

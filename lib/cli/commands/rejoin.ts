@@ -5,14 +5,9 @@ import type { StatusDocument } from '../../client/admin/status-document.ts';
 import { sleep } from '../../env/time/clock.ts';
 import { SALVAGE_DIRECTORY } from '../../cluster/salvage/salvage-file.ts';
 import { printable } from '../../env/observe/printable.ts';
-import {
-  CA_OPTION,
-  type CommandContext,
-  JSON_OPTION,
-  TOKEN_OPTION,
-  clientOf,
-  parseUrl,
-} from '../command-context.ts';
+import type { CommandContext } from '../command-context.ts';
+import { CA_OPTION, JSON_OPTION, TOKEN_OPTION, parseUrl } from '../arguments/common-options.ts';
+import { clientOf } from '../connection/node-client.ts';
 import { canAsk, isConfirmed } from '../terminal/question.ts';
 
 /** Many operations take longer: then the status tells. */

@@ -6,24 +6,24 @@ import { counted } from '../../base/counted.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import { markSalvageDone } from '../../cluster/salvage/salvage-directory.ts';
 import { printable } from '../../env/observe/printable.ts';
+import type { CommandContext } from '../command-context.ts';
 import {
   CA_OPTION,
-  type CommandContext,
   JSON_OPTION,
   TOKEN_OPTION,
   URL_OPTION,
   parseSyncedAck,
   parseText,
-} from '../command-context.ts';
+} from '../arguments/common-options.ts';
 import { exitCodeOf } from '../exit-codes.ts';
-import { leftToOwner } from '../left-to-owner.ts';
-import { type ClientFiles, commandLine, flagsOf } from '../next-command.ts';
+import { withDirectoryOwner } from '../files/directory-owner.ts';
+import { type ClientFiles, commandLine, flagsOf } from '../terminal/command-line.ts';
 import { canAsk, isConfirmed } from '../terminal/question.ts';
 import {
   type ApplyAccount,
   type ApplyPlan,
   type ApplyRules,
-  carryOutApply,
+  executeApply,
   describeStop,
   isDecided,
   planApply,
@@ -338,7 +338,7 @@ async function applyFile(
   const account =
     plan.chosen.size === 0
       ? untouched(comparison, plan, rules)
-      : await carryOutApply(context, comparison, plan, rules);
+      : await executeApply(context, comparison, plan, rules);
   // What is missing in the file can't be decided by what is in it.
   const isDone = isDecided(account) && comparison.reader.header.isComplete;
   const donePath = isDone ? await putAway(environment.disk, file) : undefined;
@@ -474,7 +474,7 @@ Examples:
 
 /** @returns where the file is then. */
 function putAway(disk: Disk, { dataDirectory, name, path }: LocatedSalvage): Promise<string> {
-  return leftToOwner(dirname(path), () => markSalvageDone(disk, dataDirectory, name));
+  return withDirectoryOwner(dirname(path), () => markSalvageDone(disk, dataDirectory, name));
 }
 
 /** What somebody should know before they read on. */

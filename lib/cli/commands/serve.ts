@@ -1,7 +1,8 @@
 import { hostname } from 'node:os';
 import { type Command, Option } from 'commander';
 import type { CommandContext } from '../command-context.ts';
-import { addConfigFlags, configInput } from '../config-flags.ts';
+import { addConfigFlags, configInput } from '../arguments/config-flags.ts';
+import { exitCodeOf } from '../exit-codes.ts';
 import { type ServeOptions, serveNode } from '../../server/serve-node.ts';
 
 /** `start` brings up a node and its listener. */
@@ -34,7 +35,8 @@ Examples:
         start,
         hostName: hostname(),
         pid: context.pid,
-        ...(options['exitWithParent'] === true ? { parentLine: context.stdin } : {}),
+        exitCodeOf,
+        ...(options['exitWithParent'] === true ? { parentPipe: context.stdin } : {}),
       });
     });
 }

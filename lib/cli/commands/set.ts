@@ -3,19 +3,19 @@ import type { AckLevel } from '../../protocol/ack-level.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { TransportError, readBody } from '../../env/network/transport.ts';
+import type { CommandContext } from '../command-context.ts';
 import {
   ACK_OPTION,
   CA_OPTION,
-  type CommandContext,
   JSON_OPTION,
   TOKEN_OPTION,
   URL_OPTION,
-  clientOf,
-  describeWritten,
   parseLifetime,
   parseText,
-} from '../command-context.ts';
-import { decodeValue } from '../decode-value.ts';
+} from '../arguments/common-options.ts';
+import { describeWritten } from '../terminal/describe-written.ts';
+import { clientOf } from '../connection/node-client.ts';
+import { decodeValue } from '../arguments/decode-value.ts';
 
 export function addSetCommand(program: Command, context: CommandContext): void {
   program

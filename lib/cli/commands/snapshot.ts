@@ -4,18 +4,12 @@ import { epochTagOf, formatPosition } from '../../protocol/position.ts';
 import { SILENT_LOGGER } from '../../env/observe/logger.ts';
 import { printable } from '../../env/observe/printable.ts';
 import { SnapshotDownload } from '../../storage/snapshot/snapshot-download.ts';
-import {
-  CA_OPTION,
-  type CommandContext,
-  JSON_OPTION,
-  TOKEN_OPTION,
-  clientOf,
-  nodeTransport,
-  parseUrl,
-} from '../command-context.ts';
-import { leftToOwner } from '../left-to-owner.ts';
-import { commandLine } from '../next-command.ts';
-import { beginPartFile } from '../part-file.ts';
+import type { CommandContext } from '../command-context.ts';
+import { CA_OPTION, JSON_OPTION, TOKEN_OPTION, parseUrl } from '../arguments/common-options.ts';
+import { clientOf, nodeTransport } from '../connection/node-client.ts';
+import { withDirectoryOwner } from '../files/directory-owner.ts';
+import { commandLine } from '../terminal/command-line.ts';
+import { beginPartFile } from '../files/part-file.ts';
 import { readableBytes } from '../terminal/terminal.ts';
 
 export function addSnapshotCommand(program: Command, context: CommandContext): void {
@@ -142,7 +136,7 @@ Examples:
       }
       // It brings the database along, which the other commands do without.
       const { restoreDirectory } = await import('../../storage/directory/restore.ts');
-      const { clusterId, lsn } = await leftToOwner(dataDirectory, () =>
+      const { clusterId, lsn } = await withDirectoryOwner(dataDirectory, () =>
         restoreDirectory(file, dataDirectory, { environment, logger: SILENT_LOGGER }),
       );
       if (options.json === true) {

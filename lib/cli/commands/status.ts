@@ -1,15 +1,8 @@
 import { type Command, InvalidArgumentError } from 'commander';
 import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
-import {
-  CA_OPTION,
-  type CommandContext,
-  JSON_OPTION,
-  TOKEN_OPTION,
-  URL_OPTION,
-  defaultUrl,
-  nodeTransport,
-  parseUrl,
-} from '../command-context.ts';
+import type { CommandContext } from '../command-context.ts';
+import { CA_OPTION, JSON_OPTION, TOKEN_OPTION, URL_OPTION, parseUrl } from '../arguments/common-options.ts';
+import { defaultUrl, nodeTransport } from '../connection/node-client.ts';
 import { SlowNodes } from '../status/slow-nodes.ts';
 import { StatusReport } from '../status/status-report.ts';
 import { type NodeAnswer, StatusSurvey, lacksAccess } from '../status/status-survey.ts';

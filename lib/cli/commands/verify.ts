@@ -2,14 +2,9 @@ import type { Command } from 'commander';
 import { isShiplogError } from '../../base/errors.ts';
 import { hex32 } from '../../base/integers.ts';
 import { type TableComparison, compareTables } from '../../client/admin/table-comparison.ts';
-import {
-  CA_OPTION,
-  type CommandContext,
-  JSON_OPTION,
-  TOKEN_OPTION,
-  clientOf,
-  parseUrl,
-} from '../command-context.ts';
+import type { CommandContext } from '../command-context.ts';
+import { CA_OPTION, JSON_OPTION, TOKEN_OPTION, parseUrl } from '../arguments/common-options.ts';
+import { clientOf } from '../connection/node-client.ts';
 
 export function addVerifyCommand(program: Command, context: CommandContext): void {
   const verify = program.command('verify');

@@ -6,17 +6,16 @@ import { ShiplogError } from '../../base/errors.ts';
 import { fetchOver } from '../../client/admin/fetch-over.ts';
 import { type Change, connect } from '../../client/index.ts';
 import { printable } from '../../env/observe/printable.ts';
+import type { CommandContext } from '../command-context.ts';
 import {
   CA_OPTION,
-  type CommandContext,
   JSON_OPTION,
   TOKEN_OPTION,
   URL_OPTION,
-  clientOf,
-  nodeTransport,
   parseMin,
   parseText,
-} from '../command-context.ts';
+} from '../arguments/common-options.ts';
+import { clientOf, nodeTransport } from '../connection/node-client.ts';
 import { writeResults } from '../terminal/write-results.ts';
 
 interface WatchFlags {

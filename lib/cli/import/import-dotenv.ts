@@ -1,6 +1,6 @@
 import { parseEnv } from 'node:util';
 import { ShiplogError } from '../../base/errors.ts';
-import type { KeyValue } from './import-records.ts';
+import type { KeyValue } from './key-value.ts';
 
 /** An assignment, whose value may be quoted and then have several lines; or a line that has none. */
 const ENTRY =

@@ -8,11 +8,7 @@ import { type ImportFormat, OBJECT_OF_OTHERS_HINT, foreignFormatOf } from './imp
 import { jsonPieces } from './import-json.ts';
 import { withCsvQuoting } from './import-quotes.ts';
 import { tableRows } from './import-table.ts';
-
-export interface KeyValue {
-  readonly key: unknown;
-  readonly value: unknown;
-}
+import type { KeyValue } from './key-value.ts';
 
 /** Those that can't be told by looking at a file, or whose values would have to be guessed. */
 export const NAMED_FORMATS = ['consul', 'etcd', 'dotenv'] as const;

@@ -3,7 +3,7 @@ import { ShiplogError } from '../../base/errors.ts';
 import { type ImportChoices, ImportNotices } from './import-choices.ts';
 import { type ImportFormat, recognizeFormat } from './import-format.ts';
 import { type NamedFormat, recordLines } from './import-records.ts';
-import { commandLine } from '../next-command.ts';
+import { commandLine } from '../terminal/command-line.ts';
 
 export interface ImportSourceOptions {
   readonly bytes: AsyncIterable<Uint8Array>;

@@ -3,7 +3,7 @@ import { CsvError, parse } from 'csv-parse';
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { type TableFormat, columnName } from './import-format.ts';
-import type { KeyValue } from './import-records.ts';
+import type { KeyValue } from './key-value.ts';
 
 /** Files that several programs wrote to have different ones. */
 const LINE_ENDS = ['\r\n', '\n', '\r'];

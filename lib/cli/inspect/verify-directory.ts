@@ -9,7 +9,7 @@ import { type DirectoryVerification, verifyDirectory } from '../../storage/verif
 import type { Finding } from '../../storage/verify/finding.ts';
 import type { LogEndState } from '../../storage/verify/log-verification.ts';
 import type { CommandContext } from '../command-context.ts';
-import { leftToOwner } from '../left-to-owner.ts';
+import { withDirectoryOwner } from '../files/directory-owner.ts';
 import { readableBytes } from '../terminal/terminal.ts';
 
 /**
@@ -37,7 +37,7 @@ export async function verifyDataDirectory(
   await VoteBook.load(disk, path, identity?.nodeId ?? '');
   const bars = { log: terminal.progress('log'), table: terminal.progress('table') };
   try {
-    const verification = await leftToOwner(path, () =>
+    const verification = await withDirectoryOwner(path, () =>
       verifyDirectory({
         disk,
         lockPath: `${path}/lock`,

@@ -72,7 +72,7 @@ function isChosen(judged: JudgedWrite, { absent, overwrite }: ApplyRules): boole
 }
 
 /** Stops, with a whole account, at the first failure that others would share, and at the first signal. */
-export async function carryOutApply(
+export async function executeApply(
   context: CommandContext,
   comparison: SalvageComparison,
   plan: ApplyPlan,

@@ -4,7 +4,7 @@ import { ShiplogError } from '../../base/errors.ts';
 import { loadConfig } from '../../server/config/load.ts';
 import { type ListedSalvage, listSalvage } from '../../cluster/salvage/salvage-directory.ts';
 import type { CommandContext } from '../command-context.ts';
-import { configInput } from '../config-flags.ts';
+import { configInput } from '../arguments/config-flags.ts';
 
 export interface SalvagePlaces {
   readonly dataDir?: readonly string[];

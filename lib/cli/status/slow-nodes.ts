@@ -6,7 +6,8 @@ import { type FoundPrimary, findPrimary } from '../../client/admin/find-primary.
 import { ShiplogClient, type ShiplogClientOptions } from '../../client/admin/shiplog-client.ts';
 import type { StatusDocument } from '../../client/admin/status-document.ts';
 import { printable } from '../../env/observe/printable.ts';
-import { type CommandContext, defaultUrl, nodeTransport } from '../command-context.ts';
+import type { CommandContext } from '../command-context.ts';
+import { defaultUrl, nodeTransport } from '../connection/node-client.ts';
 import { type NodeAnswer, failedAnswer } from './status-survey.ts';
 
 const SLOW_AFTER_MS = 1_000;

@@ -3,7 +3,7 @@ import { COMMANDS } from '../../base/installation.ts';
 import { epochTagOf } from '../../protocol/position.ts';
 import { takesWrites } from '../../client/admin/find-primary.ts';
 import type { StatusDocument } from '../../client/admin/status-document.ts';
-import { commandLine } from '../next-command.ts';
+import { commandLine } from '../terminal/command-line.ts';
 import { type NodeAnswer, lacksAccess } from './status-survey.ts';
 import { readableDuration } from '../terminal/terminal.ts';
 

@@ -10,7 +10,7 @@ import { printable } from '../../env/observe/printable.ts';
 import { newBar } from './drawing.ts';
 import { fittedTable } from './fitted-table.ts';
 import { StepBar } from './step-bar.ts';
-import { wrapLines, wrapParagraphs } from '../word-wrap.ts';
+import { wrapLines, wrapParagraphs } from './word-wrap.ts';
 
 export interface TerminalOptions {
   /** `rows` and `columns` are 0 where a terminal does not tell. */

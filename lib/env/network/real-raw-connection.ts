@@ -28,7 +28,11 @@ export function realRawConnect(clock: Clock, tls: () => TlsCredentials = () => N
     try {
       await connection.opened;
     } catch (error) {
-      throw new TransportError(`${baseUrl}: ${reasonOf(error)}`, { cause: error, mayHaveArrived: false });
+      throw new TransportError(`${baseUrl}: ${reasonOf(error)}`, {
+        cause: error,
+        mayHaveArrived: false,
+        involvesTls: isSecure,
+      });
     } finally {
       timer.cancel();
     }

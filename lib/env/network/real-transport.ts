@@ -67,8 +67,8 @@ export class RealTransport implements Transport {
 
   async request(baseUrl: string, request: TransportRequest): Promise<TransportResponse> {
     const label = `${request.method} ${baseUrl}${request.target.split('?', 1)[0]}`;
-    if (this.#isClosed) throw notSent(label, new Error('the transport is closed'));
-    if (request.signal?.aborted === true) throw notSent(label, request.signal.reason);
+    if (this.#isClosed) throw notSent(baseUrl, label, new Error('the transport is closed'));
+    if (request.signal?.aborted === true) throw notSent(baseUrl, label, request.signal.reason);
 
     const isSecure = baseUrl.startsWith('https:');
     // What comes over TLS is made anew by decrypting it: there is nothing to be had.
@@ -94,7 +94,7 @@ export class RealTransport implements Transport {
         outgoing = isSecure ? https.request({ ...options, agent }) : http.request({ ...options, agent });
       }
     } catch (error) {
-      throw notSent(label, error);
+      throw notSent(baseUrl, label, error);
     }
 
     const exchange = new Exchange(label, outgoing, request, lent);
@@ -226,11 +226,13 @@ class Exchange {
 
   describe(error: unknown): TransportError {
     const cause = this.#brokenOffBy ?? error;
+    const isWithoutAnswer = this.#isWithoutAnswer(cause);
     // Node keeps the whole request back until there is a connection.
-    return new TransportError(
-      `${this.#label}: ${this.#isWithoutAnswer(cause) ? WITHOUT_ANSWER : reasonOf(cause)}`,
-      { cause, mayHaveArrived: this.#isConnected },
-    );
+    return new TransportError(`${this.#label}: ${isWithoutAnswer ? WITHOUT_ANSWER : reasonOf(cause)}`, {
+      cause,
+      mayHaveArrived: this.#isConnected,
+      involvesTls: isWithoutAnswer || this.#outgoing.protocol === 'https:',
+    });
   }
 
   /** A server that expects TLS goes so, and says nothing. Node calls it a `socket hang up`. */
@@ -405,6 +407,10 @@ function headersOf({ body, headers }: TransportRequest): Record<string, string> 
   return { ...headers, 'transfer-encoding': 'chunked' };
 }
 
-function notSent(label: string, cause: unknown): TransportError {
-  return new TransportError(`${label}: ${reasonOf(cause)}`, { cause, mayHaveArrived: false });
+function notSent(baseUrl: string, label: string, cause: unknown): TransportError {
+  return new TransportError(`${label}: ${reasonOf(cause)}`, {
+    cause,
+    mayHaveArrived: false,
+    involvesTls: baseUrl.startsWith('https:'),
+  });
 }

@@ -52,11 +52,14 @@ export type TransportHandler = (request: TransportRequest) => Promise<TransportR
 export class TransportError extends Error {
   /** False only where it is certain that no byte of the request left this node. */
   readonly mayHaveArrived: boolean;
+  /** True if the request used TLS, or if the peer behaved like a TLS server that received plain HTTP. */
+  readonly involvesTls: boolean;
 
-  constructor(message: string, options: { cause?: unknown; mayHaveArrived: boolean }) {
+  constructor(message: string, options: { cause?: unknown; mayHaveArrived: boolean; involvesTls?: boolean }) {
     super(message, { cause: options.cause });
     this.name = 'TransportError';
     this.mayHaveArrived = options.mayHaveArrived;
+    this.involvesTls = options.involvesTls ?? false;
   }
 }
 

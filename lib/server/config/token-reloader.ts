@@ -16,7 +16,7 @@ export interface TokenReloaderOptions {
   readonly onInvalid: (error: Error) => void;
 }
 
-export function watchTokens({
+export function createTokenReloader({
   clock,
   disk,
   file,

@@ -200,7 +200,7 @@ describe('cluster', () => {
     function runIn(context: TestContext): Promise<unknown> {
       const program = new Command().exitOverride();
       addClusterCommand(program, context, {
-        self: [process.execPath, join(import.meta.dirname, '../../server/fake-serve.ts')],
+        self: [process.execPath, join(import.meta.dirname, './fake-serve.ts')],
         defaultDataDirectory: join(directory, 'data'),
         workingDirectory: directory,
       });

@@ -10,7 +10,7 @@ import { type FakeNode, answerProblem, startFakeNode } from '../../client/admin/
 import { makeTemporaryDirectory } from '../../env/temporary-directory.ts';
 import { requires } from '../../support/requires.ts';
 import { ServeProcess } from '../../support/serve-process.ts';
-import { FORK_LSN, LiveTable, OWN_EPOCH, type SampleOperation, writeSample } from '../salvage-sample.ts';
+import { FORK_LSN, LiveTable, OWN_EPOCH, type SampleOperation, writeSample } from './salvage-sample.ts';
 import { shiplog } from '../shiplog-process.ts';
 import { type TestContext, createTestContext } from '../test-context.ts';
 

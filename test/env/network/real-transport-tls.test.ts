@@ -126,6 +126,7 @@ describe('RealTransport over HTTPS', () => {
       const error = (await rejectionOf(transport.request(url, GET))) as TransportError;
       expect(error.message).to.match(reason);
       expect(error.mayHaveArrived).to.equal(false);
+      expect(error.involvesTls).to.equal(true);
     }
   });
 
@@ -137,6 +138,7 @@ describe('RealTransport over HTTPS', () => {
       `GET ${plain}/: it closed the connection without an answer; ` +
         'maybe it speaks HTTPS (then its URL begins with https://)',
     );
+    expect(error).to.have.property('involvesTls', true);
   });
 
   it('takes back what is still on its way: a write that was given up must not arrive when the network is whole again', async () => {

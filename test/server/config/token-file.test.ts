@@ -14,7 +14,7 @@ import {
   parseTokens,
   readTokens,
 } from '../../../lib/server/config/token-file.ts';
-import { watchTokens } from '../../../lib/server/config/token-reloader.ts';
+import { createTokenReloader } from '../../../lib/server/config/token-reloader.ts';
 import type { FileReloader } from '../../../lib/server/config/file-reloader.ts';
 import { RealClock } from '../../../lib/env/time/real-clock.ts';
 import { RealDisk } from '../../../lib/env/disk/real-disk.ts';
@@ -104,7 +104,7 @@ describe('the file of access tokens', () => {
       events = new EventEmitter();
       log = [];
       await writeFile(file, `admin ${ONE}\n`);
-      watch = watchTokens({
+      watch = createTokenReloader({
         clock: new RealClock(),
         disk: new RealDisk(),
         file,

@@ -1,12 +1,12 @@
 import { readFileSync } from 'node:fs';
-import { ShiplogError, messageOf } from '../base/errors.ts';
-import { decodeConfigFile } from '../server/config/config-file.ts';
+import { ShiplogError, messageOf } from '../../base/errors.ts';
+import { decodeConfigFile } from '../../server/config/config-file.ts';
 
 /**
  * Of a file that the command line or a variable names.
  * @throws ShiplogError `bad-config` where it can't be read, or is no text.
  */
-export function textOf(file: string): string {
+export function readCredentialFile(file: string): string {
   let bytes: Buffer;
   try {
     bytes = readFileSync(file);

@@ -5,7 +5,7 @@
  * same signal to its child again. So what follows the first signal closely is its echo.
  */
 import type { EventEmitter } from 'node:events';
-import type { Clock } from '../env/time/clock.ts';
+import type { Clock } from '../../env/time/clock.ts';
 
 export interface StopSignals {
   /** Resolves with the name of the first signal. */

@@ -5,8 +5,8 @@
  * replaced by a newer version. Without NOTIFY_SOCKET, silence.
  */
 import { write } from 'node:fs';
-import { messageOf } from '../base/errors.ts';
-import type { Clock, Timer } from '../env/time/clock.ts';
+import { messageOf } from '../../base/errors.ts';
+import type { Clock, Timer } from '../../env/time/clock.ts';
 
 export interface SystemdNotifyOptions {
   readonly clock: Clock;

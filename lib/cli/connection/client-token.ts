@@ -1,6 +1,6 @@
 import { statSync } from 'node:fs';
-import { parseClientToken } from '../server/config/token-file.ts';
-import { textOf } from './text-of.ts';
+import { parseClientToken } from '../../server/config/token-file.ts';
+import { readCredentialFile } from './credential-file.ts';
 
 /**
  * The access token that commands show to nodes. It comes from a file: arguments and variables of a process
@@ -26,7 +26,9 @@ export class ClientToken {
   read(): string | undefined {
     if (this.#file === '') return undefined;
     const isPipe = statSync(this.#file, { throwIfNoEntry: false })?.isFile() === false;
-    if (this.#token === undefined || !isPipe) this.#token = parseClientToken(this.#file, textOf(this.#file));
+    if (this.#token === undefined || !isPipe) {
+      this.#token = parseClientToken(this.#file, readCredentialFile(this.#file));
+    }
     return this.#token;
   }
 }

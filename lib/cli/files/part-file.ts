@@ -1,6 +1,7 @@
 import { stat } from 'node:fs/promises';
+import { constants } from 'node:os';
 import { basename, dirname, join } from 'node:path';
-import { type CommandContext, endWithout } from './command-context.ts';
+import type { CommandContext } from '../command-context.ts';
 
 /**
  * A process that does not live here may live on another machine, or in another container, and write to the
@@ -19,7 +20,7 @@ export async function beginPartFile(context: CommandContext, file: string): Prom
     await disk.remove(path).catch(() => {});
   }
   const path = `${file}.${context.pid}.part`;
-  endWithout(context, path);
+  removeOnSignal(context, path);
   return path;
 }
 
@@ -46,4 +47,16 @@ function isAlive(pid: number): boolean {
     // Else it is another user's.
     return (error as NodeJS.ErrnoException).code !== 'ESRCH';
   }
+}
+
+/** A signal ends the command as it would by itself, but leaves nothing at `path`, where half a file is. */
+function removeOnSignal({ environment, exitNow, takeSignals }: CommandContext, path: string): void {
+  const { stop, stopNow } = takeSignals();
+  const end = (signal: NodeJS.Signals): never => exitNow(128 + constants.signals[signal]);
+  void stop.then(async (signal) => {
+    await environment.disk.remove(path).catch(() => {});
+    end(signal);
+  });
+  // A disk may hang.
+  void stopNow.then(end);
 }

@@ -11,12 +11,12 @@ import {
   answerProblem,
   startFakeNode,
   tableRoute,
-} from '../client/admin/fake-node.ts';
-import { freePort } from '../support/free-port.ts';
-import { requires } from '../support/requires.ts';
-import { type IssuedCertificate, TestCa } from '../support/test-ca.ts';
-import { type Finished, shiplog } from './shiplog-process.ts';
-import { LAUNCHER } from '../support/program.ts';
+} from '../../client/admin/fake-node.ts';
+import { freePort } from '../../support/free-port.ts';
+import { requires } from '../../support/requires.ts';
+import { type IssuedCertificate, TestCa } from '../../support/test-ca.ts';
+import { type Finished, shiplog } from '../shiplog-process.ts';
+import { LAUNCHER } from '../../support/program.ts';
 
 describe('shiplog', () => {
   let nodes: FakeNode[] = [];
@@ -74,7 +74,7 @@ describe('shiplog', () => {
 
     it('has the version of the package', async () => {
       const { version } = JSON.parse(
-        await readFile(join(import.meta.dirname, '../../package.json'), 'utf8'),
+        await readFile(join(import.meta.dirname, '../../../package.json'), 'utf8'),
       ) as { version: string };
       expect((await shiplog(['--version'])).stdout).to.equal(`${version}\n`);
     });

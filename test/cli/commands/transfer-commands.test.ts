@@ -5,12 +5,12 @@ import { mkdtemp, readFile, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { type FakeRoute, answerProblem, startFakeNode } from '../client/admin/fake-node.ts';
-import { type NodeProcess, TestCluster, eventually, pause } from '../support/cluster.ts';
-import { freePort } from '../support/free-port.ts';
-import { TcpProxy } from '../support/tcp-proxy.ts';
-import { shiplog, spawnShiplog } from './shiplog-process.ts';
-import { LAUNCHER } from '../support/program.ts';
+import { type FakeRoute, answerProblem, startFakeNode } from '../../client/admin/fake-node.ts';
+import { type NodeProcess, TestCluster, eventually, pause } from '../../support/cluster.ts';
+import { freePort } from '../../support/free-port.ts';
+import { TcpProxy } from '../../support/tcp-proxy.ts';
+import { shiplog, spawnShiplog } from '../shiplog-process.ts';
+import { LAUNCHER } from '../../support/program.ts';
 
 describe('shiplog export and import', () => {
   let directory: string;

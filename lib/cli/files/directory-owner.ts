@@ -1,13 +1,16 @@
 import type { Dirent } from 'node:fs';
 import { lchown, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { isMissing } from '../env/system-error.ts';
+import { isMissing } from '../../env/system-error.ts';
 
 /**
  * Does some work in a directory. What is new there belongs to whom the directory belongs to: a node could not
  * use what root has made among the data of its user.
  */
-export async function leftToOwner<Result>(directory: string, work: () => Promise<Result>): Promise<Result> {
+export async function withDirectoryOwner<Result>(
+  directory: string,
+  work: () => Promise<Result>,
+): Promise<Result> {
   const before = new Set((await entriesIn(directory)).map(({ name }) => name));
   try {
     return await work();

@@ -1,7 +1,7 @@
-import { ShiplogError } from '../base/errors.ts';
-import { type TlsFiles, parseTls } from '../server/config/tls-files.ts';
-import type { TlsCredentials } from '../env/network/tls-credentials.ts';
-import { textOf } from './text-of.ts';
+import { ShiplogError } from '../../base/errors.ts';
+import { type TlsFiles, parseTls } from '../../server/config/tls-files.ts';
+import type { TlsCredentials } from '../../env/network/tls-credentials.ts';
+import { readCredentialFile } from './credential-file.ts';
 
 /** By which CAs this process believes nodes, and what it shows to those that ask for a certificate. */
 export class ClientTls {
@@ -33,7 +33,7 @@ export class ClientTls {
    * @throws ShiplogError `bad-config`.
    */
   read(): TlsCredentials {
-    this.#credentials ??= parseTls(checked(this.#files), textOf);
+    this.#credentials ??= parseTls(checked(this.#files), readCredentialFile);
     return this.#credentials;
   }
 }

@@ -5,8 +5,8 @@ import {
   answerProblem,
   startFakeNode,
   tableRoute,
-} from '../client/admin/fake-node.ts';
-import { shiplog } from './shiplog-process.ts';
+} from '../../client/admin/fake-node.ts';
+import { shiplog } from '../shiplog-process.ts';
 
 describe('forget and rejoin', () => {
   let nodes: FakeNode[] = [];

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { EventEmitter } from 'node:events';
-import { type NodeSignals, takeNodeSignals } from '../../lib/server/node-signals.ts';
-import { RealClock } from '../../lib/env/time/real-clock.ts';
+import { type NodeSignals, takeNodeSignals } from '../../../lib/server/process/node-signals.ts';
+import { RealClock } from '../../../lib/env/time/real-clock.ts';
 
 describe('the signals of a node', () => {
   let process: EventEmitter;

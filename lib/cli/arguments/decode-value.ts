@@ -1,4 +1,4 @@
-import { ShiplogError } from '../base/errors.ts';
+import { ShiplogError } from '../../base/errors.ts';
 
 /**
  * A value, as it is.

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ClientToken } from '../../lib/cli/client-token.ts';
+import { ClientToken } from '../../../lib/cli/connection/client-token.ts';
 
 describe('the access token of a command', () => {
   let directory: string;

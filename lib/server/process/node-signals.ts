@@ -8,7 +8,7 @@
  *   others                           stop, as after a failure: a service manager then starts the node again
  */
 import type { EventEmitter } from 'node:events';
-import type { Clock } from '../env/time/clock.ts';
+import type { Clock } from '../../env/time/clock.ts';
 import { StopWish, type StopSignals } from './stop-signals.ts';
 
 export interface NodeSignals extends StopSignals {

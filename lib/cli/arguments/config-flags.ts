@@ -1,6 +1,6 @@
 /** The flags of a node, from the table of options. */
 import { type Command, Option } from 'commander';
-import { formatDuration, formatSize } from '../server/config/option-types.ts';
+import { formatDuration, formatSize } from '../../server/config/option-types.ts';
 import {
   type Config,
   OPTIONS,
@@ -8,8 +8,8 @@ import {
   type OptionGroup,
   type OptionName,
   flagOf,
-} from '../server/config/schema.ts';
-import type { ConfigInput } from '../server/config/load.ts';
+} from '../../server/config/schema.ts';
+import type { ConfigInput } from '../../server/config/load.ts';
 
 const HEADINGS: Readonly<Record<OptionGroup, string>> = {
   node: 'Options:',

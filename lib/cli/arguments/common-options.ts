@@ -1,0 +1,95 @@
+/** The options that several commands share, and the parsers that Commander calls for their values. */
+import { InvalidArgumentError } from 'commander';
+import { messageOf } from '../../base/errors.ts';
+import {
+  ACK_LEVEL_EXPECTED,
+  type AckLevel,
+  SYNCED_ACK_EXPECTED,
+  type SyncedAck,
+  parseAckLevel,
+} from '../../protocol/ack-level.ts';
+import { parseTtl } from '../../protocol/expiry.ts';
+import { parseNodeUrl } from '../../protocol/node-url.ts';
+import { parsePosition } from '../../protocol/position.ts';
+
+export const DEFAULT_URL = 'http://127.0.0.1:4455';
+
+/** For commander: `host:port` will do. */
+export function parseUrl(text: string): string {
+  const url = parseNodeUrl(text.includes('://') ? text : `http://${text}`);
+  if (url === undefined) throw new InvalidArgumentError('Expected a URL like http://127.0.0.1:4455.');
+  return url;
+}
+
+/**
+ * For commander: a key or value. Bytes that are no UTF-8 arrive here as U+FFFD, so that what was
+ * meant is lost; better refused than stored.
+ */
+export function parseText(text: string): string {
+  if (text.includes('\uFFFD')) {
+    throw new InvalidArgumentError('Expected UTF-8 text; encode other content first, e.g. with base64.');
+  }
+  return text;
+}
+
+/** For commander: a position. */
+export function parseMin(text: string): string {
+  if (parsePosition(text) === undefined) {
+    throw new InvalidArgumentError('Expected a position like 1.c04d-42.');
+  }
+  return text;
+}
+
+/** For commander: what the parameter `ttl` takes. */
+export function parseLifetime(text: string): string {
+  try {
+    parseTtl('it', text);
+  } catch (error) {
+    throw new InvalidArgumentError(`${messageOf(error).replace(/^.*?, expected/, 'Expected')}.`);
+  }
+  return text;
+}
+
+/** For commander. */
+export function parseAck(text: string): AckLevel {
+  const level = parseAckLevel(text);
+  if (level === undefined) throw new InvalidArgumentError(`Expected ${ACK_LEVEL_EXPECTED}.`);
+  return level;
+}
+
+export function parseSyncedAck(text: string): SyncedAck {
+  const level = parseAckLevel(text);
+  if (level === undefined || level === 'memory') {
+    throw new InvalidArgumentError(`Expected ${SYNCED_ACK_EXPECTED}.`);
+  }
+  return level;
+}
+
+export const URL_OPTION = [
+  '--url <url>',
+  `the node to ask (default: SHIPLOG_URL, else ${DEFAULT_URL})`,
+  parseUrl,
+] as const;
+export const TOKEN_OPTION = [
+  '--token-file <file>',
+  'file with the access token to show (default: SHIPLOG_TOKEN_FILE)',
+] as const;
+export const CA_OPTION = [
+  '--ca-file <file>',
+  "file with the CA of the nodes' certificates, beside the system's (default: SHIPLOG_CA_FILE)",
+] as const;
+export const ACK_OPTION = [
+  '--ack <level>',
+  `how durable the write has to be: ${ACK_LEVEL_EXPECTED} (default: as the server is configured)`,
+  parseAck,
+] as const;
+export const JSON_OPTION = ['--json', 'print JSON'] as const;
+
+/** For a number as an option: what commander calls. */
+export function integerIn(from: number, through: number): (text: string) => number {
+  return (text) => {
+    const value = Number(text);
+    if (/^\d+$/.test(text) && value >= from && value <= through) return value;
+    throw new InvalidArgumentError(`Expected an integer from ${from} to ${through}.`);
+  };
+}
