@@ -4,7 +4,7 @@
  * This table is the only place that knows how a code looks over HTTP.
  */
 import { AssertionError } from 'node:assert';
-import { CodedError, type ErrorDetails } from './coded-error.ts';
+import { CodedError, isShiplogError, type ErrorDetails } from './coded-error.ts';
 
 export { isShiplogError } from './coded-error.ts';
 
@@ -175,6 +175,28 @@ export class ShiplogError extends CodedError {
       retryAfterS: details.retryAfterS ?? (retryable && status === 503 ? 1 : undefined),
     });
   }
+}
+
+/**
+ * The `disk-full` error as a disk or SQLite reports it (ENOSPC, EDQUOT). Nothing is broken, and the same call
+ * may succeed once space is freed. The message can name a file, so clients get a general text in its place.
+ * Catch it with `isDiskFull`.
+ */
+export class DiskFullError extends ShiplogError {
+  constructor(message: string, { cause }: { readonly cause?: unknown } = {}) {
+    super('disk-full', message, { cause, retryAfterS: 5 });
+    this.name = 'DiskFullError';
+  }
+}
+
+/** Tests for a full disk, whichever layer reports it. A peer's `disk-full` response passes this test too. */
+export function isDiskFull(error: unknown): error is ShiplogError {
+  return isShiplogError(error, 'disk-full');
+}
+
+/** Returns true if a client may see the error's message. The message of any other error is only logged. */
+export function isPublicError(error: unknown): error is ShiplogError {
+  return isShiplogError(error) && error.status !== 500 && !(error instanceof DiskFullError);
 }
 
 /** `bad-request` for a part of a request. The message shows the beginning of its text. */

@@ -2,8 +2,7 @@
  * Exit codes, for scripts and service managers. Those from 64 on say why a node stopped: a service
  * manager must not restart a node whose data or configuration somebody has to look at first.
  */
-import { type ErrorCode, isShiplogError } from '../base/errors.ts';
-import { DiskFullError } from '../env/disk/disk.ts';
+import { type ErrorCode, isShiplogError, isDiskFull } from '../base/errors.ts';
 import { TransportError } from '../env/network/transport.ts';
 
 export const EXIT_CODES = {
@@ -93,7 +92,7 @@ function exitReasonOf(error: unknown): ExitReason {
   if (isShiplogError(error)) return REASON_OF_ERROR[error.code] ?? 'failed';
   // What the system said may lie below what we said about it.
   for (let each = error; each instanceof Error; each = each.cause) {
-    if (each instanceof DiskFullError) return 'diskFull';
+    if (isDiskFull(each)) return 'diskFull';
     const { code = '' } = each as NodeJS.ErrnoException;
     const reason = code.startsWith('SQLITE_IOERR') ? 'diskFailed' : REASON_OF_SYSTEM_ERROR[code];
     if (reason !== undefined) return reason;

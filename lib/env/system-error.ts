@@ -3,7 +3,7 @@
  * just `EIO: i/o error, write`.
  */
 import { constants } from 'node:os';
-import { DiskFullError } from './disk/disk.ts';
+import { DiskFullError } from '../base/errors.ts';
 
 /** Keeps `code`, `errno` and `syscall` of the system's error, which is the `cause`. */
 export class SystemError extends Error {
@@ -27,7 +27,9 @@ export class SystemError extends Error {
  * @returns DiskFullError for ENOSPC and EDQUOT, else a SystemError.
  */
 export function describeSystemError(cause: NodeJS.ErrnoException, action: string, path: string): Error {
-  if (isDiskFull(cause)) return new DiskFullError(`can not ${action} ${path}: ${reasonOf(cause)}`, { cause });
+  if (isOutOfSpace(cause)) {
+    return new DiskFullError(`can not ${action} ${path}: ${reasonOf(cause)}`, { cause });
+  }
   return new SystemError(`can not ${action} ${path}: ${reasonOf(cause)}`, cause, path);
 }
 
@@ -50,7 +52,7 @@ export function systemCodeOf({ code, errno }: NodeJS.ErrnoException): string | u
 }
 
 /** Also for errors that come from Node without a description. */
-export function isDiskFull(error: NodeJS.ErrnoException): boolean {
+export function isOutOfSpace(error: NodeJS.ErrnoException): boolean {
   const code = systemCodeOf(error);
   return code === 'ENOSPC' || code === 'EDQUOT';
 }

@@ -4,12 +4,10 @@
  * alone.
  */
 import { Broadcast } from '../base/async/broadcast.ts';
-import { type ErrorCode, ShiplogError, assert, messageOf, unreachable } from '../base/errors.ts';
-import { LIMITS } from '../base/limits.ts';
+import { retryWhileDiskFull } from '../env/disk/disk-full-retry.ts';
+import { type ErrorCode, ShiplogError, assert, messageOf, unreachable, isDiskFull } from '../base/errors.ts';
 import { POSITION_ZERO, formatPosition } from '../protocol/position.ts';
 import { Acknowledgements, type ConfirmedMember, keepsStep } from '../write/acknowledgements.ts';
-import { sleep } from '../env/time/clock.ts';
-import { DiskFullError } from '../env/disk/disk.ts';
 import { randomId } from '../env/random.ts';
 import type { VoteBook } from '../cluster/failover/vote-book.ts';
 import type { MemberList } from '../cluster/membership/member-list.ts';
@@ -254,7 +252,7 @@ export class NodeCore {
     } as const;
     // Durable first: what could not be written down is not followed, but tried again.
     await this.directory.setIdentity(upstream).catch((error: unknown) => {
-      if (!(error instanceof DiskFullError) || !this.directory.hasSaved(upstream)) throw error;
+      if (!isDiskFull(error) || !this.directory.hasSaved(upstream)) throw error;
     });
     this.#upstreamUrl = upstreamUrl;
   }
@@ -399,7 +397,7 @@ export class NodeCore {
       await work();
       return true;
     } catch (error) {
-      if (!(error instanceof DiskFullError)) throw error;
+      if (!isDiskFull(error)) throw error;
       this.options.logger.warn(`no disk space to ${what}`, { reason: error.message });
       return false;
     }
@@ -412,23 +410,19 @@ export class NodeCore {
     onWaiting: (reason: string) => void = () => {},
   ): Promise<void> {
     const { environment, logger } = this.options;
-    let isWaiting = false;
-    for (;;) {
-      try {
-        return await work();
-      } catch (error) {
-        if (!(error instanceof DiskFullError) || isEnding(this.#state)) throw error;
-        if (!isWaiting) {
-          logger.warn(`no disk space to ${what}; trying again`, { reason: error.message });
-          onWaiting(
-            `no disk space to ${what} on ${this.options.name} (${this.options.advertiseUrl}): ` +
-              'make room there; trying again',
-          );
-        }
-        isWaiting = true;
-        await sleep(environment.clock, LIMITS.diskFullRetryMs);
-      }
-    }
+    await retryWhileDiskFull({
+      clock: environment.clock,
+      attempt: work,
+      onDiskFull: (error, isFirst) => {
+        if (isEnding(this.#state)) throw error;
+        if (!isFirst) return;
+        logger.warn(`no disk space to ${what}; trying again`, { reason: error.message });
+        onWaiting(
+          `no disk space to ${what} on ${this.options.name} (${this.options.advertiseUrl}): ` +
+            'make room there; trying again',
+        );
+      },
+    });
   }
 
   // ——— may it answer? ———

@@ -3,7 +3,7 @@
  * time: a primary's group commit, a replica's receiver, or between them whoever ends or opens an epoch.
  */
 import type { EpochHistory } from '../protocol/epoch-history.ts';
-import { type ShiplogError, assert, isShiplogError } from '../base/errors.ts';
+import { type ShiplogError, assert, isShiplogError, isDiskFull } from '../base/errors.ts';
 import type { Batch } from '../protocol/operation.ts';
 import { OperationCursor, operationCount } from '../protocol/operation-codec.ts';
 import type { Metrics } from '../env/observe/metrics.ts';
@@ -70,7 +70,7 @@ export class Committer {
       return batches;
     } catch (error) {
       if (isShiplogError(error, 'log-poisoned')) this.#options.onPoisoned(error);
-      if (isShiplogError(error, 'disk-full')) this.#options.onDiskFull();
+      if (isDiskFull(error)) this.#options.onDiskFull();
       throw error;
     } finally {
       this.#isCommitting = false;

@@ -3,11 +3,11 @@
  * Whoever holds an engine has a consistent state.
  */
 import { endInTurn } from '../base/async/end-in-turn.ts';
+import { retryWhileDiskFull } from '../env/disk/disk-full-retry.ts';
 import type { EpochHistory, LogPoint } from '../protocol/epoch-history.ts';
-import { ShiplogError, isShiplogError } from '../base/errors.ts';
+import { ShiplogError, isDiskFull } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import { type Timer, sleep } from '../env/time/clock.ts';
-import { DiskFullError } from '../env/disk/disk.ts';
+import type { Timer } from '../env/time/clock.ts';
 import { Committer } from './committer.ts';
 import { DiskRoom } from './disk-room.ts';
 import type { ClusterTime } from './table/cluster-time.ts';
@@ -156,7 +156,7 @@ export class Engine implements HotReads {
       // What the store holds shall not need the log: frames up to there are not read again. A
       // reader or a full disk can be in the way; then the log keeps what it has until the next checkpoint.
       const checkpointed = await store.checkpoint().catch((error: unknown) => {
-        if (!(error instanceof DiskFullError)) throw error;
+        if (!isDiskFull(error)) throw error;
         return undefined;
       });
       wal = await Wal.open({
@@ -202,19 +202,16 @@ export class Engine implements HotReads {
   }
 
   /** Nobody is there yet who could be told that the disk is full: the start waits for space. */
-  async #roomToReplay(): Promise<void> {
-    for (;;) {
-      if (this.#options.isEnding()) throw new ShiplogError('stopping', 'this node is stopping');
-      try {
+  #roomToReplay(): Promise<void> {
+    return retryWhileDiskFull({
+      clock: this.#options.node.environment.clock,
+      attempt: async () => {
+        if (this.#options.isEnding()) throw new ShiplogError('stopping', 'this node is stopping');
         await this.table.room(REPLAYED_BYTES_MAX);
-        return;
-      } catch (error) {
-        if (!isShiplogError(error, 'disk-full')) throw error;
-        // The log that is kept for others may be what has filled it.
-        this.#removeOldLog();
-        await sleep(this.#options.node.environment.clock, LIMITS.diskFullRetryMs);
-      }
-    }
+      },
+      // The log that is kept for others may be what has filled it.
+      onDiskFull: () => this.#removeOldLog(),
+    });
   }
 
   get history(): EpochHistory {

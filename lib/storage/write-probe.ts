@@ -6,9 +6,10 @@
  * last time, a small write is made and synced: to a file without a name, on the disk of the log, not to the
  * log, which would grow.
  */
+import { isDiskFull } from '../base/errors.ts';
 import type { Committer } from './committer.ts';
 import { type Clock, sleep } from '../env/time/clock.ts';
-import { type Disk, type DiskFile, DiskFullError, writeFully } from '../env/disk/disk.ts';
+import { type Disk, type DiskFile, writeFully } from '../env/disk/disk.ts';
 
 const LOOK_INTERVAL_MS = 100;
 const PROBE = Buffer.alloc(512, 'probe ');
@@ -38,7 +39,7 @@ export class WriteProbe {
     const { writtenCount } = committer;
     if (writtenCount === this.#seenCount && !committer.isWriting) {
       await this.#write().catch((error: unknown) => {
-        if (!(error instanceof DiskFullError)) throw error;
+        if (!isDiskFull(error)) throw error;
       });
       return;
     }

@@ -5,7 +5,7 @@
  * of several clients share frames; what one client wants to happen together is a frame of its own.
  */
 import type { EpochRef } from '../protocol/epoch-history.ts';
-import { ShiplogError, assert, isShiplogError, messageOf, unreachable } from '../base/errors.ts';
+import { ShiplogError, assert, isShiplogError, messageOf, unreachable, isDiskFull } from '../base/errors.ts';
 import { KIB, LIMITS } from '../base/limits.ts';
 import { type DataOperation, NO_REQUEST, type PutOperation } from '../protocol/operation.ts';
 import {
@@ -634,11 +634,9 @@ export class GroupCommit {
       for (const [index, frame] of group.frames.entries()) frame.resolve(batches[index]!.firstLsn);
       for (const dependent of group.dependents) dependent.resolve(batches.at(-1)!.lastLsn);
     } catch (error) {
-      if (isShiplogError(error, 'disk-full')) this.#warnOfFullDisk(error);
+      if (isDiskFull(error)) this.#warnOfFullDisk(error);
       const isCertain =
-        isShiplogError(error, 'disk-full') ||
-        isShiplogError(error, 'stopping') ||
-        isShiplogError(error, 'outcome-unknown');
+        isDiskFull(error) || isShiplogError(error, 'stopping') || isShiplogError(error, 'outcome-unknown');
       const answer = isCertain ? error : unknownOutcome(error);
       for (const waiting of [...group.frames, ...group.dependents]) waiting.reject(answer);
     }

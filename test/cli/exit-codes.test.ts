@@ -1,8 +1,7 @@
 import { expect } from 'chai';
 
-import { ShiplogError } from '../../lib/base/errors.ts';
+import { DiskFullError, ShiplogError } from '../../lib/base/errors.ts';
 import { exitCodeOf } from '../../lib/cli/exit-codes.ts';
-import { DiskFullError } from '../../lib/env/disk/disk.ts';
 import { describeSystemError } from '../../lib/env/system-error.ts';
 
 describe('exit codes', () => {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { DiskFullError } from '../../lib/env/disk/disk.ts';
+import { DiskFullError } from '../../lib/base/errors.ts';
 import { TestServer, rawProblemOf } from './test-server.ts';
 
 describe('POST /promote', () => {

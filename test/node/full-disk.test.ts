@@ -1,6 +1,5 @@
 import { expect } from 'chai';
-import { ShiplogError } from '../../lib/base/errors.ts';
-import { DiskFullError } from '../../lib/env/disk/disk.ts';
+import { DiskFullError, ShiplogError } from '../../lib/base/errors.ts';
 import { type Logger, SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { DiskFullError } from '../../lib/env/disk/disk.ts';
+import { DiskFullError } from '../../lib/base/errors.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 
 const retention = { bytesMin: 0, msMin: 0, bytesMax: 1 << 30, msMax: 3_600_000 };

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
-import { type Disk, DiskFullError, readWhole, writeFully } from '../../lib/env/disk/disk.ts';
+import { DiskFullError } from '../../lib/base/errors.ts';
+import { type Disk, readWhole, writeFully } from '../../lib/env/disk/disk.ts';
 import { diskSuite } from '../env/disk/disk-suite.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { type DiskFault, MemoryDisk, SECTOR_BYTES } from './memory-disk.ts';

@@ -14,11 +14,10 @@
  * Everything that is left to chance is drawn from the seed.
  */
 import { dirname } from 'node:path';
-import { ShiplogError, assert } from '../../lib/base/errors.ts';
+import { DiskFullError, ShiplogError, assert } from '../../lib/base/errors.ts';
 import {
   type Disk,
   type DiskFile,
-  DiskFullError,
   type DiskLock,
   type OpenOptions,
   readWhole,

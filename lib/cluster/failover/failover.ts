@@ -11,11 +11,10 @@
  * Every second the members are asked who have no live stream to us, or all where we follow nobody.
  */
 import { type Epoch, type EpochRef, isEpochRef, isWithinReach } from '../../protocol/epoch-history.ts';
-import { type ErrorCode, ShiplogError } from '../../base/errors.ts';
+import { type ErrorCode, ShiplogError, isDiskFull } from '../../base/errors.ts';
 import { isId } from '../../base/id.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { type Timer, sleep } from '../../env/time/clock.ts';
-import { DiskFullError } from '../../env/disk/disk.ts';
 import { randomId } from '../../env/random.ts';
 import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
@@ -170,7 +169,7 @@ export class Failover {
       if (known === undefined || known.url === peer.url) continue;
       await members.add(peer).catch((error: unknown) => {
         // It is known until the next start, and saved when there is room.
-        if (!(error instanceof DiskFullError)) throw error;
+        if (!isDiskFull(error)) throw error;
       });
     }
   }

@@ -13,7 +13,6 @@ import { COMMANDS } from '../../base/installation.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { epochTagOf, formatPosition } from '../../protocol/position.ts';
 import { deadlineAfter, sleep } from '../../env/time/clock.ts';
-import { DiskFullError } from '../../env/disk/disk.ts';
 import { randomId } from '../../env/random.ts';
 import type { Member } from '../membership/member-list.ts';
 import type { RoleChange } from './change-lock.ts';
@@ -514,6 +513,5 @@ function toldState(refusal: ShiplogError): PeerState | undefined {
 }
 
 function codeOf(error: unknown): string {
-  if (error instanceof DiskFullError) return 'disk-full';
   return isShiplogError(error) ? error.code : 'internal';
 }

@@ -3,11 +3,10 @@
  * one. A start that finds such a change half done finishes it by the same steps.
  */
 import { EpochHistory, type EpochRef, type LogPoint } from '../../protocol/epoch-history.ts';
-import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
+import { ShiplogError, isShiplogError, messageOf, isDiskFull } from '../../base/errors.ts';
 import type { EpochBeginKind, EpochEndOperation, Operation } from '../../protocol/operation.ts';
 import { OWN_WRITE_LEVEL, WRITE_KINDS } from '../../protocol/write-level.ts';
 import { keepsStep } from '../../write/acknowledgements.ts';
-import { DiskFullError } from '../../env/disk/disk.ts';
 import type { Environment } from '../../env/environment.ts';
 import type { FailoverHost, FenceKind } from './failover-host.ts';
 import { findFork } from './find-fork.ts';
@@ -172,7 +171,7 @@ export class RoleChanges implements FailoverHost {
   saveAgain(): void {
     const { directory, members, upstream } = this.#core;
     const unlessFull = (error: unknown): void => {
-      if (!(error instanceof DiskFullError)) this.#core.fail(error);
+      if (!isDiskFull(error)) this.#core.fail(error);
     };
     if (this.#isSavingAgain || (directory.isIdentitySaved && members.isSaved)) return;
     this.#isSavingAgain = true;

@@ -11,6 +11,7 @@ import {
   isWithinReach,
 } from '../../protocol/epoch-history.ts';
 import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
+import { retryWhileDiskFull } from '../../env/disk/disk-full-retry.ts';
 import { hex32 } from '../../base/integers.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
 import { checkOperations } from '../../protocol/operation-codec.ts';
@@ -602,29 +603,29 @@ class StreamSession {
 
   async #commit(group: readonly FrameSource[]): Promise<void> {
     const { sink, clock, logger } = this.#options;
-    for (let isFirst = true; ; isFirst = false) {
-      try {
-        await sink.commit(group);
-        this.trouble = undefined;
-        this.#onProgress();
-        this.#notifier.ring();
-        return;
-      } catch (error) {
-        if (isShiplogError(error, 'disk-full') && !this.#connection.signal.aborted) {
+    try {
+      await retryWhileDiskFull({
+        clock,
+        attempt: async () => {
+          await sink.commit(group);
+          this.trouble = undefined;
+          this.#onProgress();
+          this.#notifier.ring();
+        },
+        onDiskFull: (error, isFirst) => {
+          if (this.#connection.signal.aborted) throw error;
           // Not reading is the back-pressure: the primary keeps what we can't take.
           if (isFirst) {
             logger.warn('no disk space for the log; the stream waits', { retryMs: LIMITS.diskFullRetryMs });
           }
           this.trouble = error.message;
-          await sleep(clock, LIMITS.diskFullRetryMs);
-          continue;
-        }
-        const isPeersFault =
-          isShiplogError(error) && ['peer-protocol', 'history-diverged', 'disk-full'].includes(error.code);
-        this.#sinkError = isPeersFault ? error : new SinkFailure('the sink failed', { cause: error });
-        this.#connection.abort(this.#sinkError);
-        return;
-      }
+        },
+      });
+    } catch (error) {
+      const isPeersFault =
+        isShiplogError(error) && ['peer-protocol', 'history-diverged', 'disk-full'].includes(error.code);
+      this.#sinkError = isPeersFault ? error : new SinkFailure('the sink failed', { cause: error });
+      this.#connection.abort(this.#sinkError);
     }
   }
 

@@ -3,7 +3,14 @@
  * follower. Only durable frames leave. A stream is pulled by whoever writes it to the socket, so a
  * slow follower costs one chunk and its place in the log.
  */
-import { ShiplogError, assert, isShiplogError, messageOf, unreachable } from '../../base/errors.ts';
+import {
+  ShiplogError,
+  assert,
+  isShiplogError,
+  messageOf,
+  unreachable,
+  isDiskFull,
+} from '../../base/errors.ts';
 import { ID } from '../../base/id.ts';
 import { hex32 } from '../../base/integers.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -12,7 +19,7 @@ import { FIRST_WRITE_LEVEL, OWN_WRITE_LEVEL } from '../../protocol/write-level.t
 import type { ConfirmedMember } from '../../write/acknowledgements.ts';
 import { Notifier } from '../../env/time/notifier.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
-import { type Disk, DiskFullError } from '../../env/disk/disk.ts';
+import type { Disk } from '../../env/disk/disk.ts';
 import { type Random, randomId } from '../../env/random.ts';
 import {
   type TransportRequest,
@@ -649,7 +656,7 @@ export class LogSender {
         stream.dropping.signal,
       );
     } catch (error) {
-      if (error instanceof DiskFullError) {
+      if (isDiskFull(error)) {
         throw new ShiplogError(
           'disk-full',
           `the primary has no disk space to save this replica as a member: ${error.message}`,

@@ -1,7 +1,6 @@
 /** What an upstream tells beside the log, and what that means for this node. */
-import type { ShiplogError } from '../../base/errors.ts';
+import { type ShiplogError, isDiskFull } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { DiskFullError } from '../../env/disk/disk.ts';
 import type { Failover } from '../failover/failover.ts';
 import type { HeardPosition } from '../failover/vote-book.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
@@ -178,7 +177,7 @@ export class UpstreamEvents implements UpstreamListener {
         upstream.noteRefused();
         return void this.#leaveId(error).catch((cause: unknown) => {
           // It is refused again, and comes back here.
-          if (!(cause instanceof DiskFullError)) this.#core.fail(cause);
+          if (!isDiskFull(cause)) this.#core.fail(cause);
         });
       default:
         void this.#core.diverge(error.message, error.code).catch((cause: unknown) => this.#core.fail(cause));

@@ -4,10 +4,10 @@
  * them writers, waiting for that client.
  */
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
-import { ShiplogError } from '../../base/errors.ts';
+import { ShiplogError, isDiskFull } from '../../base/errors.ts';
 import { LIMITS, MIB } from '../../base/limits.ts';
 import type { KeyedRow } from '../../protocol/row.ts';
-import { type Disk, DiskFullError } from '../../env/disk/disk.ts';
+import type { Disk } from '../../env/disk/disk.ts';
 import type { Store, TableCopy } from '../../storage/table/store.ts';
 
 /** Left free beside a copy, for the log. */
@@ -86,7 +86,7 @@ export class TableExports {
     } catch (error) {
       // The copy may be whole, and only have found no way to be opened.
       await disk.remove(path).catch(() => {});
-      if (error instanceof DiskFullError) {
+      if (isDiskFull(error)) {
         throw new ShiplogError('disk-full', `no space for an export: ${error.message}`, { cause: error });
       }
       throw error;

@@ -6,7 +6,7 @@
  *   http ─▶ body ─▶ LineSplitter ─▶ ImportLines ─▶ gathered ─▶ on its way ─▶ node.writeBatch
  */
 import type { BodyReservation } from '../../base/body-budget.ts';
-import { ShiplogError, isShiplogError } from '../../base/errors.ts';
+import { ShiplogError, isShiplogError, isPublicError } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
 import type { Clock } from '../../env/time/clock.ts';
@@ -105,10 +105,9 @@ export class ImportRun implements RunningImport {
 
   /** Says with the reason what is in the cluster, and from where to go on. */
   #errorOf({ error, line, uncertainThroughLine }: ImportFailure): ShiplogError {
-    const known =
-      isShiplogError(error) && error.status !== 500
-        ? error
-        : new ShiplogError('internal', 'the node failed; its log says why', { cause: error });
+    const known = isPublicError(error)
+      ? error
+      : new ShiplogError('internal', 'the node failed; its log says why', { cause: error });
     const extra = {
       ...known.extra,
       lines: this.#durableLines,

@@ -4,6 +4,8 @@
  * The contract that recovery is built on: bytes survive a crash only after `sync`, names only after
  * `syncDirectory`. Of unsynced bytes any subset may survive, in any order, zero-filled or not.
  */
+import { DiskFullError } from '../../base/errors.ts';
+
 export interface Disk {
   open(path: string, options: OpenOptions): Promise<DiskFile>;
   /** Names in a directory, sorted; an empty list where the directory does not exist. */
@@ -76,14 +78,6 @@ export interface DiskLock {
    */
   isInPlace(): Promise<boolean>;
   release(): Promise<void>;
-}
-
-/** ENOSPC or EDQUOT: nothing is broken, space may come back. */
-export class DiskFullError extends Error {
-  constructor(message: string, options: { cause?: unknown } = {}) {
-    super(message, options);
-    this.name = 'DiskFullError';
-  }
 }
 
 /**

@@ -3,10 +3,10 @@
  * The last line is a checksum, so a damaged file is refused instead of believed. Each says its format.
  */
 import { crc32 } from 'node:zlib';
-import { ShiplogError } from '../../base/errors.ts';
+import { ShiplogError, isDiskFull } from '../../base/errors.ts';
 import { hex32 } from '../../base/integers.ts';
 import { isOutOfDescriptors } from './descriptor-reserve.ts';
-import { type Disk, DiskFullError, readWhole, writeFully } from './disk.ts';
+import { type Disk, readWhole, writeFully } from './disk.ts';
 
 const FORMAT = 1;
 
@@ -48,7 +48,7 @@ export class DurableJsonFile {
       try {
         await writeDurableJson(this.#disk, this.#directory, this.#name, value);
       } catch (error) {
-        if (!(error instanceof DiskFullError) && !isOutOfDescriptors(error as NodeJS.ErrnoException)) {
+        if (!isDiskFull(error) && !isOutOfDescriptors(error as NodeJS.ErrnoException)) {
           this.onDiskFailed(error);
         }
         throw error;

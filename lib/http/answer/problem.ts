@@ -1,6 +1,5 @@
-import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
+import { DiskFullError, ShiplogError, messageOf, isPublicError } from '../../base/errors.ts';
 import { problemText } from '../../protocol/problem.ts';
-import { DiskFullError } from '../../env/disk/disk.ts';
 import { http } from '../../env/network/node-http.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 
@@ -29,10 +28,11 @@ export function problemOf(error: unknown): Problem {
 }
 
 function asKnown(error: unknown): ShiplogError {
-  if (error instanceof ShiplogError) return error;
-  return error instanceof DiskFullError
-    ? new ShiplogError('disk-full', FULL_DISK_DETAIL, { retryAfterS: 5 })
-    : new ShiplogError('internal', INTERNAL_DETAIL);
+  // The disk's own message names a file.
+  if (error instanceof DiskFullError) {
+    return new ShiplogError('disk-full', FULL_DISK_DETAIL, { retryAfterS: error.retryAfterS });
+  }
+  return error instanceof ShiplogError ? error : new ShiplogError('internal', INTERNAL_DETAIL);
 }
 
 /**
@@ -44,7 +44,7 @@ export function logIfInternal(
   { method, route }: { readonly method: string; readonly route: string | undefined },
   error: unknown,
 ): void {
-  if (!isShiplogError(error) || error.status === 500) {
+  if (!isPublicError(error)) {
     logger.error('a request failed', {
       method,
       route,

@@ -1,7 +1,7 @@
 /** `DELETE /keys`: all keys in a range, in many batches. The answer grows meanwhile, as that of an import. */
 import type { Router } from '@koa/router';
 
-import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
+import { ShiplogError, messageOf, isPublicError } from '../../base/errors.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import type { KeyRemoval } from '../../data/write-api.ts';
 import { DATA_HEADERS } from '../answer/data-answer.ts';
@@ -55,10 +55,9 @@ export function addKeysRoute(
       }
     } catch (error) {
       if (ctx.res.destroyed) throw new ClientGoneError();
-      const known =
-        isShiplogError(error) && error.status !== 500
-          ? error
-          : new ShiplogError('internal', 'the node failed; its log says why', { cause: error });
+      const known = isPublicError(error)
+        ? error
+        : new ShiplogError('internal', 'the node failed; its log says why', { cause: error });
       logger.info('a deletion of many keys broke off', {
         deleted: removal.deleted,
         reason: messageOf(error),

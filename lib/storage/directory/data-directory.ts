@@ -15,9 +15,9 @@
  */
 import { dirname } from 'node:path';
 import { EpochHistory, type Epoch, type LogPoint } from '../../protocol/epoch-history.ts';
-import { ShiplogError, messageOf } from '../../base/errors.ts';
+import { ShiplogError, messageOf, isDiskFull } from '../../base/errors.ts';
 import { DurableJsonFile, readDurableJson, writeDurableJson } from '../../env/disk/durable-file.ts';
-import { type Disk, DiskFullError, type DiskLock } from '../../env/disk/disk.ts';
+import type { Disk, DiskLock } from '../../env/disk/disk.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { NodeRole } from '../../protocol/status-document.ts';
 
@@ -179,7 +179,7 @@ export class DataDirectory {
           .setIdentity(directory.isCopy ? {} : { closedTable: undefined })
           .catch((error: unknown) => {
             // What is there can still be read.
-            if (!(error instanceof DiskFullError)) throw error;
+            if (!isDiskFull(error)) throw error;
             options.logger.warn('the disk is full: this node starts with what it has', {
               reason: error.message,
             });

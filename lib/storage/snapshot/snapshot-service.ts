@@ -5,11 +5,11 @@
  * right after gets the same. A transfer that was cut names the file it had by its ETag and gets the
  * rest of exactly that file, or a whole new one — never the rest of another.
  */
-import { isShiplogError, messageOf, ShiplogError } from '../../base/errors.ts';
+import { isShiplogError, messageOf, ShiplogError, isDiskFull } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
 import { problemText } from '../../protocol/problem.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
-import { type Disk, DiskFullError } from '../../env/disk/disk.ts';
+import type { Disk } from '../../env/disk/disk.ts';
 import { type TransportRequest, type TransportResponse, bodyOf } from '../../env/network/transport.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
@@ -443,7 +443,7 @@ async function exportTo(store: Store, path: string): Promise<SnapshotFile> {
   try {
     return await store.exportSnapshot(path);
   } catch (error) {
-    if (error instanceof DiskFullError) {
+    if (isDiskFull(error)) {
       throw new ShiplogError('disk-full', `no space for a snapshot: ${error.message}`, { cause: error });
     }
     if (isShiplogError(error)) throw error;

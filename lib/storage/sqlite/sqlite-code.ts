@@ -7,7 +7,7 @@
  */
 import { closeSync, fsyncSync, openSync, rmSync, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { isDiskFull, systemCodeOf } from '../../env/system-error.ts';
+import { isOutOfSpace, systemCodeOf } from '../../env/system-error.ts';
 
 /** With these SQLite reports that it could not make, write or cut a file, for whatever reason. */
 const CODES_WITHOUT_REASON: readonly unknown[] = [
@@ -40,7 +40,7 @@ function isWithoutSpace(directory: string): boolean {
     fsyncSync(file);
     return false;
   } catch (error) {
-    return isDiskFull(error as NodeJS.ErrnoException);
+    return isOutOfSpace(error as NodeJS.ErrnoException);
   } finally {
     if (file !== undefined) closeSync(file);
   }

@@ -14,14 +14,20 @@ import SqliteDatabase, { type Database } from 'better-sqlite3';
 import { DAMAGE_REMEDY } from '../damage-remedy.ts';
 import type { DigestPoint } from '../../protocol/digest-point.ts';
 import { EpochHistory } from '../../protocol/epoch-history.ts';
-import { assert, isShiplogError, messageOf, ShiplogError } from '../../base/errors.ts';
+import {
+  DiskFullError,
+  assert,
+  isShiplogError,
+  messageOf,
+  ShiplogError,
+  isDiskFull,
+} from '../../base/errors.ts';
 import type { IdempotencyRecord } from '../../protocol/idempotency-record.ts';
 import { MIB } from '../../base/limits.ts';
 import type { Batch } from '../../protocol/operation.ts';
 import { checkOperations, operationCount } from '../../protocol/operation-codec.ts';
 import type { KeyedRow, StoredRow } from '../../protocol/row.ts';
 import type { Clock } from '../../env/time/clock.ts';
-import { DiskFullError } from '../../env/disk/disk.ts';
 import { bytesLacking } from '../../env/disk/free-bytes.ts';
 import { makeInPlaceFile } from '../../env/disk/in-place-file.ts';
 import { RealClock } from '../../env/time/real-clock.ts';
@@ -595,7 +601,7 @@ function joined(
  * has to look.
  */
 function storeError(error: unknown, what: string, code = (error as { readonly code?: unknown }).code): Error {
-  if (error instanceof DiskFullError) return new DiskFullError(`${what}: ${error.message}`, { cause: error });
+  if (isDiskFull(error)) return new DiskFullError(`${what}: ${error.message}`, { cause: error });
   const known = isShiplogError(error)
     ? error
     : errorOf(typeof code === 'string' ? code : 'unknown', messageOf(error), error);

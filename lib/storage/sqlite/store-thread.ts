@@ -4,8 +4,7 @@
  */
 import { extname, join } from 'node:path';
 import { Worker } from 'node:worker_threads';
-import { ShiplogError, isErrorCode, messageOf } from '../../base/errors.ts';
-import { DiskFullError } from '../../env/disk/disk.ts';
+import { DiskFullError, ShiplogError, isErrorCode, messageOf } from '../../base/errors.ts';
 import {
   CLOSE_MESSAGE,
   type StoreCallMessage,
@@ -101,13 +100,13 @@ export class StoreThread {
 
 /** What an error of SQLite means here, by its code. */
 export function errorOf(code: string, message: string, cause?: unknown): Error {
-  if (isDiskFull(code)) return new DiskFullError(`SQLite found no space: ${message}`, { cause });
+  if (isOutOfSpaceCode(code)) return new DiskFullError(`SQLite found no space: ${message}`, { cause });
   if (isErrorCode(code)) return new ShiplogError(code, message, { cause });
   return failure(`${message} (${code})`, cause);
 }
 
 /** SQLite extends its shared index file without a reason given: SHMSIZE can hardly mean anything else. */
-function isDiskFull(code: string): boolean {
+function isOutOfSpaceCode(code: string): boolean {
   return code === 'SQLITE_FULL' || code === 'SQLITE_IOERR_SHMSIZE' || code === 'ENOSPC' || code === 'EDQUOT';
 }
 

@@ -3,10 +3,9 @@
  * has covered may be removed from the log.
  */
 import type { LogPoint } from '../../protocol/epoch-history.ts';
-import { ShiplogError } from '../../base/errors.ts';
+import { ShiplogError, isDiskFull } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
-import { DiskFullError } from '../../env/disk/disk.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
@@ -134,7 +133,7 @@ export class Checkpointer {
       }
       return point;
     } catch (error) {
-      if (!(error instanceof DiskFullError)) throw error;
+      if (!isDiskFull(error)) throw error;
       this.#trouble.note(error);
       // The log must not take the room that a checkpoint needs.
       this.#isHeldUp = false;

@@ -5,14 +5,14 @@
  * leave memory only when the store's own reads show them.
  */
 import { ShiplogError, messageOf } from '../../base/errors.ts';
+import { retryWhileDiskFull } from '../../env/disk/disk-full-retry.ts';
 import type { IdempotencyRecord } from '../../protocol/idempotency-record.ts';
 import { LIMITS, MIB } from '../../base/limits.ts';
 import type { Batch } from '../../protocol/operation.ts';
 import type { OperationCursor } from '../../protocol/operation-codec.ts';
 import type { StoredRow } from '../../protocol/row.ts';
 import { Watermark } from '../../base/async/watermark.ts';
-import { type Clock, type Timer, sleep } from '../../env/time/clock.ts';
-import { DiskFullError } from '../../env/disk/disk.ts';
+import type { Clock, Timer } from '../../env/time/clock.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
 import type { ClusterTime } from './cluster-time.ts';
@@ -86,7 +86,7 @@ export class VisibleTable {
   readonly #stopping = new AbortController();
   #failure: Error | undefined;
   /** Why the store takes nothing for now. */
-  #fullDisk: DiskFullError | undefined;
+  #fullDisk: ShiplogError | undefined;
   #idleWaiters: (() => void)[] = [];
   #roomWaiters: (() => void)[] = [];
 
@@ -472,26 +472,27 @@ export class VisibleTable {
    * meanwhile.
    * @returns false where the table was stopped before there was room.
    */
-  async #apply(batches: readonly Batch[]): Promise<boolean> {
+  #apply(batches: readonly Batch[]): Promise<boolean> {
     const { clock, store, metrics, logger } = this.#options;
-    for (;;) {
-      const startedMs = clock.monotonicMs();
-      try {
+    return retryWhileDiskFull({
+      clock,
+      signal: this.#stopping.signal,
+      attempt: async (isRetry) => {
+        if (isRetry && this.#isStopped) return false;
+        const startedMs = clock.monotonicMs();
         await store.apply(batches);
         this.#fullDisk = undefined;
         metrics.applySeconds.observe((clock.monotonicMs() - startedMs) / 1000);
         return true;
-      } catch (error) {
-        if (!(error instanceof DiskFullError)) throw error;
+      },
+      onDiskFull: (error) => {
         if (this.#fullDisk === undefined) {
           logger.warn('the store has no disk space; trying again', { retryMs: LIMITS.diskFullRetryMs });
         }
         this.#fullDisk = error;
         this.#wakeRoomWaiters();
-        await sleep(clock, LIMITS.diskFullRetryMs, this.#stopping.signal).catch(() => {});
-        if (this.#isStopped) return false;
-      }
-    }
+      },
+    });
   }
 
   async #beginDigests(): Promise<void> {

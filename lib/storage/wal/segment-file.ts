@@ -6,8 +6,9 @@
  * journal too. What it costs is that the bytes of the log are written twice. Zeros behind the last record are
  * the end of the log, as the end of the file is.
  */
+import { isDiskFull } from '../../base/errors.ts';
 import { KIB, MIB } from '../../base/limits.ts';
-import { type DiskFile, DiskFullError, writeFully } from '../../env/disk/disk.ts';
+import { type DiskFile, writeFully } from '../../env/disk/disk.ts';
 
 const ZEROS = Buffer.alloc(1 * MIB);
 /** Of a segment: small ones get fewer. */
@@ -54,7 +55,7 @@ export class SegmentFile {
       await writeFully(this.#file, offset, bytes, ZEROS.subarray(0, zeroBytes));
       this.#sizeBytes = end + zeroBytes;
     } catch (error) {
-      if (!(error instanceof DiskFullError)) throw error;
+      if (!isDiskFull(error)) throw error;
       // The last space is not for zeros. This segment goes without.
       this.#zeroBytes = 0;
       await writeFully(this.#file, offset, bytes);

@@ -8,13 +8,13 @@
  * for data that is gone). A full disk does not: the file is cut back to its last durable byte.
  */
 import type { EpochHistory, EpochRef, LogPoint } from '../../protocol/epoch-history.ts';
-import { ShiplogError, assert, isShiplogError, messageOf } from '../../base/errors.ts';
+import { ShiplogError, assert, messageOf, isDiskFull } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
 import type { Batch, ControlOperation, EpochEndOperation, Operation } from '../../protocol/operation.ts';
 import { checkOperations, encodeOperations } from '../../protocol/operation-codec.ts';
 import { Watermark } from '../../base/async/watermark.ts';
 import type { Clock } from '../../env/time/clock.ts';
-import { type Disk, type DiskFile, DiskFullError, writeFully } from '../../env/disk/disk.ts';
+import { type Disk, type DiskFile, writeFully } from '../../env/disk/disk.ts';
 import type { Random } from '../../env/random.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
@@ -243,7 +243,7 @@ export class Wal {
     } catch (error) {
       // Once more, in the space that was held back for this.
       if (
-        !isShiplogError(error, 'disk-full') ||
+        !isDiskFull(error) ||
         !sources.some(({ control }) => control !== undefined) ||
         !(await this.#releaseReserve())
       ) {
@@ -336,7 +336,7 @@ export class Wal {
     try {
       await (isLast ? file.appendLast(offset, bytes) : file.append(offset, bytes));
     } catch (error) {
-      if (!(error instanceof DiskFullError)) throw this.#poisoned('a write', error);
+      if (!isDiskFull(error)) throw this.#poisoned('a write', error);
       await file.cut(offset).catch((cause: unknown) => {
         throw this.#poisoned('cutting back after a full disk', cause);
       });
@@ -410,7 +410,7 @@ export class Wal {
       await disk.rename(sparePath, path);
     } catch (error) {
       await file?.close();
-      if (!(error instanceof DiskFullError)) throw this.#poisoned('making a segment', error);
+      if (!isDiskFull(error)) throw this.#poisoned('making a segment', error);
       throw new ShiplogError('disk-full', `no room for another segment: ${messageOf(error)}`, {
         cause: error,
         retryAfterS: 5,
@@ -597,7 +597,7 @@ export class Wal {
       if (this.#poison === undefined && !this.#isActiveSealed) await this.#writeLastMark('clean-stop');
     } catch (error) {
       // Without the mark the next start reads as after a crash, which loses nothing.
-      if (!isShiplogError(error, 'disk-full')) throw error;
+      if (!isDiskFull(error)) throw error;
     } finally {
       await this.#activeFile.close();
       this.#activeFile = undefined;

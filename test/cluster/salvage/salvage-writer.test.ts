@@ -1,7 +1,8 @@
 import { crc32 } from 'node:zlib';
 import { expect } from 'chai';
+import { DiskFullError } from '../../../lib/base/errors.ts';
 import type { DataOperation } from '../../../lib/protocol/operation.ts';
-import { readWhole, writeFully, DiskFullError } from '../../../lib/env/disk/disk.ts';
+import { readWhole, writeFully } from '../../../lib/env/disk/disk.ts';
 import { writeSalvage } from '../../../lib/cluster/salvage/salvage-writer.ts';
 import { SalvageReader } from '../../../lib/cluster/salvage/salvage-reader.ts';
 import { type DiskCall, type DiskFault, MemoryDisk } from '../../support/memory-disk.ts';

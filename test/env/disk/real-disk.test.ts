@@ -17,7 +17,8 @@ import {
 import { syncBuiltinESMExports } from 'node:module';
 import { constants } from 'node:os';
 import { stub } from 'sinon';
-import { DiskFullError, writeFully } from '../../../lib/env/disk/disk.ts';
+import { DiskFullError } from '../../../lib/base/errors.ts';
+import { writeFully } from '../../../lib/env/disk/disk.ts';
 import { RealDisk } from '../../../lib/env/disk/real-disk.ts';
 import { describeSyncError, describeSystemError, SystemError } from '../../../lib/env/system-error.ts';
 import { requires } from '../../support/requires.ts';

@@ -2,8 +2,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { isShiplogError } from '../../../lib/base/errors.ts';
-import { DiskFullError } from '../../../lib/env/disk/disk.ts';
+import { DiskFullError, isShiplogError } from '../../../lib/base/errors.ts';
 import type {
   TransportHandler,
   TransportRequest,

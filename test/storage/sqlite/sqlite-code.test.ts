@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { DiskFullError } from '../../../lib/env/disk/disk.ts';
+import { DiskFullError } from '../../../lib/base/errors.ts';
 import { createSqliteDatabase, SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import { LogWriter, put, row } from '../../support/log-writer.ts';
 import { requires } from '../../support/requires.ts';

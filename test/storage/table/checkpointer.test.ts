@@ -1,7 +1,7 @@
 import { expect } from 'chai';
+import { DiskFullError } from '../../../lib/base/errors.ts';
 import type { LogPoint } from '../../../lib/protocol/epoch-history.ts';
 import { LIMITS } from '../../../lib/base/limits.ts';
-import { DiskFullError } from '../../../lib/env/disk/disk.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { Checkpointer } from '../../../lib/storage/table/checkpointer.ts';
 import type { Store } from '../../../lib/storage/table/store.ts';

@@ -1,8 +1,7 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
-import { ShiplogError } from '../../../lib/base/errors.ts';
+import { DiskFullError, ShiplogError } from '../../../lib/base/errors.ts';
 import { LIMITS } from '../../../lib/base/limits.ts';
-import { DiskFullError } from '../../../lib/env/disk/disk.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { row } from '../../support/log-writer.ts';
 import { digestOf } from '../../support/memory-store.ts';
