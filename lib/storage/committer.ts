@@ -1,6 +1,7 @@
 /**
- * The one way into a node's data, for both roles: log first, then the visible table. It has one caller at a
- * time: a primary's group commit, a replica's receiver, or between them whoever ends or opens an epoch.
+ * Every change to a node's data passes through the committer: first into the log, then into the visible
+ * table. Only one caller uses it at a time: the group commit on a primary, the log receiver on a replica, or
+ * a role change that ends or opens an epoch.
  */
 import type { EpochHistory } from '../protocol/epoch-history.ts';
 import { type ShiplogError, assert, isShiplogError, isDiskFull } from '../base/errors.ts';
@@ -14,16 +15,15 @@ export interface CommitterOptions {
   readonly wal: Wal;
   readonly table: VisibleTable;
   readonly metrics: Metrics;
-  /** Resolves when the log beyond the last checkpoint is within its bound. */
+  /** Resolves when the amount of log after the last checkpoint is within its limit. */
   readonly checkpointRoom: () => Promise<void>;
-  /** Called once, when the log can't be trusted with another write. */
+  /** Called once, when the log has failed and must not take another write. */
   readonly onPoisoned: (error: ShiplogError) => void;
-  /** Called whenever something was not written, for want of room. */
+  /** Called whenever a commit fails because the disk is full. */
   readonly onDiskFull: () => void;
 }
 
 export class Committer {
-  /** Hears of each group in the turn in which it becomes visible. Whoever keeps a payload copies it. */
   onCommitted: (batches: readonly Batch[]) => void = () => {};
   readonly #options: CommitterOptions;
   #isCommitting = false;
@@ -34,17 +34,17 @@ export class Committer {
     this.#options = options;
   }
 
-  /** A group is on its way to the disk. Whoever still waits for room proves nothing about it. */
+  /** True while a group is being appended and synced. False while a commit only waits for capacity. */
   get isWriting(): boolean {
     return this.#isWriting;
   }
 
-  /** Groups for which the log came to an end, whichever. */
+  /** The number of log appends that have finished, successfully or not. */
   get writtenCount(): number {
     return this.#writtenCount;
   }
 
-  /** Of the log, up to its durable end. */
+  /** The epoch history of the log, up to its last durable record. */
   get history(): EpochHistory {
     return this.#options.wal.history;
   }
@@ -58,7 +58,7 @@ export class Committer {
     assert(!this.#isCommitting, 'commits must not overlap');
     this.#isCommitting = true;
     try {
-      // A promotion has to find its place on a disk that is full, too.
+      // Control records skip the backpressure, so that a promotion can succeed on a full disk.
       if (sources.every(({ control }) => control === undefined)) await this.#room();
       const batches = await this.#append(sources);
       table.show(batches);
@@ -93,7 +93,7 @@ export class Committer {
   }
 }
 
-/** Without first answers, and records of epochs. */
+/** Counts the puts and deletes of a batch, leaving out idempotency records and epoch records. */
 function dataOperationCount({ payload }: Batch): number {
   let count = 0;
   for (const operation = new OperationCursor(payload); operation.next();) if (operation.isData) count += 1;

@@ -1,8 +1,8 @@
 import { COMMANDS } from '../base/installation.ts';
 
 /**
- * What to do with a node whose data is damaged, for every message that says so. A primary that is emptied and
- * started as it was founds a second cluster, and takes writes there.
+ * The advice in every message about damaged data. The order of the steps matters: a primary that is wiped and
+ * restarted with its old settings would found a second cluster and accept writes there.
  */
 export const DAMAGE_REMEDY =
   `where this is the primary, promote a replica first (${COMMANDS.promote} URL); ` +

@@ -1,7 +1,7 @@
 /**
- * Deletes are what frees a full disk, but each takes some room before it frees any: in the log, in SQLite's
- * WAL. So other writes are refused while only that is left. Replicas refuse nothing: they need this room to
- * follow.
+ * Reserves the last free space of the disk for deletes. Deletes free a full disk, but each first needs space
+ * in the log and in SQLite's WAL. A primary therefore refuses all other writes once only the reserve is left.
+ * A replica refuses nothing, because it must apply what the primary commits.
  */
 import { ShiplogError } from '../base/errors.ts';
 import { MIB } from '../base/limits.ts';
@@ -11,7 +11,7 @@ import type { VisibleTable } from './table/visible-table.ts';
 export interface DiskRoomOptions {
   readonly store: Pick<Store, 'freeBytes' | 'sizeBytes' | 'growthBytes'>;
   readonly table: Pick<VisibleTable, 'unappliedBytes'>;
-  /** As the disk says now. */
+  /** Asks the file system how many bytes are free now. */
   readonly freeBytes: () => Promise<number>;
   /** Called whenever writes are refused. */
   readonly onShort: () => void;
@@ -19,8 +19,8 @@ export interface DiskRoomOptions {
 
 const DELETES_BYTES = 16 * MIB;
 /**
- * What was written since the store has told how much is free comes into SQLite's WAL, then into the table;
- * and the log has grown.
+ * Each byte that the store has not applied yet costs disk space three times: in the log, in SQLite's WAL and
+ * in the database file.
  */
 const COPIES = 3;
 
@@ -32,7 +32,8 @@ export class DiskRoom {
   }
 
   /**
-   * Why nothing but deletes may be written now. Told at once where there is plenty of room: then undefined.
+   * Resolves with an error if only deletes may be written now. Returns undefined without a promise in the
+   * usual case that plenty of space is free.
    */
   refusal(): Promise<ShiplogError | undefined> | undefined {
     return this.#leftOf(this.#options.store.freeBytes) >= DELETES_BYTES ? undefined : this.#look();
@@ -40,10 +41,10 @@ export class DiskRoom {
 
   async #look(): Promise<ShiplogError | undefined> {
     const { store, freeBytes, onShort } = this.#options;
-    // A table of less needs less.
+    // A table that is smaller than the reserve needs only its own size to be deleted.
     const keptBytes = Math.min(DELETES_BYTES, store.sizeBytes());
-    // Without room for the next checkpoint nothing frees the disk: the log stays until then, and so does
-    // SQLite's WAL.
+    // The next checkpoint's growth is reserved too: without a checkpoint, neither the log nor SQLite's WAL
+    // can shrink.
     const growthBytes = store.growthBytes();
     if (this.#leftOf((await freeBytes()) - growthBytes) >= keptBytes) return undefined;
     onShort();
@@ -54,7 +55,7 @@ export class DiskRoom {
     );
   }
 
-  /** When the table has all that it lacks. */
+  /** Estimates the free space that remains once the store has applied all pending operations. */
   #leftOf(freeBytes: number): number {
     return freeBytes - COPIES * this.#options.table.unappliedBytes;
   }

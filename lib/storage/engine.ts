@@ -1,6 +1,6 @@
 /**
- * One generation at work: log, store, visible table and committer, put together and recovered.
- * Whoever holds an engine has a consistent state.
+ * The storage engine of one generation of data: it assembles the log, the store, the visible table and the
+ * committer. `Engine.open` runs crash recovery, so an open engine is always consistent.
  */
 import { endInTurn } from '../base/async/end-in-turn.ts';
 import { retryWhileDiskFull } from '../env/disk/disk-full-retry.ts';
@@ -29,24 +29,26 @@ export interface EngineOptions {
   readonly current: Current;
   readonly time: ClusterTime;
   readonly logNeeds: () => LogNeeds;
-  /** Room on the disk, where log that somebody needs may have to go for want of it. */
+  /** Returns the free disk space. If it is low, retention may delete log that a replica still needs. */
   readonly freeBytes: () => Promise<number>;
-  /** What is here may be nowhere else, and wait to be set aside: nothing of the log is removed then. */
+  /**
+   * Returns true while the log may hold the only copy of writes that await salvage. Retention pauses then.
+   */
   readonly keepsLog: () => boolean;
-  /** The node ends: what it has not replayed by then, the next start replays. */
+  /** Returns true once the node is stopping. A replay then ends early, and the next start finishes it. */
   readonly isEnding: () => boolean;
-  /** Log or store can't be trusted any more: the node must stop. */
+  /** Called when the log or the store has failed for good. The node must stop. */
   readonly onFailed: (error: unknown) => void;
-  /** The table has what it lacked, or some of it. */
+  /** Called after each transaction of the store. */
   readonly onApplied: () => void;
-  /** The table is in another file. */
+  /** Called after a vacuum has replaced the database file. */
   readonly onTableMoved: () => Promise<void>;
 }
 
 const RETENTION_INTERVAL_MS = 60_000;
 /**
- * What a running node may have shown that the store lacked: the last group begins below the bound, and is
- * shown whole.
+ * The most payload by which the store can lag behind a running node: the last write group may start just
+ * below `unappliedBytesMax`, and becomes visible as a whole.
  */
 const REPLAYED_BYTES_MAX = LIMITS.unappliedBytesMax + LIMITS.batchBytesMax + LIMITS.framePayloadBytesMax;
 
@@ -114,7 +116,7 @@ export class Engine implements HotReads {
       metrics,
       checkpointRoom: () => this.#checkpointer.room(),
       onPoisoned: options.onFailed,
-      // Of the log itself something may go.
+      // Deleting old log segments may free some space.
       onDiskFull: () => this.#retain(),
     });
     this.diskRoom = new DiskRoom({
@@ -142,8 +144,8 @@ export class Engine implements HotReads {
   }
 
   /**
-   * Opens what CURRENT names: store first, since it says from where the log is needed; then the log;
-   * then whatever the log has beyond the store becomes visible again.
+   * Opens the generation that the CURRENT file names. The store opens first, because its position says where
+   * the replay starts. Then the log opens, and its records after that position become visible again.
    * @throws ShiplogError `log-damaged`, `store-failed`, `data-directory-invalid`.
    */
   static async open(options: EngineOptions): Promise<Engine> {
@@ -153,8 +155,8 @@ export class Engine implements HotReads {
     let wal: Wal | undefined;
     let engine: Engine | undefined;
     try {
-      // What the store holds shall not need the log: frames up to there are not read again. A
-      // reader or a full disk can be in the way; then the log keeps what it has until the next checkpoint.
+      // Checkpoint first, so that the log need not be read up to the store's position. If a reader or a full
+      // disk prevents this, the log keeps its frames until the next checkpoint.
       const checkpointed = await store.checkpoint().catch((error: unknown) => {
         if (!isDiskFull(error)) throw error;
         return undefined;
@@ -177,7 +179,7 @@ export class Engine implements HotReads {
       engine.#retainAfter(RETENTION_INTERVAL_MS);
       return engine;
     } catch (error) {
-      // What led here is the error that matters, whatever closing says to it.
+      // Ignore errors from closing: the caller needs the original error.
       if (engine !== undefined) await engine.close().catch(() => {});
       else await wal?.close().catch(() => {});
       await store.close();
@@ -191,7 +193,7 @@ export class Engine implements HotReads {
       await this.#roomToReplay();
       this.table.show([batch]);
     }
-    // Whoever starts wants to know whether the store takes it.
+    // Apply the replayed records at once, so that a failing store shows during the start.
     void this.table.appliedThrough(this.wal.end.lsn);
     if (this.wal.end.lsn > fromLsn) {
       this.#options.node.logger.info('replayed the log', {
@@ -201,7 +203,10 @@ export class Engine implements HotReads {
     }
   }
 
-  /** Nobody is there yet who could be told that the disk is full: the start waits for space. */
+  /**
+   * Waits until the table can take another replayed batch. On a full disk this keeps retrying, because no
+   * client is connected yet that could receive the error.
+   */
   #roomToReplay(): Promise<void> {
     return retryWhileDiskFull({
       clock: this.#options.node.environment.clock,
@@ -209,7 +214,7 @@ export class Engine implements HotReads {
         if (this.#options.isEnding()) throw new ShiplogError('stopping', 'this node is stopping');
         await this.table.room(REPLAYED_BYTES_MAX);
       },
-      // The log that is kept for others may be what has filled it.
+      // Log that is retained for replicas may be what has filled the disk.
       onDiskFull: () => this.#removeOldLog(),
     });
   }
@@ -235,7 +240,7 @@ export class Engine implements HotReads {
     this.#retain();
   }
 
-  /** Where nobody can tell, there is no reason to do without anything. */
+  /** Returns the free disk space, or Infinity if it can't be measured: an unknown value restricts nothing. */
   readonly #freeBytes = async (): Promise<number> => {
     try {
       const freeBytes = await this.#options.freeBytes();
@@ -268,14 +273,16 @@ export class Engine implements HotReads {
     });
   }
 
-  /** Turns away who waits for room: nothing of theirs is written, and what they wait for may never come. */
+  /**
+   * Rejects the commits that wait for capacity. They have written nothing, and might otherwise wait forever.
+   */
   beginClose(): void {
     this.#isClosed = true;
     this.table.beginStop();
     this.#checkpointer.beginStop();
   }
 
-  /** Nothing may be committing. What the store still lacks then is replayed at the next start. */
+  /** Closes all parts; no commit may be running. The next start replays what the store has not applied. */
   async close(): Promise<void> {
     this.beginClose();
     this.#retentionTimer?.cancel();

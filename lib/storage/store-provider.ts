@@ -1,4 +1,4 @@
-/** Where a node gets its tables from: SQLite, or in a simulation, memory. */
+/** Creates and opens a node's stores: SQLite in production, memory in the simulation. */
 import type { Disk } from '../env/disk/disk.ts';
 import type { IdempotencyBounds } from './sqlite/idempotency-table.ts';
 import { isAsClosed, markOfClosedTable, markOfTableFile } from './sqlite/closed-table.ts';
@@ -15,28 +15,33 @@ export interface StoreProvider {
   open(path: string): Promise<Store>;
   newVerifier(): Verifier;
   /**
-   * Tells a table that was closed from what it was before, and from what it will be. Undefined where it was
-   * not closed completely.
+   * Returns a fingerprint of a cleanly closed database file, which differs from that of any earlier or later
+   * state. Returns undefined if the file was not closed cleanly.
    */
   markOf(path: string): string | undefined;
   isAsClosed(path: string, mark: string): boolean;
-  /** Tells the file of a table from one that somebody has put in its place. Undefined where there is none. */
+  /**
+   * Returns an identity of the database file that changes if the file is replaced. Undefined if it is
+   * missing.
+   */
   fileMarkOf(path: string): string | undefined;
   /**
-   * Holds a whole table against its log, before either is opened.
-   * @returns what is wrong with them.
+   * Checks the whole table against its log, before either is opened.
+   * @returns a description of the damage, or undefined if both are sound.
    */
   findDamage(disk: Disk, current: Current): Promise<string | undefined>;
 }
 
-/** For files that are fetched from a peer. Made before they are there: it may take a while to start. */
+/** Verifies snapshot files from a peer. A verifier is slow to start, so create it before the download. */
 export interface Verifier {
-  /** @throws ShiplogError `data-directory-invalid` where the file is not what was announced. */
+  /**
+   * @throws ShiplogError `data-directory-invalid` if the file is not the snapshot that the peer announced.
+   */
   verify(path: string, expected: ExpectedSnapshot): Promise<AppliedState>;
   close(): Promise<void>;
 }
 
-/** @param idempotencyBounds for the answers that a repeat gets; default: 24 hours and a million. */
+/** @param idempotencyBounds limit the age and number of idempotency records. Default: 24 hours, a million. */
 export const sqliteStores = (idempotencyBounds?: IdempotencyBounds): StoreProvider => ({
   create: (path, clusterId) => Promise.resolve(createSqliteDatabase(path, { clusterId })),
   open: (path) => SqliteStore.open({ path, idempotencyBounds }),
@@ -49,13 +54,13 @@ export const sqliteStores = (idempotencyBounds?: IdempotencyBounds): StoreProvid
       { disk, comparesValues: false },
       { ...generation, clusterId, base },
     );
-    // Rows that changed while the file was being copied are compared with the log, where that reaches back to
-    // the copy's beginning.
+    // Rows that changed while the file was being copied can only be checked if the log reaches back to the
+    // start of the copy.
     const fileLsn = lsnOfFileAlone(generation.databasePath);
     if (findings.length === 0 && fileLsn !== undefined && fileLsn < log.start.lsn) {
       return `store.sqlite is of LSN ${fileLsn}, the log begins after LSN ${log.start.lsn}`;
     }
-    // SQLite says many things at once, below a headline.
+    // SQLite reports several problems in one message, below a headline that contains asterisks.
     const first = findings[0]?.message.split('\n').find((line) => !line.includes('***'));
     return findings.length === 0
       ? undefined

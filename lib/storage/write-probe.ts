@@ -1,10 +1,9 @@
 /**
- * Does this node still get to its disk what it is given? Asked by a watchdog, so a disk that hangs is told by
- * no answer.
+ * Checks for a watchdog that this node can still write to its disk. If the disk hangs, the probe never
+ * finishes.
  *
- * While there are commits, they are the proof, and nothing else is written. Where none has ended since the
- * last time, a small write is made and synced: to a file without a name, on the disk of the log, not to the
- * log, which would grow.
+ * A finished commit is proof enough. If no commit has finished since the last probe, the probe writes and
+ * syncs a few bytes. It uses an unlinked file on the log's disk, so that the log does not grow.
  */
 import { isDiskFull } from '../base/errors.ts';
 import type { Committer } from './committer.ts';
@@ -17,14 +16,14 @@ const PROBE = Buffer.alloc(512, 'probe ');
 export interface WriteProbeOptions {
   readonly disk: Disk;
   readonly clock: Clock;
-  /** On the disk of the log. */
+  /** A directory on the same disk as the log. */
   readonly directory: string;
 }
 
 export class WriteProbe {
   readonly #options: WriteProbeOptions;
   #file: Promise<DiskFile> | undefined;
-  /** Commits that were proof enough before. */
+  /** The committer's `writtenCount` at the previous probe. */
   #seenCount = -1;
 
   constructor(options: WriteProbeOptions) {
@@ -32,8 +31,9 @@ export class WriteProbe {
   }
 
   /**
-   * @throws the system's error where a write or sync fails. A full disk is in order: the node answers so, and
-   * lives on.
+   * Resolves once a write has reached the disk. A full disk passes too: the node reports it and keeps
+   * running.
+   * @throws the system's error if a write or sync fails.
    */
   async run(committer: Pick<Committer, 'writtenCount' | 'isWriting'>): Promise<void> {
     const { writtenCount } = committer;

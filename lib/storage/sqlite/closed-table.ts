@@ -1,15 +1,14 @@
 /**
- * Is a database file the one that a node closed, or a whole copy of it? A file that was copied while a node
- * wrote to it has pages of several moments, and may look sound. But a clean stop leaves a file that nobody
- * writes to any more, so its size and the time of its last change tell it from what a copy that began earlier
- * has.
+ * Detects whether a database file is the one that a node closed, or a complete copy of it. A file that was
+ * copied while the node wrote to it mixes pages from several moments, and may still look sound. After a clean
+ * stop the file no longer changes, so its size and modification time distinguish it from such a copy.
  */
 import { statSync } from 'node:fs';
 
-/** Programs that copy keep the time of the last change, some not all of its digits. */
+/** Copy tools preserve the modification time, but some round it down to one of these units. */
 const TIME_UNITS_NS = [1n, 100n, 1_000n, 1_000_000n, 1_000_000_000n] as const;
 
-/** Undefined while the last transactions are in a file beside it. */
+/** Returns the file's size and modification time. Undefined if it is missing or its WAL is not empty. */
 export function markOfClosedTable(path: string): string | undefined {
   if ((statSync(`${path}-wal`, { throwIfNoEntry: false })?.size ?? 0) > 0) return undefined;
   const stats = statSync(path, { bigint: true, throwIfNoEntry: false });
@@ -17,8 +16,8 @@ export function markOfClosedTable(path: string): string | undefined {
 }
 
 /**
- * Tells a database file from one that was put in its place, for instance from a backup. Undefined where there
- * is none.
+ * Returns an identity of the file that changes if the file is replaced, for instance from a backup. Undefined
+ * if the file is missing.
  */
 export function markOfTableFile(path: string): string | undefined {
   const stats = statSync(path, { bigint: true, throwIfNoEntry: false });

@@ -1,4 +1,6 @@
-/** Databases that came from elsewhere, before they are anybody's store. Runs in a thread of the store. */
+/**
+ * Verifies and adopts database files from a peer or a backup before they are opened. Runs in a worker thread.
+ */
 import type { Database } from 'better-sqlite3';
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -6,7 +8,7 @@ import { assertSchema, readAppliedRecord } from './schema.ts';
 import { keepFewPages, mapBeginning, openUnchecked } from './sqlite-connection.ts';
 import type { AppliedRecord, FileCheck } from './store-calls.ts';
 
-/** @throws ShiplogError `data-directory-invalid` where the file is foreign, newer or damaged. */
+/** @throws ShiplogError `data-directory-invalid` if the file is foreign, of a newer format or damaged. */
 export function verifyDatabaseFile(path: string, depth: FileCheck): AppliedRecord {
   return withFile(path, { readonly: true }, (database) => check(database, path, depth));
 }
@@ -15,7 +17,7 @@ export function verifyDatabaseFile(path: string, depth: FileCheck): AppliedRecor
 export function adoptDatabaseFile(path: string, clusterId: string): AppliedRecord {
   return withFile(path, { readonly: false }, (database) => {
     check(database, path, 'all');
-    // One file without companions, also where the backup was a copy of a live database.
+    // Leave WAL mode, so that a single file remains even if the backup was a copy of a live database.
     database.pragma('journal_mode = DELETE');
     database.pragma('synchronous = FULL');
     database.prepare('UPDATE applied SET cluster_id = ?').run(clusterId);
@@ -27,7 +29,7 @@ function check(database: Database, path: string, depth: FileCheck): AppliedRecor
   assertSchema(database, path);
   if (depth === 'pages') {
     keepFewPages(database);
-    // It has just been written: hardly a page has to come from the disk.
+    // The file has just been written, so nearly all its pages are in the page cache and mapping is safe.
     mapBeginning(database);
   }
   const verdict = database.pragma(depth === 'all' ? 'integrity_check(1)' : 'quick_check(1)', {
@@ -35,7 +37,7 @@ function check(database: Database, path: string, depth: FileCheck): AppliedRecor
   }) as string;
   if (verdict !== 'ok') throw damaged(path, verdict);
   const record = readAppliedRecord(database);
-  // No node writes such a row; one that is too long could not even be read.
+  // Look for rows that no node can have written. An oversized row could not even be read.
   const wrong = database
     .prepare<
       [number, number, number, number],

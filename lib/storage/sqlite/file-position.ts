@@ -1,14 +1,14 @@
 /**
- * What a database file holds by itself. SQLite finds the newer transactions by the name of the file, so a
- * second name hides them.
+ * Reads the position of a database file without its WAL. SQLite finds the WAL by the file's name, so opening
+ * the file through a hard link hides the WAL.
  */
 import { linkSync, rmSync } from 'node:fs';
 import { readAppliedState } from './schema.ts';
 import { openReader } from './sqlite-connection.ts';
 
 /**
- * @returns the LSN of the last checkpoint, or a later one; undefined where that can't be found out. Nobody
- * may have the file open.
+ * Returns the LSN of the last checkpoint or a later one, or undefined if it can't be read. The file must not
+ * be open elsewhere.
  */
 export function lsnOfFileAlone(path: string): number | undefined {
   const alone = `${path}.alone`;
@@ -25,7 +25,7 @@ export function lsnOfFileAlone(path: string): number | undefined {
       database.close();
     }
   } catch {
-    // Some file systems have no second names. A file that can't be read is found by others.
+    // Some file systems have no hard links. Other checks report an unreadable file.
     return undefined;
   } finally {
     remove();

@@ -1,21 +1,21 @@
 /**
- * Tells of most request ids that the table has no answer to them, without a query: nearly every request comes
- * for the first time. It is one bit for the first bytes of each id, and ids are hashes.
+ * A bitmap that rules out most request ids without a query, since nearly every request is new. Ids are
+ * hashes, so their first three bytes serve as the bit's index.
  */
 import type { Database, Statement } from 'better-sqlite3';
 
 const ID_BYTES = 3;
 const BITS = 2 ** (8 * ID_BYTES);
-/** A few milliseconds. */
+/** Reading this many ids takes a few milliseconds. */
 const ROWS_PER_READ = 8_192;
-/** Bits of removed answers stay, so it begins anew after so many more. */
+/** Bits of removed records are never cleared, so the filter is rebuilt after this many new ids. */
 const NEW_IDS_MAX = BITS / 8;
 
 export class IdempotencyFilter {
   readonly #select: Statement<[number], readonly [lastLsn: number | null, ids: string | null]>;
   readonly #bits = new Uint8Array(BITS / 8);
   #throughLsn = 0;
-  /** Ids that it has read since it first had all. */
+  /** The number of ids added since the filter first became complete. */
   #newCount: number | undefined;
   #isWhole = false;
 
@@ -28,12 +28,12 @@ export class IdempotencyFilter {
       .raw();
   }
 
-  /** The table may have more answers now. */
+  /** Marks the filter as incomplete, because a transaction may have added records. */
   noteApplied(): void {
     this.#isWhole = false;
   }
 
-  /** Reads some of the ids that it lacks. */
+  /** Reads the next slice of ids that the filter lacks. */
   catchUp(): void {
     if (this.#isWhole) return;
     if ((this.#newCount ?? 0) > NEW_IDS_MAX) {
@@ -52,7 +52,9 @@ export class IdempotencyFilter {
     if (this.#isWhole || this.#newCount !== undefined) this.#newCount = (this.#newCount ?? 0) + count;
   }
 
-  /** True for every id until it has read them all. */
+  /**
+   * Returns false only if the table has no record with this id. Always true while the filter is incomplete.
+   */
   mayHave(requestId: Buffer): boolean {
     const bit = requestId.readUIntBE(0, ID_BYTES);
     return !this.#isWhole || (this.#bits[bit >> 3]! & (1 << (bit & 7))) !== 0;

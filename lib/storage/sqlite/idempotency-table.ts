@@ -1,7 +1,6 @@
 /**
- * First answers to requests with idempotency keys, beside the rows: they change in the same transactions, and
- * go wherever the file goes. Each node removes those that are too old or too many by itself, a few with each
- * transaction.
+ * Stores idempotency records in the `answers` table. They commit in the same transactions as the rows, and
+ * snapshots include them. Each node removes old or surplus records by itself, a few in each transaction.
  */
 import type { Database, Statement } from 'better-sqlite3';
 import { LIMITS } from '../../base/limits.ts';
@@ -40,7 +39,7 @@ export function loggedAnswer(
   };
 }
 
-/** Beyond what a transaction brings. */
+/** A transaction may remove twice as many records as it adds, plus this many. */
 const REMOVED_MORE = 100;
 const ROWS_PER_STATEMENT = 32;
 
@@ -48,7 +47,7 @@ export class IdempotencyTable {
   readonly #database: Database;
   readonly #bounds: IdempotencyBounds;
   #statements: Statements | undefined;
-  /** Of rows. */
+  /** The number of records in the table. */
   #count = 0;
 
   constructor(database: Database, bounds: IdempotencyBounds) {
@@ -57,8 +56,8 @@ export class IdempotencyTable {
   }
 
   /**
-   * In a transaction.
-   * @param wallMs of its last operation, by the clock of the primary.
+   * Inserts records and removes old ones. The caller must have a transaction open.
+   * @param wallMs the timestamp of the transaction's last operation, by the primary's clock.
    */
   write(answers: readonly LoggedAnswer[], wallMs: number, sleeps: Pick<ShortSleeps, 'count'>): void {
     if (this.#statements === undefined && !hasAnswers(this.#database)) {
@@ -84,7 +83,7 @@ export class IdempotencyTable {
     if (surplus > 0) this.#count -= removeFirst.run(surplus).changes;
   }
 
-  /** The transaction may have made the table, and its rows were counted. */
+  /** Drops the statements and the count, because the rolled-back transaction may have created the table. */
   noteRollback(): void {
     this.#statements = undefined;
   }
@@ -95,7 +94,8 @@ export class IdempotencyTable {
     this.#count = database.prepare<[], number>('SELECT count(*) FROM answers').pluck().get()!;
     this.#statements = {
       replace: database.prepare(insertOf('REPLACE', 1)),
-      // A statement that can't fail halfway needs no copy of each page that it changes.
+      // With OR IGNORE the statement can't fail halfway, so SQLite need not journal each page that it
+      // changes.
       insertMany: database.prepare(insertOf('IGNORE', ROWS_PER_STATEMENT)),
       oldest: database.prepare<[], number>('SELECT wall_ms FROM answers ORDER BY lsn LIMIT 1').pluck(),
       removeOld: database.prepare(`${first} AND wall_ms < ?`),

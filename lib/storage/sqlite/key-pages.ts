@@ -1,6 +1,6 @@
 /**
- * Pages of keys, in the order of their bytes. Each is of one state, costs what it returns, and leaves nothing
- * open.
+ * Lists and counts keys in byte order. Each page is read from one state, takes time in proportion to its
+ * size, and leaves no transaction open.
  */
 import type { Database, Statement } from 'better-sqlite3';
 import { type KeyBounds, type KeyDetail, behindAll, foldedKey } from '../../protocol/key-range.ts';
@@ -8,8 +8,8 @@ import { readAppliedState } from './schema.ts';
 import type { KeyPage, KeyPageRequest, ListedKey, ListedRange } from '../table/store.ts';
 
 /**
- * A page on its way between threads. Entries that are nothing but keys travel as strings, which take a third
- * of the time of objects.
+ * A page as it crosses between threads. Entries with only a key are sent as strings, which is three times as
+ * fast as sending objects.
  */
 export type SentKeyPage = Omit<KeyPage, 'entries'> & { readonly entries: readonly (ListedKey | string)[] };
 
@@ -35,9 +35,9 @@ export function countKeys(
 }
 
 /**
- * Bounds may hold bytes that no text can: as text SQLite compares them with keys, and uses its index. Keys
- * that have expired are few, since the primary deletes them, and they have an index of their own: the one on
- * keys is enough for the others.
+ * Builds the WHERE clause for a range. The bounds may be invalid UTF-8; the cast to text lets SQLite compare
+ * them with keys and use the key index. Expired keys are few and have their own index, so a subquery excludes
+ * them without reading any row.
  */
 function conditionOf({ nowMs, throughLsn }: ListedRange): string {
   return (
@@ -82,7 +82,7 @@ class PageInMaking {
         `key${isReverse ? ' DESC' : ''} LIMIT ?`,
     );
     if (delimiter === undefined && detail !== 'value') {
-      // Faster than one row at a time.
+      // Fetching all rows in one call is faster than iterating.
       const rows = statement.pluck(detail === 'key').all(...parametersOf(this.#request), limit + 1);
       this.isLast = rows.length <= limit;
       this.entries = rows.slice(0, limit);
@@ -104,14 +104,14 @@ class PageInMaking {
     this.isLast = true;
   }
 
-  /** Also before the entry that is about to come: only then is it certain that there is one. */
+  /** Returns whether the page must end before the next entry. Checking only then proves that more follow. */
   #isFull(value: string | undefined): boolean {
     const { limit, bytesMax } = this.#request;
     this.#bytes += value === undefined ? 0 : Buffer.byteLength(value);
     return this.entries.length >= limit || (this.#bytes > bytesMax && this.entries.length > 0);
   }
 
-  /** All keys in it are one entry, and none of the others is read. */
+  /** Adds one entry for all keys with the prefix `folded`, and moves the bounds past them. */
   #jumpOver(folded: string): void {
     this.entries.push({ key: folded, isFolded: true });
     const { low, high } = this.#bounds;
@@ -124,7 +124,7 @@ class PageInMaking {
 const NO_LIMIT = -1;
 const statements = new WeakMap<Database, Map<string, Statement<unknown[], ListedKey>>>();
 
-/** Prepared once for each database: there are few, whatever is asked for. */
+/** Returns a prepared statement, cached for each database. Only a few different SQL texts exist. */
 function statementOf(database: Database, sql: string): Statement<unknown[], ListedKey> {
   const known = statements.get(database) ?? new Map<string, Statement<unknown[], ListedKey>>();
   statements.set(database, known);
@@ -133,7 +133,7 @@ function statementOf(database: Database, sql: string): Statement<unknown[], List
   return statement;
 }
 
-/** Writes go on meanwhile: what is read, and the position that is read with it, belong together. */
+/** Runs `read` in one transaction, so that rows and position match although the writer continues. */
 function inOneState<Result>(database: Database, read: () => Result): Result {
   database.exec('BEGIN');
   try {

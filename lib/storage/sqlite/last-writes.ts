@@ -2,19 +2,19 @@ import { OperationCursor } from '../../protocol/operation-codec.ts';
 import { hashOfKey, isSameKey } from '../table/key-hash.ts';
 
 /**
- * Of each key in a payload its last put or delete: no other is seen after the transaction, so no other is
- * carried out. Keys are compared as bytes. A `Map` of their strings would be a fifth of all that a
- * transaction costs.
+ * Finds the last put or delete of each key in a payload. Earlier ones are invisible after the transaction, so
+ * the writer skips them. Keys are compared as bytes, because a `Map` of strings would take a fifth of the
+ * transaction's time.
  */
 export class LastWrites {
-  /** Keys have places, in the order in which they first came. */
+  /** The number of distinct keys. Each key has a place, numbered in order of first appearance. */
   count = 0;
-  /** By place: where the operation begins, and how many come before it. */
+  /** For each place, the byte offset and the index in the payload of the key's last operation. */
   readonly offsets: Uint32Array;
   readonly indexes: Uint32Array;
   readonly #bytes: Buffer;
   readonly #other: OperationCursor;
-  /** Pairs of a hash and 1 + a place; 0 = free. At least half of them stay free. */
+  /** The hash table: pairs of a hash and 1 + a place, 0 = free. At least half of the slots stay free. */
   readonly #slots: Uint32Array;
 
   constructor(bytes: Buffer, operationCount: number) {
@@ -25,7 +25,7 @@ export class LastWrites {
     this.#slots = new Uint32Array(4 * 2 ** Math.ceil(Math.log2(operationCount + 1)));
   }
 
-  /** To be called in the order of the payload. */
+  /** Records an operation. Call it in payload order. */
   note({ start, keyStart, valueStart }: OperationCursor, index: number): void {
     const slots = this.#slots;
     const hash = hashOfKey(this.#bytes, keyStart, valueStart);

@@ -11,10 +11,10 @@ import type { RowHints } from './row-hints.ts';
 import type { DueKey } from '../table/store.ts';
 
 export interface PointReaderOptions {
-  /** A connection for single rows, which the reader closes. */
+  /** A connection from `openPointReader`. The reader closes it. */
   readonly database: Database;
   readonly hints: RowHints;
-  /** Says when a turn of the event loop ends. */
+  /** The clock schedules the end of the read transaction after the current turn of the event loop. */
   readonly clock: Pick<Clock, 'defer'>;
 }
 
@@ -25,10 +25,10 @@ export class PointReader {
   readonly #selectAt: Statement<[number, string], StoredRow>;
   readonly #select: Statement<[string], StoredRow & { readonly rowId: number }>;
   #selectDue: Statement<[number, number, string, number], DueKey> | undefined;
-  /** There from the first answer on. */
+  /** This statement is prepared once the table of idempotency records exists. */
   #selectAnswer: Statement<[Buffer], IdempotencyRecord> | undefined;
   #answerFilter: IdempotencyFilter | undefined;
-  /** The filter catches up by one step in each transaction. */
+  /** True once the filter has caught up by a step in this read transaction. One step is the limit. */
   #hasFilterRead = false;
   readonly #hasAnswers: Statement<[], number>;
   readonly #begin: Statement<[]>;
@@ -68,7 +68,7 @@ export class PointReader {
   /** See `Store.dueKeys`. */
   dueKeys(untilMs: number, after: DueKey | undefined, countMax: number): readonly DueKey[] {
     this.#beginReads();
-    // A table without deadlines has no index of them.
+    // Prepare this lazily: the deadline index exists only after the first row with a deadline.
     this.#selectDue ??= this.#database.prepare(
       'SELECT key, expires_at_ms AS expiresAtMs FROM kv INDEXED BY kv_by_deadline WHERE expires_at_ms ' +
         '<= ? AND (expires_at_ms, key) > (?, ?) ORDER BY expires_at_ms, key LIMIT ?',
@@ -90,16 +90,16 @@ export class PointReader {
     return this.#selectAnswer.get(requestId);
   }
 
-  /** The next read sees all that is applied by then. */
+  /** Ends the read transaction, so that the next read sees what the writer has just applied. */
   noteApplied(): void {
     this.#answerFilter?.noteApplied();
     this.#endReads();
   }
 
   /**
-   * The reads of one turn of the event loop share a transaction: taking and giving back the read lock costs
-   * two calls of the system, as much as reading a row. No checkpoint waits longer for it than that turn, nor
-   * at all the answer to an `apply`, after which everybody may rely on seeing what was applied.
+   * Opens a read transaction that all reads of this turn of the event loop share. Taking and releasing the
+   * read lock costs two system calls, as much as reading a row. The transaction blocks checkpoints for one
+   * turn at most, and `noteApplied` ends it early so that reads never miss an applied write.
    */
   #beginReads(): void {
     if (this.#database.inTransaction) return;
@@ -113,13 +113,13 @@ export class PointReader {
     try {
       this.#commit.run();
     } catch (error) {
-      // Where a read has met a damaged page, SQLite says so once more. That read has told, and the
-      // transaction is over.
+      // After a read has hit a damaged page, COMMIT repeats the error but still ends the transaction. The
+      // read has already reported the damage.
       if (this.#database.inTransaction) throw error;
     }
   }
 
-  /** Of the file; `unusedBytes` of them are in pages that deleted rows have left, and come into no copy. */
+  /** Returns the size of the database file, and how much of it is free pages that a copy would omit. */
   size(): { readonly fileBytes: number; readonly unusedBytes: number } {
     return {
       fileBytes: this.#pageCount.get()! * this.#pageSizeBytes,

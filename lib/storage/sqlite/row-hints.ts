@@ -1,12 +1,11 @@
 /**
- * Where in the table the row of a key probably is. To ask SQLite's index for it takes as long as to read the
- * row, and in a large table both wait for a page. Nothing relies on a hint: whoever finds no row there, or
- * one of another key, asks the index.
+ * Remembers the probable row id of each key, because a lookup in SQLite's index takes as long as reading the
+ * row. Hints may be wrong: if the hinted row is missing or has another key, the reader uses the index.
  *
  *   hash of the key ──▶ a bucket of four places, each   tag of the key  8 bits │ row id  24 bits
  *
- * The writer's thread gives hints of all rows when it reads through the table, the main thread of those that
- * it had to look for. Both see the same memory, and need no lock: a hint is one number.
+ * The writer thread adds hints for all rows while it scans the table; the main thread adds those that it had
+ * to look up. They share the memory without a lock, because a hint is a single 32-bit number.
  */
 import { mixText, scatter } from '../../base/text-hash.ts';
 
@@ -20,8 +19,8 @@ const PLACES_PER_ROW = 1.5;
 
 export class RowHints {
   /**
-   * For the other thread, which makes its own RowHints of it. At most 64 MiB, of which only the buckets in
-   * use take memory.
+   * The memory from which the other thread builds its own `RowHints`. Of its 64 MiB, only the buckets in use
+   * are resident.
    */
   readonly shared: SharedArrayBuffer;
   readonly #places: Int32Array;
@@ -34,7 +33,7 @@ export class RowHints {
     this.#bucketCount[0] ||= BUCKETS_MIN;
   }
 
-  /** Forgets all where there was no room for so many rows. */
+  /** Grows the table to hold `rowCount` hints. Growing discards all existing hints. */
   makeRoomFor(rowCount: number): void {
     const before = this.#bucketCount[0]!;
     let buckets = BUCKETS_MIN;
@@ -61,7 +60,7 @@ export class RowHints {
     this.#places[at] = (tag << ROW_ID_BITS) | rowId;
   }
 
-  /** 0 where there is no hint. */
+  /** Returns the probable row id of the key, or 0 if there is no hint. */
   find(key: string): number {
     const hash = scatter(mixText(0, key));
     const first = this.#firstPlace(hash);
@@ -72,7 +71,7 @@ export class RowHints {
     return 0;
   }
 
-  /** Of the bucket. */
+  /** Returns the index of the first place in the hash's bucket. */
   #firstPlace(hash: number): number {
     return (hash & (this.#bucketCount[0]! - 1)) * PLACES;
   }

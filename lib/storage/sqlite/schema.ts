@@ -1,5 +1,5 @@
 /**
- * What is in a Shiplog database, and how it is recognised.
+ * Defines the schema of a Shiplog database, and checks that a file has it.
  *
  *   kv       one row per key. An ordinary table with an index on the key, not WITHOUT ROWID: there a
  *            row of more than a quarter of a page spills into pages of its own. With values of
@@ -7,12 +7,12 @@
  *            with values of 100 bytes it saved 0.7 µs in a read and nothing in a write.
  *   applied  one row: which cluster this is, and up to where its log is in kv
  *   epochs   the epoch history up to there
- *   answers  first answers to requests with idempotency keys: see answer-table
+ *   answers  idempotency records: see idempotency-table.ts
  *
  * From format 2 on, an index has the keys that expire, in the order of their deadlines; from format 3 on,
- * there are answers.
+ * the `answers` table exists.
  *
- * All change in one transaction (etcd#13766 tells what happens otherwise). Snapshots are
+ * All tables change in one transaction (etcd#13766 shows what happens otherwise). Snapshots are
  * databases of this same format.
  */
 import type { Database } from 'better-sqlite3';
@@ -26,8 +26,8 @@ import type { AppliedRecord } from './store-calls.ts';
 /** "Ship" in ASCII: `file` and `sqlite3 .dbinfo` show it. */
 export const APPLICATION_ID = 0x53686970;
 /**
- * SQLite's user_version: the level of the writes that the table has, or had. Releases that don't know them
- * must not open the file. A higher one than the last of these is refused, never guessed at.
+ * The values of SQLite's `user_version`: the highest write level that the table has ever held. A release
+ * refuses a file with a higher level than it knows.
  */
 const FORMAT = {
   first: FIRST_WRITE_LEVEL,
@@ -36,8 +36,8 @@ const FORMAT = {
 } as const;
 
 const TABLES = {
-  // expires_at_ms is null for a row that never expires. digest was meant for row digests, which are in
-  // memory: it stays null.
+  // `expires_at_ms` is null for a row that never expires. `digest` is always null: row digests live in
+  // memory.
   kv: `CREATE TABLE kv(
   key TEXT NOT NULL PRIMARY KEY,
   value TEXT NOT NULL,
@@ -60,11 +60,11 @@ const TABLES = {
 ) STRICT`,
 } as const;
 
-/** Rows without a deadline are not in it, and cost nothing. */
+/** This partial index holds only rows with a deadline, so other rows cost nothing. */
 const DEADLINE_INDEX = {
   kv_by_deadline: 'CREATE INDEX kv_by_deadline ON kv(expires_at_ms, key) WHERE expires_at_ms IS NOT NULL',
 } as const;
-/** First answers to requests that may come again. It is there from the first of them on. */
+/** The table of idempotency records. It is created when the first record is written. */
 const ANSWERS = `CREATE TABLE answers(
   lsn INTEGER PRIMARY KEY,
   request_id BLOB NOT NULL UNIQUE,
@@ -73,10 +73,10 @@ const ANSWERS = `CREATE TABLE answers(
   wall_ms INTEGER NOT NULL
 ) STRICT`;
 
-/** Makes an empty database into one that holds nothing of `clusterId` yet. */
+/** Creates the tables in an empty database, at LSN 0 of the cluster `clusterId`. */
 export function createSchema(database: Database, clusterId: string): void {
-  // Each transaction fills the pages that it has freed with the last ones of the file. It can be chosen only
-  // while there is no table.
+  // With auto-vacuum, each transaction shrinks the file by the pages that it has freed. SQLite can enable it
+  // only before the first table exists.
   database.pragma('auto_vacuum = FULL');
   database.exec('BEGIN IMMEDIATE');
   for (const sql of Object.values(TABLES)) database.exec(sql);
@@ -87,9 +87,8 @@ export function createSchema(database: Database, clusterId: string): void {
 }
 
 /**
- * To be called in the transaction that writes the first row with a deadline. Until then the file is as
- * earlier releases make it, so data directories and snapshots pass between old and new nodes in both
- * directions.
+ * Upgrades the format; call it in the transaction that writes the first row with a deadline. Until then the
+ * file keeps the first format, which earlier releases can open too.
  */
 export function allowDeadlines(database: Database): void {
   if (formatOf(database) >= FORMAT.withDeadlines) return;
@@ -97,7 +96,7 @@ export function allowDeadlines(database: Database): void {
   database.pragma(`user_version = ${FORMAT.withDeadlines}`);
 }
 
-/** The same for the first answer that is kept. */
+/** Upgrades the format; call it in the transaction that writes the first idempotency record. */
 export function allowAnswers(database: Database): void {
   allowDeadlines(database);
   database.exec(ANSWERS);
@@ -108,12 +107,12 @@ export function hasAnswers(database: Database): boolean {
   return formatOf(database) >= FORMAT.withAnswers;
 }
 
-/** Whether rows may have deadlines, among others: see FORMAT. */
+/** Returns the file's format number: see `FORMAT`. */
 export function formatOf(database: Database): number {
   return database.pragma('user_version', { simple: true }) as number;
 }
 
-/** False of a file that an earlier release made: what deletes free there stays in it. */
+/** Returns false for a file from an earlier release, which keeps the space of deleted rows. */
 export function givesSpaceBack(database: Database): boolean {
   return database.pragma('auto_vacuum', { simple: true }) !== 0;
 }
@@ -142,8 +141,8 @@ export function assertSchema(database: Database, path: string): void {
           : 'it was never completely written'),
     );
   }
-  // The indexes behind kv's key and the ids of requests have no SQL of their own. SQLite reserves their
-  // names: nobody else can have made them.
+  // Skip the automatic indexes on keys and request ids, which have no SQL. SQLite reserves their names, so
+  // they can't be forged.
   const found = database
     .prepare<[], { name: string; sql: string | null }>(
       "SELECT name, sql FROM sqlite_schema WHERE name NOT IN ('sqlite_autoindex_kv_1', " +
@@ -175,7 +174,7 @@ interface EpochRow {
   readonly end_chain: number | null;
 }
 
-/** One consistent view only where the caller holds a transaction or nobody else writes. */
+/** Reads the applied position and history. They are consistent only in a transaction or without a writer. */
 export function readAppliedState(database: Database): AppliedState {
   const applied = database
     .prepare<[], { cluster_id: string; lsn: number; chain: number }>(
@@ -203,15 +202,13 @@ export function readAppliedState(database: Database): AppliedState {
   };
 }
 
-/** The same as plain data, for other threads. */
+/** Reads the applied state as plain data that can cross between threads. */
 export function readAppliedRecord(database: Database): AppliedRecord {
   const { clusterId, lsn, chain, history } = readAppliedState(database);
   return { clusterId, lsn, chain, epochs: history.epochs };
 }
 
-/**
- * The history is a handful of rows, written once in an epoch: all of them, so that nothing is merged by hand.
- */
+/** Replaces the whole epoch history. It has few rows and changes once per epoch, so merging would not pay. */
 export function replaceEpochs(database: Database, epochs: readonly Epoch[]): void {
   database.exec('DELETE FROM epochs');
   const insert = database.prepare(

@@ -1,11 +1,11 @@
 /**
- * Linux lets a running thread finish its time slice, up to 4 ms, whatever its priority. A thread that wakes
- * up on the same core waits so long, and with it a read or a sync. So the store's writer sleeps for a moment
- * after each few hundred rows.
+ * Makes the store's writer thread sleep briefly after every few hundred rows. Linux lets a running thread
+ * finish its time slice of up to 4 ms, whatever its priority. Without the sleeps, a read or a sync that wakes
+ * up on the same core would wait that long.
  */
 const NEVER_NOTIFIED = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
 const SLEEP_MS = 0.005;
-/** About half a millisecond of work. */
+/** Writing this many rows takes about half a millisecond. */
 const ROWS_BETWEEN_SLEEPS = 384;
 
 export class ShortSleeps {

@@ -1,4 +1,4 @@
-/** A consistent copy of the whole database as one plain file. Runs in a thread of its own. */
+/** Writes a consistent copy of the whole database as one plain file. Runs in its own thread. */
 import type { Database } from 'better-sqlite3';
 import { createHash } from 'node:crypto';
 import { closeSync, existsSync, openSync, readSync, rmSync, statSync } from 'node:fs';
@@ -9,7 +9,7 @@ import type { ExportResult } from './store-calls.ts';
 
 const PIECE_BYTES = 1024 * 1024;
 
-/** Not synced. Leaves nothing behind where it fails. */
+/** Writes a snapshot to `path` without syncing it, and describes it. On failure the file is removed. */
 export function exportSnapshot(database: Database, path: string): ExportResult {
   copyDatabase(database, path);
   try {
@@ -20,15 +20,15 @@ export function exportSnapshot(database: Database, path: string): ExportResult {
   }
 }
 
-/** Not synced. Leaves nothing behind where it fails. */
+/** Copies the database to `path` without syncing it. On failure the file is removed. */
 export function copyDatabase(database: Database, path: string): void {
   assert(!existsSync(path), `${path} exists already`);
   try {
-    // A copy belongs to this process: the next one removes what it finds.
+    // The copy need not survive a crash: the next process removes leftover copies.
     database.pragma('synchronous = OFF');
     keepFewPages(database);
-    // Whoever makes it a table of its own gets space back from it. (To name what holds already would be a
-    // write.)
+    // Enable auto-vacuum in the copy, for the node that installs it. Setting the pragma on a database that
+    // already has it would be a write.
     if (!givesSpaceBack(database)) database.pragma('auto_vacuum = FULL');
     // One read transaction from beginning to end: the copy is of one position.
     database.prepare('VACUUM INTO ?').run(path);
@@ -58,7 +58,7 @@ export function removeCopy(path: string): void {
   for (const suffix of ['', '-journal']) rmSync(path + suffix, { force: true });
 }
 
-/** The position is read from the copy itself: one asked for separately could be another one (litefs#167). */
+/** Reads the position from the copy itself, because the live database may have advanced (litefs#167). */
 function describe(path: string): Omit<ExportResult, 'sizeBytes'> {
   const copy = openReader(path);
   try {

@@ -7,13 +7,13 @@
  *  1. The applied position is read *before* the checkpoint begins: a commit that is visible to that
  *     read is in the WAL, at or below its end at that moment.
  *  2. The checkpoint then takes its own, same or later, view of the WAL's end: `log`. It syncs the
- *     WAL, copies the pages of all frames up to `log` that no reader stands in front of, and
+ *     WAL, copies the pages of all frames up to `log` that no reader blocks, and
  *     reports how far it came: `checkpointed`. What the writer appends meanwhile is above `log`.
  *  3. So `checkpointed = log` (and not busy) means: everything up to `log`, and with it the position
  *     from step 1, is in the database file. Reading the position *after* the checkpoint would be
  *     wrong: the writer may have gone on in between.
  *  4. Is it synced? The WAL is, up to `log`, from before the copying. The database file is synced
- *     in the same checkpoint where the writer stood still, else in the one that completes it: SQLite
+ *     in the same checkpoint if the writer was idle, otherwise in the one that completes it: SQLite
  *     never starts the WAL over before that. Either file brings the position back, and SQLite
  *     needs both anyway. (`synchronous` = OFF would skip all of these syncs; see openWriter.)
  *
@@ -24,7 +24,7 @@
  * A writer that never pauses has always appended something above `log`, so the WAL is never wholly
  * copied, never starts over, and would grow for ever. Above WAL_BYTES_MAX the store therefore has
  * the writer's thread copy the small rest between two transactions: SqliteWriter.emptyWal. It does the
- * same when nothing came after the checkpoint, so that a table at rest takes no space but its own.
+ * same when nothing came after the checkpoint, so that an idle table has an empty WAL.
  * While a long reader is at work that can't be done. Then the WAL grows by what is applied
  * meanwhile, which the bound on the log beyond the checkpoint limits in turn, and is cut back after.
  */
@@ -61,7 +61,7 @@ export class SqliteCheckpointer {
       const [result] = this.#database.pragma('wal_checkpoint(PASSIVE)') as [
         { readonly busy: number; readonly log: number; readonly checkpointed: number },
       ];
-      // Busy: it did not even begin, and the other numbers are -1.
+      // A busy checkpoint has not started, and reports -1 for the other numbers.
       if (result.busy !== 0) continue;
       assert(result.log >= 0, 'the database has left WAL mode');
       walBytes = result.log * this.#frameBytes;

@@ -1,27 +1,27 @@
 /**
- * The code of an error that SQLite reported, or the system beside it.
+ * Finds the error code for a failed SQLite call, and recognises an exhausted disk quota.
  *
- * SQLite says FULL for ENOSPC only. A used-up quota (EDQUOT) looks like a broken disk, and better-sqlite3
- * does not pass on what the system said. So a small file beside the database is written: its error tells the
- * two apart.
+ * SQLite reports FULL only for ENOSPC. An exhausted quota (EDQUOT) looks like a broken disk, and
+ * better-sqlite3 hides the system's error. Writing a small probe file beside the database distinguishes the
+ * two.
  */
 import { closeSync, fsyncSync, openSync, rmSync, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { isOutOfSpace, systemCodeOf } from '../../env/system-error.ts';
 
-/** With these SQLite reports that it could not make, write or cut a file, for whatever reason. */
+/** SQLite reports these codes if it can't create, write or truncate a file, whatever the reason. */
 const CODES_WITHOUT_REASON: readonly unknown[] = [
   'SQLITE_IOERR_WRITE',
   'SQLITE_IOERR_TRUNCATE',
   'SQLITE_CANTOPEN',
 ];
 
-/** More than the one page that SQLite found no room for. */
+/** The probe is larger than the single page that SQLite failed to write. */
 const PROBE = Buffer.alloc(64 * 1024);
 
 /**
- * @param path of the file that was to be written.
- * @returns `SQLITE_FULL` also where a quota is used up.
+ * @param path the file that SQLite was writing.
+ * @returns the error's code; `SQLITE_FULL` also for an exhausted quota.
  */
 export function sqliteCodeOf(error: unknown, path: string): string {
   const code: unknown = systemCodeOf(error as NodeJS.ErrnoException);
@@ -35,7 +35,7 @@ function isWithoutSpace(directory: string): boolean {
   try {
     file = openSync(path, 'w', 0o600);
     rmSync(path);
-    // The first of these may take a part.
+    // A write may be partial, and only the next one then reports the full disk.
     for (let at = 0; at < PROBE.length;) at += writeSync(file, PROBE, at, PROBE.length - at, at);
     fsyncSync(file);
     return false;

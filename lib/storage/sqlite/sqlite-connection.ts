@@ -2,7 +2,7 @@
  * Every connection to a database is opened here, because most of what makes SQLite behave is set
  * per connection and has to be set on each of them.
  *
- * Nobody else may open these files in this process, not even to read or to copy them: POSIX
+ * No other code in this process may open these files, not even to read or to copy them: POSIX
  * locks belong to the process, and closing *any* descriptor of a file drops all of SQLite's.
  */
 import SqliteDatabase, { type Database } from 'better-sqlite3';
@@ -16,10 +16,10 @@ import { assertSchema } from './schema.ts';
  */
 const SQLITE_VERSION_MIN = '3.51.3';
 
-/** Counted as memory of the process, though the system takes it back when it needs it. */
+/** Mapped pages count towards the process's memory, although the kernel can reclaim them. */
 const MAPPED_BYTES_MAX = 128 * 1024 * 1024;
 
-/** Small enough for the processor's own cache, where SQLite's usual 16 MB are not. */
+/** The page cache for one-time scans. Unlike SQLite's usual 16 MB, it fits into the processor's cache. */
 const PASSING_CACHE_KIB = 1_000;
 
 /**
@@ -28,14 +28,14 @@ const PASSING_CACHE_KIB = 1_000;
  */
 const BUSY_TIMEOUT_MS = 5_000;
 
-/** For everything that never writes. */
+/** Opens a read-only connection. */
 export function openReader(path: string): Database {
   return open(path, { readonly: true });
 }
 
 /**
- * For reads of single rows, with the beginning of the file mapped. (Nothing else is read by this connection,
- * and whoever asks again where a page can't be read asks another node.)
+ * Opens a connection for single-row reads, with the start of the file mapped. If an unreadable mapped page
+ * kills the process, clients retry on another node.
  */
 export function openPointReader(path: string): Database {
   const database = openReader(path);
@@ -44,36 +44,37 @@ export function openPointReader(path: string): Database {
 }
 
 /**
- * Maps the beginning of the file into memory: a page that is not in SQLite's cache then costs no call of the
- * system and no copy. But a disk that can't read a mapped page ends the process instead of the call.
+ * Maps the start of the file into memory, so that a miss in SQLite's cache costs no system call and no copy.
+ * The price is that a disk error on a mapped page kills the process instead of failing the call.
  */
 export function mapBeginning(database: Database): void {
   database.pragma(`mmap_size = ${MAPPED_BYTES_MAX}`);
 }
 
 /**
- * For a connection that goes through all pages once, to copy or to check them: it takes a fifth less time.
+ * Shrinks the page cache of a connection that copies or checks all pages once. This saves a fifth of the
+ * time.
  */
 export function keepFewPages(database: Database): void {
   database.pragma(`cache_size = -${PASSING_CACHE_KIB}`);
 }
 
-/** The one connection that changes rows, and the one that checkpoints. */
+/** Opens a connection for the writer thread or the checkpointer thread. */
 export function openWriter(path: string): Database {
   const database = open(path, { readonly: false });
   const mode = database.pragma('journal_mode = WAL', { simple: true });
   if (mode !== 'wal') {
     throw new ShiplogError('store-failed', `${path} stays in journal mode ${String(mode)}, expected wal`);
   }
-  // NORMAL: a commit doesn't sync. It needn't, the log is the authority and brings back what a
-  // power cut takes. But the header of the WAL is synced each time the WAL restarts, and that must
-  // be: else an old header could revive old frames, and lay them over a newer database. A
-  // checkpoint syncs the WAL before it copies, and the database before the WAL may restart.
+  // With NORMAL, a commit does not sync. That is safe, because replaying the log restores what a power cut
+  // loses. SQLite still syncs the WAL's header whenever the WAL restarts; otherwise an old header could
+  // revive old frames over a newer database. A checkpoint syncs the WAL before it copies, and the database
+  // before the WAL may restart.
   database.pragma('synchronous = NORMAL');
   // A checkpoint must not happen inside some unlucky commit; the checkpointer decides when.
   database.pragma('wal_autocheckpoint = 0');
-  // What a statement would have to take back goes into a file in /var/tmp else: a disk that nobody thinks of,
-  // and a descriptor that may not be there.
+  // Keep statement journals in memory. Otherwise they go to /var/tmp, which may be on another, full disk, and
+  // need a spare file descriptor.
   database.pragma('temp_store = MEMORY');
   return database;
 }

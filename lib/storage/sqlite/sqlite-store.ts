@@ -64,7 +64,7 @@ import { removeRenewal } from './table-vacuum.ts';
 
 /**
  * Creates an empty database for `clusterId`, complete and synced. The caller syncs the directory.
- * @throws ShiplogError `data-directory-invalid` where there is something at `path` already.
+ * @throws ShiplogError `data-directory-invalid` if there is something at `path` already.
  */
 export function createSqliteDatabase(path: string, options: { readonly clusterId: string }): void {
   let database: Database | undefined;
@@ -90,16 +90,16 @@ export function createSqliteDatabase(path: string, options: { readonly clusterId
 export interface SqliteStoreOptions {
   /** The database file. SQLite puts `-wal` and `-shm` files beside it. */
   readonly path: string;
-  /** Says when a turn of the event loop ends. Default: the real one. */
+  /** The clock defers work to the end of a turn of the event loop. Default: the real clock. */
   readonly clock?: Pick<Clock, 'defer'>;
-  /** Default: 24 hours and a million. */
+  /** Limits the age and number of idempotency records. Default: 24 hours and a million. */
   readonly idempotencyBounds?: IdempotencyBounds | undefined;
 }
 
-/** With less room on the disk, the WAL keeps its own: if others take the rest, deletes need it. */
+/** Below this much free space, SQLite's WAL is not truncated: deletes need its space if the disk fills up. */
 const WAL_KEPT_BELOW_BYTES = 256 * MIB;
 
-/** More than a transaction has, unless its values are very large. */
+/** The shared buffer is kept up to this size, which fits any transaction without very large values. */
 const SHARED_BYTES_KEPT = 13 * MIB;
 
 export class SqliteStore implements Store {
@@ -111,29 +111,29 @@ export class SqliteStore implements Store {
   #givesSpaceBack: boolean;
   #freeBytes: number;
   readonly #writer: StoreThread;
-  /** Those that stay once they were needed. */
+  /** The threads that start on first use and then stay. */
   readonly #lasting = new Map<'checkpointer' | 'lister', Promise<StoreThread>>();
   readonly #listings = new Set<Promise<unknown>>();
   #isCheckpointed = false;
   #isCheckpointing = false;
-  /** Pending while the file is being exchanged: nobody may begin to use it. */
+  /** Pending while a vacuum swaps the database file. No thread may open the file meanwhile. */
   #exchange: Promise<unknown> | undefined;
-  /** Threads that were started for one task. */
+  /** All open threads except the writer. */
   readonly #tasks = new Set<StoreThread>();
-  /** Those of them that make or read a copy of the table, and where that is. */
+  /** The threads that write or read a copy of the table, with the path of that copy. */
   readonly #copies = new Map<StoreThread, string>();
   #applied: AppliedState;
   #rollingDigest: DigestPoint | undefined;
   #isApplying = false;
   #shared = new SharedArrayBuffer(0);
-  /** Shared with the threads that make digests: those of an earlier round end. */
+  /** A counter shared with the digest threads. Incrementing it cancels the running digests. */
   readonly #digestRound = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
   #closed: Promise<void> | undefined;
 
   /**
-   * Opens a database that exists; where the last process crashed, SQLite recovers it here.
-   * @throws ShiplogError `data-directory-invalid` where the file is no Shiplog database or of a newer
-   * format; `store-failed` where SQLite is too old or can't read it.
+   * Opens a database that exists; if the last process crashed, SQLite recovers it here.
+   * @throws ShiplogError `data-directory-invalid` if the file is no Shiplog database or of a newer
+   * format; `store-failed` if SQLite is too old or can't read it.
    */
   static async open(options: SqliteStoreOptions): Promise<SqliteStore> {
     const writer = new StoreThread('writer');
@@ -142,7 +142,7 @@ export class SqliteStore implements Store {
     try {
       removeRenewal(options.path);
       makeInPlaceFile(`${options.path}-shm`);
-      // The writer first: it is the one that may recover, and that turns a snapshot into WAL mode.
+      // Open the writer first: only it can run SQLite's recovery and switch a snapshot to WAL mode.
       const opened = await writer.call('open', {
         path: options.path,
         mode: 'write',
@@ -156,7 +156,7 @@ export class SqliteStore implements Store {
       reader?.close();
       await writer.close();
       if (isShiplogError(error, 'store-failed')) {
-        // Nobody shall throw data away because a disk had a bad moment.
+        // An I/O error may be transient, so do not advise the operator to discard the data.
         const advice = error.message.includes('SQLITE_IOERR')
           ? 'look at the disk before you start this node again'
           : DAMAGE_REMEDY;
@@ -242,8 +242,8 @@ export class SqliteStore implements Store {
   }
 
   /**
-   * The writer reads its transaction from here. To hand it a new buffer each time would make V8 check every
-   * access to any buffer.
+   * Returns shared memory from which the writer thread reads its transaction. Transferring a buffer instead
+   * would detach it, and V8 would then check every access to any buffer.
    */
   #sharedBytes(bytes: number): Uint8Array {
     if (bytes > this.#shared.byteLength || this.#shared.byteLength > Math.max(bytes, SHARED_BYTES_KEPT)) {
@@ -264,22 +264,21 @@ export class SqliteStore implements Store {
     while (this.#exchange !== undefined) await this.#exchange;
     this.#isCheckpointing = true;
     try {
-      // The first one is made while a node starts. The writer has nothing else to do then, and every thread
-      // takes time to start.
+      // The first checkpoint runs during the node's start. The writer is idle then, so it saves starting a
+      // thread.
       if (!this.#isCheckpointed) {
         this.#isCheckpointed = true;
         return await this.#writer.call('emptyWalOrSync', undefined);
       }
       const checkpointer = await this.#lastingThread('checkpointer').catch(() => undefined);
-      // Where connections have taken all descriptors no thread can start: the writer has to do this, too.
+      // If no thread can start because file descriptors have run out, the writer makes the checkpoint.
       if (checkpointer === undefined) {
         return await this.#writer.call('emptyWal', { keepsRoom: this.#freeBytes < WAL_KEPT_BELOW_BYTES });
       }
       const { point, walBytes } = await checkpointer.call('checkpoint', undefined);
       const isQuiet = point?.lsn === this.#applied.lsn;
       if (point === undefined || (walBytes < WAL_BYTES_MAX && !isQuiet)) return point;
-      // Almost everything is copied, so the writer pauses for the little that came after, and gives the disk
-      // the WAL's space back.
+      // Almost everything is copied, so the writer pauses briefly to copy the rest and empty the WAL.
       return (
         (await this.#writer.call('emptyWal', { keepsRoom: this.#freeBytes < WAL_KEPT_BELOW_BYTES })) ?? point
       );
@@ -333,9 +332,9 @@ export class SqliteStore implements Store {
   }
 
   /**
-   * Another thread that has the old file open would look for its companions by a name that is the new one's,
-   * so there may be none.
-   * @returns false where there is one.
+   * Swaps in the vacuumed file. No other thread may have the old file open, because it would find the new
+   * file's `-wal` and `-shm` under the same name.
+   * @returns false if a thread is still using the old file.
    */
   async #exchangeFile(): Promise<boolean> {
     await Promise.allSettled(this.#listings);
@@ -349,7 +348,7 @@ export class SqliteStore implements Store {
     for (const thread of lasting) if (thread !== undefined) await this.#endTask(thread);
     if (!(await this.#writer.call('finishRenewal', undefined))) return false;
     try {
-      // In the same turn, before the writer answers that it has applied anything to the new file.
+      // Reopen the reader in this turn, before the writer can report a transaction in the new file.
       this.#reader.close();
       this.#reader = new PointReader({
         database: openPointReader(this.#path),
@@ -357,7 +356,7 @@ export class SqliteStore implements Store {
         clock: this.#clock,
       });
     } catch (error) {
-      // Nobody can read what it writes.
+      // Without a reader, further writes would be invisible, so stop the writer.
       await this.#writer.close();
       throw error;
     }
@@ -371,7 +370,7 @@ export class SqliteStore implements Store {
     try {
       const { epochs, clusterId, lsn, chain, sizeBytes } = await thread.call('exportSnapshot', { path });
       const sha256 = this.#digestFile(thread, path);
-      // Maybe nobody waits for it.
+      // The caller may never await the hash, so avoid an unhandled rejection.
       sha256.catch(() => {});
       const epoch = new EpochHistory(epochs).epochAt(lsn);
       return {
@@ -411,7 +410,7 @@ export class SqliteStore implements Store {
       begun.resolve();
       return { lsn, chain, ...(await thread.call('digest', { currentRound, round })) };
     });
-    // Where pinning fails both fail, and the caller need only look at one of them.
+    // If pinning fails, both promises reject, and the caller need only handle one of them.
     begun.promise.catch(() => {});
     digest.catch(begun.reject);
     return { begun: begun.promise, digest };
@@ -438,8 +437,7 @@ export class SqliteStore implements Store {
   }
 
   async #list<Result>(read: (thread: StoreThread) => Promise<Result>): Promise<Result> {
-    // While the file is being exchanged there is no thread, and whoever exchanges it waits for those that
-    // read already.
+    // Wait for a file swap to finish. The swap in turn waits for the listings that have already started.
     while (this.#exchange !== undefined) await this.#exchange;
     const listing = this.#lastingThread('lister').then(read);
     this.#listings.add(listing);
@@ -494,9 +492,10 @@ export class SqliteStore implements Store {
     if (isProcessEnding) this.endDigests();
     await Promise.all([...this.#tasks].map((thread) => thread.close()));
     this.#reader.close();
-    // The writer last: whoever closes last copies the rest of the WAL, and that must not happen here.
+    // Close the writer last: the last connection copies the rest of the WAL, which must not block this
+    // thread.
     await this.#writer.close();
-    // Their threads may go on writing to them: the space is free when the process is gone.
+    // Abandoned threads may still write to these files. The space is freed when the process exits.
     for (const [, path] of givenUp) removeCopy(path);
   }
 
@@ -543,7 +542,7 @@ export class SqliteStore implements Store {
   }
 }
 
-/** What a table that holds nothing yet says instead of an epoch. */
+/** The epoch that the snapshot of an empty table reports. */
 const NO_EPOCH = { number: 0, id: '0'.repeat(32) } as const;
 
 async function* rowsOfCopy(thread: StoreThread, prefix: string): AsyncGenerator<KeyedRow, void> {
@@ -555,7 +554,7 @@ async function* rowsOfCopy(thread: StoreThread, prefix: string): AsyncGenerator<
   }
 }
 
-/** One transaction's worth of batches in one piece, and the state after it. */
+/** Joins batches into the request for one transaction, and computes the state after it. */
 function joined(
   applied: AppliedState,
   batches: readonly Batch[],
@@ -569,7 +568,7 @@ function joined(
       batch.firstLsn === lsn + 1,
       `the batch holds LSNs ${batch.firstLsn} to ${batch.lastLsn}, expected ${lsn + 1} and on`,
     );
-    // A control record is always alone.
+    // A control record is always the only operation of its batch.
     const control = operationCount(batch) === 1 ? checkOperations(batch.payload, 1) : undefined;
     if (control?.kind === 'epoch-begin') {
       const { epoch, parentEnd } = control;
@@ -597,8 +596,8 @@ function joined(
 }
 
 /**
- * Says which file, and what to do where it is damaged: for most of these errors the node stops, and somebody
- * has to look.
+ * Wraps an error with the file's name and, for corruption, the remedy. Most of these errors stop the node, so
+ * an operator will read the message.
  */
 function storeError(error: unknown, what: string, code = (error as { readonly code?: unknown }).code): Error {
   if (isDiskFull(error)) return new DiskFullError(`${what}: ${error.message}`, { cause: error });

@@ -40,11 +40,13 @@ import {
 } from './store-calls.ts';
 import { TableVacuum } from './table-vacuum.ts';
 
-/** Of rows that go to the main thread at once; a single row may be longer. */
+/** These limit a page of rows that is sent to the main thread. A single row may exceed the length. */
 const PAGE_ROWS_MAX = 1_000;
 const PAGE_LENGTH_MAX = 1024 * 1024;
 
-/** A tenth of a processor that the main thread wants for itself; all of one that is free. */
+/**
+ * At this niceness a worker gets a tenth of a core that the main thread also wants, and all of an idle core.
+ */
 const NICENESS = 10;
 
 const port = parentPort;
@@ -82,7 +84,7 @@ class SqliteWorker {
     adoptFile: ({ path, clusterId }) => adoptDatabaseFile(path, clusterId),
   };
 
-  /** The file that a call writes: its own, or the open database. */
+  /** Returns the file that a call writes: the path in its request, or else the open database. */
   pathOf(request: StoreCallMessage['request']): string {
     const { path } = (request ?? {}) as { readonly path?: string };
     return path ?? this.#database?.name ?? '';
@@ -125,13 +127,14 @@ class SqliteWorker {
     const old = this.#databaseOrThrow();
     if (writer.emptyWal() === undefined) return false;
     this.#renewing((renewal) => renewal.seal());
-    // From here on the old file has no future: if anything fails now, nothing may be written any more.
+    // The old file is about to be replaced. Drop its writer, so that nothing is written if a later step
+    // fails.
     this.#writer = undefined;
     this.#renewal!.takeName();
     this.#renewal = undefined;
     this.#database = openWriter(old.name);
     old.close();
-    // The sum of all rows is the same, so the next pass checks that none was lost on the way.
+    // Carry over the digest sum, so that the next scan verifies that the vacuum lost no row.
     this.#writer = new SqliteWriter(this.#database, this.#hints!, {
       idempotencyBounds: this.#idempotencyBounds,
       digestSum: writer.digestSum,
@@ -245,16 +248,16 @@ port.on('message', (message: StoreCallMessage | typeof CLOSE_MESSAGE) => {
 });
 
 /**
- * What is durable is served from memory, so nobody waits for the store; where it shares a processor with
- * the main thread, everybody would wait for that one. A sandbox may forbid it: then the system decides.
+ * Lowers this thread's priority. Durable writes are served from memory, so clients do not wait for the store,
+ * but all of them wait for the main thread.
  */
 function stepBack(): void {
-  // Elsewhere a priority is not of one thread but of the process.
+  // On other systems the priority would apply to the whole process.
   if (process.platform !== 'linux') return;
   try {
     setPriority(Math.min(constants.priority.PRIORITY_LOW, getPriority() + NICENESS));
   } catch {
-    // It would only have been better.
+    // A sandbox may forbid the call. The lower priority is only an optimisation.
   }
 }
 

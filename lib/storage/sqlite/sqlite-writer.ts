@@ -21,25 +21,25 @@ import { sqliteCodeOf } from './sqlite-code.ts';
 import type { ApplyRequest, EmptyWalRequest } from './store-calls.ts';
 
 /**
- * How long emptying the WAL waits for readers. Point reads take microseconds; for others it isn't worth it.
+ * How long emptying the WAL waits for readers. Point reads take microseconds; long readers are not awaited.
  */
 const EMPTYING_WAIT_MS = 100;
 
-/** A third of what a row costs is the call for it. */
+/** Rows are written in groups, because the call into SQLite is a third of a row's cost. */
 const ROWS_PER_STATEMENT = 32;
 
-/** Rows that a slice of a check reads: what is to be applied waits a few milliseconds for it. */
+/** These limit one slice of a scan, which delays the next transaction by a few milliseconds. */
 const SLICE_ROWS_MAX = 4096;
 const SLICE_LENGTH_MAX = 1024 * 1024;
 
-/** As `PRAGMA auto_vacuum` tells it. */
+/** The value of `PRAGMA auto_vacuum` in incremental mode. */
 const INCREMENTAL = 2;
-/** 2 MiB. */
+/** One step of an incremental vacuum frees this many pages, or 2 MiB. */
 const PAGES_PER_STEP = 512;
 
 export interface SqliteWriterOptions {
   readonly idempotencyBounds: IdempotencyBounds;
-  /** Of another writer that has had the same rows. */
+  /** The rolling digest's sum from an earlier writer that had the same rows. */
   readonly digestSum?: number | undefined;
 }
 
@@ -58,7 +58,7 @@ export class SqliteWriter {
   readonly #answers: IdempotencyTable;
   readonly #sleeps = new ShortSleeps();
   #passedRows = 0;
-  /** A full disk was in the way when deletes should have given space back. */
+  /** True while the file still has free pages because a full disk prevented shrinking it. */
   #owesSpace: boolean;
 
   constructor(database: Database, hints: RowHints, { idempotencyBounds, digestSum }: SqliteWriterOptions) {
@@ -85,11 +85,11 @@ export class SqliteWriter {
   }
 
   /**
-   * Rows, position, chain and history in one transaction, or nothing of it.
-   * @returns the rolling digest after it.
+   * Writes rows, position, chain and history in one atomic transaction.
+   * @returns the rolling digest after the transaction.
    */
   apply(request: ApplyRequest): string | null {
-    // Where there is room again, this transaction gives back what earlier ones have freed.
+    // If the disk has space again, this transaction also releases the pages that earlier ones have freed.
     if (this.#owesSpace) {
       this.#owesSpace = !this.#hadRoomTo(() => this.#database.pragma('auto_vacuum = FULL'));
     }
@@ -108,18 +108,18 @@ export class SqliteWriter {
   }
 
   /**
-   * To fill the pages that deletes have freed takes as much room in the WAL as they give back. On a full disk
-   * that is done after their transaction, some pages at a time: with each step the table becomes shorter, and
-   * the WAL begins again.
+   * Shrinks the file in small steps after a transaction on a full disk. Moving pages into the gaps needs as
+   * much space in the WAL as it frees, so each step truncates the file a little and restarts the WAL.
    */
   #giveSpaceBackInSteps(): void {
     while (this.#database.pragma('freelist_count', { simple: true }) !== 0) {
       const isShorter = this.#hadRoomTo(() =>
         this.#database.exec(`PRAGMA incremental_vacuum(${PAGES_PER_STEP})`),
       );
-      // The WAL may hold pages that the file had no room for, and that the table does without by now.
+      // The WAL may hold pages that did not fit into the file before, but that the shorter table no longer
+      // needs.
       const isEmptied = this.#hadRoomTo(() => this.emptyWal({ keepsRoom: true }));
-      // The next transaction tries again.
+      // If neither step made progress, leave the rest to the next transaction.
       if (!isShorter && !isEmptied) return;
     }
     this.#owesSpace = !this.#hadRoomTo(() => this.#database.pragma('auto_vacuum = FULL'));
@@ -158,9 +158,9 @@ export class SqliteWriter {
   }
 
   /**
-   * Reads on through the table, between two transactions of the writer: no read transaction stays open that
-   * would hold up checkpoints.
-   * @returns what the pass has found; undefined while there are more rows to read.
+   * Scans the next slice of the table between two transactions. No read transaction stays open to block
+   * checkpoints.
+   * @returns the scan's result, or undefined if more rows remain.
    */
   checkRows(): RowsCheck | undefined {
     if (this.#passedRows === 0) this.#hints.makeRoomFor(this.#lastRowId.get() ?? 0);
@@ -185,7 +185,7 @@ export class SqliteWriter {
   /**
    * Copies what is left in the WAL into the database and gives the WAL's space back. Called on the writer's
    * own thread, where nothing can be committed meanwhile.
-   * @returns the position that is checkpointed now, or undefined where a reader was in the way.
+   * @returns the position that is checkpointed now, or undefined if a reader blocked it.
    */
   emptyWal({ keepsRoom }: EmptyWalRequest = { keepsRoom: false }): LogPoint | undefined {
     const before = this.#database.pragma('busy_timeout', { simple: true }) as number;
@@ -202,9 +202,9 @@ export class SqliteWriter {
   }
 
   /**
-   * The same for a start, which need not wait for room on the disk: SQLite syncs the WAL before it copies
-   * anything, so what is applied survives there, too. The log may be what has filled the disk, and it is cut
-   * only up to what survives without it.
+   * Works like `emptyWal`, but also succeeds on a full disk, for use during the start. SQLite syncs its WAL
+   * before it copies anything, so the applied state is durable even if the copy fails. Reporting that
+   * position lets retention delete log, which may be what has filled the disk.
    */
   emptyWalOrSync(): LogPoint | undefined {
     try {
@@ -216,7 +216,10 @@ export class SqliteWriter {
     }
   }
 
-  /** Apply exactly what follows, or nothing (etcd#17247: applied twice after a reconnect). */
+  /**
+   * Advances the position, and asserts that the request follows it directly (etcd#17247 applied a batch
+   * twice).
+   */
   #advanceTo({ after, end }: ApplyRequest): void {
     const { changes } = this.#advance.run(end.lsn, end.chain, after.lsn, after.chain);
     if (changes === 1) return;
@@ -241,11 +244,11 @@ export class SqliteWriter {
     this.#answers.write(answers, wallMs, this.#sleeps);
     const keys = Array.from({ length: last.count }, (_, place) => last.keyAt(place));
     const lastRowId = this.#lastRowId.get() ?? 0;
-    // Behind all that there are.
+    // Keys without a row get this id, which sorts after all existing rows.
     const noRow = lastRowId + 1;
     const rowIds = this.#rowIdsOf(keys, noRow);
-    // A pass that has been further, before the last rows were deleted, does not come back for those in their
-    // place.
+    // New ids must lie above the scan's position. If the last rows were deleted, the scan may be beyond
+    // `lastRowId`, and would miss rows that reuse their ids.
     let newRowId = Math.max(lastRowId, this.#digest.passedRowId);
     let rows: RowValues[number][] = [];
     let hasDeadline = false;
@@ -313,19 +316,21 @@ function valueOf(bytes: Buffer, { valueStart, end }: OperationCursor): string | 
     : bytes.toString('utf8', valueStart, end);
 }
 
-/** Places in the order of their row ids: rows that share a page are written together. */
+/** Returns the keys' places sorted by row id, so that rows on the same page are written together. */
 function inOrderOf(rowIds: Float64Array, idMax: number): Float64Array {
   const count = rowIds.length;
-  // Plain numbers are sorted in a third of the time, so id and place become one where there is room for both.
+  // Plain numbers sort three times as fast, so id and place are packed into one number if both fit.
   if ((idMax + 1) * count > Number.MAX_SAFE_INTEGER) {
     return Float64Array.from(rowIds.keys()).sort((one, other) => rowIds[one]! - rowIds[other]!);
   }
   const order = rowIds.map((rowId, place) => rowId * count + place).sort();
-  // Nobody here makes negative ids, but somebody else may have.
+  // Shiplog creates no negative row ids, but another program may have.
   return order.map((both) => (both < 0 ? (both % count) + count : both) % count);
 }
 
-/** Writes so many rows, each of another key. Whoever knows the row spares SQLite the search for its key. */
+/**
+ * Builds an upsert of `rows` rows with distinct keys. Passing the row id saves SQLite a search for the key.
+ */
 function upsertOf(rows: number): string {
   const places = `(?, ${ROW_COLUMNS.map((column) => (column === 'value' ? 'CAST(? AS TEXT)' : '?')).join(', ')})`;
   const changes = ROW_COLUMNS.filter((column) => column !== 'key').map(

@@ -11,40 +11,37 @@ import type { IdempotencyBounds } from './idempotency-table.ts';
 export interface StoreCalls {
   /** Opens the thread's connection. All calls down to `countRows` need it. */
   readonly open: { readonly request: OpenRequest; readonly result: OpenedTable };
-  /** Writer only. */
+  /** Applies one transaction. Only the writer thread takes this call. */
   readonly apply: { readonly request: ApplyRequest; readonly result: ApplyResult };
-  /**
-   * Writer only: a slice of a pass through the table. Answers with what the pass has found where it has come
-   * to its end.
-   */
+  /** Scans the next slice of the table in the writer thread. Returns a result after the last slice. */
   readonly checkRows: { readonly request: undefined; readonly result: RowsCheck | undefined };
-  /** Writer only: finishes what a checkpoint began, and empties the WAL. */
+  /** Finishes a checkpoint and empties the WAL, in the writer thread. */
   readonly emptyWal: { readonly request: EmptyWalRequest; readonly result: LogPoint | undefined };
-  /** Writer only: the same, and where there is no room for it, what the WAL holds is synced. */
+  /** Works like `emptyWal`, but on a full disk only syncs the WAL. */
   readonly emptyWalOrSync: { readonly request: undefined; readonly result: LogPoint | undefined };
-  /** Writer only: a step of a renewal, or its beginning. Answers whether there are more rows to bring. */
+  /** Starts or continues a vacuum in the writer thread. Returns whether more rows remain. */
   readonly renew: { readonly request: undefined; readonly result: boolean };
   /**
-   * Writer only: goes on with the new file, which has the old one's name then. Answers false where a reader
-   * was in the way.
+   * Replaces the database file with the vacuumed one, in the writer thread. Returns false if a reader blocked
+   * it.
    */
   readonly finishRenewal: { readonly request: undefined; readonly result: boolean };
-  /** Checkpointer only. */
+  /** Runs a passive checkpoint. Only the checkpointer thread takes this call. */
   readonly checkpoint: { readonly request: undefined; readonly result: CheckpointResult };
   readonly exportSnapshot: { readonly request: { readonly path: string }; readonly result: ExportResult };
-  /** SHA-256, hex, of a file that `exportSnapshot` wrote. */
+  /** Returns the SHA-256, in hex, of a file that `exportSnapshot` wrote. */
   readonly digestFile: { readonly request: { readonly path: string }; readonly result: string };
-  /** Holds on to the state that is applied now, for the `digest` that follows. */
+  /** Opens a read transaction on the currently applied state, for `digest` or `rowsAfter`. */
   readonly pin: { readonly request: undefined; readonly result: LogPoint };
   readonly digest: {
     readonly request: DigestRequest;
     readonly result: { readonly rowCount: number; readonly sha256: string };
   };
-  /** One page, in the order of row ids. `pin` comes before the first one: all pages are of one state. */
+  /** Reads one page in row id order. Call `pin` first, so that all pages come from one state. */
   readonly rowsAfter: { readonly request: RowsRequest; readonly result: RowsPage };
-  /** Makes a copy, and from then on has that open instead. */
+  /** Copies the table, and switches the thread's connection to the copy. */
   readonly copyTable: { readonly request: { readonly path: string }; readonly result: CopiedTable };
-  /** One page of a copy, in the order of keys. */
+  /** Reads one page of a table copy, in key order. */
   readonly rowsByKey: { readonly request: KeyedRowsRequest; readonly result: KeyedRowsPage };
   readonly keyPage: { readonly request: KeyPageRequest; readonly result: SentKeyPage };
   readonly countKeys: {
@@ -52,7 +49,7 @@ export interface StoreCalls {
     readonly result: { readonly lsn: number; readonly count: number };
   };
   readonly countRows: { readonly request: undefined; readonly result: number };
-  /** Without `open`: the file is not a store yet. */
+  /** Checks a database file that is not a store yet. This call needs no `open`. */
   readonly verifyFile: {
     readonly request: { readonly path: string; readonly check: FileCheck };
     readonly result: AppliedRecord;
@@ -64,8 +61,8 @@ export interface StoreCalls {
 }
 
 /**
- * `pages`: every page and row, but not whether the index on the key names exactly the rows. `all` takes five
- * times as long.
+ * How thoroughly a file is checked. `pages` checks every page and row. `all` also checks that the key index
+ * matches the rows, and takes five times as long.
  */
 export type FileCheck = 'pages' | 'all';
 
@@ -74,13 +71,13 @@ export type StoreCallName = keyof StoreCalls;
 export interface OpenRequest {
   readonly path: string;
   readonly mode: 'write' | 'read';
-  /** Of the writer: what it reads by itself leaves hints there. */
+  /** The memory of the `RowHints` that the writer thread fills while it scans the table. */
   readonly hints?: SharedArrayBuffer;
-  /** Of the writer. */
+  /** The limits by which the writer thread removes idempotency records. */
   readonly idempotencyBounds?: IdempotencyBounds;
 }
 
-/** AppliedState without its class. */
+/** An `AppliedState` as plain data that can cross between threads. */
 export interface AppliedRecord extends LogPoint {
   readonly clusterId: string;
   readonly epochs: readonly Epoch[];
@@ -92,41 +89,41 @@ export interface OpenedTable extends AppliedRecord {
   readonly freeBytes: number;
 }
 
-/** Back to what it was made of. */
+/** Rebuilds an `AppliedState` from its plain form. */
 export function stateOf({ clusterId, lsn, chain, epochs }: AppliedRecord): AppliedState {
   return { clusterId, lsn, chain, history: new EpochHistory(epochs) };
 }
 
-/** Batches, put together: one block of bytes crosses between threads without being copied. */
+/** The batches of one transaction, joined in shared memory so that they reach the writer without a copy. */
 export interface ApplyRequest {
-  /** What must be applied already, exactly. */
+  /** The position that the database must have before this transaction. */
   readonly after: LogPoint;
   readonly end: LogPoint;
   /**
-   * All operations from LSN `after.lsn + 1` on, as operation-codec.ts writes them. They do not change until
-   * the answer.
+   * All operations from LSN `after.lsn + 1` on, as operation-codec.ts encodes them. The main thread leaves
+   * these bytes unchanged until the reply.
    */
   readonly payload: Uint8Array;
-  /** Of the last operation, by the clock of the primary. */
+  /** The timestamp of the last operation, by the primary's clock. */
   readonly wallMs: number;
-  /** The new history, or null where it stays. */
+  /** The new epoch history, or null if it is unchanged. */
   readonly epochs: readonly Epoch[] | null;
 }
 
 export interface EmptyWalRequest {
-  /** The file stays as large as it is: where the disk is nearly full, deletes need that room. */
+  /** If true, the WAL file keeps its size, because deletes need that space on a nearly full disk. */
   readonly keepsRoom: boolean;
 }
 
 export interface ApplyResult {
-  /** The rolling digest after it, where there is one. */
+  /** The rolling digest after the transaction. Null until the first scan has finished. */
   readonly digest: string | null;
-  /** Room that the disk will have left after the next checkpoint. */
+  /** The disk space that will be free after the next checkpoint. */
   readonly freeBytes: number;
 }
 
 export interface CheckpointResult {
-  /** What the checkpoint covers, or undefined where it did not get to the end of the WAL. */
+  /** The position that the checkpoint covers, or undefined if it did not reach the end of the WAL. */
   readonly point: LogPoint | undefined;
   readonly walBytes: number;
 }
@@ -136,21 +133,21 @@ export interface ExportResult extends AppliedRecord {
 }
 
 export interface DigestRequest {
-  /** Shared: the digest ends where this is no longer `round`. */
+  /** A counter in shared memory. The digest is cancelled once it differs from `round`. */
   readonly currentRound: Int32Array;
   readonly round: number;
 }
 
 export interface RowsRequest {
-  /** Only rows whose last write is above. */
+  /** Only rows that were last written after this LSN are returned. */
   readonly afterLsn: number;
-  /** Where the page before ended; 0 for the first. */
+  /** The last row id of the previous page, or 0 for the first page. */
   readonly afterRowId: number;
 }
 
 export interface RowsPage {
   readonly rows: readonly KeyedRow[];
-  /** Where the next page begins, or null where there is none. */
+  /** The `afterRowId` for the next page, or null if this page is the last. */
   readonly lastRowId: number | null;
 }
 
@@ -160,7 +157,7 @@ export interface CopiedTable extends AppliedRecord {
 
 export interface KeyedRowsRequest {
   readonly prefix: string;
-  /** Where the page before ended; null for the first. */
+  /** The last key of the previous page, or null for the first page. */
   readonly afterKey: string | null;
 }
 

@@ -1,6 +1,5 @@
 /**
- * The main thread's end of one worker thread of the store. Calls are carried out one after another,
- * in the order in which they were made.
+ * The main thread's handle on one worker thread of the store. The worker executes calls one by one, in order.
  */
 import { extname, join } from 'node:path';
 import { Worker } from 'node:worker_threads';
@@ -24,15 +23,15 @@ export class StoreThread {
   readonly #pending = new Map<number, PendingCall>();
   #exited: Promise<void>;
   #lastId = 0;
-  /** Why no more calls are taken. */
+  /** The error with which new calls are rejected, once the thread is closed or has crashed. */
   #ended: Error | undefined;
 
   /**
-   * @param name says in messages what the thread is for
-   * @param isAwaited clients wait for what it does: it gets as much of a processor as the main thread
+   * @param name describes the thread's purpose in messages.
+   * @param isAwaited true if clients wait for this thread, which then keeps the main thread's priority.
    */
   constructor(name: string, { isAwaited = false }: { readonly isAwaited?: boolean } = {}) {
-    // Named as the file that runs: .ts in a checkout, .js where it was compiled.
+    // The worker file has this file's extension: .ts in a checkout, .js in the compiled package.
     this.#worker = new Worker(join(import.meta.dirname, `sqlite-worker${extname(import.meta.filename)}`), {
       name: `store ${name}`,
       workerData: { isAwaited } satisfies StoreThreadData,
@@ -75,8 +74,8 @@ export class StoreThread {
   }
 
   /**
-   * For a process that ends. SQLite can't be called off: the thread goes on until it has done what it was
-   * asked for, or the process is gone. Nobody waits for it.
+   * Rejects all calls and stops waiting for the thread, because the process is exiting. A running SQLite call
+   * can't be interrupted, so the thread continues until it finishes or the process is gone.
    */
   giveUp(): void {
     this.#end(new ShiplogError('stopping', 'this node is stopping; ask another one'));
@@ -98,14 +97,14 @@ export class StoreThread {
   }
 }
 
-/** What an error of SQLite means here, by its code. */
+/** Converts an error code from SQLite or a worker thread into a Shiplog error. */
 export function errorOf(code: string, message: string, cause?: unknown): Error {
   if (isOutOfSpaceCode(code)) return new DiskFullError(`SQLite found no space: ${message}`, { cause });
   if (isErrorCode(code)) return new ShiplogError(code, message, { cause });
   return failure(`${message} (${code})`, cause);
 }
 
-/** SQLite extends its shared index file without a reason given: SHMSIZE can hardly mean anything else. */
+/** SHMSIZE means that SQLite could not extend its shared index file, almost always for lack of space. */
 function isOutOfSpaceCode(code: string): boolean {
   return code === 'SQLITE_FULL' || code === 'SQLITE_IOERR_SHMSIZE' || code === 'ENOSPC' || code === 'EDQUOT';
 }

@@ -1,12 +1,12 @@
 /**
- * Moves a table that an earlier release made into a file that gives space back (see `createSchema`), while
- * the old one goes on being read and written. Runs in the store's writer thread.
+ * Copies a table from an earlier release into a file that shrinks after deletes (see `createSchema`), while
+ * reads and writes continue on the old file. Runs in the store's writer thread.
  *
- *   old file ── rows as old as the beginning, some at a time ──▶ new file ── takes the old one's name in the end
- *      └────────── every transaction since goes to both ────────────┘
+ *   old file ── rows from before the start, in slices ──▶ new file ── replaces the old file at the end
+ *      └──────── every later transaction goes to both ───────┘
  *
- * So both hold the same position at any time. A crash leaves the old file, and a part of the new one that the
- * next start removes.
+ * Both files therefore always have the same position. A crash leaves the old file intact, and the next start
+ * removes the partial new one.
  */
 import SqliteDatabase, { type Database, type Statement } from 'better-sqlite3';
 import { closeSync, fsyncSync, openSync, renameSync, rmSync } from 'node:fs';
@@ -27,7 +27,7 @@ import {
 import { SqliteWriter } from './sqlite-writer.ts';
 import type { ApplyRequest } from './store-calls.ts';
 
-/** What is to be applied waits some milliseconds for a step. */
+/** These limit one step, which delays the next transaction by a few milliseconds. */
 const STEP_ROWS_MAX = 1024;
 const STEP_LENGTH_MAX = 1024 * 1024;
 
@@ -37,7 +37,7 @@ export class TableVacuum {
   readonly #new: Database;
   readonly #insert: Statement<[...ReturnType<typeof columnsOf>]>;
   readonly #writer: SqliteWriter;
-  /** Later rows come with their transactions. */
+  /** The LSN at which the vacuum started. Rows written later reach the new file through `apply`. */
   readonly #beganLsn: number;
   #passedRowId = 0;
   readonly #answersAfter: Statement<[number, number, number], [lsn: number, ...unknown[]]> | undefined;
@@ -54,7 +54,7 @@ export class TableVacuum {
     );
     removeRenewal(this.#path);
     this.#new = new SqliteDatabase(renewalPath(this.#path));
-    // Until it takes the old one's name, nobody needs it after a crash.
+    // The new file need not survive a crash until it replaces the old one.
     this.#new.pragma('journal_mode = MEMORY');
     this.#new.pragma('synchronous = OFF');
     createSchema(this.#new, clusterId);
@@ -76,9 +76,7 @@ export class TableVacuum {
     this.#writer = new SqliteWriter(this.#new, hints, { idempotencyBounds });
   }
 
-  /**
-   * What the old file has taken. It is none the worse where the new one can't take it: the next `step` tells.
-   */
+  /** Repeats a transaction of the old file in the new one. A failure is kept for the next `step` to throw. */
   apply(request: ApplyRequest): void {
     if (this.#failure !== undefined) return;
     try {
@@ -88,7 +86,7 @@ export class TableVacuum {
     }
   }
 
-  /** @returns whether there are more rows to bring. */
+  /** Copies the next slice of rows, and returns whether more remain. */
   step(): boolean {
     if (this.#failure !== undefined) throw this.#failure;
     let rows = 0;
@@ -106,7 +104,7 @@ export class TableVacuum {
     return hasMore;
   }
 
-  /** @returns whether there may be more. */
+  /** Copies the next slice of idempotency records, and returns whether more may remain. */
   #bringAnswers(): boolean {
     const answers = this.#answersAfter?.all(this.#passedAnswerLsn, this.#beganLsn, STEP_ROWS_MAX) ?? [];
     for (const answer of answers) this.#insertAnswer!.run(...answer);
@@ -114,18 +112,18 @@ export class TableVacuum {
     return answers.length === STEP_ROWS_MAX;
   }
 
-  /** Brings the new file to the disk. Both files hold the same now, and nothing may be applied any more. */
+  /** Closes and syncs the new file. Both files are equal now, and nothing more may be applied. */
   seal(): void {
     if (this.#failure !== undefined) throw this.#failure;
     this.#new.close();
     sync(renewalPath(this.#path));
-    // Old frames that a power cut brings back would be laid over the new file.
+    // Sync the emptied WAL too. Otherwise a power cut could revive old frames over the new file.
     sync(`${this.#path}-wal`);
   }
 
   /**
-   * Gives the new file the old one's name. The old one's WAL has to be empty, and nobody may have it open but
-   * this thread and a point reader: SQLite finds the companions of a database by its name.
+   * Renames the new file over the old one. SQLite finds the `-wal` and `-shm` files by name, so the old WAL
+   * must be empty, and only this thread and the point reader may have the old file open.
    */
   takeName(): void {
     renameSync(renewalPath(this.#path), this.#path);
@@ -140,7 +138,7 @@ export class TableVacuum {
   }
 }
 
-/** What a crash may have left of a renewal. */
+/** Removes the partial file that an interrupted vacuum may have left. */
 export function removeRenewal(path: string): void {
   rmSync(renewalPath(path), { force: true });
 }

@@ -1,6 +1,6 @@
 /**
- * Brings what SQLite has applied into its database file from time to time. Only what a checkpoint
- * has covered may be removed from the log.
+ * Schedules checkpoints, which move SQLite's applied transactions into its database file. Retention may only
+ * delete log that a checkpoint has covered.
  */
 import type { LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError, isDiskFull } from '../../base/errors.ts';
@@ -16,17 +16,17 @@ export interface CheckpointerOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  /** What SQLite holds without the log already. */
+  /** The LSN up to which the store survives a crash without the log, at the start. */
   readonly checkpointedLsn: number;
   /** Bytes of log that no checkpoint has covered yet. */
   readonly uncheckpointedBytes: () => number;
-  /** Room on the disk. */
+  /** Returns the free disk space. */
   readonly freeBytes: () => Promise<number>;
-  /** A checkpoint is due after this many applied operations, after half of the log that may lack one … */
+  /** A checkpoint is due after this many applied operations, or at half of `uncheckpointedBytesMax`. */
   readonly operations: number;
-  /** … or after this time, if anything was applied at all. */
+  /** A checkpoint is also due after this time, if anything was applied. */
   readonly intervalMs: number;
-  /** Called whenever the position that SQLite holds without the log has risen. */
+  /** Called whenever a checkpoint has advanced the position that survives a crash without the log. */
   readonly onCheckpointed: (point: LogPoint) => void;
   readonly onFailed: (error: unknown) => void;
 }
@@ -42,8 +42,8 @@ export class Checkpointer {
   #isStopped = false;
   readonly #trouble: LogOnce;
   /**
-   * A copy of the table that is being made was in the way of the last attempt, and there is room for log to
-   * gather meanwhile.
+   * True if a table copy blocked the last checkpoint and the disk has space to spare. The log may then grow
+   * to a higher limit.
    */
   #isHeldUp = false;
   #roomWaiters: PromiseWithResolvers<void>[] = [];
@@ -58,8 +58,8 @@ export class Checkpointer {
   /** To be called after every transaction of the store. */
   noteApplied(): void {
     const { store, operations, uncheckpointedBytes } = this.#options;
-    // Large values fill the log long before there are so many: who begins only when there is no more room
-    // keeps all writes waiting.
+    // Large values reach the byte limit long before the operation count. Start at half of the limit, because
+    // at the limit itself all writes would wait for the checkpoint.
     if (
       store.applied.lsn - this.#checkpointedLsn >= operations ||
       uncheckpointedBytes() > LIMITS.uncheckpointedBytesMax / 2
@@ -69,9 +69,9 @@ export class Checkpointer {
   }
 
   /**
-   * The log beyond the last checkpoint is what a restart has to replay, so it is bounded: resolves when there
-   * is room for more.
-   * @throws ShiplogError `disk-full` where a checkpoint finds no space, `stopping`.
+   * Resolves when the log after the last checkpoint is within its limit. The limit bounds how much a restart
+   * must replay.
+   * @throws ShiplogError `disk-full` if a checkpoint finds no space, `stopping`.
    */
   async room(): Promise<void> {
     while (!this.#hasRoom()) {
@@ -113,21 +113,21 @@ export class Checkpointer {
       this.#checkpointedLsn = point.lsn;
       this.#options.onCheckpointed(point);
     }
-    // Who finds too little room all the same asks for the next checkpoint: that is of use only after one that
-    // got further.
+    // A woken commit that still lacks capacity requests another checkpoint at once. Wake it only after
+    // progress, or the two would spin.
     if (isFurther || this.#hasRoom()) for (const waiter of this.#roomWaiters.splice(0)) waiter.resolve();
     this.#schedule(point === undefined ? RETRY_MS : this.#options.intervalMs);
   }
 
-  /** Without disk space there is no checkpoint for now; the log keeps what it would have covered. */
+  /** Returns undefined if a reader or a full disk blocked the checkpoint. The log then keeps its records. */
   async #checkpoint(): Promise<LogPoint | undefined> {
     const { store, uncheckpointedBytes, freeBytes } = this.#options;
     try {
       const point = await store.checkpoint();
       this.#trouble.end();
-      // SQLite's own WAL grows as the log does. Neither may take the room of the copy.
+      // SQLite's WAL grows along with the log. Neither may use up the space that the table copy needs.
       this.#isHeldUp = point === undefined && (await freeBytes()) >= LIMITS.diskFreeBytesMin;
-      // A digest can be made again. Writes would wait for it, for minutes where the table is large.
+      // Cancel running digests, which can be repeated. On a large table they would block writes for minutes.
       if (point === undefined && uncheckpointedBytes() > LIMITS.uncheckpointedBytesMax / 2) {
         store.endDigests();
       }
@@ -135,7 +135,7 @@ export class Checkpointer {
     } catch (error) {
       if (!isDiskFull(error)) throw error;
       this.#trouble.note(error);
-      // The log must not take the room that a checkpoint needs.
+      // Return to the lower limit: the log must not use up the space that a checkpoint needs.
       this.#isHeldUp = false;
       const refusal = new ShiplogError(
         'disk-full',
@@ -156,7 +156,7 @@ export class Checkpointer {
     });
   }
 
-  /** Starts no other checkpoint, and turns away who waits for room. */
+  /** Stops starting checkpoints, and rejects the commits that wait for capacity. */
   beginStop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();

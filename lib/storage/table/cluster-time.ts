@@ -1,30 +1,31 @@
 /**
- * The time by which keys expire. The primary's clock sets it, and all nodes go by it: a replica takes it from
- * heartbeats, and counts on by its own monotonic clock while none come. It never goes back, and runs on
- * through changes of the primary.
+ * The clock by which keys expire, shared by all nodes. The primary's wall clock sets it. A replica takes it
+ * from heartbeats, and advances it by its own monotonic clock in between. It never goes back, also across a
+ * failover.
  *
- * Where the primary's clock is set, or a new primary has another time, the difference is made up by a
- * hundredth of what passes: keys live a hundredth longer or shorter for a while, and none expire all at once.
+ * If the primary's wall clock is adjusted, or a new primary has a different time, cluster time slews towards
+ * it by 1 % of the elapsed time. Keys then live 1 % longer or shorter for a while, and never expire all at
+ * once.
  *
- * A suspend of the machine is time that has really passed, so it counts in full and at once.
+ * Time during which the machine was suspended has really elapsed, so it counts in full and at once.
  */
 import { type SuspendClock, SuspendDetector } from '../../env/time/suspend-detector.ts';
 
 export interface ClusterTimeOptions {
   readonly clock: SuspendClock;
-  /** Is this node the primary? */
+  /** Returns true while this node is the primary. */
   readonly leads: () => boolean;
-  /** So far was this node's clock ahead of the time of the cluster when the node ran last. Default: 0. */
+  /** How far this node's wall clock was ahead of cluster time when the node last ran. Default: 0. */
   readonly clockAheadMs?: number | undefined;
 }
 
-/** Of the time that passes: how fast the primary gets closer to its own clock. */
+/** The share of elapsed time by which the primary slews cluster time towards its wall clock. */
 const PRIMARY_SHARE = 0.01;
-/** How fast a replica that is ahead lets the primary catch up: faster than that can run away. */
+/** The share of elapsed time by which a replica that is ahead slows down. It must exceed `PRIMARY_SHARE`. */
 const REPLICA_SHARE = 0.05;
 /**
- * A stream that is silent for less is dropped. A node that is further ahead was wrong: it led a part of the
- * cluster that was cut off, for instance.
+ * The longest that a heartbeat can be delayed: a stream is dropped after a shorter silence. A node that is
+ * further ahead had a wrong time, for instance as the primary of a partitioned minority.
  */
 const LATE_MS_MAX = 15_000;
 
@@ -32,11 +33,11 @@ export class ClusterTime {
   readonly #options: ClusterTimeOptions;
   readonly #suspends: SuspendDetector;
   #ms: number;
-  /** Of this node's monotonic clock, when it was `#ms`. */
+  /** The monotonic time at which `#ms` was last updated. */
   #atMs: number;
-  /** By so much this node was ahead of the primary when that spoke last. */
+  /** How far this replica still is ahead of the time in the primary's last heartbeat. */
   #aheadMs = 0;
-  /** False while this node only has its own clock to go by. */
+  /** False until this node has received a primary's time or has become the primary. */
   #isKnown = false;
   /** The monotonic time until which heartbeats from before the last suspend may still arrive. */
   #wakingUntilMs = Number.NEGATIVE_INFINITY;
@@ -48,23 +49,23 @@ export class ClusterTime {
     this.#suspends = new SuspendDetector(options.clock);
   }
 
-  /** In whole milliseconds since 1970. */
+  /** Returns cluster time in whole milliseconds since 1970. */
   nowMs(): number {
     this.#advance();
     return Math.floor(this.#ms);
   }
 
-  /** False until this node has heard of a primary, or is one: it goes by its own clock then. */
+  /** False while this node relies on its own clock because it has neither seen a primary nor been one. */
   get isKnown(): boolean {
     return this.#isKnown;
   }
 
-  /** So far is this node's own clock ahead. */
+  /** How far this node's wall clock is ahead of cluster time. */
   get clockAheadMs(): number {
     return this.#options.clock.wallMs() - this.nowMs();
   }
 
-  /** What another node says; that was sent a moment ago. */
+  /** Adjusts this clock to the cluster time that another node has just sent. */
   hear(primaryMs: number): void {
     this.#advance();
     const isOwnGuess = !this.#isKnown;
@@ -73,14 +74,14 @@ export class ClusterTime {
     if (!isOwnGuess && isWaking && primaryMs < this.#ms) return;
     this.#isKnown = true;
     this.#aheadMs = Math.max(0, this.#ms - primaryMs);
-    // One that was long on its way says too little, and the next ones correct it. None is so late that it
-    // explains more than that.
+    // A delayed heartbeat carries a time that is too early, so slow down instead of jumping back. No delay
+    // explains a gap of `LATE_MS_MAX` or more.
     if (!isOwnGuess && this.#aheadMs > 0 && this.#aheadMs < LATE_MS_MAX) return;
     this.#ms = primaryMs;
     this.#aheadMs = 0;
   }
 
-  /** It has been this time already: the log says so. */
+  /** Moves cluster time forward to a timestamp from the log, if that is later. */
   hasBeen(ms: number): void {
     this.#advance();
     this.#ms = Math.max(this.#ms, ms);
@@ -103,7 +104,7 @@ export class ClusterTime {
       this.#isKnown = true;
       this.#aheadMs = 0;
       const missingMs = wallMs - this.#ms;
-      // A clock tells whole milliseconds: within one, it agrees.
+      // The wall clock has a resolution of one millisecond, so ignore smaller differences.
       if (Math.abs(missingMs) > 1) {
         this.#ms += Math.sign(missingMs) * Math.min(Math.abs(missingMs), PRIMARY_SHARE * passedMs);
       }

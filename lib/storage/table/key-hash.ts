@@ -1,15 +1,15 @@
 /**
- * Of the bytes of a key: FNV-1a, cut to the 31 bits that V8 passes on without allocating. Keys that collide
- * only make look-ups slower.
+ * Hashes the bytes of a key with FNV-1a, cut to the 31 bits that V8 handles without allocating. Collisions
+ * only make lookups slower.
  */
 export function hashOfKey(bytes: Uint8Array, start: number, end: number): number {
   let hash = 0x811c9dc5 | 0;
   for (let index = start; index < end; index += 1) hash = Math.imul(hash ^ bytes[index]!, 0x01000193);
-  // Tables look at the low bits first: let the high ones have a say.
+  // Hash tables index by the low bits, so mix the high bits into them.
   return (hash ^ (hash >>> 15)) & 0x7fff_ffff;
 }
 
-/** Whether `bytes[at…]` is the key that stands at `source[start, end)`. */
+/** Returns whether the bytes from `bytes[at]` on equal the key in `source[start, end)`. */
 export function isSameKey(
   bytes: Uint8Array,
   at: number,

@@ -1,13 +1,13 @@
 /**
- * What is visible and not in the store yet: batches one after another, as the log has them, and for each key,
- * and each request that was answered, where its last operation stands. The store gets all of them in one
- * transaction, then all is forgotten at once.
+ * Holds operations that are visible but not yet in the store. The batches lie back to back in log format. A
+ * hash index finds the last operation for each key and each request id. The store applies all batches in one
+ * transaction, and then the whole buffer is cleared.
  *
  *   bytes   payload ▸ payload ▸ … ▸ (free)
  *   slots   hash u32 | 1 + offset of the operation, 0 = free | its LSN, counted from the first one
  *
- * A `Map` of rows would be simpler. But fifty thousand objects a second that live for a second are the most
- * expensive that there are: the garbage collector moves each of them twice, then leaves them lying about.
+ * A `Map` of rows would be simpler. But 50,000 objects a second that each live for a second are the worst
+ * case for the garbage collector: it copies each twice and then promotes it to the old generation.
  */
 import { assert } from '../../base/errors.ts';
 import type { IdempotencyRecord } from '../../protocol/idempotency-record.ts';
@@ -36,7 +36,7 @@ export class PendingRows {
   #slots = new Uint32Array(SLOTS_AT_FIRST * SLOT_WORDS);
   #usedSlots = 0;
   #batches: PendingBatch[] = [];
-  /** Of the batches, those that the store has. */
+  /** How many of `#batches` the store has applied. */
   #appliedCount = 0;
   #operationCount = 0;
   readonly #found: OperationCursor = new OperationCursor(this.#bytes);
@@ -53,7 +53,7 @@ export class PendingRows {
     return this.#length;
   }
 
-  /** Of memory that it holds on to. */
+  /** The memory that this object has allocated. */
   get sizeBytes(): number {
     return this.#bytes.length + this.#slots.byteLength;
   }
@@ -66,8 +66,8 @@ export class PendingRows {
   }
 
   /**
-   * The store has so many more.
-   * @returns whether that were all.
+   * Records that the store has applied `count` more batches.
+   * @returns whether all batches are applied now.
    */
   noteApplied(count: number): boolean {
     this.#appliedCount += count;
@@ -76,8 +76,8 @@ export class PendingRows {
   }
 
   /**
-   * Copies a batch. `onOperation` hears of each put, delete and answer: where it stands in `bytes`, valid
-   * during the call.
+   * Copies a batch in, and calls `onOperation` for each put, delete and idempotency record. The cursor and
+   * `bytes` are valid only during that call.
    */
   add(
     { payload, firstLsn, lastLsn, epochNumber, wallMs, chain }: Batch,
@@ -101,7 +101,7 @@ export class PendingRows {
     }
   }
 
-  /** @returns the key's row; null where it is deleted, undefined where nothing happened to it. */
+  /** @returns the key's row, null if the key is deleted, or undefined if no pending operation affects it. */
   get(source: Uint8Array, start: number, end: number, hash: number): StoredRow | null | undefined {
     if (this.#usedSlots === 0) return undefined;
     const slot = this.#slotOf(source, start, end, hash, false);
@@ -116,7 +116,7 @@ export class PendingRows {
       : null;
   }
 
-  /** Of the last operation on the key; undefined where there is none. */
+  /** Returns the LSN of the last pending operation on the key, or undefined if there is none. */
   lsnOf(source: Uint8Array, start: number, end: number, hash: number): number | undefined {
     if (this.#usedSlots === 0) return undefined;
     const slot = this.#slotOf(source, start, end, hash, false);
@@ -124,8 +124,8 @@ export class PendingRows {
   }
 
   /**
+   * Returns the pending idempotency record of a request, if there is one.
    * @param requestId 16 bytes.
-   * @returns undefined where no such request was answered.
    */
   answerTo(requestId: Buffer): IdempotencyRecord | undefined {
     if (this.#usedSlots === 0) return undefined;
@@ -141,7 +141,7 @@ export class PendingRows {
     return { lsn: this.#firstLsn + this.#slots[slot + LSN]!, fingerprint, outcome };
   }
 
-  /** As new, but with the memory that it has taken. */
+  /** Removes all batches but keeps the allocated memory. */
   clear(): void {
     this.#length = 0;
     this.#slots.fill(0);
@@ -176,8 +176,9 @@ export class PendingRows {
   }
 
   /**
-   * @param isAnswer the key is the id of a request.
-   * @returns the slot of a key, with `#found` at its operation, or the free one where it belongs.
+   * Returns the slot of a key, and leaves `#found` at its operation. For an unknown key, returns the free
+   * slot where it belongs.
+   * @param isRequestId true to look for an idempotency record instead of a row.
    */
   #slotOf(source: Uint8Array, start: number, end: number, hash: number, isAnswer: boolean): number {
     const slots = this.#slots;

@@ -1,28 +1,27 @@
 /**
- * A digest of the whole table that a write keeps up to date: the sum of a number for each row
- * (`digestOfRow`). What a write changes is taken off and put on again, and the order of rows does not matter;
- * so two nodes have equal digests at an LSN where their tables are equal, and else but once in four billion
- * times.
+ * A digest of the whole table that each write updates: the sum of one number for each row (`digestOfRow`). A
+ * write subtracts the row's old number and adds the new one, so the order of rows does not matter. Equal
+ * tables have equal digests; different tables collide once in four billion times.
  *
- * The sum begins with a pass through the table, in slices between transactions. Rows that are written
- * meanwhile count where the pass has been by then:
+ * A scan of the table computes the first sum, in slices between transactions. A concurrent write changes the
+ * scan's sum only if the scan has already read that row:
  *
- *   row id   1 ............ passed ............ last
- *            in the pass's sum  │  still to be read
+ *   row id   1 ............ scanned ............ last
+ *            in the scan's sum  │  still to be read
  *
- * Every later pass does the same beside the first sum and must come to it: else somebody else has changed
- * rows.
+ * Every later scan computes a second sum in the same way. If the two differ, another program or the disk has
+ * changed rows.
  *
- * The sum is in memory only, so the first pass after a start takes the table as it is. What was changed while
- * the node was stopped shows in the comparison with the primary. A column with the digest of each row would
- * outlive a restart, but it would be wrong after an older version has written to the table. A digest of
- * changes would be cheaper, but there is nothing in the table to check it against.
+ * The sum lives in memory only, so the first scan after a start trusts the table. Changes made while the node
+ * was stopped show in the comparison with the primary. A digest column would survive a restart, but would be
+ * wrong after an older release has written to the table. A digest of the changes would be cheaper, but could
+ * not be checked against the table.
  *
- * Rows are known by their row ids. A `VACUUM` by hand gives them other ones, and looks like damage until the
- * node is restarted.
+ * Rows are identified by row id. A manual `VACUUM` renumbers them, which looks like damage until the node
+ * restarts.
  */
 
-/** Sums stay exact: so many rows' numbers fit between it and the largest integer. */
+/** Sums are taken modulo this, so that adding a transaction's changes stays within the safe integers. */
 const SUM_MODULUS = 2 ** 48;
 
 export function addDigests(sum: number, change: number): number {
@@ -35,7 +34,7 @@ export function formatDigest(sum: number): string {
 }
 
 export interface DigestSums {
-  /** Of all rows; undefined until a first pass has been through. */
+  /** The sum of all rows. Undefined until the first scan has finished. */
   readonly all: number | undefined;
   readonly passed: number;
 }
@@ -46,19 +45,19 @@ export class RollingDigest {
   #sums: DigestSums;
   #allChange = 0;
   #passedChange = 0;
-  /** The pass has been through the rows up to here. */
+  /** The current scan has read the rows up to this id. */
   #passedRowId = 0;
 
   /**
-   * @param readRow gives the digest of a row as it stands in the table.
-   * @param sum of all rows, where it is known.
+   * @param readRow returns the digest of a row as the table currently stores it.
+   * @param sum the sum of all rows, if it is already known.
    */
   constructor(readRow: (rowId: number) => number, sum?: number) {
     this.#readRow = readRow;
     this.#sums = { all: sum, passed: 0 };
   }
 
-  /** As of the last `settle`; undefined until a first pass has been through. */
+  /** The sum of all rows as of the last `settle`. Undefined until the first scan has finished. */
   get sum(): number | undefined {
     return this.#sums.all;
   }
@@ -67,15 +66,15 @@ export class RollingDigest {
     return this.#passedRowId;
   }
 
-  /** As of the last `settle`. */
+  /** The sum in hexadecimal as of the last `settle`. Null until the first scan has finished. */
   get text(): string | null {
     return this.#sums.all === undefined ? null : formatDigest(this.#sums.all);
   }
 
-  /** To be called before the row is written. `digest` is 0 where it is deleted. */
+  /** Records a change of a row; call it before writing the row. For a delete, `digest` is 0. */
   note(rowId: number, digest: number, isNew: boolean): void {
     const isPassed = rowId <= this.#passedRowId;
-    // Whoever gets there finds it.
+    // The first scan has not reached this row yet, and will read its new content.
     if (this.#sums.all === undefined && !isPassed) return;
     const change = digest - (isNew ? 0 : this.#remembered.get(rowId) || this.#readRow(rowId));
     this.#allChange += change;
@@ -83,7 +82,7 @@ export class RollingDigest {
     this.#remembered.set(rowId, digest);
   }
 
-  /** What was noted is in the table now. */
+  /** Adds the recorded changes to the sums, after their transaction has committed. */
   settle(): void {
     const { all, passed } = this.#sums;
     this.#sums = {
@@ -94,14 +93,14 @@ export class RollingDigest {
     this.#passedChange = 0;
   }
 
-  /** What was noted did not come about. */
+  /** Discards the recorded changes, after their transaction was rolled back. */
   forget(): void {
     this.#allChange = 0;
     this.#passedChange = 0;
     this.#remembered.clear();
   }
 
-  /** The next row of the pass, as it stands in the table. */
+  /** Adds the next row that the scan has read. */
   pass(rowId: number, digest: number): void {
     if (this.#sums.all === undefined) this.#remembered.set(rowId, digest);
     this.#passedChange += digest;
@@ -109,8 +108,8 @@ export class RollingDigest {
   }
 
   /**
-   * The pass has been through.
-   * @returns whether it came to the sum that writes have kept; null after the first one.
+   * Ends the current scan.
+   * @returns whether its sum equals the sum that writes have maintained; null after the first scan.
    */
   endPass(): boolean | null {
     this.settle();
@@ -122,20 +121,20 @@ export class RollingDigest {
 }
 
 const PAGE_ROWS = 4096;
-/** 64 MiB: 16 million rows. */
+/** Limits the cache of row digests to 64 MiB, or 16 million rows. */
 const PAGES_MAX = 4096;
 
 /**
- * The digests of rows, four bytes each, since reading a row again to know what it was would cost half as much
- * as writing it. What was forgotten can be read, so the memory is bounded.
+ * Caches row digests, four bytes each, because rereading a row before overwriting it would cost half as much
+ * as the write. An evicted digest can be computed from the table again.
  */
 class RememberedRows {
   readonly #pages = new Map<number, Uint32Array>();
-  /** The last one used: rows are written in the order of their ids. */
+  /** The most recently used page. Rows are written in id order, so most accesses hit it. */
   #page: Uint32Array = new Uint32Array(PAGE_ROWS);
   #pageNumber = -1;
 
-  /** 0 where it is not known. */
+  /** Returns the row's digest, or 0 if it is not cached. */
   get(rowId: number): number {
     return this.#open(rowId)?.[rowId % PAGE_ROWS] ?? 0;
   }

@@ -1,16 +1,16 @@
 /**
- * Rows that were read lately, as bytes in one block of memory: a hot key costs no read of the store, and
- * a million of them nothing for the garbage collector to look at.
+ * Caches recently read rows as bytes in one ring buffer. A hot key costs no read of the store, and a million
+ * rows give the garbage collector nothing to trace.
  *
  *   ring    entry ▸ entry ▸ … ▸ head ▸ (free) ▸ tail ▸ entry ▸ … ▸ lapEnd
- *   entry   hash u32 | key bytes 11 bits | value bytes 21 bits | LSN u64 | 1 + deadline u64, 0 = never | key | value | to a multiple of 4
+ *   entry   hash u32 | key bytes 11 bits | value bytes 21 bits | LSN u64 |
+ *           1 + deadline u64, 0 = never | key | value | padding to a multiple of 4
  *   index   buckets of 8 slots: hash u32 | 1 + place of the entry, 0 = free
  *
- * Places and sizes of entries count in words of 4 bytes. New rows are written at the head and take the place
- * of the oldest. A row that is read when its turn is near is written anew, so what is read once in a while
- * stays. A bucket that is full forgets one row: it is only a cache. Keys are bytes here, so a request finds
- * its row without making a string. That there is no row of a key is kept as one without a value whose LSN is
- * 0.
+ * An entry's place (its offset in the ring) and size count in words of 4 bytes. New rows are written at the
+ * head and overwrite the oldest. A row that is read shortly before its eviction moves to the head, so rows in
+ * regular use stay. A full bucket evicts one row. Keys are bytes, so a request finds its row without creating
+ * a string. A missing key is cached as an entry with LSN 0 and no value.
  */
 import { KIB, MIB } from '../../base/limits.ts';
 import type { OperationCursor } from '../../protocol/operation-codec.ts';
@@ -18,7 +18,7 @@ import type { StoredRow } from '../../protocol/row.ts';
 import { hashOfKey, isSameKey } from './key-hash.ts';
 
 const ENTRY_HEADER_BYTES = 24;
-/** Words of it. */
+/** These are the word offsets of the fields in an entry's header. */
 const HASH = 0;
 const SIZES = 1;
 const LSN = 2;
@@ -32,21 +32,20 @@ const BUCKET_SLOTS = 8;
 const SLOT_WORDS = 2;
 const BUCKET_WORDS = SLOT_WORDS * BUCKET_SLOTS;
 const BUCKET_BYTES = 4 * BUCKET_WORDS;
-/**
- * The index grows with the rows: one that is no larger than it has to be stays in the caches of the
- * processor.
- */
+/** The index starts small and grows with the rows, so that it stays in the processor's caches. */
 const BUCKETS_AT_FIRST = 1024;
 /**
- * The index doubles beyond this share. In a fuller one more buckets overflow, and their rows are read from
- * the store again and again.
+ * The index doubles when more than this share of its slots is used. In a fuller index more buckets overflow,
+ * and their rows must be read from the store repeatedly.
  */
 const USED_SLOTS_MAX = 2 / 8;
-/** At most; at least half of that. An entry has 28 bytes and more, mostly about 80, and a slot has 8. */
+/**
+ * The largest share of the cache's memory that the index may take. A slot has 8 bytes, a typical entry 80.
+ */
 const INDEX_SHARE = 1 / 4;
 /**
- * To read and encode a row of a hundred kilobytes takes as long as to send it. A larger one would take the
- * place of too many others.
+ * Larger rows are not cached, because they would evict too many others. Rows of 100 KB still pay: reading and
+ * encoding one takes as long as sending it.
  */
 const ENTRY_BYTES_MAX = 1 * MIB;
 
@@ -57,7 +56,7 @@ const ABSENT: StoredRow = { value: '', lsn: 0, expiresAtMs: null };
 type RowNumbers = Pick<StoredRow, 'lsn' | 'expiresAtMs'>;
 
 export class RowCache {
-  /** Keys and values stand here. A place is valid until the next call that finds, keeps or drops. */
+  /** The ring with the keys and values. A place in it is valid until the next lookup or update. */
   readonly bytes: Buffer;
   readonly #nowMs: () => number;
   readonly #onEvicted: (rowCount: number) => void;
@@ -68,19 +67,18 @@ export class RowCache {
   #usedSlots = 0;
   readonly #entryWordsMax: number;
   #readCount = 0;
-  /** For `prefetch`. */
+  /** Scratch space for `prefetch`. */
   #fetched = new Uint32Array(0);
-  /** Where the next entry goes. */
+  /** The place where the next entry is written. */
   #head = 0;
-  /** The oldest entry of the last lap; all before it and behind the head is free. */
+  /** The place of the oldest entry. The space between the head and the tail is free. */
   #tail = 0;
-  /** Where the last lap ended. */
+  /** The place where the entries of the previous lap around the ring end. */
   #lapEnd = 0;
 
   /**
-   * @param bytesMax memory in all; it is taken as it is needed. Too little for a bucket and a row = keeps
-   * nothing.
-   * @param nowMs by which rows expire.
+   * @param bytesMax limits the total memory, which is used only as needed. A tiny limit disables the cache.
+   * @param nowMs returns the time by which rows expire.
    */
   constructor(bytesMax: number, nowMs: () => number, onEvicted: (rowCount: number) => void = () => {}) {
     this.#onEvicted = onEvicted;
@@ -98,12 +96,12 @@ export class RowCache {
     this.#entryWordsMax = Math.min(ENTRY_BYTES_MAX, ringBytes / 4) / 4;
   }
 
-  /** Rows that were asked for, in all. */
+  /** The total number of lookups so far. */
   get readCount(): number {
     return this.#readCount;
   }
 
-  /** Null where there is none, undefined where that is not known here. */
+  /** Returns the cached row, null if the key is cached as missing, or undefined on a cache miss. */
   get(source: Uint8Array, start: number, end: number, hash: number): StoredRow | null | undefined {
     this.#readCount += 1;
     const found = this.#placeOf(source, start, end, hash);
@@ -117,7 +115,9 @@ export class RowCache {
     };
   }
 
-  /** @returns the place of the row whose key is `source[start, end)`; undefined also where it has expired. */
+  /**
+   * Returns the place of the row with the key `source[start, end)`; undefined if it is uncached or expired.
+   */
   find(source: Uint8Array, start: number, end: number): number | undefined {
     this.#readCount += 1;
     const place = this.#placeOf(source, start, end, hashOfKey(source, start, end));
@@ -126,9 +126,8 @@ export class RowCache {
   }
 
   /**
-   * To find a row is to wait for memory twice, for its bucket and for its entry. The processor waits for many
-   * places at once where little else lies between them, so they are all looked at here in short loops, and
-   * are in its caches afterwards.
+   * Loads the buckets and entries of several keys into the processor's caches. Each lookup waits for memory
+   * twice, and in these short loops the processor overlaps those waits.
    * @param ends key `i` is `keys[ends[i], ends[i + 1])`.
    */
   prefetch(keys: Uint8Array, ends: Uint32Array, count: number): void {
@@ -151,7 +150,7 @@ export class RowCache {
     fetched[count] = seen;
   }
 
-  /** Where the first entry with this hash begins; 0 where there is none. */
+  /** Returns the place of the first entry with this hash, or 0 if there is none. */
   #firstPlaceOf(hash: number): number {
     for (let slot = this.#bucketOf(hash), left = BUCKET_SLOTS; left > 0; slot += SLOT_WORDS, left -= 1) {
       const place = this.#placeIn(slot, hash);
@@ -160,13 +159,13 @@ export class RowCache {
     return 0;
   }
 
-  /** Most rows never expire: then nobody asks for the time. */
+  /** Reads the clock only if the row has a deadline, which most rows don't. */
   #hasExpired(place: number): boolean {
     const word = place + DEADLINE;
     return (this.#words[word]! | this.#words[word + 1]!) !== 0 && this.#numberAt(word) - 1 <= this.#nowMs();
   }
 
-  /** Known to have no row. */
+  /** Returns whether this entry records that its key does not exist. */
   isAbsentAt(place: number): boolean {
     return this.lsnAt(place) === 0;
   }
@@ -175,7 +174,7 @@ export class RowCache {
     return this.#numberAt(place + LSN);
   }
 
-  /** Null where the row never expires. */
+  /** Returns the row's deadline, or null if it never expires. */
   expiresAtMsAt(place: number): number | null {
     const deadline = this.#numberAt(place + DEADLINE);
     return deadline === 0 ? null : deadline - 1;
@@ -201,13 +200,13 @@ export class RowCache {
     return entrySize(this.#keyBytesAt(place), this.#valueBytesAt(place));
   }
 
-  /** Of a key that it does not know. */
+  /** Adds a key that is not cached yet. Without `row`, the key is cached as missing. */
   keep(source: Buffer, start: number, end: number, hash: number, row: StoredRow = ABSENT): void {
     const place = this.#add(source, start, end, hash, Buffer.byteLength(row.value), row);
     if (place !== undefined) this.bytes.write(row.value, this.valueStartAt(place), 'utf8');
   }
 
-  /** The key was written or deleted: where its row is here, it stays here as it is now. */
+  /** Applies a put or delete to the cached entry of its key. An uncached key stays uncached. */
   renew(
     source: Buffer,
     { isPut, keyStart, valueStart, end, expiresAtMs }: OperationCursor,
@@ -228,8 +227,8 @@ export class RowCache {
   }
 
   /**
-   * An entry whose value is still to be written.
-   * @returns its place; undefined where it would take too much room.
+   * Adds an entry with its header and key; the caller writes the value.
+   * @returns the entry's place, or undefined if it is too large to cache.
    */
   #add(
     source: Buffer,
@@ -279,7 +278,7 @@ export class RowCache {
     return (hash & this.#bucketMask) * BUCKET_WORDS;
   }
 
-  /** Of a slot that holds this hash. */
+  /** Returns the place that a slot points to, if the slot holds this hash. */
   #placeIn(slot: number, hash: number): number | undefined {
     if (this.#slots[slot] !== hash) return undefined;
     const reference = this.#slots[slot + 1]!;
@@ -289,7 +288,7 @@ export class RowCache {
   #setSlot(hash: number, place: number): void {
     if (this.#usedSlots > USED_SLOTS_MAX * BUCKET_SLOTS * (this.#bucketMask + 1)) this.#growIndex();
     const bucket = this.#bucketOf(hash);
-    // Of a full bucket any will do.
+    // If the bucket is full, the new entry replaces this arbitrary slot.
     let slot = bucket + ((hash >>> 28) & (BUCKET_SLOTS - 1)) * SLOT_WORDS;
     for (let index = 0; index < BUCKET_SLOTS; index += 1) {
       if (this.#slots[bucket + index * SLOT_WORDS + 1] !== 0) continue;
@@ -312,7 +311,7 @@ export class RowCache {
     }
   }
 
-  /** An entry without a slot is not found any more; its bytes are used again when their turn comes. */
+  /** Removes an entry from the index. Its bytes are reused when the head reaches them. */
   #clearSlot(place: number): void {
     const bucket = this.#bucketOf(this.#words[place + HASH]!);
     for (let index = 0; index < BUCKET_SLOTS; index += 1) {
@@ -324,8 +323,8 @@ export class RowCache {
   }
 
   /**
-   * A row that would soon be overwritten is written at the head again.
-   * @returns its place now.
+   * Moves a row that was just read to the head if it would soon be overwritten.
+   * @returns the row's current place.
    */
   #used(place: number): number {
     const ahead = place >= this.#head ? place - this.#head : place - this.#head + this.#words.length;
@@ -333,14 +332,14 @@ export class RowCache {
     const hash = this.#words[place + HASH]!;
     const size = this.#entrySizeAt(place);
     this.#clearSlot(place);
-    // Room may be made of its own bytes, but nothing is written yet: they are still there.
+    // The new place may overlap the old one. That is safe: allocating writes nothing to the ring.
     const newPlace = this.#makeRoom(size);
     this.#words.copyWithin(newPlace, place, place + size);
     this.#setSlot(hash, newPlace);
     return newPlace;
   }
 
-  /** @returns where the next `size` words are free; the head is behind them. */
+  /** Allocates `size` words at the head, evicting the oldest entries, and returns their place. */
   #makeRoom(size: number): number {
     if (this.#head + size > this.#words.length) {
       // An entry is never split.
@@ -355,7 +354,7 @@ export class RowCache {
     return place;
   }
 
-  /** Of the last lap. */
+  /** Evicts the entries of the previous lap that start before `end`. */
   #forgetBefore(end: number): void {
     const usedSlots = this.#usedSlots;
     while (this.#tail < end) {

@@ -1,8 +1,8 @@
 /**
- * The table, as the rest of the program may see it: a materialised view of the log. The log is the
- * authority; after a crash the store may hold any prefix of whole transactions, back to its last
- * checkpoint, and replay brings back the rest. SQLite stands behind it (sqlite-store.ts); a memory
- * store that honours the same contract passes the same conformance tests (test/storage/sqlite).
+ * The interface of the stored table, a materialised view of the log. The log is the authority: after a crash
+ * the store may have lost whole transactions back to its last checkpoint, and replay restores them.
+ * `SqliteStore` implements it; the simulation's memory store passes the same conformance tests
+ * (test/storage/sqlite).
  */
 import type { DigestPoint } from '../../protocol/digest-point.ts';
 import type { EpochHistory, LogPoint } from '../../protocol/epoch-history.ts';
@@ -11,7 +11,7 @@ import type { KeyBounds, KeyDetail } from '../../protocol/key-range.ts';
 import type { Batch } from '../../protocol/operation.ts';
 import type { KeyedRow, StoredRow } from '../../protocol/row.ts';
 
-/** What changes in one transaction with the rows. */
+/** The metadata that the store updates in the same transaction as the rows. */
 export interface AppliedState extends LogPoint {
   readonly clusterId: string;
   readonly history: EpochHistory;
@@ -23,12 +23,11 @@ export interface TableDigest extends LogPoint {
   readonly sha256: string;
 }
 
-/** What a pass through the whole table has found. */
+/** The result of a full scan of the table. */
 export interface RowsCheck extends DigestPoint {
   readonly rowCount: number;
   /**
-   * False where rows are not as they were written. Null after the first pass, which had nothing to hold them
-   * against.
+   * False if rows differ from what this node wrote. Null after the first scan, which only sets the baseline.
    */
   readonly isSound: boolean | null;
 }
@@ -42,7 +41,7 @@ export interface DueKey {
 export interface SnapshotFile extends LogPoint {
   readonly path: string;
   readonly sizeBytes: number;
-  /** SHA-256 of the file, hex. The file can be read before it is there; nobody has to wait for it. */
+  /** The file's SHA-256 in hex. It is computed in the background, and the file can be read meanwhile. */
   readonly sha256: Promise<string>;
   readonly clusterId: string;
   /** The epoch that the snapshot's last operation belongs to. */
@@ -50,8 +49,7 @@ export interface SnapshotFile extends LogPoint {
 }
 
 /**
- * The table as it was at one position, in a file of its own: who reads it keeps neither writers nor
- * checkpoints waiting.
+ * A copy of the table at one position, in a separate file. Reading it blocks neither writes nor checkpoints.
  */
 export interface TableCopy extends LogPoint {
   readonly clusterId: string;
@@ -63,27 +61,27 @@ export interface TableCopy extends LogPoint {
    * @throws ShiplogError `store-failed`.
    */
   rows(prefix: string): AsyncIterable<KeyedRow>;
-  /** The file stays: whoever asked for the copy removes it. */
+  /** Closes the copy. The caller of `copyTable` must remove the file. */
   close(): Promise<void>;
 }
 
-/** Keys of the table in one stretch of their order. */
+/** A range of keys to list or count. */
 export interface ListedRange {
   readonly bounds: KeyBounds;
-  /** Keys that expire until then are not there any more; undefined where none has a deadline. */
+  /** Keys that have expired by this time are left out. Undefined if the table has no deadlines. */
   readonly nowMs: number | undefined;
-  /** Leaves out what was written later. */
+  /** Keys that were last written after this LSN are left out. */
   readonly throughLsn?: number | undefined;
 }
 
 export interface KeyPageRequest extends ListedRange {
   readonly isReverse: boolean;
-  /** Entries at most. */
+  /** The maximum number of entries in the page. */
   readonly limit: number;
   readonly detail: KeyDetail;
-  /** Of values at most, unless it is one. */
+  /** The maximum total size of the page's values. A page of one entry may exceed it. */
   readonly bytesMax: number;
-  /** Behind `prefix`, keys that go on with `delimiter` are one entry. */
+  /** Keys that contain `delimiter` after this prefix are folded into one entry for each common part. */
   readonly prefix: string;
   readonly delimiter: string | undefined;
 }
@@ -93,15 +91,15 @@ export interface ListedKey {
   readonly lsn?: number;
   readonly expiresAtMs?: number | null;
   readonly value?: string;
-  /** `key` is what several have in common, up to the delimiter. */
+  /** If true, `key` is the common prefix of a group of keys, up to the delimiter. */
   readonly isFolded?: true;
 }
 
 export interface KeyPage {
-  /** Of the state that it shows. */
+  /** The LSN of the table state that the page was read from. */
   readonly lsn: number;
   readonly entries: readonly ListedKey[];
-  /** False where more follow. */
+  /** False if more entries follow this page. */
   readonly isLast: boolean;
 }
 
@@ -109,24 +107,24 @@ export interface Store {
   /** State as of the last transaction that `apply` reported. */
   readonly applied: AppliedState;
 
-  /** Of the writes that it had when it was opened: see `protocol/write-level`. */
+  /** The table's write level when it was opened: see `protocol/write-level`. */
   readonly writeLevel: number;
 
-  /** Of what was applied, at `applied`. Undefined until `checkRows` has been through the table once. */
+  /** The table's rolling digest at `applied`. Undefined until `checkRows` has finished its first scan. */
   readonly rollingDigest: DigestPoint | undefined;
 
-  /** Reads what is applied. Synchronous: it is on the way of every read. */
+  /** Reads an applied row. The call is synchronous because it is on the path of every read. */
   get(key: string): StoredRow | undefined;
 
   /**
-   * The first answer to a request that is applied.
+   * Returns the applied idempotency record of a request, if there is one.
    * @param requestId 16 bytes.
    */
   answerTo(requestId: Buffer): IdempotencyRecord | undefined;
 
   /**
-   * Keys whose deadline is `untilMs` or before, in the order of their deadlines, then of their bytes: the
-   * first `countMax` behind `after`. Synchronous, as `get`.
+   * Returns up to `countMax` keys whose deadline is at or before `untilMs`, starting after `after`. They are
+   * ordered by deadline, then by key bytes.
    */
   dueKeys(untilMs: number, after: DueKey | undefined, countMax: number): readonly DueKey[];
 
@@ -139,24 +137,23 @@ export interface Store {
   apply(batches: readonly Batch[]): Promise<void>;
 
   /**
-   * Reads some more rows, beside what is applied meanwhile, and holds the table against its rolling digest
-   * once it has been through. Nobody waits for it longer than some milliseconds.
-   * @returns undefined while there is more to read.
+   * Scans the next slice of rows, which delays `apply` by a few milliseconds at most. At the end of the
+   * table, compares the scan's sum with the rolling digest.
+   * @returns the result, or undefined if more rows remain.
    * @throws ShiplogError `store-failed`.
    */
   checkRows(): Promise<RowsCheck | undefined>;
 
   /**
    * Brings what is applied into the database file and syncs it. May overlap with `apply`.
-   * @returns the position that now survives a crash without the log, or undefined where a reader
-   * kept the checkpoint from reaching it: try later.
+   * @returns the position that now survives a crash without the log, or undefined if a reader blocked the
+   * checkpoint.
    */
   checkpoint(): Promise<LogPoint | undefined>;
 
   /**
-   * Writes a consistent copy to `path`, which must not exist. The copy is of the applied position when the
-   * call was made or of a later one: the result says which. It is not synced: it is of no use to another
-   * process.
+   * Writes a consistent copy to `path`, which must not exist. The copy has the currently applied position or
+   * a later one, as the result says. The file is not synced, because only this process uses it.
    */
   exportSnapshot(path: string): Promise<SnapshotFile>;
 
@@ -167,29 +164,29 @@ export interface Store {
    */
   beginDigest(): { readonly begun: Promise<void>; readonly digest: Promise<TableDigest> };
 
-  /** Those under way reject with `overloaded`, unless they are as good as made. */
+  /** Cancels the running digests. They reject with `overloaded`, unless they have already read all rows. */
   endDigests(): void;
 
-  /** Bytes that the table uses of its file: about as many as a snapshot of it takes. */
+  /** Returns the bytes in use in the database file, which is about the size of a snapshot. */
   sizeBytes(): number;
 
-  /** Bytes of its file that deleted rows have left free. */
+  /** Returns the bytes of the database file that deleted rows have left free. */
   unusedBytes(): number;
 
-  /** Bytes by which the next checkpoint makes its file longer. */
+  /** Returns the bytes by which the next checkpoint will extend the database file. */
   growthBytes(): number;
 
-  /** Room that the disk had after the last transaction, less `growthBytes`. */
+  /** The free disk space after the last transaction, minus `growthBytes`. */
   readonly freeBytes: number;
 
-  /** False where what deletes free stays in the file, until `renew` has moved the table. */
+  /** False if the database file keeps the space of deleted rows. A finished `vacuum` makes it true. */
   readonly givesSpaceBack: boolean;
 
   /**
-   * Moves some more rows into a file that gives space back, beside what is applied and read meanwhile. Nobody
-   * waits for it longer than some milliseconds. What a failure leaves is the table as it was.
-   * @returns whether there is more to move.
-   * @throws ShiplogError `store-failed`, DiskFullError: the next call begins again.
+   * Copies the next slice of rows into a new file that shrinks after deletes. Reads and writes continue,
+   * delayed by a few milliseconds at most. A failure leaves the table unchanged.
+   * @returns whether more steps are needed.
+   * @throws ShiplogError `store-failed` or `disk-full`; the next call starts over.
    */
   renew(): Promise<boolean>;
 
@@ -197,7 +194,7 @@ export interface Store {
   countRows(): Promise<number>;
 
   /**
-   * Keys of what is applied when the call is made, or later, in the order of their bytes.
+   * Lists keys in byte order, from the currently applied state or a later one.
    * @throws ShiplogError `store-failed`.
    */
   keyPage(request: KeyPageRequest): Promise<KeyPage>;
@@ -209,24 +206,23 @@ export interface Store {
   countKeys(range: ListedRange): Promise<{ readonly lsn: number; readonly count: number }>;
 
   /**
-   * The rows whose last write has an LSN above `afterLsn`, in no particular order, by a full scan off the
-   * event loop. All of one state: the one that is applied when the first row is asked for, or a later one.
-   * Memory is bounded by a page of rows. Checkpoints can't get past that state while rows are left to
-   * read, so whoever asks reads on, or leaves the loop.
+   * Yields the rows last written after `afterLsn`, in no particular order, by a full scan in a worker thread.
+   * All rows come from one state, no older than the request for the first row. Memory is bounded by a page of
+   * rows. The scan blocks checkpoints, so the caller must keep reading or leave the loop.
    * @throws ShiplogError `store-failed`.
    */
   rowsAfter(afterLsn: number): AsyncIterable<KeyedRow>;
 
   /**
-   * Makes a copy at `path`, which must not exist, of the applied position when the call was made or of a
-   * later one, and opens it. It is not synced: it is of no use to another process. Ends with the store.
-   * @throws ShiplogError `store-failed`, DiskFullError.
+   * Copies the table to `path`, which must not exist, and opens the copy. It has the currently applied
+   * position or a later one, is not synced, and closes with the store.
+   * @throws ShiplogError `store-failed`, `disk-full`.
    */
   copyTable(path: string): Promise<TableCopy>;
 
   /**
-   * Waits for what is under way. Copies and digests may take minutes: a process that ends gives them up, and
-   * whoever asked for them hears `stopping`.
+   * Waits for running work and closes the store. Copies and digests may take minutes, so `isProcessEnding`
+   * aborts them and their callers get an error.
    */
   close(options?: { readonly isProcessEnding: boolean }): Promise<void>;
 }

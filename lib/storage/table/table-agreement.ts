@@ -1,14 +1,13 @@
 /**
- * Does this node have the table that the primary has? Both remember what their rolling digests were at the
- * ends of their last transactions, and the primary's heartbeats tell its own. Where both have ended one at
- * the same LSN they are compared; that comes about every second (see `VisibleTable.show`), and wherever
- * writes pause.
+ * Checks whether this replica's table equals the primary's. Each node remembers its rolling digest after its
+ * recent transactions, and the primary sends its digests in heartbeats. Two digests are compared if they have
+ * the same LSN. That happens about once a second (see `VisibleTable.show`) and whenever writes pause.
  */
 import type { DigestPoint, TableFinding } from '../../protocol/digest-point.ts';
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 
 const POINTS_MAX = 32;
-/** More than end in a second. */
+/** The number of digests in a heartbeat. It exceeds the number of transactions in a second. */
 const TOLD_POINTS_MAX = 4;
 
 export class TableAgreement {
@@ -22,18 +21,18 @@ export class TableAgreement {
     this.#history = history;
   }
 
-  /** Undefined until both were at one LSN. */
+  /** The result of the comparisons. Undefined until both nodes have had a digest at the same LSN. */
   get finding(): TableFinding | undefined {
     return this.#finding;
   }
 
-  /** Nobody is compared with a former primary any more: maybe it was the one that was wrong. */
+  /** Drops the former primary's digests and the result: its table may have been the wrong one. */
   forgetPrimary(): void {
     this.#primarys = [];
     this.#finding = undefined;
   }
 
-  /** Of this node, for those who follow it. */
+  /** This node's latest digests, which it sends to its replicas. */
   get newest(): readonly DigestPoint[] {
     return this.#own.slice(-TOLD_POINTS_MAX);
   }
@@ -43,9 +42,9 @@ export class TableAgreement {
     this.#compare();
   }
 
-  /** What the primary of an epoch said. */
+  /** Records digests that the primary of the epoch `epochId` has sent. */
   notePrimary(points: readonly DigestPoint[], epochId: string): void {
-    // A new primary may begin below what the last one said.
+    // A new primary may start at a lower LSN than the previous one reported.
     const before = this.#primarys.at(-1)?.epochId === epochId ? this.#primarys : [];
     const news = points.filter(({ lsn }) => lsn > (before.at(-1)?.lsn ?? 0));
     if (news.length === 0) return;
@@ -63,7 +62,9 @@ export class TableAgreement {
     }
   }
 
-  /** A former primary may have had other operations at this LSN. */
+  /**
+   * Returns whether `lsn` of that epoch is part of this node's history. A former primary may have diverged.
+   */
   #isShared(lsn: number, epochId: string): boolean {
     const epoch = this.#history().find(epochId);
     return epoch !== undefined && lsn <= (epoch.lastLsn ?? Number.POSITIVE_INFINITY);

@@ -1,5 +1,5 @@
 /**
- * A digest that is equal on two nodes exactly where their tables are.
+ * Computes a digest that is equal on two nodes exactly if their tables are equal.
  *
  * SHA-256 over all rows in the ascending order of their keys' UTF-8 bytes. A row enters as
  *
@@ -24,7 +24,7 @@ export class TableDigester {
   #filled = 0;
   #rowCount = 0;
 
-  /** The caller keeps the order. */
+  /** Adds a row. The caller must add rows in the order of their keys' bytes. */
   add(
     key: Uint8Array,
     value: Uint8Array,
@@ -45,7 +45,7 @@ export class TableDigester {
     return { rowCount: this.#rowCount, sha256: this.#hash.digest('hex') };
   }
 
-  /** @param highBits to be set in its upper half. */
+  /** @param highBits are added to the upper 32 bits of the value. */
   #addUint64(value: number, highBits = 0): void {
     this.#addUint32(Math.floor(value / 2 ** 32) + highBits);
     this.#addUint32(value % 2 ** 32);

@@ -1,8 +1,7 @@
 /**
- * What a node knows of its own table, from two witnesses: passes through all rows find what somebody else, or
- * a disk, has changed; the primary's digests find what was applied wrongly. As long as neither has said
- * anything, nothing is known. A difference between two nodes does not show which one is wrong, so nothing is
- * repaired here: an operator decides.
+ * Tracks whether this node's table is sound, from two sources. Full scans find rows that another program or
+ * the disk has changed. The primary's digests find operations that were applied wrongly. A mismatch between
+ * two nodes does not show which one is wrong, so the node only reports it and an operator decides.
  */
 import type { DigestPoint, TableFinding } from '../../protocol/digest-point.ts';
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
@@ -31,7 +30,7 @@ export class TableHealth {
   readonly #options: TableHealthOptions;
   readonly #agreement: TableAgreement;
   readonly #scrubber: TableScrubber;
-  /** Of the last pass that had something to hold the rows against. */
+  /** The result of the last scan. The first scan only sets the baseline and leaves no result. */
   #checked: (TableFinding & { readonly reason: string }) | undefined;
   #isReported = false;
 
@@ -48,7 +47,7 @@ export class TableHealth {
     });
   }
 
-  /** Undefined where nothing could be checked yet. */
+  /** Whether the table is sound. Undefined if no check has finished yet. */
   get finding(): (TableFinding & { readonly reason: string | null }) | undefined {
     const agreed = this.#agreement.finding;
     if (this.#checked?.isSound === false) return this.#checked;
@@ -79,8 +78,8 @@ export class TableHealth {
   }
 
   /**
-   * This node is the primary from here on: its followers are held against its own table, and that against
-   * nobody's but itself.
+   * Called when this node becomes the primary. Its table is now the reference for the replicas, and only its
+   * own scans check it.
    */
   beginTerm(): void {
     if (this.#agreement.finding?.isSound === false) {

@@ -1,7 +1,7 @@
 /**
- * Reads the whole table again and again, slowly, for as long as the node runs: rows that somebody else has
- * changed, or a disk, are found while there are still nodes to reseed from. The first pass begins the rolling
- * digest.
+ * Scans the whole table slowly and repeatedly while the node runs. This finds rows that another program or
+ * the disk has changed, while healthy nodes still exist to reseed from. The first scan initialises the
+ * rolling digest.
  */
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import type { RowsCheck, Store } from './store.ts';
@@ -9,47 +9,44 @@ import type { RowsCheck, Store } from './store.ts';
 export interface TableScrubberOptions {
   readonly store: Pick<Store, 'checkRows'>;
   readonly clock: Clock;
-  /** From the end of one pass to the beginning of the next; 0 = only when asked. */
+  /** The pause between two scans. With 0, the table is scanned only on request. */
   readonly intervalMs: number;
   readonly onChecked: (check: RowsCheck) => void;
-  /** The table can't be read to its end. */
+  /** Called if a scan fails to read the table. */
   readonly onUnreadable: (error: unknown) => void;
 }
 
-/** A node that has just started has other things to do. */
+/** The first scan waits this long, so that it does not compete with the node's start. */
 const FIRST_DELAY_MS = 1_000;
-/**
- * After each slice of some thousand rows, which take a few milliseconds: a fifth of a processor, if it is
- * free.
- */
+/** The pause after each slice of a few thousand rows. It limits a scan to about a fifth of a processor. */
 const PAUSE_MS = 20;
 
 export class TableScrubber {
   readonly #options: TableScrubberOptions;
   readonly #stopping = new AbortController();
   readonly #running: Promise<void>;
-  /** The pass under way, or the last one. */
+  /** The running scan, or the last one. */
   #pass: Promise<unknown> = Promise.resolve();
-  /** The one that begins when that has come to its end. */
+  /** The scan that is queued to start when the running one ends. */
   #nextPass: Promise<RowsCheck> | undefined;
-  /** Those who wait for a pass. */
+  /** The number of callers that wait in `check`. While there are any, scans do not pause. */
   #askedCount = 0;
 
   constructor(options: TableScrubberOptions) {
     this.#options = options;
-    // What went wrong was told, or the scrubber was stopped.
+    // `onUnreadable` reports scan errors, so the loop rejects only when the scrubber is stopped.
     this.#running = options.intervalMs === 0 ? Promise.resolve() : this.#run().catch(() => {});
   }
 
   /**
-   * Resolves with what a pass has found that began after this call, and that took no rests.
+   * Resolves with the result of a scan that starts after this call and runs without pauses.
    * @throws ShiplogError `store-failed`.
    */
   async check(): Promise<RowsCheck> {
     this.#askedCount += 1;
     try {
       const check = await this.#newPass();
-      // The first one had nothing to hold the rows against.
+      // The very first scan only sets the baseline, so scan again.
       return check.isSound === null ? await this.#newPass() : check;
     } finally {
       this.#askedCount -= 1;

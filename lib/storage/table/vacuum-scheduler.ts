@@ -1,7 +1,7 @@
 /**
- * Tables that earlier releases made keep the space of deleted rows in their file. When that is a tenth of it,
- * and the disk has room for the rest once more, the table moves into a file that gives space back: see
- * `table-renewal`.
+ * Decides when to vacuum the table. Database files from earlier releases keep the space of deleted rows. Once
+ * that is a tenth of the file, and the disk can hold a second copy, the table moves into a file that shrinks
+ * after deletes: see `sqlite/table-vacuum`.
  */
 import { messageOf } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
@@ -13,18 +13,18 @@ export interface VacuumSchedulerOptions {
   readonly store: Pick<Store, 'givesSpaceBack' | 'sizeBytes' | 'unusedBytes' | 'renew'>;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Room on the disk. */
+  /** Returns the free disk space. */
   readonly freeBytes: () => Promise<number>;
-  /** Called when the table is in another file. */
+  /** Called after the vacuum has replaced the database file. */
   readonly onMoved: () => Promise<void>;
 }
 
 const CHECK_INTERVAL_MS = 5_000;
 const RETRY_INTERVAL_MS = 10 * 60_000;
-/** After each step of some milliseconds: about half of a processor, if it is free. */
+/** The pause after each step of a few milliseconds. It limits a vacuum to about half of a processor. */
 const PAUSE_MS = 10;
 const UNUSED_SHARE_MIN = 1 / 10;
-/** Left free beside the new file, for the log. */
+/** The disk space that must remain for the log after the new file is written. */
 const FREE_BYTES_MARGIN = 64 * MIB;
 
 export class VacuumScheduler {
@@ -34,7 +34,7 @@ export class VacuumScheduler {
 
   constructor(options: VacuumSchedulerOptions) {
     this.#options = options;
-    // It was stopped.
+    // The loop rejects when the scheduler is stopped.
     this.#running = options.store.givesSpaceBack ? Promise.resolve() : this.#run().catch(() => {});
   }
 

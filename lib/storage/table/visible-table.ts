@@ -1,8 +1,10 @@
 /**
- * What reads see: durable operations at once from memory, all others from the store. The applier
- * moves operations from memory to the store in transactions that are much larger than the write groups:
- * per row that costs a third, so it lets some gather first, unless somebody waits for the store. They
- * leave memory only when the store's own reads show them.
+ * The table as reads see it: the store, overlaid with durable operations that are still in memory. An
+ * operation is visible as soon as it is durable in the log.
+ *
+ * Operations move to the store in transactions much larger than a write group, which cuts the cost per row to
+ * a third. The table therefore lets them accumulate, unless a caller waits for the store. They leave memory
+ * only once the store's own reads show them.
  */
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { retryWhileDiskFull } from '../../env/disk/disk-full-retry.ts';
@@ -23,9 +25,9 @@ import type { DueKey, Store, TableDigest } from './store.ts';
 
 export interface VisibleTableOptions {
   readonly store: Store;
-  /** Memory for rows that were read lately; 0 = every read asks the store. */
+  /** The memory for the row cache. With 0, every read goes to the store. */
   readonly cacheBytes: number;
-  /** How long operations may gather before they are applied; 0 = not at all. Default: LIMITS.applyDelayMs. */
+  /** How long operations may accumulate before they are applied. Default: `LIMITS.applyDelayMs`. */
   readonly applyDelayMs?: number;
   readonly clock: Clock;
   readonly time: Pick<ClusterTime, 'nowMs' | 'hasBeen'>;
@@ -42,18 +44,18 @@ interface DigestRequest {
   readonly resolve: (digest: Promise<TableDigest>) => void;
 }
 
-/** One transaction of the store, about: short enough to be waited for, large enough to pay. */
+/** The approximate limits of a store transaction: large enough to be efficient, short enough to wait for. */
 const TRANSACTION_OPERATIONS_MAX = 65_536;
 const TRANSACTION_BYTES_MAX = 8 * MIB;
-/** A value as large as it may be leaves more behind than is worth keeping. */
+/** A pending buffer that very large values have grown beyond this size is not reused. */
 const SPARE_BYTES_MAX = 3 * TRANSACTION_BYTES_MAX;
-/** A character has at most so many bytes. */
+/** One UTF-16 code unit takes at most this many bytes in UTF-8. */
 const CHARACTER_BYTES_MAX = 3;
-/** A stop does not wait longer before it begins another transaction. */
+/** During shutdown, `applyRest` starts no further transaction after this time. */
 const REST_MS_MAX = 2_000;
 /**
- * Where a second begins by the clock that is in the log, all nodes end a transaction: see
- * `storage/table/table-agreement`.
+ * All nodes end a transaction whenever the log's timestamps cross a multiple of this interval. They then have
+ * digests at the same LSNs, which `TableAgreement` compares.
  */
 const COMMON_END_MS = 1_000;
 
@@ -61,31 +63,31 @@ export class VisibleTable {
   readonly visible: Watermark;
   readonly applied: Watermark;
   readonly #options: VisibleTableOptions;
-  /** The oldest first, each for one transaction. The last one takes what becomes visible. */
+  /** The unapplied operations, oldest first, one buffer per transaction. New batches go into the last. */
   readonly #pending: PendingRows[] = [new PendingRows()];
-  /** One that can be used again. */
+  /** A cleared buffer that is kept for reuse. */
   #sparePending: PendingRows | undefined;
   readonly #cache: RowCache;
-  /** The request id, and the key, that are looked for. */
+  /** Scratch buffers for the request id and the key of a lookup. */
   readonly #idBytes = Buffer.alloc(16);
   readonly #keyBytes = Buffer.allocUnsafeSlow(CHARACTER_BYTES_MAX * LIMITS.keyBytesMax);
-  /** Of the newest batch, by the primary's clock. */
+  /** The timestamp of the newest batch, by the primary's clock. */
   #newestWallMs = 0;
   #unappliedBytes = 0;
   #writeLevel: number;
-  /** Up to here somebody waits for the store. */
+  /** A caller waits for the store to reach this LSN, so operations up to it are applied without delay. */
   #hurryLsn = 0;
-  /** Runs while operations gather. */
+  /** The timer that runs while operations accumulate for the next transaction. */
   #delay: Timer | undefined;
   #isDelayOver = false;
-  /** Each reads the whole table, in a thread of its own. */
+  /** The number of running digests. Each reads the whole table in its own thread. */
   #digestsUnderWay = 0;
   #digestRequests: DigestRequest[] = [];
   #isApplying = false;
   #isStopped = false;
   readonly #stopping = new AbortController();
   #failure: Error | undefined;
-  /** Why the store takes nothing for now. */
+  /** The error of the last transaction, while the store is out of disk space. */
   #fullDisk: ShiplogError | undefined;
   #idleWaiters: (() => void)[] = [];
   #roomWaiters: (() => void)[] = [];
@@ -106,30 +108,30 @@ export class VisibleTable {
     return this.#unappliedBytes;
   }
 
-  /** Of all writes that it has, or had: see `protocol/write-level`. */
+  /** The highest write level of any write that the table has ever held: see `protocol/write-level`. */
   get writeLevel(): number {
     return this.#writeLevel;
   }
 
-  /** Rows that were read lately, as they are visible now. */
+  /** The cache of recently read rows. It always reflects the visible state. */
   get cachedRows(): RowCache {
     return this.#cache;
   }
 
-  /** By which keys expire, in ms since 1970. */
+  /** Returns the cluster time by which keys expire, in ms since 1970. */
   nowMs(): number {
     return this.#options.time.nowMs();
   }
 
-  /** Undefined from the row's deadline on, though it may take a while until it is deleted. */
+  /** Returns the key's row. An expired row counts as missing, even if it has not been deleted yet. */
   get(key: string): StoredRow | undefined {
     const row = this.#rowOf(key);
     return row !== undefined && this.#isOver(row) ? undefined : row;
   }
 
   /**
-   * Whether a key that the store had at `foundAtLsn` was written or deleted since. Memory tells, until the
-   * store moves on.
+   * Returns whether a key that the store held at `foundAtLsn` has been written or deleted since. It reads the
+   * store only if the store has advanced past that LSN.
    */
   hasChanged(key: string, foundAtLsn: number): boolean {
     const end = this.#keyBytes.write(key, 'utf8');
@@ -139,7 +141,7 @@ export class VisibleTable {
     return row == null || row.lsn > foundAtLsn;
   }
 
-  /** Of the last operation on this key, or of a later one where the store has it. */
+  /** Returns the LSN of the last pending operation on the key, or else the applied LSN as an upper bound. */
   lastLsnOf(key: string): number {
     const end = this.#keyBytes.write(key, 'utf8');
     const hash = hashOfKey(this.#keyBytes, 0, end);
@@ -151,7 +153,7 @@ export class VisibleTable {
   }
 
   #rowOf(key: string): StoredRow | undefined {
-    // Longer than any key, whatever its characters.
+    // A string of this length exceeds the key limit in any encoding, and might overflow `#keyBytes`.
     if (key.length > LIMITS.keyBytesMax) return undefined;
     const bytes = this.#keyBytes;
     const end = bytes.write(key, 'utf8');
@@ -164,7 +166,7 @@ export class VisibleTable {
   }
 
   /**
-   * The first answer to a request that may come again.
+   * Returns the idempotency record of a request, if the request has been executed before.
    * @param requestId 32 hex digits.
    */
   answerTo(requestId: string): IdempotencyRecord | undefined {
@@ -178,16 +180,16 @@ export class VisibleTable {
   }
 
   /**
-   * Expired keys that the store still has, as `Store.dueKeys`. What has happened to them since, `isExpired`
-   * knows.
+   * Returns keys that have expired according to the store, as `Store.dueKeys` does. Pending writes may have
+   * changed them since, so check each with `isExpired`.
    */
   expiredKeys(after: DueKey | undefined, countMax: number): readonly DueKey[] {
     return this.#options.store.dueKeys(this.nowMs(), after, countMax);
   }
 
   /**
-   * Whether there is a row, and its deadline has passed. Nobody will ask for it again: it takes no room from
-   * rows that are read.
+   * Returns whether the key has a row whose deadline has passed. It bypasses the cache, so that rows about to
+   * be deleted do not evict rows that clients read.
    */
   isExpired(key: string): boolean {
     const end = this.#keyBytes.write(key, 'utf8');
@@ -199,13 +201,15 @@ export class VisibleTable {
     return expiresAtMs !== null && expiresAtMs <= this.nowMs();
   }
 
-  /** Of the key whose bytes are in `#keyBytes`. */
+  /** Reads a row without the cache. The key's bytes must be in `#keyBytes`. */
   #uncachedRow(key: string, end: number, hash: number): StoredRow | undefined {
     const pending = this.#pendingRow(this.#keyBytes, end, hash);
     return pending === undefined ? this.#options.store.get(key) : (pending ?? undefined);
   }
 
-  /** Null where the key is deleted, undefined where the store knows. */
+  /**
+   * Returns the key's pending row, null if a pending operation deletes it, or undefined if none affects it.
+   */
   #pendingRow(key: Buffer, end: number, hash: number): StoredRow | null | undefined {
     for (let index = this.#pending.length - 1; index >= 0; index -= 1) {
       const row = this.#pending[index]!.get(key, 0, end, hash);
@@ -231,8 +235,8 @@ export class VisibleTable {
   }
 
   /**
-   * Whether a transaction should end before this batch. Who has much to catch up with makes large ones
-   * instead.
+   * Returns whether a transaction should end before this batch because a new second begins. A node that is
+   * catching up skips this and makes large transactions.
    */
   #isCommonEnd({ wallMs }: Batch): boolean {
     const [newest] = this.#pending;
@@ -243,7 +247,7 @@ export class VisibleTable {
     );
   }
 
-  /** From here on, the rows that were the newest take no more. */
+  /** Starts a new pending buffer, which closes the previous one to further batches. */
   #beginPending(): PendingRows {
     const rows = this.#sparePending ?? new PendingRows();
     this.#sparePending = undefined;
@@ -259,9 +263,8 @@ export class VisibleTable {
   };
 
   /**
-   * Resolves when the store has caught up far enough to take more: it lacks at most `bytesMax` of payload.
-   * @throws ShiplogError `disk-full` where it finds no space, `stopping`, or what the store failed with: it
-   * will not take more.
+   * Applies backpressure: resolves when at most `bytesMax` of payload are waiting for the store.
+   * @throws ShiplogError `disk-full`, `stopping`, or the error with which the store has failed.
    */
   async room(bytesMax: number = LIMITS.unappliedBytesMax): Promise<void> {
     while (this.#unappliedBytes > bytesMax) {
@@ -272,7 +275,7 @@ export class VisibleTable {
     }
   }
 
-  /** Resolves once the store has everything up to `lsn`, for which it does not wait any longer. */
+  /** Applies the operations up to `lsn` without the usual delay, and resolves once the store has them. */
   appliedThrough(lsn: number, signal?: AbortSignal): Promise<void> {
     this.#hurryLsn = Math.max(this.#hurryLsn, lsn);
     this.#startApplying();
@@ -280,8 +283,8 @@ export class VisibleTable {
   }
 
   /**
-   * As `appliedThrough`, for who has no use for the store until there is space.
-   * @throws ShiplogError `disk-full` where it finds none.
+   * Works like `appliedThrough`, but fails instead of waiting for disk space.
+   * @throws ShiplogError `disk-full`.
    */
   async appliedOrFull(lsn: number, signal: AbortSignal): Promise<void> {
     const givenUp = new AbortController();
@@ -332,12 +335,12 @@ export class VisibleTable {
     });
   }
 
-  /** Digests that wait for their position. */
+  /** The number of digest requests whose LSN has not been applied yet. */
   get waitingDigests(): number {
     return this.#digestRequests.length;
   }
 
-  /** Begins no other transaction, and turns away who waits for room. */
+  /** Stops starting transactions, and rejects the commits that wait for capacity. */
   beginStop(): void {
     this.#isStopped = true;
     this.#delay?.cancel();
@@ -352,9 +355,9 @@ export class VisibleTable {
   }
 
   /**
-   * The last thing before the store is closed. A replay would bring back the rest, too, but only the store
-   * can say that a log was cut short while nobody ran. What takes too long, or finds no room, is left to the
-   * replay.
+   * Applies the pending operations just before the store closes. Replay would restore them too, but only the
+   * store's position can reveal that the log was truncated while the node was stopped. Operations that take
+   * too long or find no disk space are left to the replay.
    */
   async applyRest(): Promise<void> {
     const { clock, store, logger } = this.#options;
@@ -382,7 +385,7 @@ export class VisibleTable {
     this.#applyAll().catch((error: unknown) => this.#fail(error));
   }
 
-  /** There is something to apply, and no reason to let more come first. */
+  /** True if operations are pending and should be applied now, without waiting for more. */
   get #isDue(): boolean {
     const oldest = this.#pending[0]!;
     if (oldest.isEmpty) return false;
@@ -410,7 +413,7 @@ export class VisibleTable {
     });
   }
 
-  /** Nothing is applied any more, and nobody may go on waiting for it. */
+  /** Stops applying for good, and wakes the waiting commits so that they see the failure. */
   #fail(error: unknown): void {
     this.#failure = error instanceof Error ? error : new Error(messageOf(error));
     this.#becomeIdle();
@@ -452,7 +455,9 @@ export class VisibleTable {
     }
   }
 
-  /** A digest is of the state after exactly the batch that reaches its LSN. */
+  /**
+   * Cuts the batches after the first that reaches a requested digest's LSN, so the digest sees that state.
+   */
   #upToDigest(batches: readonly Batch[]): readonly Batch[] {
     const last = batches.findIndex(({ lastLsn }) =>
       this.#digestRequests.some((request) => request.atLsn <= lastLsn),
@@ -468,9 +473,9 @@ export class VisibleTable {
   }
 
   /**
-   * SQLite without space pauses here; `room` tells the writers, once it is too far behind. Nothing is lost
-   * meanwhile.
-   * @returns false where the table was stopped before there was room.
+   * Applies the batches, and retries while the disk is full. The log keeps them safe meanwhile, and
+   * `waitForCapacity` refuses writes once too many are pending.
+   * @returns false if the table was stopped before the batches were applied.
    */
   #apply(batches: readonly Batch[]): Promise<boolean> {
     const { clock, store, metrics, logger } = this.#options;
@@ -514,7 +519,7 @@ export class VisibleTable {
     };
     digest.then(onEnd, onEnd);
     for (const request of due) request.resolve(digest);
-    // A digest that can't be made is the asker's trouble, not the table's.
+    // A failed digest rejects its requests, but must not fail the table.
     await begun.catch(() => {});
   }
 }
