@@ -107,7 +107,7 @@ export class Node implements NodeApi {
       askMembers: () => this.#failover.askBriefly(),
       // A snapshot that nobody reads goes before log that somebody needs: who has just taken one would have
       // to take the next.
-      freeBytes: () => this.#snapshots.leaveRoom(LIMITS.diskFreeBytesMin),
+      freeBytes: () => this.#snapshots.reclaimSpace(LIMITS.diskFreeBytesMin),
     });
     this.#snapshots = new SnapshotService({
       store: () => this.#core.engine?.store,

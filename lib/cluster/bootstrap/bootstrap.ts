@@ -127,7 +127,7 @@ export class Bootstrap {
       ...environment,
       logger,
       signal,
-      onTrouble: (reason, refusal) => this.#noteTrouble(reason, refusal),
+      onStalled: (reason, refusal) => this.#noteTrouble(reason, refusal),
       onBegin: async (description) => {
         this.#refuseOtherCluster(description.clusterId, upstreamUrl);
         this.#refuseOlder(description, description.epoch, upstreamUrl);

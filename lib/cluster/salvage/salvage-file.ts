@@ -13,6 +13,7 @@
  * the table stand for the operations up to `completeAfterPosition`: these come first, in no order and without
  * a time, and neither what was overwritten later nor what was deleted is among them.
  */
+import * as v from 'valibot';
 import { type Epoch, EpochHistory, type EpochRef } from '../../protocol/epoch-history.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import type { Operation } from '../../protocol/operation.ts';
@@ -85,6 +86,46 @@ export type SalvageLine =
   | { readonly type: 'operation'; readonly operation: SalvagedOperation }
   | { readonly type: 'footer'; readonly footer: SalvageFooter };
 
+const POSITION = v.pipe(
+  v.string(),
+  v.check((text) => parsePosition(text) !== undefined),
+);
+const DEADLINE = v.pipe(
+  v.string(),
+  v.check((text) => !Number.isNaN(Date.parse(text))),
+);
+
+// These schemas only check a line. The parsers return it as it was written, including any other fields.
+const HEADER = v.object({
+  format: v.literal(SALVAGE_FORMAT),
+  clusterId: v.string(),
+  nodeId: v.string(),
+  forkPosition: POSITION,
+  throughPosition: POSITION,
+  epochs: v.array(v.unknown()),
+  openedEpoch: v.nullable(v.object({ id: v.string() })),
+  operations: v.nullable(v.number()),
+  isComplete: v.boolean(),
+  completeAfterPosition: POSITION,
+  reason: v.nullable(v.string()),
+  generation: v.string(),
+  writtenAtMs: v.number(),
+});
+
+const OPERATION = v.variant('kind', [
+  v.object({
+    kind: v.literal('put'),
+    position: POSITION,
+    key: v.string(),
+    value: v.string(),
+    expires: v.optional(DEADLINE),
+  }),
+  v.object({ kind: v.literal('delete'), position: POSITION, key: v.string() }),
+  v.object({ kind: v.picklist(['answer', 'epoch-begin', 'epoch-end']), position: POSITION }),
+]);
+
+const FOOTER = v.object({ footer: v.literal(true), operations: v.number(), crc32: v.string() });
+
 export function salvageNameOf(throughPosition: Position): string {
   return `${formatPosition(throughPosition)}${NAME_ENDING}`;
 }
@@ -130,42 +171,14 @@ export function parseSalvageHeader(path: string, line: string): SalvageHeader {
         'run the newer Shiplog that wrote it',
     );
   }
-  const {
-    clusterId,
-    nodeId,
-    forkPosition,
-    throughPosition,
-    epochs,
-    openedEpoch,
-    operations,
-    isComplete,
-    completeAfterPosition,
-    reason,
-    generation,
-    writtenAtMs,
-  } = header;
-  const isWhole =
-    header['format'] === SALVAGE_FORMAT &&
-    typeof clusterId === 'string' &&
-    typeof nodeId === 'string' &&
-    [forkPosition, throughPosition, completeAfterPosition].every(
-      (each) => typeof each === 'string' && parsePosition(each) !== undefined,
-    ) &&
-    Array.isArray(epochs) &&
-    (openedEpoch === null || typeof (openedEpoch as EpochRef | undefined)?.id === 'string') &&
-    (operations === null || typeof operations === 'number') &&
-    typeof isComplete === 'boolean' &&
-    (reason === null || typeof reason === 'string') &&
-    typeof generation === 'string' &&
-    typeof writtenAtMs === 'number';
-  if (!isWhole) {
+  if (!v.is(HEADER, header)) {
     throw salvageDamaged(
       path,
       `its first line is ${JSON.stringify(line.slice(0, 80))}, expected a header of format ${SALVAGE_FORMAT}`,
     );
   }
-  salvageHistoryOf(path, header as unknown as SalvageHeader);
-  return header as unknown as SalvageHeader;
+  salvageHistoryOf(path, header as SalvageHeader);
+  return header as SalvageHeader;
 }
 
 /**
@@ -185,28 +198,15 @@ export function parseSalvageLine(path: string, lineNumber: number, line: string)
   const what = `line ${lineNumber}`;
   const document = parseLine(path, what, line);
   if (document['footer'] === true) {
-    if (typeof document['operations'] !== 'number' || typeof document['crc32'] !== 'string') {
+    if (!v.is(FOOTER, document)) {
       throw salvageDamaged(path, `its footer is ${JSON.stringify(line.slice(0, 80))}`);
     }
-    return { type: 'footer', footer: document as unknown as SalvageFooter };
+    return { type: 'footer', footer: document };
   }
-  const { kind, position, key, value, expires } = document;
-  const isWrite = kind === 'put' || kind === 'delete';
-  const isWhole =
-    typeof position === 'string' &&
-    parsePosition(position) !== undefined &&
-    (isWrite
-      ? typeof key === 'string' && (kind === 'delete' || (typeof value === 'string' && isDeadline(expires)))
-      : kind === 'answer' || kind === 'epoch-begin' || kind === 'epoch-end');
-  if (!isWhole) {
+  if (!v.is(OPERATION, document)) {
     throw salvageDamaged(path, `${what} is ${JSON.stringify(line.slice(0, 80))}, expected an operation`);
   }
-  return { type: 'operation', operation: document as unknown as SalvagedOperation };
-}
-
-/** Absent, or a time. */
-function isDeadline(expires: unknown): boolean {
-  return expires === undefined || (typeof expires === 'string' && !Number.isNaN(Date.parse(expires)));
+  return { type: 'operation', operation: document as SalvagedOperation };
 }
 
 function parseLine(path: string, what: string, line: string): Record<string, unknown> {

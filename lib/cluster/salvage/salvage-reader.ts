@@ -6,6 +6,7 @@ import { crc32 } from 'node:zlib';
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import { hex32 } from '../../base/integers.ts';
 import { KIB, LIMITS, MIB } from '../../base/limits.ts';
+import { LineSplitter } from '../../base/line-splitter.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import {
   type SalvageFooter,
@@ -20,7 +21,6 @@ import {
 const CHUNK_BYTES = 256 * KIB;
 /** JSON writes one byte as up to six. A header holds an epoch in about 150. */
 const LINE_BYTES_MAX = 6 * (LIMITS.valueBytesMax + LIMITS.keyBytesMax) + 16 * MIB;
-const NEWLINE = 0x0a;
 
 export interface ReadOperation {
   readonly operation: SalvagedOperation;
@@ -84,7 +84,7 @@ export class SalvageReader {
         operationCount += 1;
         options.onOperation?.(line.operation);
       }
-      checksum = crc32(bytes, checksum);
+      checksum = crc32('\n', crc32(bytes, checksum));
     }
     if (header === undefined) throw salvageDamaged(path, 'it is empty');
     if (footer === undefined) {
@@ -156,7 +156,7 @@ async function readTail(
 }
 
 interface Line {
-  /** Newline included. */
+  /** The line without its newline. The bytes are valid until the next line is read. */
   readonly bytes: Buffer;
   readonly endOffset: number;
   /** Size of the whole file. */
@@ -168,38 +168,21 @@ async function* linesOf(disk: Disk, path: string): AsyncGenerator<Line, void> {
   try {
     const fileBytes = await file.size();
     const chunk = Buffer.alloc(CHUNK_BYTES);
-    // Of the line that is not complete yet. Joined once: a line can have hundreds of chunks.
-    let pieces: Buffer[] = [];
-    let pieceBytes = 0;
+    const splitter = new LineSplitter({
+      lineBytesMax: LINE_BYTES_MAX,
+      tooLong: () => salvageDamaged(path, `it has a line of more than ${LINE_BYTES_MAX} bytes`),
+    });
+    let endOffset = 0;
     for (let offset = 0; ;) {
       const count = await file.readAt(offset, chunk);
       if (count === 0) break;
-      let start = 0;
-      for (
-        let newline = chunk.indexOf(NEWLINE);
-        newline !== -1 && newline < count;
-        newline = chunk.indexOf(NEWLINE, start)
-      ) {
-        const end = newline + 1;
-        yield {
-          bytes: Buffer.concat([...pieces, chunk.subarray(start, end)]),
-          endOffset: offset + end,
-          fileBytes,
-        };
-        pieces = [];
-        pieceBytes = 0;
-        start = end;
-      }
-      if (start < count) {
-        pieces.push(Buffer.from(chunk.subarray(start, count)));
-        pieceBytes += count - start;
-        if (pieceBytes > LINE_BYTES_MAX) {
-          throw salvageDamaged(path, `it has a line of more than ${LINE_BYTES_MAX} bytes`);
-        }
+      for (const bytes of splitter.lines(chunk.subarray(0, count))) {
+        endOffset += bytes.length + 1;
+        yield { bytes, endOffset, fileBytes };
       }
       offset += count;
     }
-    if (pieceBytes > 0) throw salvageDamaged(path, 'its last line has no end: it was cut');
+    if (splitter.end() !== undefined) throw salvageDamaged(path, 'its last line has no end: it was cut');
   } finally {
     await file.close();
   }

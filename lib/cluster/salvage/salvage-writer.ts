@@ -66,7 +66,7 @@ export async function writeSalvage(input: SalvageInput): Promise<string> {
   try {
     let logAfterLsn = Math.max(forkLsn, wal.start.lsn);
     for (;;) {
-      const readableAfterLsn = await writeAside(input, temporary, logAfterLsn);
+      const readableAfterLsn = await writeTemporary(input, temporary, logAfterLsn);
       if (readableAfterLsn === undefined) break;
       // Above what was tried before, so this ends.
       logAfterLsn = readableAfterLsn;
@@ -84,7 +84,7 @@ export async function writeSalvage(input: SalvageInput): Promise<string> {
 /**
  * @returns undefined once it is written; where a segment is damaged, the LSN after which the log can be read.
  */
-async function writeAside(
+async function writeTemporary(
   input: SalvageInput,
   path: string,
   logAfterLsn: number,

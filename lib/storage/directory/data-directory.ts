@@ -14,8 +14,10 @@
  * replaced in place, because SQLite would replay the old -wal into the new file and call it fine.
  */
 import { dirname } from 'node:path';
+import * as v from 'valibot';
 import { EpochHistory, type Epoch, type LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError, messageOf, isDiskFull } from '../../base/errors.ts';
+import { validated } from '../../base/schema.ts';
 import { DurableJsonFile, readDurableJson, writeDurableJson } from '../../env/disk/durable-file.ts';
 import type { Disk, DiskLock } from '../../env/disk/disk.ts';
 import type { Logger } from '../../env/observe/logger.ts';
@@ -23,6 +25,7 @@ import type { NodeRole } from '../../protocol/status-document.ts';
 
 const NODE_FILE = 'node.json';
 const CURRENT_FILE = 'CURRENT';
+const GENERATION_NAME = /^gen-\d{6}$/;
 
 export interface Identity {
   readonly nodeId: string;
@@ -58,7 +61,7 @@ export interface Identity {
    * Mark of the lock file beside this one: where another lies there, the directory is a copy. Absent in files
    * of older versions.
    */
-  readonly lockMark?: string;
+  readonly lockMark?: string | undefined;
   /** See `PeerState.copiedMs`. */
   readonly copiedMs?: number | undefined;
   /**
@@ -171,7 +174,10 @@ export class DataDirectory {
     const lock = await disk.lock(`${path}/lock`);
     try {
       const { identity: stored, current } = await readDataDirectory(disk, path);
-      const identity = { lockMark: lock.fileMark, ...(stored ?? { nodeId: options.newNodeId(), ...BLANK }) };
+      const identity = {
+        ...(stored ?? { nodeId: options.newNodeId(), ...BLANK }),
+        lockMark: stored?.lockMark ?? lock.fileMark,
+      };
       const directory = new DataDirectory(disk, options.logger, path, lock, identity, current);
       // Also shows that the directory can be written, before anything depends on it.
       if (identity.role !== null) {
@@ -309,7 +315,7 @@ export class DataDirectory {
   }
 
   async #generationNames(): Promise<string[]> {
-    return (await this.#disk.list(this.path)).filter((name) => /^gen-\d{6}$/.test(name));
+    return (await this.#disk.list(this.path)).filter((name) => GENERATION_NAME.test(name));
   }
 
   /**
@@ -399,7 +405,7 @@ async function refuseLostFile(
   if (current !== undefined ? role !== null : role === 'replica') return;
   let hasSegments = false;
   for (const name of await disk.list(path)) {
-    if (!/^gen-\d{6}$/.test(name)) continue;
+    if (!GENERATION_NAME.test(name)) continue;
     const files = await disk.list(generationNamed(path, name).walDirectory);
     hasSegments ||= files.some((file) => file.endsWith('.wal'));
   }
@@ -412,72 +418,70 @@ async function refuseLostFile(
   );
 }
 
+const TEXT_OR_NULL = v.fallback(v.nullable(v.string()), null);
+const OPTIONAL_TEXT = v.fallback(v.optional(v.string()), undefined);
+
+/**
+ * The content of node.json. Only `nodeId` and `role` are required, because older releases lack other fields.
+ */
+const STORED_IDENTITY = v.object({
+  nodeId: v.string(),
+  role: v.nullable(v.picklist(['primary', 'replica'])),
+  upstreamUrl: TEXT_OR_NULL,
+  configuredFollow: TEXT_OR_NULL,
+  followsPrimary: v.fallback(v.boolean(), false),
+  installedUnder: OPTIONAL_TEXT,
+  lockMark: OPTIONAL_TEXT,
+  copiedMs: v.fallback(v.optional(v.number()), undefined),
+  clockAheadMs: v.fallback(v.optional(v.pipe(v.number(), v.safeInteger())), undefined),
+  closedTable: OPTIONAL_TEXT,
+  tableFile: OPTIONAL_TEXT,
+  reignEpochId: TEXT_OR_NULL,
+  reignBeganIn: OPTIONAL_TEXT,
+  // Any stored value is kept: dropping a fence of an unknown shape would let a fenced node serve again.
+  fence: v.nullish(
+    v.custom<Fence>(() => true),
+    null,
+  ),
+});
+
 function parseIdentity(path: string, stored: unknown): Identity | undefined {
   if (stored === undefined) return undefined;
-  const {
-    nodeId,
-    role,
-    upstreamUrl,
-    configuredFollow,
-    followsPrimary,
-    reignEpochId,
-    reignBeganIn,
-    fence,
-    installedUnder,
-    lockMark,
-    copiedMs,
-    clockAheadMs,
-    closedTable,
-    tableFile,
-  } = stored as Record<string, unknown>;
-  if (typeof nodeId !== 'string' || (role !== 'primary' && role !== 'replica' && role !== null)) {
+  const identity = validated(STORED_IDENTITY, stored);
+  if (identity === undefined) {
     throw new ShiplogError(
       'data-directory-invalid',
       `${path}/${NODE_FILE} lacks a node id or has an unknown role`,
     );
   }
-  return {
-    nodeId,
-    role,
-    upstreamUrl: textOrNull(upstreamUrl),
-    configuredFollow: textOrNull(configuredFollow),
-    followsPrimary: followsPrimary === true,
-    ...(typeof installedUnder === 'string' && { installedUnder }),
-    ...(typeof lockMark === 'string' && { lockMark }),
-    ...(typeof copiedMs === 'number' && { copiedMs }),
-    ...(Number.isSafeInteger(clockAheadMs) && { clockAheadMs: clockAheadMs as number }),
-    ...(typeof closedTable === 'string' && { closedTable }),
-    ...(typeof tableFile === 'string' && { tableFile }),
-    reignEpochId: textOrNull(reignEpochId),
-    ...(typeof reignBeganIn === 'string' && { reignBeganIn }),
-    fence: (fence ?? null) as Fence | null,
-  };
+  return identity;
 }
 
-function textOrNull(value: unknown): string | null {
-  return typeof value === 'string' ? value : null;
-}
+/** The fields of the CURRENT file that a node reads. `EpochHistory` checks the epochs. */
+const STORED_CURRENT = v.object({
+  generation: v.pipe(v.string(), v.regex(GENERATION_NAME)),
+  clusterId: v.string(),
+  lsn: v.number(),
+  chain: v.number(),
+  history: v.custom<readonly Epoch[]>(Array.isArray),
+  kept: v.fallback(v.array(v.unknown()), []),
+});
 
 function parseCurrent(path: string, stored: unknown): Current | undefined {
   if (stored === undefined) return undefined;
-  const { generation, clusterId, lsn, chain, history, kept } = stored as Record<string, unknown>;
-  if (
-    typeof generation !== 'string' ||
-    !/^gen-\d{6}$/.test(generation) ||
-    typeof clusterId !== 'string' ||
-    typeof lsn !== 'number' ||
-    typeof chain !== 'number'
-  ) {
+  const current = validated(STORED_CURRENT, stored);
+  if (current === undefined) {
     throw new ShiplogError(
       'data-directory-invalid',
       `${path}/${CURRENT_FILE} lacks a generation, cluster id or position`,
     );
   }
+  const { generation, clusterId, lsn, chain, history, kept } = current;
   return {
     generation: generationNamed(path, generation),
     clusterId,
     base: { lsn, chain },
-    history: new EpochHistory(history as readonly Epoch[]),
-    kept: Array.isArray(kept) ? kept.filter((name) => typeof name === 'string') : [],
+    history: new EpochHistory(history),
+    kept: kept.filter((name) => typeof name === 'string'),
   };
 }

@@ -9,9 +9,9 @@ import { LogOnce } from '../../env/observe/log-once.ts';
 import type { DataDirectory } from './data-directory.ts';
 import type { LossMark } from './loss-mark.ts';
 
-const LOOK_INTERVAL_MS = 1_000;
+const CHECK_INTERVAL_MS = 1_000;
 /** For a look that has to be over before the process ends: a disk may hang. */
-const LAST_LOOK_MS_MAX = 1_000;
+const FINAL_CHECK_TIMEOUT_MS = 1_000;
 
 export interface DirectoryMonitorOptions {
   readonly clock: Clock;
@@ -25,13 +25,13 @@ export interface DirectoryMonitorOptions {
 
 export class DirectoryMonitor {
   readonly #options: DirectoryMonitorOptions;
-  readonly #trouble: LogOnce;
+  readonly #failureLog: LogOnce;
   #timer: Timer | undefined;
   #isStopped = false;
 
   constructor(options: DirectoryMonitorOptions) {
     this.#options = options;
-    this.#trouble = new LogOnce(
+    this.#failureLog = new LogOnce(
       options.logger,
       'can not tell whether the data directory is still in its place',
     );
@@ -39,8 +39,8 @@ export class DirectoryMonitor {
 
   start(): void {
     if (this.#isStopped) return;
-    this.#timer = this.#options.clock.setTimer(LOOK_INTERVAL_MS, () => {
-      void this.#look().then((gone) => {
+    this.#timer = this.#options.clock.setTimer(CHECK_INTERVAL_MS, () => {
+      void this.#check().then((gone) => {
         if (gone === undefined) this.start();
         else if (!this.#isStopped) this.#options.onGone(gone);
       });
@@ -57,15 +57,15 @@ export class DirectoryMonitor {
    * @returns the reason for `failure`, or `failure` itself.
    */
   async reasonFor(failure: Error): Promise<Error> {
-    const patience = Promise.withResolvers<undefined>();
-    const timer = this.#options.clock.setTimer(LAST_LOOK_MS_MAX, () => patience.resolve(undefined));
-    const gone = await Promise.race([this.#lookForTheLastTime(), patience.promise]);
+    const timeout = Promise.withResolvers<undefined>();
+    const timer = this.#options.clock.setTimer(FINAL_CHECK_TIMEOUT_MS, () => timeout.resolve(undefined));
+    const gone = await Promise.race([this.#checkAndMarkLoss(), timeout.promise]);
     timer.cancel();
     return gone ?? failure;
   }
 
-  async #lookForTheLastTime(): Promise<Error | undefined> {
-    const gone = await this.#look();
+  async #checkAndMarkLoss(): Promise<Error | undefined> {
+    const gone = await this.#check();
     if (gone === undefined) return undefined;
     await this.#options.mark.leave().catch((error: unknown) => {
       this.#options.logger.warn(
@@ -77,11 +77,11 @@ export class DirectoryMonitor {
     return gone;
   }
 
-  async #look(): Promise<Error | undefined> {
+  async #check(): Promise<Error | undefined> {
     const { directory } = this.#options;
     try {
       const path = await directory.findMissing();
-      this.#trouble.end();
+      this.#failureLog.end();
       if (path === undefined) return undefined;
       return new ShiplogError(
         'log-poisoned',
@@ -90,7 +90,7 @@ export class DirectoryMonitor {
       );
     } catch (error) {
       // Whether the disk still takes writes, the next write shows.
-      this.#trouble.note(error);
+      this.#failureLog.note(error);
       return undefined;
     }
   }

@@ -58,7 +58,7 @@ export interface SnapshotDownloadOptions {
    */
   readonly onBegin?: (description: SnapshotDescription) => void | Promise<void>;
   /** Hears why an attempt has brought nothing, and undefined when the peer answers as it should. */
-  readonly onTrouble?: (reason: string | undefined, refusal?: ShiplogError) => void;
+  readonly onStalled?: (reason: string | undefined, refusal?: ShiplogError) => void;
   /** Attempts in a row that may bring no byte before it gives up. */
   readonly attemptsWithoutProgressMax?: number;
   /**
@@ -127,22 +127,22 @@ export class SnapshotDownload {
   }
 
   async #fetchAll(): Promise<PartialFile> {
-    const { clock, random, logger, baseUrl, signal, onTrouble } = this.#options;
+    const { clock, random, logger, baseUrl, signal, onStalled } = this.#options;
     const attemptsMax = this.#options.attemptsWithoutProgressMax ?? ATTEMPTS_WITHOUT_PROGRESS_MAX;
-    let fruitless = 0;
+    let attemptsWithoutProgress = 0;
     for (;;) {
       const before = this.#partial?.heldBytes ?? 0;
       const outcome = await this.#attempt();
       signal?.throwIfAborted();
       if (outcome.kind === 'complete') return outcome.partial;
       if (outcome.kind === 'wait') {
-        fruitless = 0;
-        onTrouble?.(undefined);
+        attemptsWithoutProgress = 0;
+        onStalled?.(undefined);
       } else {
         const heldBytes = this.#partial?.heldBytes ?? 0;
-        fruitless = heldBytes > before ? 0 : fruitless + 1;
-        if (fruitless > 0) onTrouble?.(outcome.reason, outcome.refusal);
-        if (fruitless >= attemptsMax) {
+        attemptsWithoutProgress = heldBytes > before ? 0 : attemptsWithoutProgress + 1;
+        if (attemptsWithoutProgress > 0) onStalled?.(outcome.reason, outcome.refusal);
+        if (attemptsWithoutProgress >= attemptsMax) {
           throw new ShiplogError(
             'timeout',
             `no snapshot from ${baseUrl}: ${attemptsMax} attempts in a row brought nothing, the last: ` +
@@ -153,7 +153,7 @@ export class SnapshotDownload {
           logger.info('the snapshot was cut; going on', { peer: baseUrl, heldBytes, reason: outcome.reason });
         }
       }
-      const backoffMs = Math.min(BACKOFF_MS * 2 ** fruitless, BACKOFF_MS_MAX);
+      const backoffMs = Math.min(BACKOFF_MS * 2 ** attemptsWithoutProgress, BACKOFF_MS_MAX);
       await sleep(clock, backoffMs * (0.5 + random.uniform()), signal);
     }
   }
@@ -168,7 +168,7 @@ export class SnapshotDownload {
       signal?.throwIfAborted();
       return await this.#exchange(exchange.signal);
     } catch (error) {
-      if (error instanceof Cut) return { kind: 'cut', reason: error.message };
+      if (error instanceof TransferInterrupted) return { kind: 'cut', reason: error.message };
       throw error;
     } finally {
       signal?.removeEventListener('abort', onAbort);
@@ -180,7 +180,7 @@ export class SnapshotDownload {
   async #exchange(signal: AbortSignal): Promise<AttemptOutcome> {
     const held = this.#partial;
     if (held !== undefined && held.heldBytes > 0 && sha256Of(held.etag) === undefined) {
-      const outcome = await this.#learnDigest(held, signal);
+      const outcome = await this.#fetchDigest(held, signal);
       if (outcome.kind !== 'complete' || held.heldBytes === held.description.sizeBytes) return outcome;
     }
     const response = await this.#request(
@@ -190,10 +190,10 @@ export class SnapshotDownload {
     );
     if (response.status !== 200 && response.status !== 206) return await this.#refused(response, signal);
     const partial = await this.#accept(response);
-    this.#options.onTrouble?.(undefined);
+    this.#options.onStalled?.(undefined);
     await this.#store(partial, response, signal);
     return sha256Of(partial.etag) === undefined
-      ? await this.#learnDigest(partial, signal)
+      ? await this.#fetchDigest(partial, signal)
       : { kind: 'complete', partial };
   }
 
@@ -201,7 +201,7 @@ export class SnapshotDownload {
    * The first to ask for a file gets it while the peer makes its digest. Only that says whether what arrived
    * is whole, and names the file in a range.
    */
-  async #learnDigest(partial: PartialFile, signal: AbortSignal): Promise<AttemptOutcome> {
+  async #fetchDigest(partial: PartialFile, signal: AbortSignal): Promise<AttemptOutcome> {
     const response = await this.#request(
       'HEAD',
       { prefer: `wait=${PREFERRED_WAIT_S}`, 'if-match': partial.etag },
@@ -228,7 +228,7 @@ export class SnapshotDownload {
       headers: { ...headers, ...own },
       signal,
     };
-    return this.#heard(
+    return this.#awaitPeer(
       transport.request(baseUrl, method === 'GET' ? { ...request, borrowsBody: true } : request),
       signal,
     );
@@ -241,13 +241,15 @@ export class SnapshotDownload {
   }
 
   async #refused(response: TransportResponse, signal: AbortSignal): Promise<AttemptOutcome> {
-    const body = await this.#heard(readBody(response.body, LIMITS.controlPayloadBytesMax), signal);
+    const body = await this.#awaitPeer(readBody(response.body, LIMITS.controlPayloadBytesMax), signal);
     if (response.status === 202) return { kind: 'wait' };
     const error = errorFromProblem(response.status, body);
     // A proxy's 502 is no problem document, but passes too. What needs other bytes doesn't.
-    const passes =
+    const isTransient =
       response.status >= 500 && (error.code === 'peer-protocol' || ERROR_KINDS[error.code].retryable);
-    if (passes && error.code !== 'disk-full') return { kind: 'cut', reason: error.message, refusal: error };
+    if (isTransient && error.code !== 'disk-full') {
+      return { kind: 'cut', reason: error.message, refusal: error };
+    }
     throw error;
   }
 
@@ -309,8 +311,10 @@ export class SnapshotDownload {
     const { syncBytes = SYNC_BYTES } = this.#options;
     const chunks = response.body[Symbol.asyncIterator]();
     while (partial.heldBytes < sizeBytes) {
-      const { done, value } = await this.#heard(chunks.next(), signal);
-      if (done === true) throw new Cut(`the body ended at byte ${partial.heldBytes} of ${sizeBytes}`);
+      const { done, value } = await this.#awaitPeer(chunks.next(), signal);
+      if (done === true) {
+        throw new TransferInterrupted(`the body ended at byte ${partial.heldBytes} of ${sizeBytes}`);
+      }
       if (partial.heldBytes + value.length > sizeBytes) {
         throw new ShiplogError(
           'peer-protocol',
@@ -326,7 +330,7 @@ export class SnapshotDownload {
       if (partial.heldBytes - partial.syncedBytes >= syncBytes) await this.#beginSync(partial);
     }
     // All is here. Asked once more, a connection that ended well goes back to where it can be used again.
-    await this.#heard(chunks.next(), signal).catch(() => {});
+    await this.#awaitPeer(chunks.next(), signal).catch(() => {});
   }
 
   /**
@@ -342,11 +346,11 @@ export class SnapshotDownload {
   }
 
   /** Waits for something from the peer. Its silence and whatever breaks on the way are cuts. */
-  #heard<Value>(promise: Promise<Value>, signal: AbortSignal): Promise<Value> {
+  #awaitPeer<Value>(promise: Promise<Value>, signal: AbortSignal): Promise<Value> {
     return new Promise((resolve, reject) => {
       const onAbort = (): void => finish(() => reject(signal.reason as Error));
       const timer = this.#options.clock.setTimer(LIMITS.peerSilentMs, () => {
-        finish(() => reject(new Cut(`the peer said nothing for ${LIMITS.peerSilentMs} ms`)));
+        finish(() => reject(new TransferInterrupted(`the peer said nothing for ${LIMITS.peerSilentMs} ms`)));
       });
       const finish = (settle: () => void): void => {
         timer.cancel();
@@ -356,7 +360,7 @@ export class SnapshotDownload {
       signal.addEventListener('abort', onAbort, { once: true });
       promise.then(
         (value) => finish(() => resolve(value)),
-        (error: unknown) => finish(() => reject(new Cut(messageOf(error)))),
+        (error: unknown) => finish(() => reject(new TransferInterrupted(messageOf(error)))),
       );
     });
   }
@@ -379,7 +383,7 @@ type AttemptOutcome =
   | { readonly kind: 'cut'; readonly reason: string; readonly refusal?: ShiplogError };
 
 /** The exchange broke; what is held is good. */
-class Cut extends Error {}
+class TransferInterrupted extends Error {}
 
 function verify(partial: PartialFile, baseUrl: string): string {
   const got = partial.hash.digest('hex');

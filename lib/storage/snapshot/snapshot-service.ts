@@ -89,11 +89,11 @@ export class SnapshotService {
   #sweepTimer: Timer | undefined;
   #closed = false;
   /** Whoever needs a snapshot asks again in a second. */
-  readonly #trouble: LogOnce;
+  readonly #failureLog: LogOnce;
 
   constructor(options: SnapshotServiceOptions) {
     this.#options = options;
-    this.#trouble = new LogOnce(options.logger, 'no snapshot could be made');
+    this.#failureLog = new LogOnce(options.logger, 'no snapshot could be made');
   }
 
   /** Makes the directory, and removes what an earlier process left in it. */
@@ -113,7 +113,7 @@ export class SnapshotService {
    * `precondition-failed`, `stopping`, `store-failed`.
    */
   async serve(request: TransportRequest, throughLsn?: number): Promise<TransportResponse> {
-    const made = this.#named(request) ?? this.#fileWith(throughLsn);
+    const made = this.#requestedFile(request) ?? this.#fileWith(throughLsn);
     const file = await this.#waitFor(
       prefersUndigested(request) ? made : made.then(({ digested }) => digested),
       request,
@@ -144,7 +144,7 @@ export class SnapshotService {
   }
 
   /** The file that the request says it wants a part of, where it is still there. */
-  #named({ headers }: TransportRequest): Promise<ServedFile> | undefined {
+  #requestedFile({ headers }: TransportRequest): Promise<ServedFile> | undefined {
     const files = this.#files.filter((each) => each.store === this.#options.store());
     const ifMatch = headers['if-match'];
     if (ifMatch !== undefined && ifMatch.trim() !== '*') {
@@ -175,7 +175,7 @@ export class SnapshotService {
           throw new ShiplogError('not-ready', 'there is no consistent state yet to make a snapshot of');
         }
         const newest = this.#files.at(-1);
-        if (newest?.store === store && this.#isEnough(newest, throughLsn)) return newest;
+        if (newest?.store === store && this.#isRecentEnough(newest, throughLsn)) return newest;
         this.#startExport(store, throughLsn);
         return await this.#exporting!.file;
       }
@@ -185,12 +185,12 @@ export class SnapshotService {
     }
   }
 
-  #isEnough({ snapshot, store, madeAtMs }: ServedFile, throughLsn: number | undefined): boolean {
+  #isRecentEnough({ snapshot, store, madeAtMs }: ServedFile, throughLsn: number | undefined): boolean {
     const { clock, logStartLsn } = this.#options;
     // Also a node that names what it needs goes on with the log.
     if (snapshot.lsn < logStartLsn()) return false;
     if (throughLsn !== undefined) return snapshot.lsn >= throughLsn;
-    return clock.monotonicMs() - madeAtMs <= FRESH_MS || isOf(snapshot, store);
+    return clock.monotonicMs() - madeAtMs <= FRESH_MS || isCurrent(snapshot, store);
   }
 
   #startExport(store: Store, throughLsn: number | undefined): void {
@@ -201,17 +201,17 @@ export class SnapshotService {
     this.#exporting = { file, meter };
     // All who wait may have gone by the time it fails.
     file.then(
-      () => this.#trouble.end(),
-      (error: unknown) => this.#trouble.note(error),
+      () => this.#failureLog.end(),
+      (error: unknown) => this.#failureLog.note(error),
     );
   }
 
   async #export(store: Store, throughLsn: number | undefined): Promise<ServedFile> {
     const { clock, directory, logger } = this.#options;
-    const kept = await this.#makeRoom(store, throughLsn);
+    const kept = await this.#evictFiles(store, throughLsn);
     if (kept !== undefined) return kept;
     const neededBytes = store.sizeBytes() + FREE_BYTES_MARGIN;
-    const freeBytes = await this.leaveRoom(neededBytes);
+    const freeBytes = await this.reclaimSpace(neededBytes);
     if (freeBytes < neededBytes) {
       throw new ShiplogError(
         'disk-full',
@@ -258,7 +258,7 @@ export class SnapshotService {
    * from it: it is returned.
    * @throws ShiplogError `overloaded`.
    */
-  async #makeRoom(store: Store, throughLsn: number | undefined): Promise<ServedFile | undefined> {
+  async #evictFiles(store: Store, throughLsn: number | undefined): Promise<ServedFile | undefined> {
     while (this.#files.length >= FILES_KEPT) {
       const removable = this.#files.find((file) => file.store !== store || !this.#isInUse(file));
       if (removable === undefined) break;
@@ -280,7 +280,7 @@ export class SnapshotService {
    * Until so many bytes are free, files go that are only kept in case somebody comes back for the rest.
    * @returns how many are free.
    */
-  async leaveRoom(neededBytes: number): Promise<number> {
+  async reclaimSpace(neededBytes: number): Promise<number> {
     const { disk, clock, directory } = this.#options;
     const cutBeforeMs = clock.monotonicMs() - RESUMED_MS_MAX;
     let freeBytes = await disk.freeBytes(directory);
@@ -434,7 +434,7 @@ function preferredWaitS({ headers }: TransportRequest): number | undefined {
   return wait === undefined ? undefined : Math.min(Number(wait), WAIT_S_MAX);
 }
 
-function isOf(snapshot: SnapshotFile, store: Store): boolean {
+function isCurrent(snapshot: SnapshotFile, store: Store): boolean {
   const { lsn, chain } = store.applied;
   return snapshot.lsn === lsn && snapshot.chain === chain;
 }

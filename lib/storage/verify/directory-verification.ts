@@ -83,7 +83,7 @@ export async function verifyGeneration(
     const applied =
       database === undefined
         ? undefined
-        : whereReadable(findings, generation.databasePath, () => readAppliedState(database));
+        : readOrReport(findings, generation.databasePath, () => readAppliedState(database));
     const log = await verifyLog({
       disk,
       directory: generation.walDirectory,
@@ -133,13 +133,13 @@ async function openDatabase(disk: Disk, path: string, findings: FindingList): Pr
     findings.add({ about: 'database', message: `${path} is missing` });
     return undefined;
   }
-  return whereReadable(findings, path, () => {
+  return readOrReport(findings, path, () => {
     const database = openReader(path);
     try {
       // Of all checks the one that also compares the table with the index that keys are looked up by.
-      const answers = database.prepare<[], string>('PRAGMA integrity_check').pluck().all();
-      for (const answer of answers) {
-        if (answer !== 'ok') findings.add({ about: 'database', message: `${path}: ${answer}` });
+      const results = database.prepare<[], string>('PRAGMA integrity_check').pluck().all();
+      for (const result of results) {
+        if (result !== 'ok') findings.add({ about: 'database', message: `${path}: ${result}` });
       }
       return database;
     } catch (error) {
@@ -149,7 +149,7 @@ async function openDatabase(disk: Disk, path: string, findings: FindingList): Pr
   });
 }
 
-function whereReadable<Result>(findings: FindingList, path: string, read: () => Result): Result | undefined {
+function readOrReport<Result>(findings: FindingList, path: string, read: () => Result): Result | undefined {
   try {
     return read();
   } catch (error) {
@@ -183,29 +183,29 @@ function checkApplied(
   log: LogVerification,
   findings: FindingList,
 ): void {
-  const complain = (message: string): void => findings.add({ about: 'database', message });
+  const report = (message: string): void => findings.add({ about: 'database', message });
   if (applied.clusterId !== clusterId) {
-    complain(`the database belongs to cluster ${applied.clusterId}, the directory to ${clusterId}`);
+    report(`the database belongs to cluster ${applied.clusterId}, the directory to ${clusterId}`);
   }
   if (applied.lsn < base.lsn) {
-    complain(`the database has applied LSN ${applied.lsn}, but it began with ${base.lsn}`);
+    report(`the database has applied LSN ${applied.lsn}, but it began with ${base.lsn}`);
   }
   const { atApplied, endState } = log;
   if (atApplied === undefined) {
     // In a damaged log the place may only be unreadable.
     if (endState.state !== 'damaged') {
-      complain(`the database has applied LSN ${applied.lsn}, which is not the end of a batch in the log`);
+      report(`the database has applied LSN ${applied.lsn}, which is not the end of a batch in the log`);
     }
     return;
   }
   if (atApplied.chain !== applied.chain) {
-    complain(
+    report(
       `the database has applied LSN ${applied.lsn} with chain ${applied.chain}, ` +
         `in the log the chain there is ${atApplied.chain}`,
     );
   }
   const difference = historyDifference(applied.history, atApplied, log.start.lsn);
-  if (difference !== undefined) complain(difference);
+  if (difference !== undefined) report(difference);
 }
 
 /** The log tells the last epochs; earlier ones stand in the database alone. */

@@ -54,10 +54,9 @@ export function planRetention(state: RetentionState, rules: RetentionRules): num
     const isInWindow = newerBytes < rules.bytesMin || ageMs < rules.msMin;
     const isNeeded = state.neededAfterLsn !== null && segment.lastLsn > state.neededAfterLsn;
     const isRead = state.readAfterLsn !== null && segment.lastLsn > state.readAfterLsn;
-    const isWithoutRoom = freeBytes < (isRead ? LIMITS.diskFreeBytesForReaders : LIMITS.diskFreeBytesMin);
+    const isLowOnSpace = freeBytes < (isRead ? LIMITS.diskFreeBytesForReaders : LIMITS.diskFreeBytesMin);
     const isBeyondCaps =
-      newerBytes >= rules.bytesMax ||
-      (newerBytes >= rules.bytesMin && (ageMs > rules.msMax || isWithoutRoom));
+      newerBytes >= rules.bytesMax || (newerBytes >= rules.bytesMin && (ageMs > rules.msMax || isLowOnSpace));
     if ((isInWindow || isNeeded) && !isBeyondCaps) break;
     removable += 1;
     freeBytes += segment.sizeBytes;

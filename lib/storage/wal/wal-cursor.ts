@@ -110,7 +110,7 @@ export class WalCursor {
     this.#file = await this.#openFile(segment);
     const reader = new SegmentReader(this.#file, segment, boundary, segment.sizeBytes);
     const next = (): Promise<unknown> =>
-      reader.next().catch((error: unknown) => this.#unread(segment, reader.offset, error));
+      reader.next().catch((error: unknown) => this.#readFailed(segment, reader.offset, error));
     while (reader.point.lsn < afterLsn && (await next()) !== undefined);
     if (reader.badReason !== undefined) throw this.#damage(segment, reader.offset, reader.badReason);
     if (reader.point.lsn !== afterLsn) {
@@ -183,7 +183,7 @@ export class WalCursor {
     const bytes = Buffer.allocUnsafeSlow(Math.min(this.#chunkBytes, segment.sizeBytes - this.#offset));
     const count = await this.#file
       .readAt(this.#offset, bytes)
-      .catch((error: unknown) => this.#unread(segment, this.#offset, error));
+      .catch((error: unknown) => this.#readFailed(segment, this.#offset, error));
     if (count < bytes.length) {
       throw this.#damage(segment, this.#offset + count, 'the file is shorter than what was synced');
     }
@@ -194,7 +194,7 @@ export class WalCursor {
     try {
       return await this.#disk.open(segment.path, { mode: 'read' });
     } catch (error) {
-      if (this.#wal.segments.includes(segment)) return this.#unread(segment, 0, error);
+      if (this.#wal.segments.includes(segment)) return this.#readFailed(segment, 0, error);
       throw new ShiplogError(
         'position-gone',
         `the segment that holds LSN ${this.#point.lsn + 1} was removed; take a snapshot`,
@@ -274,7 +274,7 @@ export class WalCursor {
     this.#frame = undefined;
   }
 
-  #unread(segment: Segment, offset: number, error: unknown): never {
+  #readFailed(segment: Segment, offset: number, error: unknown): never {
     throw isUnreadable(error) ? this.#damage(segment, offset, messageOf(error)) : error;
   }
 

@@ -176,9 +176,9 @@ async function readToEnd(options: RecoveryOptions, segments: Segment[]): Promise
         if (firstLsn > applied.lsn || operationCount === 1) {
           const control = controlOf(segment, record);
           const endedBefore = ended;
-          ended = inThisLog(segment, record, () => endAfter(endedBefore, firstLsn, control, hasFrames));
+          ended = checkFrame(segment, record, () => endAfter(endedBefore, firstLsn, control, hasFrames));
           if (firstLsn > applied.lsn) {
-            history = inThisLog(segment, record, () =>
+            history = checkFrame(segment, record, () =>
               historyAfter(history, { ...record.header, chainBefore }, control),
             );
           }
@@ -259,13 +259,13 @@ function checkApplied(
 
 /** The record that a frame is, if it is one. */
 function controlOf(segment: Segment, record: FrameRecord): ControlOperation | undefined {
-  return inThisLog(segment, record, () => checkOperations(record.payload, record.header.operationCount));
+  return checkFrame(segment, record, () => checkOperations(record.payload, record.header.operationCount));
 }
 
 /** What does not fit in a frame whose checksums do is damage: it names file and offset. */
-function inThisLog<Value>(segment: Segment, record: FrameRecord, judge: () => Value): Value {
+function checkFrame<Value>(segment: Segment, record: FrameRecord, check: () => Value): Value {
   try {
-    return judge();
+    return check();
   } catch (error) {
     if (error instanceof OperationFormatError || error instanceof ShiplogError) {
       throw damaged(segment.path, record.offset, error.message, error);

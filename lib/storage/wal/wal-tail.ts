@@ -38,18 +38,18 @@ export class WalTail {
   }
 
   /** Memory in which to encode the next group; it is not cleared. Groups that stood there are dropped. */
-  roomFor(sizeBytes: number): Buffer {
+  allocate(sizeBytes: number): Buffer {
     if (sizeBytes > this.#bytesMax) return Buffer.allocUnsafe(sizeBytes);
-    const room = this.#bytesMax - (this.#head % this.#bytesMax);
+    const bytesToEnd = this.#bytesMax - (this.#head % this.#bytesMax);
     // A group is never split: where it doesn't fit before the end of the ring, it goes to the beginning.
-    if (sizeBytes > room) this.#head += room;
+    if (sizeBytes > bytesToEnd) this.#head += bytesToEnd;
     this.#dropBefore(this.#head + sizeBytes - this.#bytesMax);
     const start = this.#head % this.#bytesMax;
     this.#grow(start + sizeBytes);
     return this.#ring.subarray(start, start + sizeBytes);
   }
 
-  /** To be called when the bytes from the last `roomFor` are durable: from then on `at` finds them. */
+  /** To be called when the bytes from the last `allocate` are durable: from then on `at` finds them. */
   add(segment: Segment, offset: number, sizeBytes: number): void {
     // What came before it would serve nobody who has to pass it.
     if (sizeBytes > this.#bytesMax) return this.#dropBefore(Infinity);
@@ -60,7 +60,7 @@ export class WalTail {
 
   /**
    * The group's bytes from `offset` of `segment` on, or undefined where memory doesn't reach back. They may
-   * be overwritten at the next `roomFor`: whoever keeps them copies them before it waits for anything.
+   * be overwritten at the next `allocate`: whoever keeps them copies them before it waits for anything.
    */
   at(segment: Segment, offset: number): Buffer | undefined {
     let low = this.#first;

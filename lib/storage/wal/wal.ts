@@ -284,7 +284,7 @@ export class Wal {
   #encodeGroup(sources: readonly FrameSource[], segment: Segment) {
     let size = MARK_BYTES;
     for (const source of sources) size += frameSize(source);
-    const bytes = this.#tail.roomFor(size);
+    const bytes = this.#tail.allocate(size);
     let end = this.#end;
     let history = this.#history;
     let ended = this.#ended;
@@ -440,7 +440,7 @@ export class Wal {
   /** The file ends with it. */
   async #writeLastMark(kind: Exclude<MarkKind, 'sync'>): Promise<void> {
     const segment = this.#segments.at(-1)!;
-    const bytes = this.#tail.roomFor(MARK_BYTES);
+    const bytes = this.#tail.allocate(MARK_BYTES);
     encodeMark({ kind, durable: this.#end }, bytes, 0, segment.sizeBytes, segment.markSeed);
     await this.#writeDurably(bytes, { isLast: true });
     this.#tail.add(segment, segment.sizeBytes, MARK_BYTES);
@@ -548,8 +548,8 @@ export class Wal {
     const removableWith = (bytes: number): readonly Segment[] =>
       this.#segments.slice(0, planRetention(this.#retentionState(needs, bytes), rules));
     // How much room there is matters only where log is kept for somebody.
-    const isAsked = removableWith(0).length > removableWith(Infinity).length;
-    const removable = removableWith(isAsked ? await freeBytes() : Infinity);
+    const dependsOnFreeSpace = removableWith(0).length > removableWith(Infinity).length;
+    const removable = removableWith(dependsOnFreeSpace ? await freeBytes() : Infinity);
     let removedCount = 0;
     for (const segment of removable) {
       // Another removal went on meanwhile: what it took is gone, the rest is its to plan.

@@ -20,8 +20,8 @@ describe('WalTail', () => {
           if (rotates) [current, offset] = [segment(index + 2), 64];
           const bytes = Buffer.alloc(size, index + 1);
           // A group that found no space on the disk leaves nothing behind.
-          tail.roomFor(failedSize).fill(0xff);
-          bytes.copy(tail.roomFor(size));
+          tail.allocate(failedSize).fill(0xff);
+          bytes.copy(tail.allocate(size));
           tail.add(current, offset, size);
           added.push({ segment: current, offset, bytes });
           offset += size;
@@ -45,7 +45,7 @@ describe('WalTail', () => {
   it('shows no group before it is added', () => {
     const tail = new WalTail(100);
     const one = segment(1);
-    tail.roomFor(5).write('group');
+    tail.allocate(5).write('group');
     expect(tail.at(one, 0)).to.equal(undefined);
     tail.add(one, 0, 5);
     expect(tail.at(one, 0)?.toString()).to.equal('group');
@@ -54,7 +54,7 @@ describe('WalTail', () => {
   it('holds nothing where it may hold nothing', () => {
     const tail = new WalTail(0);
     const one = segment(1);
-    tail.roomFor(1).write('x');
+    tail.allocate(1).write('x');
     tail.add(one, 0, 1);
     expect([tail.totalBytes, tail.at(one, 0)]).to.deep.equal([0, undefined]);
   });
