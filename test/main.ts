@@ -1,10 +1,11 @@
 /**
- * `npm test`: all that a change can break, types and lint included. `npm run test:long`: the campaigns, which
- * are the files that end with `.long.test.ts`, and single tests whose titles say "(slow)". Both run several
- * processes of mocha at a time, since most tests wait more than they work, and give each a few files whenever
- * it has none left. What failed and what was skipped is told once more at the end; the last line counts.
+ * The test runner. `npm test` checks types, lint and format, and runs the regular tests. `npm run test:long`
+ * runs the long ones: files that end in `.long.test.ts`, and tests with "(slow)" in their titles.
  *
- *   node test/main.ts [--long] [FILE…] [option of mocha…]      a file that is named runs as a whole
+ * Several mocha processes run at a time, because most tests spend their time waiting. The runner repeats
+ * failures and skipped tests at the end, and prints the totals on the last line.
+ *
+ *   node test/main.ts [--long] [FILE…] [mocha option…]      a named file runs with its slow tests
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -18,18 +19,19 @@ const PROGRAMS = join(ROOT, 'node_modules/.bin');
 const LONG = /\.long\.test\.ts$/;
 const SLOW_TITLE = '(slow)';
 /**
- * Real nodes, and whole clusters in one process. One at a time, and first: at the end nobody shall wait for a
- * last one.
+ * These files start real nodes or simulate whole clusters. Each gets its own mocha process and starts early,
+ * so that the run does not end waiting for one of them.
  */
 const SLOW =
   /^test\/(integration|docs)\/|\/(simulation|sqlite-store|snapshot-service|notify|client-commands|transfer-commands)\.test\./;
 /**
- * They wait for npm, for HAProxy's checks and for silence that is noticed: they take turns beside the others.
+ * These files mostly wait, for npm, HAProxy's health checks or timeouts. They run one after another in an
+ * extra worker.
  */
-const PATIENT = /\/(package|suites|haproxy|slow-followers)\.long\.test\./;
+const MOSTLY_IDLE = /\/(package|suites|haproxy|slow-followers)\.long\.test\./;
 /**
- * Campaigns of a minute and more. They begin first, the longest of them before all others: at the end nobody
- * shall wait for a last one.
+ * These campaigns take a minute or more. They start first, longest first, so that the run does not end
+ * waiting for one of them.
  */
 const LONGEST = [
   'torture/rows',
@@ -51,9 +53,9 @@ interface Result {
   readonly passed: number;
   readonly failed: number;
   readonly skipped: number;
-  /** What is told again at the end. */
+  /** The failure reports, which the runner repeats at the end. */
   readonly failures: string;
-  /** Why, once for each test. */
+  /** The reason for each skipped test. */
   readonly skips: readonly string[];
 }
 
@@ -68,8 +70,12 @@ const files =
         isLong ? LONG.test(file) || hasSlowTests(file) : !LONG.test(file),
       );
 
+const isCoverage = Boolean(process.env['NODE_V8_COVERAGE']);
+// Bundling does not pay off for a few files, and coverage has to see the files of lib/ themselves.
+const isBundled = named.length === 0 && !isCoverage;
+
 const sources: readonly Check[] =
-  isLong || named.length > 0
+  isLong || isCoverage || named.length > 0
     ? []
     : [
         { name: 'types', command: ['tsc'] },
@@ -81,16 +87,16 @@ const sources: readonly Check[] =
         },
       ];
 const checks = [...sources, ...batchesOf(files).map(mochaOn)];
-const patient = checks.filter(({ name }) => PATIENT.test(name));
-const busy = checks.filter((check) => !patient.includes(check));
+const idle = checks.filter(({ name }) => MOSTLY_IDLE.test(name));
+const busy = checks.filter((check) => !idle.includes(check));
 const startMs = performance.now();
 const results: Result[] = [];
-// A few files are done sooner without a bundle.
-const variables =
-  named.length > 0 ? { NODE_COMPILE_CACHE: join(ROOT, 'node_modules/.cache/tests') } : await bundleProgram();
-// A campaign has several processes of its own.
+// V8 reports less precise coverage for code from the compile cache.
+const compileCache = isCoverage ? {} : { NODE_COMPILE_CACHE: join(ROOT, 'node_modules/.cache/tests') };
+const variables = isBundled ? await bundleProgram() : compileCache;
+// The long suite uses one worker fewer, because each campaign starts several processes.
 await Promise.all([
-  work(patient).then(() => work(busy)),
+  work(idle).then(() => work(busy)),
   ...Array.from({ length: availableParallelism() + (isLong ? 0 : 1) }, () => work(busy)),
 ]);
 
@@ -140,7 +146,7 @@ function mochaOn(batch: readonly string[]): Check {
     batch.every((file) => LONG.test(file)) ||
     options.some((option) => /^(-[fg]|--f?grep)/.test(option));
   const titles = isWhole ? [] : ['--fgrep', SLOW_TITLE, ...(isLong ? [] : ['--invert'])];
-  const threads = named.length > 0 ? [] : ['--require', './test/support/bundled-threads.ts'];
+  const threads = isBundled ? ['--require', './test/support/bundled-threads.ts'] : [];
   return {
     name: batch.join(' '),
     command: [
@@ -158,7 +164,7 @@ function hasSlowTests(file: string): boolean {
   return /\(slow\)['`], /.test(readFileSync(join(ROOT, file), 'utf8'));
 }
 
-/** What it says is shown when it is over, so that nothing gets mixed up. */
+/** Runs a check, and prints its output when it ends, so that parallel checks do not interleave. */
 async function run({ name, command: [program, ...args] }: Check): Promise<Result> {
   const child = spawn(join(PROGRAMS, program), args, {
     cwd: ROOT,
@@ -170,9 +176,7 @@ async function run({ name, command: [program, ...args] }: Check): Promise<Result
     stream.setEncoding('utf8').on('data', (text: string) => (output += text));
   }
   const [code] = (await once(child, 'close')) as [number | null];
-  process.stdout.write(
-    program === 'mocha' ? output : `\n  ${name}: ${code === 0 ? 'nothing to say' : output}\n`,
-  );
+  process.stdout.write(program === 'mocha' ? output : `\n  ${name}: ${code === 0 ? 'ok' : output}\n`);
   if (program !== 'mocha') {
     return {
       passed: code === 0 ? 1 : 0,
@@ -186,8 +190,8 @@ async function run({ name, command: [program, ...args] }: Check): Promise<Result
 }
 
 /**
- * Of the last line of `support/summary-reporter`. A run that ends badly without a failure to show for it is
- * one.
+ * Parses mocha's output, whose last line comes from `support/summary-reporter`. If mocha fails without
+ * reporting a failed test, that counts as one failure.
  */
 function resultOf(name: string, output: string, code: number | null): Result {
   const summary = [...output.matchAll(/^(\d+) passed, (\d+) failed(?:, (\d+) skipped)?$/gm)].at(-1);

@@ -75,6 +75,11 @@ export class TestCluster {
   /** Ends what still runs, the hard way, and removes everything. */
   async dispose(): Promise<void> {
     for (const agent of this.#agents) agent.destroy();
+    if (process.env['NODE_V8_COVERAGE']) {
+      // A killed process writes no coverage, so the nodes first get a few seconds to stop.
+      const stopped = Promise.allSettled(this.nodes.map((node) => node.stop()));
+      await Promise.race([stopped, once(AbortSignal.timeout(5_000), 'abort')]);
+    }
     await Promise.all(this.nodes.map((node) => node.kill()));
     await rm(this.directory, { recursive: true, force: true });
   }

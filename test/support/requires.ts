@@ -8,6 +8,7 @@ import Mocha from 'mocha';
  * asked for in the same way: mounting a file system or tracing another process takes it.
  */
 const packageOf = {
+  actionlint: undefined,
   chromium: 'chromium',
   chrt: 'util-linux',
   curl: 'curl',
@@ -82,6 +83,7 @@ function testsUnder(context: Mocha.Context): readonly Mocha.Runnable[] {
 }
 
 function describeRequirement(requirement: Requirement): string {
+  if (requirement === 'actionlint') return 'actionlint (from conda-forge; Debian 12 has no package)';
   const debianPackage = packageOf[requirement];
   return debianPackage === undefined ? requirement : `${requirement} (apt-get install ${debianPackage})`;
 }

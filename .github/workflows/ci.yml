@@ -1,0 +1,37 @@
+# All checks are in .ci/run. This workflow only provides the machine that the script expects.
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container:
+      # Debian 12 with Node.js, npm and git. Steps run as root.
+      image: node:24-bookworm
+      # Tests mount file systems on loop devices and create network namespaces. The host's /dev shows new
+      # loop devices, and an init process reaps the nodes that tests orphan.
+      options: --privileged --init --volume /dev:/dev
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # Upgrade tests run earlier releases from the history.
+          fetch-depth: 0
+          persist-credentials: false
+      - name: Let root use the runner's checkout
+        run: git config --system --add safe.directory '*'
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          init-shell: none
+      - run: .ci/run
