@@ -1,16 +1,16 @@
 /**
- * Reads bodies until a signal aborts. `fetch` alone is not enough for that: on Node.js 20 it forgets the
- * signal once the request is garbage.
+ * Reads response bodies, and stops when a signal aborts. `fetch` alone is not enough: on Node.js 20 it
+ * ignores the signal once the request has been garbage-collected.
  */
 
 /** A value may begin with a byte order mark, which `Response.text` drops. */
 const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
-/** @returns the function that gives the next piece, or undefined at the end. */
-export function piecesOf<Piece>(
-  body: ReadableStream<Piece> | null,
+/** Returns a function that reads the body's next chunk, or undefined at the end. */
+export function chunksOf<Chunk>(
+  body: ReadableStream<Chunk> | null,
   signal: AbortSignal,
-): () => Promise<Piece | undefined> {
+): () => Promise<Chunk | undefined> {
   const reader = body?.getReader();
   signal.addEventListener('abort', () => void reader?.cancel().catch(() => {}));
   return async () => {
@@ -21,8 +21,8 @@ export function piecesOf<Piece>(
 }
 
 export async function textOf({ body }: Response, signal: AbortSignal): Promise<string> {
-  const pieces: Uint8Array<ArrayBuffer>[] = [];
-  const next = piecesOf<Uint8Array<ArrayBuffer>>(body, signal);
-  for (let piece; (piece = await next());) pieces.push(piece);
-  return UTF8.decode(pieces.length > 1 ? await new Blob(pieces).arrayBuffer() : pieces[0]);
+  const chunks: Uint8Array<ArrayBuffer>[] = [];
+  const next = chunksOf<Uint8Array<ArrayBuffer>>(body, signal);
+  for (let chunk; (chunk = await next());) chunks.push(chunk);
+  return UTF8.decode(chunks.length > 1 ? await new Blob(chunks).arrayBuffer() : chunks[0]);
 }

@@ -1,32 +1,32 @@
-/** What data calls take and give. Positions are opaque strings, durations are written like `30m`. */
+/** Options and results of the data calls. Positions are opaque strings; durations are written like `30m`. */
 import type { AckLevel, ReachedAck } from '../protocol/ack-level.ts';
 
 export interface ReadValue {
   readonly value: string;
   /** Position of the key's last write. */
   readonly position: string;
-  /** The key's deadline, ISO 8601; absent where it never expires. */
+  /** When the key expires, in ISO 8601. Absent if the key never expires. */
   readonly expires?: string;
 }
 
 export interface ReadOptions {
-  /** A position: the node answers once it shows it. */
+  /** The node delays the read until it has reached this position. */
   readonly min?: string | undefined;
 }
 
 export interface KeysRange {
   readonly prefix?: string | undefined;
-  /** The first key that is meant, and the first one that is not any more. */
+  /** The range starts at `from` (inclusive) and ends at `before` (exclusive). */
   readonly from?: string | undefined;
   readonly before?: string | undefined;
 }
 
 export interface KeysOptions extends KeysRange {
-  /** The last key of the page before. */
+  /** The listing continues after this key, usually the last key of the previous page. */
   readonly after?: string | undefined;
   readonly limit?: number | undefined;
   readonly reverse?: boolean;
-  /** Keys that go on with it behind the prefix are one of `prefixes`. */
+  /** Keys that contain this delimiter after the prefix are grouped into `prefixes`, like folders. */
   readonly delimiter?: string | undefined;
   readonly values?: boolean;
   readonly min?: string | undefined;
@@ -42,46 +42,49 @@ export interface KeysDocument {
     readonly value?: string;
   }[];
   readonly prefixes?: readonly string[];
-  /** Undefined on the last page. */
+  /** Pass this as `after` to get the next page. It is undefined on the last page. */
   readonly next?: string;
 }
 
 export interface WriteOptions {
   /**
-   * Only if this is the position of the key's last write, or, where it is null, only if there is no such key.
+   * Writes only if the key's last write has this position. With null, writes only if the key does not exist.
    */
   readonly ifPosition?: string | null;
-  /** What the write has to reach before it is answered; default: as the server's configuration says. */
+  /** How durable the write must be before the node responds. Default: the node's configured level. */
   readonly ack?: AckLevel | undefined;
 }
 
 export interface SetOptions extends WriteOptions {
-  /** How long the key lives: a duration like `30m`, or `keep`. Default: for ever. */
+  /** How long the key lives: a duration like `30m`, or `keep` for its current expiry. Default: for ever. */
   readonly ttl?: string | undefined;
-  /** The same as a time, ISO 8601. */
+  /** When the key expires, in ISO 8601. This is an alternative to `ttl`. */
   readonly expires?: string;
 }
 
 export interface IncrementOptions extends WriteOptions {
-  /** Default: 1. */
+  /** The amount to add. Default: 1. */
   readonly by?: bigint | number;
-  /** Nothing is added where the result would be above it. */
+  /** The increment is refused if the result would exceed this number. */
   readonly max?: bigint | number;
-  /** How long the key lives, where this makes it: `1m`. */
+  /** The key's time to live, such as `1m`. It applies only if this call creates the key. */
   readonly ttl?: string | undefined;
-  /** For rate limits, in place of `ttl`: a key without a deadline counts from 0 again, and gets one. */
+  /**
+   * A rate limit's window. It works like `ttl`, but an existing key without an expiry also restarts from 0
+   * and gets one.
+   */
   readonly window?: string | undefined;
 }
 
 export interface Counted extends Written {
-  /** The number that the key holds by now. */
+  /** The key's number after the increment. */
   readonly value: bigint;
 }
 
 export interface Written {
-  /** Of the write; null where it was answered before it had one. */
+  /** The write's position, or null if the node responded before assigning one (`ack=memory`). */
   readonly position: string | null;
-  /** What the write has reached. */
+  /** The acknowledgement level that the write has reached. */
   readonly ack: ReachedAck;
 }
 
@@ -103,7 +106,7 @@ export type BatchOperation = (
 ) & { readonly ifMatch?: string; readonly ifAbsent?: true };
 
 export interface BatchWritten extends Written {
-  /** In the order of the operations. `value` is what an increment has made of its key. */
+  /** One result for each operation, in order. For an increment, `value` is the new number. */
   readonly results: readonly (
     | { readonly outcome: 'written'; readonly position: string | null; readonly value?: string }
     | { readonly outcome: 'absent' }
@@ -117,16 +120,19 @@ export interface Entry<Value = string> extends Omit<ReadValue, 'value'> {
 
 export interface Change<Value = string> {
   readonly key: string;
-  /** Absent where the key was deleted, or no values were asked for. */
+  /** The new value. Absent if the key was deleted, or if the watch has `values: false`. */
   readonly value?: Value;
   readonly expires?: string;
   readonly deleted?: 'request' | 'expired';
-  /** Only the last change of a batch has one. Pass it as `after` to go on from here. */
+  /** Only the last change of a batch has a position. Pass it as `after` to resume the watch from here. */
   readonly position?: string;
 }
 
 export interface CallOptions {
   readonly signal?: AbortSignal | undefined;
-  /** For all attempts together. Default: that of the client. */
+  /** The time limit for the call, including all retries. Default: the client's `timeout`. */
   readonly timeout?: string | undefined;
 }
+
+/** Options for listing keys. `limit` is the total over all pages, and `timeout` applies to each page. */
+export interface ListOptions extends Omit<KeysOptions, 'delimiter' | 'values' | 'min'>, CallOptions {}

@@ -1,6 +1,6 @@
 /**
- * Each data call as a request, with what its answer means. Nothing here sends anything: programs and the
- * command line share it.
+ * Describes each data call as an HTTP request and a parser for its response. This module sends nothing, so
+ * that `Client` and `ShiplogClient` can share it.
  */
 import { CodedError } from '../base/coded-error.ts';
 import type {
@@ -25,7 +25,7 @@ export interface CallRequest {
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string;
   readonly isWrite?: true;
-  /** Where there is no such key, the result is undefined. */
+  /** If set, a missing key gives the result undefined instead of an error. */
   readonly mayBeAbsent?: true;
 }
 
@@ -35,8 +35,8 @@ interface AnswerHeaders {
 
 export interface Call<Result> extends CallRequest {
   /**
-   * Reads an answer with status 200.
-   * @throws ShiplogError `peer-protocol` where it is not a node's.
+   * Parses a response with status 200.
+   * @throws ShiplogError `peer-protocol` if the response does not have a node's format.
    */
   read(text: string, headers: AnswerHeaders): Result;
 }
@@ -59,7 +59,7 @@ export function getMany(keys: readonly string[]): Call<readonly (ReadValue | und
 
 export function set(key: string, value: string, options: SetOptions): Call<Written> {
   const { ttl, expires, ack } = options;
-  // Only a batch takes a deadline as a time.
+  // Only `/batch` accepts an absolute expiry time.
   if (expires !== undefined) {
     return { ...batch([{ set: key, value, expires, ...batchCondition(options) }], options), read: writtenIn };
   }
@@ -140,7 +140,7 @@ export function document<Document>(target: string): Call<Document> {
 }
 
 /**
- * The result of a call that a node has refused: undefined for a key that may be absent.
+ * Handles a node's error response. Returns undefined if the key is missing and the call allows that.
  * @throws `refusal` otherwise.
  */
 export function refused<Result>(call: Call<Result>, refusal: unknown): Result {
@@ -158,7 +158,7 @@ type Parameters = Readonly<
   Record<string, string | number | bigint | boolean | readonly string[] | undefined>
 >;
 
-/** With its question mark, or empty. A list repeats its name. */
+/** Returns a query string with its leading `?`, or an empty string. An array becomes a repeated parameter. */
 export function queryOf(parameters: Parameters): string {
   let query = '';
   for (const name in parameters) {
@@ -193,17 +193,18 @@ function valueOf({
 }
 
 function writtenIn(_text: string, headers: AnswerHeaders): Written {
-  const said = headers.get('shiplog-ack') ?? 'local';
-  // What the node shows by then is not where the write will be.
-  if (said === 'memory') return { position: null, ack: said };
+  const level = headers.get('shiplog-ack') ?? 'local';
+  // At `ack=memory` the write has no position yet. The one in the headers is only the node's current
+  // position.
+  if (level === 'memory') return { position: null, ack: level };
   return {
     position: positionIn(headers),
     ack:
-      said === 'local'
-        ? said
-        : /^\d{1,4}$/.test(said)
-          ? Number(said)
-          : unexpected(said, 'a level as Shiplog-Ack'),
+      level === 'local'
+        ? level
+        : /^\d{1,4}$/.test(level)
+          ? Number(level)
+          : unexpected(level, 'a level as Shiplog-Ack'),
   };
 }
 

@@ -1,5 +1,5 @@
 /**
- * What programs call.
+ * The client that programs use. A call passes through these layers:
  *
  *   Client ─▶ gatherer: the calls of one turn ─▶ session: positions ─▶ nodes: attempts ─▶ fetch
  */
@@ -13,6 +13,7 @@ import type {
   KeysDocument,
   KeysOptions,
   KeysRange,
+  ListOptions,
   ReadValue,
   SetOptions,
   WriteOptions,
@@ -30,13 +31,10 @@ import { type WatchOptions, watch } from './watch.ts';
 
 export type ConnectOptions = NodesOptions;
 
-/** `limit` counts over all pages; `timeout` is for each of them. */
-export interface ListOptions extends Omit<KeysOptions, 'delimiter' | 'values' | 'min'>, CallOptions {}
-
 const PAGE_KEYS = 1_000;
 const UPDATE_PAUSE_MS_MAX = 100;
 
-/** A client of the cluster that these nodes belong to. It opens nothing yet, and needs no closing. */
+/** Returns a client for the cluster of these nodes. It opens no connection yet, and needs no closing. */
 export function connect(urls: string | readonly string[], options: ConnectOptions = {}): Client {
   return new Client(new Nodes([urls].flat(), options));
 }
@@ -50,12 +48,12 @@ export class Client {
     this.session = new Session(nodes);
   }
 
-  /** The latest position that this client has written or read. Its reads show at least that. */
+  /** The latest position that this client has written or read. Its reads never show an earlier state. */
   get position(): string | undefined {
     return this.session.position;
   }
 
-  /** A client of the same nodes whose reads show at least `position`, which may come from another process. */
+  /** Returns a client whose reads show at least `position`, which may come from another process. */
   at(position: string | undefined): Client {
     const client = new Client(this.session.nodes);
     client.session.note(position);
@@ -66,12 +64,12 @@ export class Client {
     return this.entry(key, options).then(valueIn);
   }
 
-  /** The value with the position of its last write, and its deadline. */
+  /** Returns the key's value, the position of its last write, and its expiry time. */
   entry(key: string, options?: CallOptions): Promise<ReadValue | undefined> {
     return mayShare(options) ? this.#reads.add(key, 0) : this.#read([key], options!).then(first);
   }
 
-  /** @throws PreconditionFailed where `ifPosition` does not hold. */
+  /** @throws PreconditionFailed if the key does not match `ifPosition`. */
   set(key: string, value: string, options?: SetOptions & CallOptions): Promise<Written> {
     const operation =
       options === undefined
@@ -80,30 +78,31 @@ export class Client {
     return this.#change(operation, `${key}${value}`.length, options) as Promise<Written>;
   }
 
-  /** @returns whether the key was there. */
+  /** @returns whether the key existed. */
   async del(key: string, options?: WriteOptions & CallOptions): Promise<boolean> {
     return (await this.#change({ del: key }, key.length, options)) !== undefined;
   }
 
   /**
-   * Gives a key another lifetime, or `never`.
-   * @returns whether the key was there.
+   * Sets a key's time to live. A `ttl` of `never` removes its expiry.
+   * @returns whether the key existed.
    */
   async touch(key: string, ttl: string, options: WriteOptions & CallOptions = {}): Promise<boolean> {
     return (await this.session.run(calls.touch(key, ttl, options), options)) !== undefined;
   }
 
   /**
+   * Adds to the integer that a key holds.
    * @returns the new number.
-   * @throws LimitReached where it would be above `max`.
+   * @throws LimitReached if the number would exceed `max`.
    */
   async incr(key: string, options: IncrementOptions & CallOptions = {}): Promise<bigint> {
     return (await this.session.run(calls.incr(key, options), options)).value;
   }
 
   /**
-   * All operations happen, or none.
-   * @throws PreconditionFailed.
+   * Applies all operations atomically.
+   * @throws PreconditionFailed if the condition of any operation fails.
    */
   batch(
     operations: readonly BatchOperation[],
@@ -113,8 +112,8 @@ export class Client {
   }
 
   /**
-   * Writes what `change` makes of the value, and calls it again if another client was faster. The key keeps
-   * its deadline.
+   * Replaces the value with the result of `change`, and retries if another client wrote the key in between.
+   * The key keeps its expiry unless `ttl` is given.
    * @returns the new value.
    */
   async update(
@@ -144,7 +143,7 @@ export class Client {
     }
   }
 
-  /** Keys with their values, in the order of their bytes. */
+  /** Yields keys with their values, in the byte order of the keys. */
   list(options: ListOptions = {}): AsyncGenerator<Entry, void> {
     return this.#pages(options, true) as AsyncGenerator<Entry, void>;
   }
@@ -153,7 +152,7 @@ export class Client {
     for await (const { key } of this.#pages(options, false)) yield key;
   }
 
-  /** One page of `GET /keys`. */
+  /** Returns one page of `GET /keys`. */
   page(options: Omit<KeysOptions, 'min'> & CallOptions = {}): Promise<KeysDocument> {
     return this.session.run(calls.keys(options), options);
   }
@@ -163,9 +162,9 @@ export class Client {
   }
 
   /**
-   * Deletes all keys in a range, in many batches. `timeout` is for each sign of progress.
-   * @returns how many.
-   * @throws OutcomeUnknown where it breaks off.
+   * Deletes all keys in a range, in many batches. `timeout` restarts at each progress report.
+   * @returns the number of deleted keys.
+   * @throws OutcomeUnknown if the deletion is interrupted.
    */
   async clear(options: KeysRange & { readonly all?: boolean } & CallOptions): Promise<number> {
     const { prefix, from, before, all } = options;
@@ -196,7 +195,7 @@ export class Client {
   }
 
   /**
-   * Changes in the order of the log, each once, from whichever node answers.
+   * Yields each change once, in log order, and switches to another node if the current one fails.
    * @throws PositionLost, PositionCompacted.
    */
   watch(options: WatchOptions = {}): AsyncGenerator<Change, void> {
@@ -204,12 +203,12 @@ export class Client {
   }
 
   /**
-   * Waits for the key `lock/NAME`, and renews it until it is released.
+   * Waits to acquire the key `lock/NAME`, and renews the lock until it is released.
    * @throws ShiplogError `timeout`.
    */
   async lock(name: string, options: LockOptions = {}): Promise<Lock> {
-    const patience = new Deadline(this.session.nodes.timeoutMsOf(options), options.signal);
-    return takeLock(this, `lock/${name}`, options, patience.signal).finally(() => patience.cancel());
+    const deadline = new Deadline(this.session.nodes.timeoutMsOf(options), options.signal);
+    return takeLock(this, `lock/${name}`, options, deadline.signal).finally(() => deadline.cancel());
   }
 
   json<Value>(prefix: string): JsonView<Value> {
@@ -247,7 +246,7 @@ export class Client {
       : this.#write([{ ...operation, ...calls.batchCondition(options!) }], options!).then(first);
   }
 
-  /** @returns undefined for deletes of what was not there. */
+  /** @returns one result for each operation: undefined for a delete of a missing key. */
   async #write(
     operations: readonly BatchOperation[],
     options: WriteOptions & CallOptions,
@@ -271,7 +270,7 @@ export class Client {
   }
 }
 
-/** Whether a call asks for nothing that would hold for all others in its request. */
+/** Returns whether a call can share a request with others: it has no option that would affect them too. */
 function mayShare(options: (WriteOptions & CallOptions) | undefined): boolean {
   return (
     options === undefined ||
@@ -279,12 +278,15 @@ function mayShare(options: (WriteOptions & CallOptions) | undefined): boolean {
   );
 }
 
-/** `fetch` takes `.` and `..` for steps in the path. */
+/** Returns whether a key can be sent in a URL path. `fetch` would resolve `.` and `..` as path segments. */
 function fitsUrl(key: string): boolean {
   return isText(key) && key !== '.' && key !== '..';
 }
 
-/** `fetch` would change anything else in silence. As JSON it reaches the node, which says what is wrong. */
+/**
+ * Returns whether this is a well-formed string. `fetch` would silently alter any other value, so the client
+ * sends those as JSON, and the node reports the error.
+ */
 function isText(text: unknown): boolean {
   return typeof text === 'string' && text.isWellFormed();
 }

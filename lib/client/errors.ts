@@ -1,5 +1,5 @@
 /**
- * The errors that programs handle have classes of their own. All others are a ShiplogError with their `code`.
+ * Errors that programs usually handle have their own classes. All others are a ShiplogError with a `code`.
  */
 import { CodedError } from '../base/coded-error.ts';
 import type { ErrorCode } from '../base/errors.ts';
@@ -10,13 +10,13 @@ import type { ErrorCode } from '../base/errors.ts';
  */
 export class PositionLost extends CodedError {}
 /**
- * The log no longer has the changes after this position. `extra.oldest` is the first that a watch can begin
- * after.
+ * The log no longer has the changes after this position. `extra.oldest` is the earliest position that a watch
+ * can pass as `after`.
  */
 export class PositionCompacted extends CodedError {}
 export class PreconditionFailed extends CodedError {}
 export class LimitReached extends CodedError {}
-/** The deadline has passed, and the write may have been carried out. */
+/** The call ended without a confirmation, so the write may or may not have happened. */
 export class OutcomeUnknown extends CodedError {}
 
 const CLASSES: Partial<Record<ErrorCode, typeof CodedError>> = {
@@ -26,7 +26,7 @@ const CLASSES: Partial<Record<ErrorCode, typeof CodedError>> = {
   'limit-reached': LimitReached,
 };
 
-/** The error that a problem document tells of; `peer-protocol` for any other body. */
+/** Converts a node's problem document to an error. Any other body gives the error `peer-protocol`. */
 export function refusalOf(status: number, body: string, retryAfter?: string | null): CodedError {
   try {
     const {
@@ -45,7 +45,7 @@ export function refusalOf(status: number, body: string, retryAfter?: string | nu
       });
     }
   } catch {
-    // A proxy has answered.
+    // The body is not a problem document; it probably comes from a proxy.
   }
   return new CodedError('peer-protocol', `got HTTP ${status}: ${body.slice(0, 200)}`, { status: 502 });
 }

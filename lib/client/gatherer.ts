@@ -1,4 +1,4 @@
-/** Sends the calls that a program makes in one turn as one request. */
+/** Combines the calls that a program makes in one turn of the event loop into one request. */
 import { CodedError } from '../base/coded-error.ts';
 
 interface Waiting<Item, Result> {
@@ -7,9 +7,9 @@ interface Waiting<Item, Result> {
   readonly reject: (error: unknown) => void;
 }
 
-/** With several requests of this size under way, program and node work at the same time. */
+/** Larger bursts are split into several requests, so that the program and the node work in parallel. */
 const ITEMS_MAX = 1_000;
-/** Characters: three times as many bytes still fit a batch. */
+/** The most characters in one request. Even at three bytes each, they fit a node's limit for a batch. */
 const LENGTH_MAX = 1 << 20;
 
 export class Gatherer<Item, Result> {
@@ -39,10 +39,11 @@ export class Gatherer<Item, Result> {
       const results = await this.#send(calls.map(({ item }) => item));
       calls.forEach(({ resolve }, index) => resolve(results[index]!));
     } catch (error) {
-      // One wrong key, or an answer that would be too large, must not fail the others.
-      const isOfSome =
+      // One invalid key or an oversized response must not fail the other calls, so retry each half
+      // separately.
+      const maySplit =
         calls.length > 1 && error instanceof CodedError && (error.status === 400 || error.status === 413);
-      if (!isOfSome) return calls.forEach(({ reject }) => reject(error));
+      if (!maySplit) return calls.forEach(({ reject }) => reject(error));
       const half = calls.length >> 1;
       await Promise.all([this.#settle(calls.slice(0, half)), this.#settle(calls.slice(half))]);
     }

@@ -1,12 +1,9 @@
-/**
- * The client. It needs `fetch` and nothing else: no file of this folder imports a package or a module of
- * Node.
- */
+/** The portable client. It needs only `fetch`: nothing that it imports uses a package or a Node.js module. */
 export type { AckLevel } from '../protocol/ack-level.ts';
 export { CodedError as ShiplogError, isShiplogError } from '../base/coded-error.ts';
 export type { ErrorCode } from '../base/errors.ts';
 export type * from './call-types.ts';
-export { Client, type ConnectOptions, type ListOptions, connect } from './client.ts';
+export { Client, type ConnectOptions, connect } from './client.ts';
 export {
   LimitReached,
   OutcomeUnknown,

@@ -1,16 +1,39 @@
-import type { CallOptions, Change, Entry, SetOptions, WriteOptions, Written } from './call-types.ts';
-import type { Client, ListOptions } from './client.ts';
+import type {
+  CallOptions,
+  Change,
+  Entry,
+  ListOptions,
+  SetOptions,
+  WriteOptions,
+  Written,
+} from './call-types.ts';
 import type { WatchOptions } from './watch.ts';
 
+type UpdateOptions = Pick<SetOptions, 'ttl' | 'ack'> & CallOptions;
+
+/** The methods of `Client` that a view needs. */
+interface TextClient {
+  get(key: string, options?: CallOptions): Promise<string | undefined>;
+  set(key: string, value: string, options?: SetOptions & CallOptions): Promise<Written>;
+  del(key: string, options?: WriteOptions & CallOptions): Promise<boolean>;
+  update(
+    key: string,
+    change: (value: string | undefined) => Promise<string>,
+    options?: UpdateOptions,
+  ): Promise<string>;
+  list(options: ListOptions): AsyncIterable<Entry>;
+  watch(options: WatchOptions): AsyncIterable<Change>;
+}
+
 /**
- * The keys under one prefix, named without it, with values as JSON. Nothing checks that a stored value is a
- * `Value`.
+ * A view of the keys under one prefix, with values stored as JSON. Callers name keys without the prefix. The
+ * view does not check that a stored value has the type `Value`.
  */
 export class JsonView<Value> {
-  readonly #db: Client;
+  readonly #db: TextClient;
   readonly #prefix: string;
 
-  constructor(db: Client, prefix: string) {
+  constructor(db: TextClient, prefix: string) {
     this.#db = db;
     this.#prefix = prefix;
   }
@@ -27,11 +50,11 @@ export class JsonView<Value> {
     return this.#db.del(this.#prefix + key, options);
   }
 
-  /** As `Client.update`. */
+  /** Works like `Client.update`, on the parsed value. */
   async update(
     key: string,
     change: (value: Value | undefined) => Value | Promise<Value>,
-    options?: Parameters<Client['update']>[2],
+    options?: UpdateOptions,
   ): Promise<Value> {
     return this.#parse(
       await this.#db.update(

@@ -1,39 +1,54 @@
 /**
- * A lock is a key that expires. Its holder writes it again and again, each time on the condition that its own
- * last write is still there.
+ * A lock is a key that expires. The holder renews the key regularly, each time on the condition that its own
+ * last write is still the current one.
  */
 import { CodedError } from '../base/coded-error.ts';
-import type { CallOptions, WriteOptions } from './call-types.ts';
-import type { Client } from './client.ts';
+import type { CallOptions, Change, SetOptions, WriteOptions, Written } from './call-types.ts';
 import { PreconditionFailed } from './errors.ts';
 import { Deadline, msOf, sleep } from './time.ts';
+import type { WatchOptions } from './watch.ts';
 
-/** `timeout` and `signal` end the wait for the lock, not the lock. */
+/** Options for taking a lock. `timeout` and `signal` end the wait for the lock, but do not release it. */
 export interface LockOptions extends CallOptions, Pick<WriteOptions, 'ack'> {
-  /** So long after its last renewal the lock of a holder that has died is free again. Default: `30s`. */
+  /** If the holder dies, the lock becomes free this long after its last renewal. Default: `30s`. */
   readonly ttl?: string;
 }
 
 export interface Lock extends AsyncDisposable {
-  /** Aborts before anybody else can get the lock, and when it is released. */
+  /** This signal aborts before another client can get the lock, and when the lock is released. */
   readonly signal: AbortSignal;
-  /** Later for each holder: a resource can refuse earlier ones (`comparePositions`). */
+  /**
+   * A fencing token: each holder gets a later position, so a resource can refuse earlier holders with
+   * `comparePositions`.
+   */
   readonly position: string;
   release(): Promise<void>;
 }
 
-/** The time of the cluster may run a little faster than this machine's. */
-const SURE_SHARE = 0.95;
+/** The members of `Client` that a lock needs. */
+interface LockClient {
+  readonly position: string | undefined;
+  at(position: string | undefined): LockClient;
+  get(key: string, options: CallOptions): Promise<string | undefined>;
+  set(key: string, value: string, options: SetOptions & CallOptions): Promise<Written>;
+  del(key: string, options: WriteOptions): Promise<boolean>;
+  watch(options: WatchOptions): AsyncIterable<Change>;
+}
 
-/** @param patience ends the wait. */
+/**
+ * The holder relies on only this share of the TTL, because the cluster's clock may run faster than its own.
+ */
+const SAFE_TTL_SHARE = 0.95;
+
+/** Acquires the lock and starts to renew it. `waitSignal` aborts only the wait for the lock. */
 export async function takeLock(
-  db: Client,
+  db: LockClient,
   key: string,
   { ttl = '30s', ack }: LockOptions,
-  patience: AbortSignal,
+  waitSignal: AbortSignal,
 ): Promise<Lock> {
   const ttlMs = msOf(ttl);
-  /** @returns the position, and for how long the key is certain to stay. */
+  /** Writes the lock's key. Returns the write's position, and how many ms the key is certain to remain. */
   const write = async (
     ifPosition: string | null,
     signal: AbortSignal,
@@ -41,35 +56,36 @@ export async function takeLock(
     const sentMs = performance.now();
     const { position } = await db.set(key, 'held', { ttl, ack, ifPosition, signal, timeout: '1d' });
     if (!position) throw new CodedError('bad-request', 'no lock at ack=memory');
-    return [position, Math.max(0, sentMs + SURE_SHARE * ttlMs - performance.now())];
+    return [position, Math.max(0, sentMs + SAFE_TTL_SHARE * ttlMs - performance.now())];
   };
   const take = async (): ReturnType<typeof write> => {
     for (;;) {
-      const taken = await write(null, patience).catch(unlessRefused);
+      const taken = await write(null, waitSignal).catch(unlessRefused);
       if (taken !== undefined && taken[1] > 0) return taken;
-      // Its own position: other calls of the client move theirs beyond the delete.
+      // Use a separate session: other calls on `db` could move its position past the delete, and the watch
+      // would then miss the release.
       const own = db.at(db.position);
-      if ((await own.get(key, { signal: patience })) === undefined) continue;
-      for await (const { deleted } of own.watch({ key, after: own.position, signal: patience })) {
+      if ((await own.get(key, { signal: waitSignal })) === undefined) continue;
+      for await (const { deleted } of own.watch({ key, after: own.position, signal: waitSignal })) {
         if (deleted !== undefined) break;
       }
     }
   };
 
-  const [position, sureMs] = await take();
-  const lease = new Deadline(sureMs);
+  const [position, safeMs] = await take();
+  const lease = new Deadline(safeMs);
   const holding = new Deadline(0, lease.signal);
   holding.set();
   let ifPosition = position;
   const renew = async (leftMs: number): Promise<never> => {
     for (;;) {
       await sleep(leftMs / 3, holding.signal);
-      // A release waits for this write: it has to know the last position.
+      // `release` does not abort this write but waits for it, because the delete needs the last position.
       [ifPosition, leftMs] = await write(ifPosition, lease.signal);
       lease.set(leftMs);
     }
   };
-  const renewing = renew(sureMs).catch((error: unknown) => lease.abort(error));
+  const renewing = renew(safeMs).catch((error: unknown) => lease.abort(error));
   const release = async (): Promise<void> => {
     if (holding.signal.aborted) return;
     holding.abort();

@@ -1,7 +1,4 @@
-/**
- * What a program on Node.js gets from `import … from 'shiplog'`: the client, and the calls of operators to
- * single nodes.
- */
+/** The entry point of `shiplog` on Node.js: the portable client, plus the operator calls to single nodes. */
 export * from './index.ts';
 export { TransportError } from '../env/network/transport.ts';
 export { type Access, type AccessOptions, openAccess } from './admin/access.ts';

@@ -1,7 +1,7 @@
 /**
- * The nodes that a client knows, and the attempts of one request on them. Reads stay with one node until it
- * fails. Writes go to the primary once that is found; until then any node forwards them. A write has the same
- * idempotency key in all attempts, so it happens once.
+ * Chooses a node for each request, and retries on the others. Reads stay with one node until it fails. Writes
+ * go to the primary once the client has found it; until then, any node forwards them. All attempts of a write
+ * carry the same idempotency key, so the write happens at most once.
  */
 import { CodedError } from '../base/coded-error.ts';
 import { textOf } from './body.ts';
@@ -14,31 +14,31 @@ export interface NodesOptions {
   /** An access token, without its scope. */
   readonly token?: string | undefined;
   /**
-   * A file with one token, as `shiplog token` writes it. It is read again when a node refuses the token. Not
-   * in browsers.
+   * The path of a file with one token, as `shiplog token` writes it. The client rereads the file when a node
+   * refuses the token. Browsers do not support this option.
    */
   readonly tokenFile?: string | undefined;
-  /** The deadline of each call, with all its attempts. Default: `15s`. */
+  /** The time limit for each call, including all retries. Default: `15s`. */
   readonly timeout?: string | undefined;
-  /** In place of the global one, for instance to trust another CA. */
+  /** Replaces the global `fetch`, for instance to trust another CA. */
   readonly fetch?: ((url: string, init: RequestInit) => Promise<Response>) | undefined;
 }
 
 /**
- * Reads an answer with status 200 or 404. The deadline ends the exchange: this function cancels it when that
- * is over.
+ * Consumes a response with status 200 or 404. The deadline aborts the request, so this function must cancel
+ * the deadline when it has finished reading.
  */
 type Take<Result> = (response: Response, deadline: Deadline) => Result | Promise<Result>;
 
-/** A node that says nothing for so long is left for the next one, which gets twice the time. */
-const FIRST_PATIENCE_MS = 2_000;
+/** The time limit for a call's first attempt. The limit doubles after each attempt that times out. */
+const FIRST_ATTEMPT_TIMEOUT_MS = 2_000;
 const PAUSE_MS_MAX = 500;
 
 export class Nodes {
   readonly #urls: readonly string[];
   readonly #options: NodesOptions;
   readonly #timeoutMs: number;
-  /** With a count, it makes idempotency keys. */
+  /** This random id and the write count together form each write's idempotency key. */
   readonly #id = crypto.getRandomValues(new Uint32Array(4)).join('.');
   #writeCount = 0;
   #reader: string;
@@ -62,10 +62,10 @@ export class Nodes {
   }
 
   /**
-   * Tries until a node answers or refuses for good.
-   * @param min the position that a read has to show.
-   * @throws the refusal, or the signal's reason. At the deadline: OutcomeUnknown, else the last refusal, else
-   * `timeout`.
+   * Sends a request, and retries until a node responds with success or a permanent error.
+   * @param min the earliest position that a read may show.
+   * @throws the node's error, or the signal's reason. At the deadline: OutcomeUnknown if a write may have
+   * happened, otherwise the last attempt's error.
    */
   async send<Result>(
     request: CallRequest,
@@ -81,7 +81,7 @@ export class Nodes {
     else if (min !== undefined) headers['shiplog-min-position'] = min;
     if (isWrite && this.#writeCount === 1) this.findPrimary();
     if (this.#token === undefined && this.#options.tokenFile !== undefined) await this.#readToken();
-    let timeoutMs = FIRST_PATIENCE_MS;
+    let timeoutMs = FIRST_ATTEMPT_TIMEOUT_MS;
     let mayBeWritten = false;
     for (let attempt = 1; ; attempt += 1) {
       const url = isWrite ? this.#writer : this.#reader;
@@ -101,12 +101,12 @@ export class Nodes {
                 status: 504,
                 cause,
               });
-        // A write that a failover has lost is in no history any more, and neither is its idempotency key.
-        const isPassing =
+        // A write that a failover lost is safe to retry: both the write and its idempotency record are gone.
+        const isTransient =
           (error.status >= 500 && error.code !== 'disk-full') ||
           error.status === 408 ||
           (isWrite && error.code === 'position-lost');
-        if (!isPassing && !(error.status === 401 && (await this.#readToken()) !== token)) throw error;
+        if (!isTransient && !(error.status === 401 && (await this.#readToken()) !== token)) throw error;
         mayBeWritten ||=
           error.status >= 500 &&
           error.status !== 503 &&
@@ -129,7 +129,7 @@ export class Nodes {
     }
   }
 
-  /** The next request goes to another node than this one. */
+  /** Switches reads, or writes, from `url` to the next node, unless another call has already switched. */
   leave(url = this.#reader, isWrite = false): void {
     const next = this.#urls[(this.#urls.indexOf(url) + 1) % this.#urls.length]!;
     if (!isWrite && this.#reader === url) this.#reader = next;
@@ -138,7 +138,10 @@ export class Nodes {
     this.findPrimary();
   }
 
-  /** Asks all nodes, beside the requests that are under way. */
+  /**
+   * Asks all nodes in the background whether they are the primary, and directs later writes to the one that
+   * is.
+   */
   findPrimary(): void {
     if (this.#urls.length === 1 || performance.now() - this.#searchedMs < PAUSE_MS_MAX) return;
     this.#searchedMs = performance.now();
@@ -160,8 +163,8 @@ export class Nodes {
     signal: AbortSignal,
     attempt: number,
   ): Promise<Response> {
-    // `fetch` drops the token at a redirect, so those are followed here. A request that allows none saves it
-    // a copy of the body.
+    // `fetch` drops the token when it follows a redirect, so the client follows redirects itself. The first
+    // attempt uses `redirect: 'error'`, which saves `fetch` a copy of the body.
     const response = await (this.#options.fetch ?? fetch)(url + target, {
       method,
       headers,

@@ -1,18 +1,19 @@
 /**
- * Sends calls, and remembers the latest position that their answers named. Every read asks for at least that
- * one.
+ * Sends calls, and remembers the latest position in their responses. Every read asks for at least that
+ * position, so a client never sees its data go back in time.
  */
 import { parsePosition } from '../protocol/position.ts';
 import { CodedError } from '../base/coded-error.ts';
-import { piecesOf, textOf } from './body.ts';
+import { chunksOf, textOf } from './body.ts';
 import type { CallOptions } from './call-types.ts';
 import { type Call, type CallRequest, refused } from './calls.ts';
 import { PositionLost, refusalOf } from './errors.ts';
 import type { Nodes } from './nodes.ts';
 
 /**
- * Below 0 if `one` is the earlier position of a cluster, 0 if they are equal, else above 0.
- * @throws ShiplogError `bad-request`.
+ * Compares two positions of one cluster. The result is negative if `one` is earlier, 0 if they are equal, and
+ * positive if `one` is later.
+ * @throws ShiplogError `bad-request` if an argument is not a position.
  */
 export function comparePositions(one: string, other: string): number {
   const [first, second] = [parsePosition(one), parsePosition(other)];
@@ -25,7 +26,10 @@ export function comparePositions(one: string, other: string): number {
 export class Session {
   readonly nodes: Nodes;
   position: string | undefined;
-  /** The last one of an earlier epoch. The next read asks whether it has survived: writes don't. */
+  /**
+   * The last position seen in an earlier epoch. The next read checks that this position survived the
+   * failover; writes do not check.
+   */
   #former: string | undefined;
 
   constructor(nodes: Nodes) {
@@ -35,7 +39,7 @@ export class Session {
   note(position: string | null | undefined): void {
     const known = this.position;
     if (position == null || position === known || comparePositions(position, known ?? position) < 0) return;
-    // Another epoch has another primary.
+    // A new epoch may have a new primary.
     if (known && parseInt(known, 10) !== parseInt(position, 10)) {
       this.nodes.findPrimary();
       this.#former ??= known;
@@ -65,8 +69,8 @@ export class Session {
   }
 
   /**
-   * The documents of an answer that grows, one a line. It fails when the node is silent for `silentMs` while
-   * the caller waits.
+   * Sends a request and yields the JSON lines of its streamed response. The stream fails if the node sends
+   * nothing for `silentMs` while the caller is waiting.
    */
   async lines<Line>(
     request: CallRequest,
@@ -76,7 +80,7 @@ export class Session {
   ): Promise<AsyncGenerator<Line, void>> {
     const opening = this.nodes.send(request, options, min, async (response, deadline) => {
       if (!response.ok) throw refusalOf(response.status, await textOf(response, deadline.signal));
-      const next = piecesOf(response.body!.pipeThrough(new TextDecoderStream()), deadline.signal);
+      const next = chunksOf(response.body!.pipeThrough(new TextDecoderStream()), deadline.signal);
       return (async function* () {
         try {
           for (let rest = ''; ;) {
@@ -97,7 +101,10 @@ export class Session {
     return opening.catch(this.#fail);
   }
 
-  /** The caller hears once that its position is lost. Later calls go on with what the cluster has. */
+  /**
+   * Rethrows an error. If it reports a lost position, the session forgets that position, so later calls
+   * succeed.
+   */
   readonly #fail = (error: unknown): never => {
     const lost = error instanceof PositionLost && error.extra['position'];
     if (lost === this.position) this.position = undefined;

@@ -1,10 +1,13 @@
 import { parseDuration } from '../base/duration.ts';
 import { CodedError } from '../base/coded-error.ts';
 
-/** Timers fire at once beyond this. */
+/** `setTimeout` fires immediately if its delay exceeds this limit. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
-/** @throws ShiplogError `bad-request`. */
+/**
+ * Converts a duration like `30s` to milliseconds.
+ * @throws ShiplogError `bad-request`.
+ */
 export function msOf(duration: string): number {
   const ms = parseDuration(duration);
   if (typeof ms === 'string') {
@@ -13,14 +16,14 @@ export function msOf(duration: string): number {
   return Math.min(ms, TIMER_MS_MAX);
 }
 
-/** Aborts when its time is up, or with another signal. */
+/** Holds a signal that aborts when a timer expires or when an outer signal aborts. */
 export class Deadline {
   readonly #controller = new AbortController();
   readonly signal: AbortSignal = this.#controller.signal;
   readonly #outer: AbortSignal | undefined;
   #timer: ReturnType<typeof setTimeout> | undefined;
 
-  /** @throws the reason of `outer` if that has aborted. */
+  /** @throws the reason of `outer` if that signal has already aborted. */
   constructor(ms: number, outer?: AbortSignal) {
     outer?.throwIfAborted();
     outer?.addEventListener('abort', this.#follow);
@@ -28,9 +31,9 @@ export class Deadline {
     this.set(ms);
   }
 
-  /** Counts anew from now. Without `ms` only the other signal can abort it. */
+  /** Restarts the timer. Without `ms`, stops the timer, so that only the outer signal can still abort. */
   set(ms?: number): void {
-    // Node.js then keeps its list of such timers for the next call, which saves a twentieth of a `get`.
+    // With `unref` first, Node.js keeps its timer list for this duration. That saves 5% of a `get`.
     (this.#timer as { unref?: () => void } | undefined)?.unref?.();
     clearTimeout(this.#timer);
     if (ms !== undefined) {
@@ -41,7 +44,7 @@ export class Deadline {
     }
   }
 
-  /** It will never abort. */
+  /** Stops the timer and detaches from the outer signal, without aborting. */
   cancel(): void {
     this.set();
     this.#outer?.removeEventListener('abort', this.#follow);
@@ -55,7 +58,7 @@ export class Deadline {
   readonly #follow = (): void => this.abort(this.#outer!.reason);
 }
 
-/** Rejects with the signal's reason when that aborts first. */
+/** Waits for `ms`. Rejects with the signal's reason if the signal aborts first. */
 export async function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   await new Promise((resolve) => new Deadline(ms, signal).signal.addEventListener('abort', resolve));
   signal?.throwIfAborted();

@@ -1,4 +1,4 @@
-/** Follows `GET /watch`, and goes on at another node when the stream ends. */
+/** Follows `GET /watch`, and resumes at another node when the stream ends. */
 import { CodedError } from '../base/coded-error.ts';
 import type { CallOptions, Change } from './call-types.ts';
 import { queryOf } from './calls.ts';
@@ -6,33 +6,30 @@ import { refusalOf } from './errors.ts';
 import type { Session } from './session.ts';
 import { sleep } from './time.ts';
 
-/** `timeout` says how long a watch tries to find a node, each time it has none. */
+/** Options for a watch. `timeout` limits each search for a node that responds, not the watch itself. */
 export interface WatchOptions extends CallOptions {
-  /** Without any prefix or key: all keys. */
+  /** The prefixes to watch. Without `prefix` and `key`, the watch covers all keys. */
   readonly prefix?: string | readonly string[] | undefined;
   readonly key?: string | readonly string[] | undefined;
-  /**
-   * The position of a change that was handled. Default: from the moment at which the loop over the watch has
-   * reached a node.
-   */
+  /** The watch resumes after this position. By default it starts when the iteration first reaches a node. */
   readonly after?: string | undefined;
-  /** Without `after`: first all keys as they are now. */
+  /** If true and `after` is not given, the watch first yields all current keys. */
   readonly initial?: boolean | undefined;
   readonly values?: boolean | undefined;
   /**
-   * Hears where the watch is when it begins, and while no key changes. A position that is saved then does not
-   * fall out of the log.
+   * Called with the watch's position at the start, and regularly while no watched key changes. Save these
+   * positions too, because an older one may drop out of the log.
    */
   readonly onPosition?: ((position: string) => unknown) | undefined;
 }
 
-/** A change, a position alone, or the problem with which the stream ends. */
+/** A line of the stream: a change, a bare position, or the error that ends the stream. */
 type Line = Partial<Change> & { readonly step?: string; readonly status?: number };
 
-/** Two of the node's signs of life are missing. */
+/** The watch leaves a node after this much silence, which means two missed heartbeats. */
 const SILENT_MS = 11_000;
 const RETRY_MS = 100;
-/** At one position. By then every node has had its turn. */
+/** The watch gives up after this many internal errors at one position. By then it has tried every node. */
 const FAILURES_MAX = 16;
 
 export async function* watch(session: Session, options: WatchOptions): AsyncGenerator<Change, void> {
@@ -40,7 +37,8 @@ export async function* watch(session: Session, options: WatchOptions): AsyncGene
   if ((prefix ?? key) && !queryOf({ prefix, key })) throw new CodedError('bad-request', 'no key to watch');
   for (let { after } = options, failures = 0; ; await sleep(RETRY_MS, signal)) {
     const target = `/watch${queryOf({ prefix, key, values, after, initial: after === undefined ? options.initial : undefined })}`;
-    // Held until their batch is whole: the next node would send them again.
+    // Hold changes back until their batch is complete: after a reconnect, the next node resends the whole
+    // batch.
     const changes: Change[] = [];
     let isFirst = true;
     for await (const line of untilBroken(
@@ -79,6 +77,6 @@ async function* untilBroken(lines: AsyncIterable<Line>): AsyncGenerator<Line, vo
   try {
     yield* lines;
   } catch {
-    // The next node goes on.
+    // Ignore the broken stream: the caller resumes at the next node.
   }
 }

@@ -135,7 +135,7 @@ describe('the client', () => {
       .and.have.property('expires');
   });
 
-  it('passes over a node that is down, and finds the primary', async () => {
+  it('skips a node that is down, and finds the primary', async () => {
     db = connect([`http://127.0.0.1:${await freePort()}`, replica.url, primary.url], { fetch: noting });
     await eventually(async () => (await db.set('found', 'v'), sent.includes(`${primary.url}/set/found`)));
     expect(await db.get('found')).to.equal('v');
@@ -191,7 +191,7 @@ describe('the client', () => {
     expect(await rejectionOf(db.watch({ after: '0.abcd-1' }).next())).to.be.instanceOf(PositionLost);
   });
 
-  it('gives a lock to one after the other, with rising positions', async () => {
+  it('grants a lock to one client at a time, with rising positions', async () => {
     const log: string[] = [];
     await Promise.all(
       Array.from({ length: 4 }, async () => {

@@ -17,7 +17,7 @@ function lost(extra = {}): Response {
 
 describe('the client, at odd answers,', () => {
   // On Node.js 20, `fetch` forgets its signal once the request is garbage.
-  it('leaves a body that stalls, whatever fetch does with the signal', async () => {
+  it('aborts a body that stalls, whatever fetch does with the signal', async () => {
     const db = clientOf(() => new Response(new ReadableStream()));
     expect(await rejectionOf(db.get('key', { timeout: '50ms' }))).to.include({ code: 'timeout' });
     expect(await rejectionOf(db.watch({ signal: AbortSignal.timeout(50) }).next())).to.include({
@@ -25,7 +25,7 @@ describe('the client, at odd answers,', () => {
     });
   });
 
-  it('tells of a lost position, also if it has written since the failover', async () => {
+  it('reports a lost position, also if it has written since the failover', async () => {
     const db = clientOf((_url, min) =>
       min === LOST ? lost() : new Response('old', { headers: { 'shiplog-position': '2.bbbb-7' } }),
     ).at(LOST);
@@ -34,7 +34,7 @@ describe('the client, at odd answers,', () => {
     expect(await db.get('key')).to.equal('old');
   });
 
-  it('hears the fork of a watch', async () => {
+  it('reports the fork position when a watch loses its position', async () => {
     const db = clientOf((_url, min) => lost(min === null ? { fork: '1.aaaa-5' } : {})).at(LOST);
     expect(await rejectionOf(db.watch({ after: LOST }).next())).to.have.nested.property(
       'extra.fork',
@@ -49,7 +49,7 @@ describe('the client, at odd answers,', () => {
     expect(await rejectionOf(db.watch().next())).to.include({ code: 'log-damaged' });
   });
 
-  it('takes no empty list for all keys, and no lock without a position', async () => {
+  it('refuses a watch of an empty key list, and a lock without a position', async () => {
     const db = clientOf(
       () => new Response('{"key":"any","position":"1.aaaa-5"}\n', { headers: { 'shiplog-ack': 'memory' } }),
     );

@@ -5,7 +5,7 @@ export type Cluster = string | readonly string[] | Client;
 
 export interface AdapterOptions extends ConnectOptions {
   /**
-   * All keys of the adapter begin with it. Each adapter has a default, so that its `clear` leaves other keys
+   * The prefix of all the adapter's keys. Each adapter has a default, so that its `clear` leaves other keys
    * alone.
    */
   readonly prefix?: string;
@@ -15,7 +15,7 @@ export function clientOf(cluster: Cluster, options: ConnectOptions): Client {
   return cluster instanceof Client ? cluster : connect(cluster, options);
 }
 
-/** A lifetime as the client takes it; undefined for none. */
+/** Converts milliseconds to a `ttl` option. Returns undefined if the key should not expire. */
 export function ttlOf(ms: number | undefined): string | undefined {
   return ms === undefined || ms === 0 || !Number.isFinite(ms) ? undefined : `${Math.max(1, Math.ceil(ms))}ms`;
 }

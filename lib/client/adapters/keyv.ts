@@ -3,7 +3,7 @@ import type { Client } from '../client.ts';
 import { type AdapterOptions, type Cluster, clientOf, ttlOf } from './adapter-options.ts';
 
 export class KeyvShiplog {
-  /** Keyv sets it. */
+  /** Keyv assigns the namespace to this field. */
   namespace: string | undefined = undefined;
   /**
    * Keyv 5 offers `iterator()` only for stores whose dialect is on its list. It uses the name for nothing

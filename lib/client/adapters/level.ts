@@ -5,13 +5,13 @@
  */
 import { Buffer, isUtf8 } from 'node:buffer';
 import { type AbstractDatabaseOptions, AbstractIterator, AbstractLevel } from 'abstract-level';
-import type { Entry } from '../call-types.ts';
-import type { Client, ListOptions } from '../client.ts';
+import type { Entry, ListOptions } from '../call-types.ts';
+import type { Client } from '../client.ts';
 import { type AdapterOptions, type Cluster, clientOf } from './adapter-options.ts';
 
 interface Range extends Partial<Readonly<Record<'gt' | 'gte' | 'lt' | 'lte', Buffer>>> {
   readonly reverse: boolean;
-  /** Below 0: none. */
+  /** The maximum number of entries. A negative number means no limit. */
   readonly limit: number;
 }
 
@@ -20,7 +20,7 @@ type Operation =
   | { readonly type: 'del'; readonly key: Buffer };
 
 const MANIFEST = { encodings: { buffer: true }, has: true, implicitSnapshots: false };
-/** Marks a value as base64. Behind a key, it makes the next possible one. */
+/** This character marks a value as base64. Appended to a key, it gives the next key in sort order. */
 const ZERO = '\0';
 
 export class ShiplogLevel<Key = string, Value = string> extends AbstractLevel<Buffer, Key, Value> {
@@ -96,7 +96,7 @@ export class ShiplogLevel<Key = string, Value = string> extends AbstractLevel<Bu
 class ShiplogIterator extends AbstractIterator<{ readonly client: Client }, Buffer, Buffer> {
   readonly #prefix: string;
   readonly #listing: ListOptions;
-  /** Undefined after a seek that left the range. */
+  /** The remaining entries, or undefined after a seek outside the range. */
   #entries: AsyncGenerator<Entry, void> | undefined;
 
   constructor(db: { readonly client: Client }, prefix: string, range: Range) {

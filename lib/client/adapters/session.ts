@@ -5,7 +5,7 @@ import type { JsonView } from '../json-view.ts';
 import { type AdapterOptions, type Cluster, clientOf } from './adapter-options.ts';
 
 export interface ShiplogStoreOptions extends AdapterOptions {
-  /** For sessions whose cookie has no expiry. Default: `1d`. */
+  /** The lifetime of sessions whose cookie has no expiry. Default: `1d`. */
   readonly ttl?: string;
 }
 
@@ -26,11 +26,11 @@ export class ShiplogStore extends session.Store {
   }
 
   get(id: string, callback: Callback<SessionData | null>): void {
-    tell(callback, async () => {
+    withCallback(callback, async () => {
       const found = await this.client.entry(this.#prefix + id);
       if (found === undefined) return null;
       const data = JSON.parse(found.value) as Partial<SessionData>;
-      // A touch has moved the key's deadline, and not the one in the value.
+      // `touch` extends the key's expiry but not the cookie stored in the value, so use the key's expiry.
       if (data.cookie?.expires && found.expires !== undefined) data.cookie.expires = new Date(found.expires);
       return data as SessionData;
     });
@@ -39,25 +39,25 @@ export class ShiplogStore extends session.Store {
   set(id: string, data: SessionData, callback?: Callback): void {
     const ttl = this.#ttlOf(data);
     if (ttl === undefined) this.destroy(id, callback);
-    else tell(callback, async () => void (await this.#sessions.set(id, data, { ttl })));
+    else withCallback(callback, async () => void (await this.#sessions.set(id, data, { ttl })));
   }
 
   /**
-   * Renews the key and leaves its value: another request may have changed the session meanwhile, or have
-   * destroyed it.
+   * Extends the key's expiry without writing its value, because another request may have changed or destroyed
+   * the session meanwhile.
    */
   override touch(id: string, data: SessionData, callback?: Callback): void {
     const ttl = this.#ttlOf(data);
     if (ttl === undefined) this.destroy(id, callback);
-    else tell(callback, async () => void (await this.client.touch(this.#prefix + id, ttl)));
+    else withCallback(callback, async () => void (await this.client.touch(this.#prefix + id, ttl)));
   }
 
   destroy(id: string, callback?: Callback): void {
-    tell(callback, async () => void (await this.#sessions.del(id)));
+    withCallback(callback, async () => void (await this.#sessions.del(id)));
   }
 
   override all(callback: Callback<(SessionData & { readonly id: string })[]>): void {
-    tell(callback, async () => {
+    withCallback(callback, async () => {
       const all = [];
       for await (const { key, value } of this.#sessions.list()) all.push({ ...value, id: key });
       return all;
@@ -65,14 +65,14 @@ export class ShiplogStore extends session.Store {
   }
 
   override length(callback: Callback<number>): void {
-    tell(callback, () => this.client.count({ prefix: this.#prefix }));
+    withCallback(callback, () => this.client.count({ prefix: this.#prefix }));
   }
 
   override clear(callback?: Callback): void {
-    tell(callback, async () => void (await this.client.clear({ prefix: this.#prefix })));
+    withCallback(callback, async () => void (await this.client.clear({ prefix: this.#prefix })));
   }
 
-  /** Undefined where the cookie has expired. */
+  /** Returns the session's remaining lifetime, or undefined if its cookie has expired. */
   #ttlOf({ cookie }: Partial<SessionData>): string | undefined {
     if (!cookie?.expires) return this.#ttl;
     const ms = new Date(cookie.expires).getTime() - Date.now();
@@ -80,7 +80,7 @@ export class ShiplogStore extends session.Store {
   }
 }
 
-function tell<Result>(callback: Callback<Result> | undefined, work: () => Promise<Result>): void {
+function withCallback<Result>(callback: Callback<Result> | undefined, work: () => Promise<Result>): void {
   work().then(
     (result) => callback?.(null, result),
     (error: unknown) => callback?.(error),

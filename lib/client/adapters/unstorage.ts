@@ -5,7 +5,7 @@ import { type AdapterOptions, type Cluster, clientOf, ttlOf } from './adapter-op
 
 export interface ShiplogDriverOptions extends AdapterOptions {
   readonly urls: Cluster;
-  /** Seconds for which items live that name no `ttl` themselves. Default: for ever. */
+  /** The lifetime in seconds of items that are set without their own `ttl`. Default: for ever. */
   readonly ttl?: number;
 }
 

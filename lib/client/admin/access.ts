@@ -1,6 +1,4 @@
-/**
- * How a program of its own reaches nodes: what the classes of this folder take as `transport` and `clock`.
- */
+/** Creates the `transport` and `clock` that the classes in this folder need to reach nodes. */
 import { BearerTransport } from '../../env/network/bearer-transport.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { RealClock } from '../../env/time/real-clock.ts';
@@ -10,9 +8,9 @@ import type { Transport } from '../../env/network/transport.ts';
 export interface AccessOptions {
   /** An access token, without its scope. */
   readonly token?: string;
-  /** PEM: the CAs that sign the nodes' certificates, beside the system's. */
+  /** The CAs, in PEM, that sign the nodes' certificates. The system's CAs are trusted too. */
   readonly ca?: string;
-  /** PEM: what this program shows to nodes that ask for a client's certificate. */
+  /** The certificate and key, in PEM, to present to nodes that ask for a client certificate. */
   readonly certificate?: { readonly certificates: string; readonly key: string };
 }
 
@@ -22,8 +20,8 @@ export interface Access {
 }
 
 /**
- * One for the whole program: it keeps connections open for the next call. Idle ones don't keep the process
- * alive.
+ * Creates a transport and a clock. Share them across the program, because the transport reuses connections.
+ * Idle connections do not keep the process alive.
  */
 export function openAccess({ token, ca, certificate }: AccessOptions = {}): Access {
   const clock = new RealClock();

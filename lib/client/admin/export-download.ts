@@ -1,27 +1,27 @@
 /**
- * `GET /export`, for the command line: passes the lines on as they are, and knows at the end whether they are
- * all.
+ * Downloads `GET /export`. It passes the bytes on unchanged, and checks at the end that the export is
+ * complete.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { EXPORT_FORMAT, type ExportFooter, type ExportHeader } from '../../protocol/export-document.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { Transport } from '../../env/network/transport.ts';
 import { refusalIn } from './shiplog-client.ts';
-import { Silence } from './silence.ts';
+import { IdleTimeout } from './idle-timeout.ts';
 
 export interface ExportDownloadOptions {
   readonly transport: Transport;
   readonly clock: Clock;
   readonly url: string;
   readonly prefix?: string;
-  /** The node answers once it shows this position. */
+  /** The node delays the export until it has reached this position. */
   readonly min?: string;
 }
 
-/** A node copies its table before it says a word. */
+/** The wait for the response head is long, because a node copies its table before it responds. */
 const HEAD_MS_MAX = 30 * 60_000;
-const SILENCE_MS_MAX = 60_000;
-/** Header, footer and what a node says when it fails are shorter. */
+const IDLE_MS_MAX = 60_000;
+/** An upper bound on the size of the export's header line, footer line and failure line. */
 const FRAME_BYTES_MAX = 16 * 1024;
 const NEWLINE = 0x0a;
 
@@ -42,7 +42,7 @@ export class ExportDownload {
     readonly totalKeys: number | undefined;
     readonly sizeBytes: number;
   } {
-    // With a prefix nobody knows how many there are.
+    // The header counts all keys in the table, so the total is unknown for an export of a prefix.
     return {
       keys: Math.max(0, this.#lines - 1),
       totalKeys: this.#header?.prefix === undefined ? this.#header?.keys : undefined,
@@ -51,31 +51,31 @@ export class ExportDownload {
   }
 
   /**
-   * All bytes, in their order. Ends without an error only where they are all.
-   * @throws ShiplogError as the node refused; `export-incomplete`; `peer-protocol`; TransportError.
+   * Yields the export's bytes in order, and throws unless the export is complete.
+   * @throws the node's ShiplogError; `export-incomplete`; `peer-protocol`; TransportError.
    */
   async *chunks(): AsyncGenerator<Uint8Array, ExportFooter> {
     const { transport, clock, url } = this.#options;
-    const silence = new Silence(clock);
+    const idle = new IdleTimeout(clock);
     try {
-      silence.expect(HEAD_MS_MAX);
+      idle.restart(HEAD_MS_MAX);
       const response = await transport.request(url, {
         method: 'GET',
         target: this.#target(),
         headers: { accept: 'application/x-ndjson' },
-        signal: silence.signal,
+        signal: idle.signal,
       });
       if (response.status !== 200) throw await refusalIn(response);
-      silence.expect(SILENCE_MS_MAX);
+      idle.restart(IDLE_MS_MAX);
       for await (const chunk of response.body) {
         this.#note(chunk);
-        silence.end();
+        idle.cancel();
         yield chunk;
-        silence.expect(SILENCE_MS_MAX);
+        idle.restart(IDLE_MS_MAX);
       }
       return this.#footer();
     } finally {
-      silence.end();
+      idle.cancel();
     }
   }
 

@@ -2,7 +2,8 @@ import type { ConnectOptions } from '../client.ts';
 import type { Transport } from '../../env/network/transport.ts';
 
 /**
- * A `fetch` for the client that uses a transport, with its certificates and tokens. It follows no redirects.
+ * Returns a `fetch` that sends through a transport, with its certificates and tokens. It follows no
+ * redirects.
  */
 export function fetchOver(transport: Transport): NonNullable<ConnectOptions['fetch']> {
   return async (url, { method = 'GET', headers = {}, body, signal }) => {

@@ -1,20 +1,20 @@
-/** Who the primary is, as far as the nodes say that one node knows of. */
+/** Finds the primary by asking one node and all the nodes that it knows. */
 import type { ShiplogClient } from './shiplog-client.ts';
 import type { StatusDocument } from './status-document.ts';
 
 export interface FoundPrimary {
-  /** Of the node that was asked first. */
+  /** The status of the node that was asked first. */
   readonly start: StatusDocument;
-  /** All that answered, the first one included. */
+  /** The status of every node that responded, including the first. */
   readonly answers: readonly StatusDocument[];
-  /** Undefined where none of them takes writes. */
+  /** The primary, or undefined if none of the nodes takes writes. */
   readonly primary: { readonly client: ShiplogClient; readonly status: StatusDocument } | undefined;
 }
 
 /**
- * Asks `client`, its members and its upstream. Where several call themselves primary, the one of the
- * latest epoch counts: an old one that is cut off may not know of it yet.
- * @throws the errors of the client where the first node does not answer; the others may be silent.
+ * Asks the node of `client`, its members and its upstream for their status. If several claim to be primary,
+ * the latest epoch wins: an isolated former primary may not know that it was replaced.
+ * @throws the client's error if the first node does not respond. Other nodes that fail are ignored.
  */
 export async function findPrimary(
   client: ShiplogClient,
@@ -41,7 +41,7 @@ export async function findPrimary(
   return { start, answers: answers.map(({ status }) => status), primary: primaries[0] };
 }
 
-/** A fenced node still has the role, but not the power. */
+/** Returns whether the node is an active primary. A fenced primary keeps its role but takes no writes. */
 export function takesWrites(status: StatusDocument): boolean {
   return status.role === 'primary' && (status.state === 'primary' || status.state === 'handing-over');
 }

@@ -1,6 +1,5 @@
 /**
- * `POST /import`, for the command line: sends lines, and knows at the end, whatever broke, how many of them
- * are in the cluster.
+ * Uploads lines to `POST /import`, and finds out how many of them the cluster stored, even after a failure.
  */
 import { isErrorCode, isShiplogError, ShiplogError } from '../../base/errors.ts';
 import type { AckLevel } from '../../protocol/ack-level.ts';
@@ -8,42 +7,45 @@ import { type Clock, sleep } from '../../env/time/clock.ts';
 import { type Transport, TransportError, readBody } from '../../env/network/transport.ts';
 import { jsonLines } from './json-lines.ts';
 import { refusalIn } from './shiplog-client.ts';
-import { Silence } from './silence.ts';
+import { IdleTimeout } from './idle-timeout.ts';
 
 export interface ImportUploadOptions {
   readonly transport: Transport;
   readonly clock: Clock;
-  /** Any node: a replica names the primary. */
+  /** The URL of any node. A replica redirects the upload to the primary. */
   readonly url: string;
-  /** Makes it possible to ask afterwards. */
+  /** Identifies the import, so that the client can ask for its result after a broken connection. */
   readonly id: string;
   readonly skip: number;
   readonly ack?: AckLevel;
   readonly lines: AsyncIterable<Uint8Array>;
-  /** Breaks the import off; what is in the cluster by then is asked for all the same. */
+  /** Aborts the import. The client still asks the node how many lines it has stored. */
   readonly leave?: AbortSignal;
 }
 
 export interface ImportAccount {
-  /** The first so many lines are in the cluster, those that were skipped included. */
+  /** The cluster has stored this many lines from the start of the input, counting the skipped ones. */
   readonly lines: number;
-  /** Of the last of them; null where nothing was heard of any. */
+  /** The position of the last stored line, or null if the node has reported none. */
   readonly position: string | null;
-  /** False where the node could not be asked any more: then there may be more lines, but no fewer. */
+  /**
+   * False if the node's final count is unavailable. The cluster may then have more than `lines`, but not
+   * fewer.
+   */
   readonly isExact: boolean;
-  /** Lines up to this one may be there, too: sent on, and not confirmed. */
+  /** Lines up to this number may be stored too: they were submitted, but not confirmed. */
   readonly uncertainThroughLine?: number;
-  /** The line that is to blame. */
+  /** The number of the line that caused the failure. */
   readonly line?: number;
 }
 
 export interface ImportEnd {
   readonly account: ImportAccount;
-  /** Undefined where all lines are there. */
+  /** Why the import failed, or undefined if all lines were stored. */
   readonly error: Error | undefined;
 }
 
-const SILENCE_MS_MAX = 75_000;
+const IDLE_MS_MAX = 75_000;
 const ASK_MS_MAX = 10_000;
 const ASK_INTERVAL_MS = 200;
 const REDIRECTS_MAX = 3;
@@ -53,7 +55,7 @@ export class ImportUpload {
   readonly #options: ImportUploadOptions;
   #url: string;
   #account: ImportAccount;
-  /** Why the lines ended early. */
+  /** The error that ended the input early. */
   #sourceError: Error | undefined;
 
   constructor(options: ImportUploadOptions) {
@@ -62,7 +64,7 @@ export class ImportUpload {
     this.#account = { lines: options.skip, position: null, isExact: true };
   }
 
-  /** What the node has told so far. */
+  /** The progress that the node has reported so far. */
   get account(): ImportAccount {
     return this.#account;
   }
@@ -73,40 +75,44 @@ export class ImportUpload {
   }
 
   /**
-   * @throws only before the first line is sent: ShiplogError as the node refused, TransportError, and what
-   * the lines throw.
+   * Runs the import. A failure after the first line is sent is returned in the result.
+   * @throws only before the first line is sent: the node's ShiplogError, TransportError, or the input's
+   * error.
    */
   async run(): Promise<ImportEnd> {
     await this.#findPrimary();
     const { leave, lines, clock } = this.#options;
     const source = lines[Symbol.asyncIterator]();
     const first = source.next();
-    const silence = new Silence(clock);
+    const idle = new IdleTimeout(clock);
     try {
-      if (!(await this.#isThere(first))) return { account: this.#account, error: leave!.reason as Error };
-      silence.expect(SILENCE_MS_MAX);
-      return await this.#sendOrAsk(this.#lines(source, first, silence), silence);
+      if (!(await this.#awaitFirstLine(first))) {
+        return { account: this.#account, error: leave!.reason as Error };
+      }
+      idle.restart(IDLE_MS_MAX);
+      return await this.#sendOrAsk(this.#lines(source, first, idle), idle);
     } finally {
-      silence.end();
-      // Not waited for: it may be in the middle of a wait without end.
+      idle.cancel();
+      // Do not await this: the input may be blocked in a read that never ends.
       source.return?.().catch(() => {});
     }
   }
 
   /**
-   * An import without lines says whether this node takes any, before a pipe is read that can't be read again.
+   * Finds the node that accepts imports by sending an empty one. This comes first, because input from a pipe
+   * cannot be read again after a redirect.
    */
   async #findPrimary(): Promise<void> {
     const { transport } = this.#options;
     for (let redirects = 0; ; redirects += 1) {
-      const silence = this.#silenceOf(ASK_MS_MAX);
+      const idle = this.#startTimeout(ASK_MS_MAX);
       try {
         const response = await transport.request(this.#url, {
           method: 'POST',
           target: `/import${this.#query()}`,
           headers: {},
           body: new Uint8Array(),
-          signal: this.#endOf(silence),
+          signal: this.#signalOf(idle),
         });
         if (response.status === 200) {
           await readBody(response.body, DOCUMENT_BYTES_MAX);
@@ -123,50 +129,50 @@ export class ImportUpload {
         }
         this.#url = new URL(location).origin;
       } finally {
-        silence.end();
+        idle.cancel();
       }
     }
   }
 
   /**
-   * A node gives up a body that brings nothing, and what makes the lines may take minutes before the first
-   * one: an export copies its table.
-   * @returns false where the import was left.
-   * @throws what the lines throw: then nothing has to be asked for.
+   * Waits for the first line before the request starts. The input may take minutes to begin (an export first
+   * copies its table), and a node times out a request body that stays silent.
+   * @returns false if the import was aborted.
+   * @throws the input's error. Nothing has been sent at that point.
    */
-  #isThere(first: Promise<unknown>): Promise<boolean> {
+  #awaitFirstLine(first: Promise<unknown>): Promise<boolean> {
     const { leave } = this.#options;
     return new Promise((resolve, reject) => {
-      const onLeft = (): void => resolve(false);
-      const onThere = (): void => {
-        leave?.removeEventListener('abort', onLeft);
+      const onAbort = (): void => resolve(false);
+      const onReady = (): void => {
+        leave?.removeEventListener('abort', onAbort);
         resolve(true);
       };
       const onFailed = (error: Error): void => {
-        leave?.removeEventListener('abort', onLeft);
+        leave?.removeEventListener('abort', onAbort);
         reject(error);
       };
-      leave?.addEventListener('abort', onLeft, { once: true });
-      if (leave?.aborted === true) onLeft();
-      first.then(onThere, onFailed);
+      leave?.addEventListener('abort', onAbort, { once: true });
+      if (leave?.aborted === true) onAbort();
+      first.then(onReady, onFailed);
     });
   }
 
-  async #sendOrAsk(lines: AsyncIterable<Uint8Array>, silence: Silence): Promise<ImportEnd> {
+  async #sendOrAsk(lines: AsyncIterable<Uint8Array>, idle: IdleTimeout): Promise<ImportEnd> {
     const { leave } = this.#options;
     try {
-      const { account, error } = await this.#send(lines, silence);
+      const { account, error } = await this.#send(lines, idle);
       return { account, error: this.#sourceError ?? error };
     } catch (error) {
-      // Asked before anything else is judged: what the answer would have said is lost.
+      // The response with the line count is lost, so ask the node for the count before reporting the error.
       return {
-        account: await this.#askBack(),
+        account: await this.#pollResult(),
         error: (leave?.aborted === true ? leave.reason : error) as Error,
       };
     }
   }
 
-  async #send(lines: AsyncIterable<Uint8Array>, silence: Silence): Promise<ImportEnd> {
+  async #send(lines: AsyncIterable<Uint8Array>, idle: IdleTimeout): Promise<ImportEnd> {
     const { transport, skip, id } = this.#options;
     const query = this.#query({ id, ...(skip > 0 && { skip: String(skip) }) });
     const response = await transport.request(this.#url, {
@@ -174,11 +180,11 @@ export class ImportUpload {
       target: `/import${query}`,
       headers: { 'content-type': 'application/x-ndjson' },
       body: lines,
-      signal: this.#endOf(silence),
+      signal: this.#signalOf(idle),
     });
     if (response.status !== 200) {
       const error = await refusalIn(response);
-      // Of a proxy: the node's own answer, which would have told how many lines there are, did not come.
+      // This error comes from a proxy. The node's response, with the line count, did not arrive.
       if (isShiplogError(error, 'peer-protocol') && (response.status === 502 || response.status === 504)) {
         throw error;
       }
@@ -186,7 +192,7 @@ export class ImportUpload {
       return { account: this.#account, error };
     }
     for await (const document of jsonLines(response.body)) {
-      silence.expect(SILENCE_MS_MAX);
+      idle.restart(IDLE_MS_MAX);
       const { type, code, message, ...account } = document as Record<string, unknown>;
       this.#note(account, type !== 'progress');
       if (type === 'done') return { account: this.#account, error: undefined };
@@ -195,14 +201,16 @@ export class ImportUpload {
     throw new ShiplogError('peer-protocol', 'the answer ended before it said how the import did');
   }
 
-  /** Where no more can be read, the node still gets to store what came before, and says how much that is. */
+  /**
+   * Yields the input. A read error ends the body normally, so the node stores and reports the earlier lines.
+   */
   async *#lines(
     source: AsyncIterator<Uint8Array>,
     first: Promise<IteratorResult<Uint8Array>>,
-    silence: Silence,
+    idle: IdleTimeout,
   ): AsyncGenerator<Uint8Array> {
     for (let next = await first; next.done !== true;) {
-      silence.expect(SILENCE_MS_MAX);
+      idle.restart(IDLE_MS_MAX);
       yield next.value;
       try {
         next = await source.next();
@@ -227,19 +235,22 @@ export class ImportUpload {
     };
   }
 
-  /** Where the node still runs, it knows; it may take it a moment to notice that nobody sends any more. */
-  async #askBack(): Promise<ImportAccount> {
+  /**
+   * Polls the node for the import's final count. The node may need a moment to notice that the upload has
+   * ended.
+   */
+  async #pollResult(): Promise<ImportAccount> {
     const { transport, clock, id } = this.#options;
-    const heard: ImportAccount = { ...this.#account, isExact: false };
+    const lastReported: ImportAccount = { ...this.#account, isExact: false };
     const endMs = clock.monotonicMs() + ASK_MS_MAX;
     while (clock.monotonicMs() < endMs) {
-      const silence = this.#silenceOf(ASK_MS_MAX);
+      const idle = this.#startTimeout(ASK_MS_MAX);
       try {
         const response = await transport.request(this.#url, {
           method: 'GET',
           target: `/import?id=${id}`,
           headers: { accept: 'application/json' },
-          signal: silence.signal,
+          signal: idle.signal,
         });
         if (response.status !== 200) throw await refusalIn(response);
         const account = JSON.parse(
@@ -250,25 +261,25 @@ export class ImportUpload {
           return this.#account;
         }
       } catch (error) {
-        if (isShiplogError(error, 'not-found')) return heard;
-        if (!(error instanceof TransportError)) return heard;
+        if (isShiplogError(error, 'not-found')) return lastReported;
+        if (!(error instanceof TransportError)) return lastReported;
       } finally {
-        silence.end();
+        idle.cancel();
       }
       await sleep(clock, ASK_INTERVAL_MS);
     }
-    return heard;
+    return lastReported;
   }
 
-  #endOf({ signal }: Silence): AbortSignal {
+  #signalOf({ signal }: IdleTimeout): AbortSignal {
     const { leave } = this.#options;
     return leave === undefined ? signal : AbortSignal.any([signal, leave]);
   }
 
-  #silenceOf(withinMs: number): Silence {
-    const silence = new Silence(this.#options.clock);
-    silence.expect(withinMs);
-    return silence;
+  #startTimeout(withinMs: number): IdleTimeout {
+    const idle = new IdleTimeout(this.#options.clock);
+    idle.restart(withinMs);
+    return idle;
   }
 
   #query(more: Readonly<Record<string, string>> = {}): string {

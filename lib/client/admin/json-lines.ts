@@ -1,10 +1,10 @@
-/** A body of JSON documents, one a line, as they arrive. */
+/** Parses a streamed body that has one JSON document on each line. */
 import { ShiplogError } from '../../base/errors.ts';
 
 const LINE_BYTES_MAX = 4 * 1024 * 1024;
 const NEWLINE = 0x0a;
 
-/** @throws ShiplogError `peer-protocol` for a line that is no JSON, is too long, or has no end. */
+/** @throws ShiplogError `peer-protocol` for a line that is not JSON, is too long, or lacks its newline. */
 export async function* jsonLines(body: AsyncIterable<Uint8Array>): AsyncGenerator<unknown, void> {
   let rest: Buffer = Buffer.alloc(0);
   for await (const chunk of body) {

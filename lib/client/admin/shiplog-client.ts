@@ -1,4 +1,7 @@
-/** Talks to one node, once for each call: the data calls of `client/calls`, and what operators ask for. */
+/**
+ * A client for a single node, without retries. It has the data calls of `client/calls` and the operator
+ * calls.
+ */
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import { errorFromProblem } from '../../protocol/problem.ts';
@@ -25,15 +28,15 @@ import {
   readBody,
 } from '../../env/network/transport.ts';
 import { jsonLines } from './json-lines.ts';
-import { Silence } from './silence.ts';
+import { IdleTimeout } from './idle-timeout.ts';
 import { type StatusDocument, readStatus } from './status-document.ts';
 
 export interface ShiplogClientOptions {
   readonly transport: Transport;
   readonly clock: Clock;
-  /** `http://host:port` */
+  /** The node's URL, as `http://host:port`. */
   readonly url: string;
-  /** For a whole request and its answer. */
+  /** The time limit for a request and its whole response. */
   readonly timeoutMs?: number;
 }
 
@@ -45,24 +48,28 @@ export interface DigestDocument {
   readonly rowCount: number;
   /** SHA-256, hex, over all rows in the order of their keys. */
   readonly sha256: string;
-  /** Are its rows as the node has written them? Null where it could not tell; nodes of 0.2 don't say it. */
+  /**
+   * Whether the rows are as the node wrote them. Null if the node could not check; absent from nodes of 0.2.
+   */
   readonly isSound?: boolean | null;
 }
 
 /**
- * Longer than a node forwards a write and waits for its confirmation, so that the node's own answer comes
- * first.
+ * The default timeout exceeds a node's own limit for forwarding and confirming a write, so that the node's
+ * more precise error arrives first.
  */
 const TIMEOUT_MS = 15_000;
-/** A digest reads the whole table. */
+/** The timeout for a digest is long, because the node reads its whole table. */
 const DIGEST_TIMEOUT_MS = 30 * 60_000;
-/** Longer than any step of a promotion may take that says nothing meanwhile. */
-const PROMOTION_SILENCE_MS = 60_000;
-/** Setting operations aside reads all of them and syncs a file. */
+/** This timeout exceeds the longest gap between two progress events of a promotion. */
+const PROMOTION_IDLE_MS = 60_000;
+/**
+ * The timeout for a rejoin is long, because the node reads all diverged operations and syncs a salvage file.
+ */
 const REJOIN_TIMEOUT_MS = 5 * 60_000;
-/** For a page, for all keys to be counted, and between two lines about a deletion. */
+/** The timeout for a page of keys, for a count, and between two progress lines of a deletion. */
 const KEYS_TIMEOUT_MS = 60_000;
-/** A page with values of any size, escaped. */
+/** This response limit fits a page of keys with the largest values, even after JSON escaping. */
 const DOCUMENT_BYTES_MAX = 128 * 1024 * 1024;
 const REDIRECTS_MAX = 3;
 
@@ -80,69 +87,68 @@ export class ShiplogClient {
   }
 
   /**
-   * Undefined where there is no such key.
-   * @throws ShiplogError as the node refused, e.g. `position-lost`; TransportError where
-   * there is no answer.
+   * Returns the key's value, or undefined if the key does not exist.
+   * @throws the node's ShiplogError, such as `position-lost`; TransportError if the node does not respond.
    */
   async get(key: string, { min }: ReadOptions = {}): Promise<ReadValue | undefined> {
     return this.#run(calls.get(key, { min }));
   }
 
   /**
-   * Resolves once the write has reached what was asked for.
-   * @throws ShiplogError as the node refused, e.g. `precondition-failed`; `outcome-unknown` where the
-   * connection broke after the request was sent.
+   * Sets a key, and resolves once the write has reached the requested `ack` level.
+   * @throws the node's ShiplogError, such as `precondition-failed`; `outcome-unknown` if the connection broke
+   * after the request was sent.
    */
   async set(key: string, value: string, options: SetOptions = {}): Promise<Written> {
     return this.#run(calls.set(key, value, options));
   }
 
   /**
-   * Undefined where there was no such key.
-   * @throws as `set`.
+   * Deletes a key. Returns undefined if the key did not exist.
+   * @throws the same errors as `set`.
    */
   async del(key: string, options: WriteOptions = {}): Promise<Written | undefined> {
     return this.#run(calls.del(key, options));
   }
 
   /**
-   * One page; `next` of it is the `after` of the one behind it.
-   * @throws as `get`.
+   * Returns one page of keys. Pass its `next` as `after` to get the following page.
+   * @throws the same errors as `get`.
    */
   async keys(options: KeysOptions): Promise<KeysDocument> {
     return this.#run(calls.keys(options), KEYS_TIMEOUT_MS);
   }
 
   /**
-   * How many there are.
-   * @throws as `get`.
+   * Counts the keys in a range.
+   * @throws the same errors as `get`.
    */
   async countKeys(range: KeysRange): Promise<number> {
     return this.#run(calls.count(range), KEYS_TIMEOUT_MS);
   }
 
   /**
-   * Says how many are deleted, again and again; the last time how many there were.
-   * @throws as `set`.
+   * Deletes the keys in a range, and yields the running count. The last count is the total.
+   * @throws the same errors as `set`.
    */
   async *deleteKeys(
     range: KeysRange | { readonly all: 'yes' },
     { ack }: { readonly ack?: AckLevel } = {},
   ): AsyncGenerator<number, void> {
-    const silence = new Silence(this.#clock);
-    let isTaken = false;
+    const idle = new IdleTimeout(this.#clock);
+    let isAccepted = false;
     try {
-      silence.expect(KEYS_TIMEOUT_MS);
-      const response = await this.#following({
+      idle.restart(KEYS_TIMEOUT_MS);
+      const response = await this.#requestWithRedirects({
         method: 'DELETE',
         target: `/keys${calls.queryOf({ ...range, ack })}`,
         headers: {},
-        signal: silence.signal,
+        signal: idle.signal,
       });
       if (response.status !== 200) throw await refusalIn(response);
-      isTaken = true;
+      isAccepted = true;
       for await (const document of jsonLines(response.body)) {
-        silence.expect(KEYS_TIMEOUT_MS);
+        idle.restart(KEYS_TIMEOUT_MS);
         const { type, deleted, message } = document as {
           readonly type?: unknown;
           readonly deleted?: unknown;
@@ -159,7 +165,7 @@ export class ShiplogClient {
       }
       throw new ShiplogError('peer-protocol', 'the answer ended too early');
     } catch (error) {
-      if (!isTaken && !mayBeCarriedOut(error)) throw error;
+      if (!isAccepted && !mayHaveExecuted(error)) throw error;
       if (isShiplogError(error, 'outcome-unknown')) throw error;
       throw new ShiplogError(
         'outcome-unknown',
@@ -168,22 +174,23 @@ export class ShiplogClient {
         { cause: error },
       );
     } finally {
-      silence.end();
+      idle.cancel();
     }
   }
 
   /**
-   * Gives a key another deadline, and leaves its value. Undefined where there is no such key.
+   * Changes a key's expiry and keeps its value. Returns undefined if the key does not exist.
    * @param ttl a duration, or `never`.
-   * @throws as `set`.
+   * @throws the same errors as `set`.
    */
   async touch(key: string, ttl: string, options: WriteOptions = {}): Promise<Written | undefined> {
     return this.#run(calls.touch(key, ttl, options));
   }
 
   /**
-   * Adds to a number.
-   * @throws ShiplogError as `set`; `not-a-number`, `out-of-range` or `limit-reached`: it stays as it is.
+   * Adds to the integer that a key holds.
+   * @throws the same errors as `set`; `not-a-number`, `out-of-range` or `limit-reached`, which leave the key
+   * unchanged.
    */
   async incr(key: string, options: IncrementOptions = {}): Promise<Counted> {
     return this.#run(calls.incr(key, options));
@@ -194,8 +201,8 @@ export class ShiplogClient {
   }
 
   /**
-   * True where the node has recovered and answers reads.
-   * @throws TransportError where there is no answer.
+   * Returns whether the node has recovered and serves reads.
+   * @throws TransportError if the node does not respond.
    */
   async isHealthy(): Promise<boolean> {
     return this.#exchange({ method: 'GET', target: '/healthz', headers: {} }, async (response) => {
@@ -205,39 +212,39 @@ export class ShiplogClient {
   }
 
   /**
-   * The digest of the node's table at the first end of a batch that it reaches at or after `atLsn`:
-   * the answer says which.
-   * @throws ShiplogError `timeout` where it doesn't get there.
+   * Returns the digest of the node's table at the first batch boundary that the node reaches at or after
+   * `atLsn`. The result names that LSN.
+   * @throws ShiplogError `timeout` if the node does not reach `atLsn` in time.
    */
   async digest(atLsn: number): Promise<DigestDocument> {
     return this.#json<DigestDocument>(`/peer/digest?at=${atLsn}`, DIGEST_TIMEOUT_MS);
   }
 
   /**
-   * Makes the node the primary, and says what happens as it happens; the last event is `promoted` or
-   * `refused`, of a dry run `plan`. Leaving early, or the signal, does not stop the node.
-   * @throws ShiplogError as the node refused; `outcome-unknown` where the end was not heard. After a dry
-   * run, which changes nothing, `peer-protocol` or TransportError instead.
+   * Promotes the node to primary, and yields progress events. The last event is `promoted` or `refused`, or
+   * `plan` for a dry run. Ending the iteration or aborting the signal does not stop the promotion.
+   * @throws the node's ShiplogError; `outcome-unknown` if the last event did not arrive. A dry run changes
+   * nothing, so it throws `peer-protocol` or TransportError instead.
    */
   async *promote(
     { force, acceptLoss, isDryRun, expectKind }: PromoteOptions,
     signal?: AbortSignal,
   ): AsyncGenerator<PromoteEvent, void> {
-    const silence = new Silence(this.#clock);
-    let isTaken = false;
+    const idle = new IdleTimeout(this.#clock);
+    let isAccepted = false;
     try {
-      silence.expect(PROMOTION_SILENCE_MS);
+      idle.restart(PROMOTION_IDLE_MS);
       const response = await this.#transport.request(this.url, {
         method: 'POST',
         target: '/promote',
         headers: { 'content-type': 'application/json', accept: 'application/x-ndjson' },
         body: Buffer.from(JSON.stringify({ force, acceptLoss, dryRun: isDryRun, expectKind })),
-        signal: signal === undefined ? silence.signal : AbortSignal.any([silence.signal, signal]),
+        signal: signal === undefined ? idle.signal : AbortSignal.any([idle.signal, signal]),
       });
       if (response.status !== 200) throw await refusalIn(response);
-      isTaken = true;
+      isAccepted = true;
       for await (const document of jsonLines(response.body)) {
-        silence.expect(PROMOTION_SILENCE_MS);
+        idle.restart(PROMOTION_IDLE_MS);
         const event = readPromoteEvent(document);
         if (event === undefined) continue;
         yield event;
@@ -247,7 +254,7 @@ export class ShiplogClient {
       }
       throw new ShiplogError('peer-protocol', 'the answer ended too early');
     } catch (error) {
-      const mayHaveBegun = isTaken || (error instanceof TransportError && error.mayHaveArrived);
+      const mayHaveBegun = isAccepted || (error instanceof TransportError && error.mayHaveArrived);
       if (isDryRun || !mayHaveBegun) throw error;
       throw new ShiplogError(
         'outcome-unknown',
@@ -257,24 +264,24 @@ export class ShiplogClient {
         { cause: error },
       );
     } finally {
-      silence.end();
+      idle.cancel();
     }
   }
 
   /**
-   * Takes a node, by id or name, from the members of the cluster. Only the primary does.
-   * @throws as `set`.
+   * Removes a node, given by id or name, from the cluster's members. Only the primary accepts this call.
+   * @throws the same errors as `set`.
    */
   async forget(nodeIdOrName: string): Promise<void> {
-    await this.#order(`/forget?node=${encodeURIComponent(nodeIdOrName)}`, this.#timeoutMs);
+    await this.#command(`/forget?node=${encodeURIComponent(nodeIdOrName)}`, this.#timeoutMs);
   }
 
   /**
-   * Has a node that diverged set its own operations aside and follow.
-   * @throws as `set`.
+   * Makes a diverged node move its extra operations to a salvage file and follow the primary again.
+   * @throws the same errors as `set`.
    */
   async rejoin(): Promise<void> {
-    await this.#order('/rejoin', REJOIN_TIMEOUT_MS);
+    await this.#command('/rejoin', REJOIN_TIMEOUT_MS);
   }
 
   #run<Result>(call: calls.Call<Result>, timeoutMs = this.#timeoutMs): Promise<Result> {
@@ -292,7 +299,7 @@ export class ShiplogClient {
       : this.#exchange(request, read, timeoutMs);
   }
 
-  async #order(target: string, timeoutMs: number): Promise<void> {
+  async #command(target: string, timeoutMs: number): Promise<void> {
     const read = async (response: TransportResponse): Promise<void> => {
       if (response.status !== 200) throw await refusalIn(response);
       await readBody(response.body, DOCUMENT_BYTES_MAX);
@@ -307,7 +314,9 @@ export class ShiplogClient {
     return this.#run(calls.document<Document>(target), timeoutMs);
   }
 
-  /** A write whose answer is missing may have happened, and must not be called a failure. */
+  /**
+   * Sends a write. If its response is lost, the write may have happened, so this throws `outcome-unknown`.
+   */
   async #write<Answer>(
     request: TransportRequest,
     read: (response: TransportResponse) => Promise<Answer>,
@@ -319,7 +328,7 @@ export class ShiplogClient {
     try {
       return await this.#exchange(request, read, timeoutMs);
     } catch (error) {
-      if (!mayBeCarriedOut(error)) throw error;
+      if (!mayHaveExecuted(error)) throw error;
       throw new ShiplogError(
         'outcome-unknown',
         `${this.url} did not say how it went (${messageOf(error)}): ${hint}`,
@@ -339,14 +348,17 @@ export class ShiplogClient {
       () => new Error(`no answer within ${timeoutMs} ms`),
     );
     try {
-      return await read(await this.#following({ ...request, signal: deadline.signal }));
+      return await read(await this.#requestWithRedirects({ ...request, signal: deadline.signal }));
     } finally {
       deadline.cancel();
     }
   }
 
-  /** A replica that forwards no writes names the primary. */
-  async #following(request: TransportRequest): Promise<TransportResponse> {
+  /**
+   * Sends a request and follows redirects. A replica that does not forward writes redirects them to the
+   * primary.
+   */
+  async #requestWithRedirects(request: TransportRequest): Promise<TransportResponse> {
     let response = await this.#transport.request(this.url, request);
     for (let redirects = 0; response.status === 307 && redirects < REDIRECTS_MAX; redirects += 1) {
       const { location } = response.headers;
@@ -365,19 +377,19 @@ const PROMOTE_EVENTS: ReadonlySet<unknown> = new Set<PromoteEvent['type']>([
   'promoted',
 ]);
 
-/** Undefined for what this version doesn't know: a later one may say more in between. */
+/** Returns undefined for an unknown event type, because a later release may add progress events. */
 function readPromoteEvent(document: unknown): PromoteEvent | undefined {
   return PROMOTE_EVENTS.has((document as { readonly type?: unknown } | null)?.type)
     ? (document as PromoteEvent)
     : undefined;
 }
 
-/** Whether a request that changes something may have done so, though it was not answered as a node would. */
-function mayBeCarriedOut(error: unknown): boolean {
+/** Returns whether a write may have been executed although no valid response came from the node. */
+function mayHaveExecuted(error: unknown): boolean {
   if (error instanceof TransportError) return error.mayHaveArrived;
   if (!isShiplogError(error, 'peer-protocol')) return false;
-  // A proxy says 503 where it reached no node, and 502 or 504 where the node's answer did not come. No
-  // status: it was 200, without what a node says.
+  // A proxy sends 503 if it reached no node, and 502 or 504 if the node's response did not arrive. An error
+  // without a status stands for a 200 response that did not have a node's format.
   const status = error.extra['status'];
   return status === undefined || status === 502 || status === 504;
 }

@@ -14,7 +14,7 @@ export interface StatusDocument {
     readonly visible: string;
     readonly applied: string;
   };
-  /** Nodes up to 0.7 say neither. */
+  /** Nodes up to 0.7 report neither `inStep` nor `doubt`. */
   readonly inStep?: boolean;
   readonly doubt?: 'behind' | 'alone' | null;
   readonly uptimeMs: number;
@@ -25,7 +25,10 @@ export interface StatusDocument {
     readonly lagMs: number | null;
     readonly lastError: string | null;
   } | null;
-  /** Settled: every replica knows it, and it counts for acknowledgements. Nodes of 0.1 don't say it. */
+  /**
+   * The cluster's members. A member is settled once every replica knows it; it then counts for
+   * acknowledgements. Nodes of 0.1 omit `isSettled`.
+   */
   readonly members: readonly {
     readonly nodeId: string;
     readonly name: string;
@@ -48,28 +51,30 @@ export interface StatusDocument {
     readonly epoch: { readonly number: number; readonly id: string };
     readonly targetUrl: string;
   } | null;
-  /** Foreign: it was told to follow a node of another cluster. */
+  /**
+   * Why the node is fenced, or null. `isForeign` means that it was told to follow a node of another cluster.
+   */
   readonly fence: { readonly kind: string; readonly reason: string; readonly isForeign?: boolean } | null;
   readonly table: {
     readonly verdict: string;
     readonly position: string | null;
     readonly reason: string | null;
   };
-  /** Names of salvage files. */
+  /** The names of the node's salvage files. */
   readonly salvage: readonly string[];
 }
 
 const UNCHECKED = { verdict: 'unchecked', position: null, reason: null } as const;
 
-/** What a node of 0.1 does not say, it does not have. */
+/** Fills in defaults for the fields that old releases do not report. */
 export function readStatus(document: StatusDocument): StatusDocument {
-  const said: Partial<StatusDocument> = document;
+  const reported: Partial<StatusDocument> = document;
   return {
     ...document,
-    epoch: said.epoch ?? null,
-    promise: said.promise ?? null,
-    fence: said.fence ?? null,
-    table: said.table ?? UNCHECKED,
-    salvage: said.salvage ?? [],
+    epoch: reported.epoch ?? null,
+    promise: reported.promise ?? null,
+    fence: reported.fence ?? null,
+    table: reported.table ?? UNCHECKED,
+    salvage: reported.salvage ?? [],
   };
 }

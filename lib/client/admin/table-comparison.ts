@@ -1,8 +1,7 @@
 /**
- * Compares the tables of nodes that go on taking writes: all have to be looked at at the same LSN.
- * A node gives the digest of an LSN that it reaches while it is asked; one that has passed it answers
- * for where it is. So aim at where the furthest node is, and when writes are faster than that, aim
- * further ahead.
+ * Compares the tables of nodes that keep taking writes, which requires digests at the same LSN. A node can
+ * compute the digest only for an LSN that it has not passed yet. So the comparison first asks for the LSN of
+ * the most advanced node, and asks further ahead if writes overtake that target.
  */
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { parsePosition } from '../../protocol/position.ts';
@@ -11,7 +10,7 @@ import type { DigestDocument, ShiplogClient } from './shiplog-client.ts';
 
 export interface TableComparison {
   readonly isEqual: boolean;
-  /** In the order of the clients. */
+  /** One digest for each client, in the order of the clients. */
   readonly digests: readonly (DigestDocument & { readonly url: string })[];
 }
 
@@ -19,8 +18,8 @@ const ATTEMPTS_MAX = 12;
 const RETRY_DELAY_MS = 500;
 
 /**
- * @throws ShiplogError `timeout` when the nodes could not be met at one LSN; `bad-request` when two
- * clients ask the same node; `other-cluster` when they ask nodes of two; the errors of the client.
+ * @throws ShiplogError `timeout` if no attempt got all digests at one LSN; `bad-request` if two clients reach
+ * the same node; `other-cluster` if the nodes belong to different clusters; any error of a client.
  */
 export async function compareTables(
   clients: readonly ShiplogClient[],
@@ -42,13 +41,13 @@ export async function compareTables(
     const isSameLsn = digests.every((digest) => digest.lsn === digests[0]!.lsn);
     if (failures.length === 0 && isSameLsn) return comparisonOf(digests);
 
-    const unexpected = failures.find((failure) => !isPassed(failure) && !isNotReached(failure));
+    const unexpected = failures.find((failure) => !isPastTarget(failure) && !isNotReached(failure));
     if (unexpected !== undefined) throw unexpected;
-    if (!isSameLsn || failures.some(isPassed)) {
+    if (!isSameLsn || failures.some(isPastTarget)) {
       const grownLsns = furthestLsn - (lastFurthestLsn ?? furthestLsn);
       aheadLsns = Math.max(100, aheadLsns * 2, grownLsns);
     } else {
-      // Not reached in time: the writes have stopped, or a node is far behind.
+      // A node did not reach the target in time: the writes have stopped, or that node is far behind.
       aheadLsns = 0;
       obstacle = failures[0]!.message;
     }
@@ -94,7 +93,7 @@ async function furthestVisibleLsn(clients: readonly ShiplogClient[]): Promise<nu
   return Math.max(...statuses.map((status) => parsePosition(status.positions.visible)?.lsn ?? 0));
 }
 
-function isPassed(failure: unknown): boolean {
+function isPastTarget(failure: unknown): boolean {
   return isShiplogError(failure) && (failure.status === 409 || failure.status === 410);
 }
 

@@ -1,4 +1,4 @@
-/** The way to the node that served this page, with the token of this tab. */
+/** Connects to the node that served this page, with the access token stored for this tab. */
 import { refusalOf } from '../errors.ts';
 import { type Client, connect, isShiplogError } from '../index.ts';
 import type { NodeStatus } from '../../protocol/status-document.ts';
@@ -9,7 +9,7 @@ const STATUS_TIMEOUT_MS = 3_000;
 
 export class Access {
   db = this.#connect();
-  /** The node has refused the token, or its lack: there is no use in asking again. */
+  /** True after the node has demanded a valid token. Polling pauses until the user enters one. */
   isRefused = false;
 
   constructor(onToken: () => void) {
@@ -17,7 +17,7 @@ export class Access {
     byId('button', 'change-token').hidden = this.#token === undefined;
     byId('button', 'change-token').addEventListener('click', () => this.#askForToken());
     byId('form', 'token-form').addEventListener('submit', () => {
-      // A line of a token file begins with the scope.
+      // The user may paste a whole line of a token file, which starts with the scope.
       sessionStorage.setItem(STORED_AS, input.value.trim().split(' ').at(-1)!);
       input.value = '';
       this.db = this.#connect();
@@ -33,7 +33,7 @@ export class Access {
     return (await response.json()) as NodeStatus;
   }
 
-  /** Tells of a failed call in `note`, and asks for a token where that is the cause. */
+  /** Shows a failed call's error in `note`, and asks for a token if the node requires one. */
   report(note: HTMLElement, error: unknown): void {
     const text = isShiplogError(error) ? error.message : 'this node does not answer';
     say(note, `${text[0]!.toUpperCase()}${text.slice(1)}.`, 'bad');

@@ -5,7 +5,7 @@ import { byId, element, keyButton, say, visible } from './page.ts';
 const SHOWN_MAX = 100;
 const PAINT_INTERVAL_MS = 200;
 
-/** The latest changes, newest first. It asks for no values: they may have megabytes. */
+/** Lists the latest changes, newest first. It does not request values, which can be megabytes long. */
 export class ChangeList {
   readonly #access: Access;
   readonly #open: (key: string) => void;

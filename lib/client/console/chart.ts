@@ -4,7 +4,7 @@ const SPAN_S = 300;
 const HEIGHT = 130;
 const NUMBER = new Intl.NumberFormat('en', { notation: 'compact', maximumFractionDigits: 1 });
 
-/** Lines over time. Each has a caption, which gives it its colour and shows its last value. */
+/** A line chart over time. Each line takes its colour from a caption, which shows the line's latest value. */
 export class Chart {
   readonly #captions: readonly HTMLElement[];
   readonly #plot: uPlot;
@@ -38,7 +38,7 @@ export class Chart {
     matchMedia('(prefers-color-scheme: dark)').addEventListener('change', () => this.#plot.redraw());
   }
 
-  /** @param values null where one is not known. */
+  /** Appends one point to each line. A null value means that the point is unknown. */
   add(values: readonly (number | null)[]): void {
     const nowS = Date.now() / 1_000;
     const samples = (this.#samples = [

@@ -1,10 +1,10 @@
 import type { NodeStatus } from '../../protocol/status-document.ts';
 import type { Access } from './access.ts';
 import { Chart } from './chart.ts';
-import { type MemberRow, lagMsOf, memberRows, troubleOf } from './members.ts';
+import { type MemberRow, lagMsOf, memberRows, warningsOf } from './members.ts';
 import { byId, element, say } from './page.ts';
 
-/** Members, lag and throughput. */
+/** Shows the cluster's members, lag and throughput. */
 export class ClusterView {
   readonly #access: Access;
   readonly #load = new Chart(byId('div', 'load-chart'), [byId('span', 'reads'), byId('span', 'writes')]);
@@ -17,9 +17,9 @@ export class ClusterView {
   }
 
   async refresh(): Promise<void> {
-    const trouble = byId('p', 'trouble');
+    const warnings = byId('p', 'trouble');
     const status = await this.#access.status().catch((error: unknown): undefined => {
-      this.#access.report(trouble, error);
+      this.#access.report(warnings, error);
     });
     this.#load.add([rateOf('reads', status, this.#last), rateOf('writes', status, this.#last)]);
     this.#lag.add([status === undefined ? null : lagMsOf(status)]);
@@ -36,10 +36,12 @@ export class ClusterView {
       byId('p', 'node'),
       `${status.name} · position ${status.positions.visible} · version ${status.version}`,
     );
-    say(trouble, troubleOf(status).join('\n'), 'bad');
+    say(warnings, warningsOf(status).join('\n'), 'bad');
   }
 
-  /** Rows stay while the members do: a link may have the focus. */
+  /**
+   * Updates the members table. Rows are reused while the members stay the same, so a link keeps its focus.
+   */
   #showMembers(members: readonly MemberRow[]): void {
     const body = byId('tbody', 'members');
     const namesOf = (rows: readonly MemberRow[]): string =>
@@ -64,7 +66,9 @@ function nameOf({ name, url, isOwn }: MemberRow): Node | string {
   return isOwn ? `${name} (here)` : element('a', { href: url }, name);
 }
 
-/** Per second. Null where the node was away in between. */
+/**
+ * Returns a counter's rate per second, or null if the node was unreachable or restarted between the samples.
+ */
 function rateOf(
   name: keyof NodeStatus['counts'],
   now: NodeStatus | undefined,

@@ -3,9 +3,9 @@ import { byId, element, keyButton, say } from './page.ts';
 
 const PAGE_ENTRIES = 100;
 
-/** One page of keys, with those below a `/` as folders. */
+/** Shows one page of keys, and groups keys into folders at each `/`. */
 export class KeyList {
-  /** Not read from the input, which drops line breaks. */
+  /** The current prefix. It is kept here because the input element drops line breaks. */
   prefix = '';
   readonly #access: Access;
   readonly #open: (key: string) => void;
@@ -78,13 +78,13 @@ export class KeyList {
     this.#list.scrollTop = 0;
   }
 
-  /** The button that had the focus may be gone afterwards. */
+  /** Opens a folder or page and moves the focus into it, because the focused button may have been removed. */
   async #enter(prefix: string, pageEnds?: readonly string[]): Promise<void> {
     await this.#goTo(prefix, pageEnds);
     (this.#list.querySelector('button') ?? this.#input).focus();
   }
 
-  /** Tab passes the list in one step; arrows move within it. */
+  /** Moves the focus within the list on arrow keys. The Tab key skips the whole list. */
   #move(event: KeyboardEvent): void {
     const entry = (event.target as HTMLElement).closest('li');
     const neighbour =

@@ -1,4 +1,4 @@
-/** What one node's status says of all members. Only the primary knows how far other replicas are. */
+/** Derives the members table from one node's status. Only the primary knows the lag of other replicas. */
 import type { MemberStatus, NodeStatus } from '../../protocol/status-document.ts';
 
 export interface MemberRow extends Pick<MemberStatus, 'name' | 'url'>, Lag {
@@ -28,12 +28,12 @@ export function memberRows(status: NodeStatus): readonly MemberRow[] {
   }));
 }
 
-/** The largest that this node knows of. */
+/** Returns the largest replication lag that this node knows of. */
 export function lagMsOf({ role, followers, upstream }: NodeStatus): number | null {
   return role === 'primary' ? Math.max(0, ...followers.map(({ lagMs }) => lagMs)) : (upstream?.lagMs ?? null);
 }
 
-export function troubleOf({ role, upstream, fence, table, salvage, doubt }: NodeStatus): readonly string[] {
+export function warningsOf({ role, upstream, fence, table, salvage, doubt }: NodeStatus): readonly string[] {
   return [
     role === 'replica' &&
       upstream?.connected === false &&
@@ -53,7 +53,8 @@ function standingOf({ nodeId, url }: MemberStatus, status: NodeStatus): Lag & Pi
   if (role === 'primary') {
     return { role: 'replica', ...lagOf(followers.find((follower) => follower.nodeId === nodeId)) };
   }
-  // A node that is no member follows a replica, and a member may know its primary by another URL.
+  // Guess which member is the primary. A non-member follows a replica, so it cannot tell. A member may know
+  // its primary by a different URL, so a single other member counts as the primary.
   const others = members.filter((member) => member.nodeId !== status.nodeId);
   const primary =
     others.length === members.length

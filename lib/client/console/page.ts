@@ -1,6 +1,6 @@
 /**
- * Elements of the page. Users' text only ever becomes text nodes, and the content security policy allows no
- * other way.
+ * Finds and creates the page's elements. User data only ever becomes text nodes, never HTML; the content
+ * security policy enforces that.
  */
 
 export function byId<Tag extends keyof HTMLElementTagNameMap>(
@@ -20,13 +20,13 @@ export function element<Tag extends keyof HTMLElementTagNameMap>(
   return made;
 }
 
-/** A screen reader hears only of text that has changed. */
+/** Shows a message. Unchanged text is not rewritten, so that a screen reader does not announce it again. */
 export function say(note: HTMLElement, text: string, tone: 'good' | 'bad' | '' = ''): void {
   if (note.textContent !== text) note.textContent = text;
   note.className = tone;
 }
 
-/** Spells out control characters, and marks that would turn the text around them. */
+/** Escapes control characters, and the bidirectional marks that would reorder the surrounding text. */
 export function visible(key: string): string {
   return key.replaceAll(
     /[\p{Cc}\p{Bidi_Control}]/gu,
@@ -38,7 +38,7 @@ export function keyButton(key: string, onclick: () => void, className = ''): HTM
   return element('button', { onclick, className }, visible(key));
 }
 
-/** @param verb stands on the button that agrees. */
+/** Asks the user to confirm an action. `verb` is the label of the confirming button. */
 export function ask(question: string, verb: string): Promise<boolean> {
   const dialog = byId('dialog', 'question');
   byId('h2', 'question-text').textContent = question;

@@ -2,10 +2,10 @@ import { type Entry, PreconditionFailed } from '../index.ts';
 import type { Access } from './access.ts';
 import { ask, byId, element, say, visible } from './page.ts';
 
-/** Browsers take seconds to lay out megabytes. */
+/** The editor truncates longer values, because browsers take seconds to lay out megabytes of text. */
 const SHOWN_LENGTH_MAX = 50_000;
 
-/** One value. Every write has the condition that the key is still as it was shown. */
+/** Edits one value. Every write is conditional on the key being unchanged since the editor loaded it. */
 export class ValueEditor {
   readonly #access: Access;
   readonly #onWritten: () => void;
@@ -13,7 +13,7 @@ export class ValueEditor {
   readonly #key = byId('input', 'key');
   readonly #text = byId('textarea', 'text');
   readonly #note = byId('p', 'editor-note');
-  /** Undefined for a new key. */
+  /** The loaded entry, or undefined while the user creates a new key. */
   #entry: Entry | undefined;
   #work: Promise<void> = Promise.resolve();
 
@@ -34,7 +34,7 @@ export class ValueEditor {
   open(key: string): Promise<void> {
     return this.#inTurn(async () => {
       if (!(await this.#mayLeave())) return;
-      // What is typed meanwhile would be lost.
+      // Hide the form while loading, because anything typed meanwhile would be overwritten.
       this.#form.hidden = true;
       say(this.#note, 'Loading …');
       const found = await this.#access.db.entry(key);
@@ -52,7 +52,7 @@ export class ValueEditor {
     });
   }
 
-  /** A late answer must not put one key's text under another key. */
+  /** Runs actions one at a time, so that a late response cannot put one key's text under another key. */
   #inTurn(work: () => Promise<void>): Promise<void> {
     return (this.#work = this.#work.then(work).catch((error: unknown) => {
       if (!(error instanceof PreconditionFailed)) return this.#access.report(this.#note, error);
@@ -85,7 +85,8 @@ export class ValueEditor {
       ifPosition: this.#entry?.position ?? null,
       ttl: 'keep',
     });
-    // With `ackDefault: "memory"` the answer has no position, and the next write would have no condition.
+    // With `ackDefault: "memory"` the response has no position for the next write's condition, so close the
+    // form.
     if (position === null) this.#form.hidden = true;
     else this.#showFacts(key, { ...this.#entry, key, value, position });
     if (!this.#isChanged) say(this.#note, 'Saved.', 'good');

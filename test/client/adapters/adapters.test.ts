@@ -76,7 +76,7 @@ describe('the adapter', () => {
       expect(await call('get', 'a')).to.equal(null);
     });
 
-    it('keeps a session that is saved after it has lived on touches', async () => {
+    it('keeps a session that is saved after touches have extended it', async () => {
       await db.set('session/a', JSON.stringify(lasting(-1)));
       await call('touch', 'a', lasting(2));
       await call('set', 'a', await call('get', 'a'));

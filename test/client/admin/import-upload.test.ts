@@ -38,7 +38,7 @@ describe('ImportUpload', () => {
     });
   }
 
-  it('sends nothing before there is a first line: a node gives up a body that waits for an export', async () => {
+  it('sends nothing before the first line, because a node times out a silent body', async () => {
     const { transport, clock } = createRealEnvironment();
     const node = await startFakeNode((_request, response) =>
       response.end('{"type":"done","lines":3,"position":"1.c04d-9"}\n'),
@@ -64,7 +64,7 @@ describe('ImportUpload', () => {
     expect([wasAsked, isAsked()]).to.deep.equal([false, true]);
   });
 
-  it('can be left before there is a first line', async () => {
+  it('can be aborted before the first line', async () => {
     const { transport, clock } = createRealEnvironment();
     const node = await startFakeNode((_request, response) =>
       response.end('{"type":"done","lines":0,"position":"1.c04d-1"}\n'),

@@ -38,7 +38,7 @@ describe('ShiplogClient, of promotions', () => {
     return clientAt((await start(route)).url);
   }
 
-  it('says what is wanted, and hands on what the node says', async () => {
+  it('sends the options and yields the events of the node', async () => {
     let asked: unknown;
     const client = await clientOf((request, response, body) => {
       asked = [request.method, request.url, request.headers['content-type'], JSON.parse(body)];
@@ -60,14 +60,14 @@ describe('ShiplogClient, of promotions', () => {
     ]);
   });
 
-  it('passes over an event of a later version', async () => {
+  it('skips an event type of a later version', async () => {
     const client = await clientOf((_request, response) =>
       answerEvents(response, [PLAN, { type: 'applause' }, null, OUTCOME]),
     );
     expect((await eventsOf(client.promote(REQUEST))).events).to.deep.equal([PLAN, OUTCOME]);
   });
 
-  it('is content with the plan of a dry run', async () => {
+  it('ends a dry run at its plan', async () => {
     const client = await clientOf((_request, response) => answerEvents(response, [PLAN]));
     expect(await eventsOf(client.promote({ ...REQUEST, isDryRun: true }))).to.deep.equal({
       events: [PLAN],
@@ -112,7 +112,7 @@ describe('ShiplogClient, of promotions', () => {
     expect((await eventsOf(silent.promote(REQUEST))).failure).to.be.instanceOf(TransportError);
   });
 
-  it('leaves when it is told to, without knowing the outcome', async () => {
+  it('reports an unknown outcome when it is aborted', async () => {
     const client = await clientOf((_request, response) => void response.write(`${JSON.stringify(PLAN)}\n`));
     const leave = new AbortController();
     const { failure } = await eventsOf(client.promote(REQUEST, leave.signal), () =>
@@ -138,7 +138,7 @@ describe('ShiplogClient, of promotions', () => {
       .and.to.not.include('read the key');
   });
 
-  it('takes what a node of 0.1 does not say for nothing', async () => {
+  it('fills in the fields that a node of 0.1 does not report', async () => {
     const client = await clientOf((_request, response) => response.end('{"name":"old","members":[]}'));
     expect(await client.status()).to.deep.equal({
       name: 'old',
@@ -172,7 +172,7 @@ describe('ShiplogClient, of promotions', () => {
       expect(found.answers.map((status) => status.name)).to.deep.equal(['r', 'p']);
     });
 
-    it('believes the later of two that call themselves primary', async () => {
+    it('prefers the later epoch if two nodes claim to be primary', async () => {
       const later = await start(tableRoute({ name: 'later', status: { epoch: epoch(3) } }));
       const earlier = await clientOf(
         tableRoute({ name: 'earlier', members: () => [later.url], status: { epoch: epoch(2) } }),

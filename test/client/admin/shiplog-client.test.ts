@@ -60,12 +60,12 @@ describe('ShiplogClient', () => {
     expect(nodes[0]!.requests).to.deep.equal(['POST /set/a', 'POST /set/a?ack=1', 'DELETE /del/a?ack=local']);
   });
 
-  it('takes no position for that of a write which has none yet', async () => {
+  it('reports no position for a write that has none yet', async () => {
     const client = await clientOf(tableRoute({ ack: 'memory' }));
     expect(await client.set('a', 'b')).to.deep.equal({ position: null, ack: 'memory' });
   });
 
-  it('believes no level that there is not', async () => {
+  it('rejects an unknown ack level', async () => {
     const client = await clientOf(tableRoute({ ack: 'plenty' }));
     const failure = await failureOf(client.set('a', 'b'));
     expect(failure, 'it was answered 200: the write may well be there').to.have.property(
@@ -75,7 +75,7 @@ describe('ShiplogClient', () => {
     expect((failure as Error).cause).to.include({ code: 'peer-protocol' });
   });
 
-  it('hands a position back', async () => {
+  it('passes a position back to the node', async () => {
     const client = await clientOf(tableRoute({ table: new Map([['a', 'b']]) }));
     await client.get('a', { min: '1.c04d-1' });
     await client.get('a');
@@ -139,7 +139,7 @@ describe('ShiplogClient', () => {
     expect(await failureOf(client.get('a'))).to.be.instanceOf(TransportError);
   });
 
-  it('gives up a node that says nothing', async () => {
+  it('times out on a silent node', async () => {
     const client = await clientOf(() => {}, 50);
     expect(await failureOf(client.get('a')))
       .to.be.instanceOf(TransportError)
@@ -148,7 +148,7 @@ describe('ShiplogClient', () => {
     expect(await failureOf(client.set('a', 'b'))).to.have.property('code', 'outcome-unknown');
   });
 
-  it('gives up a node that stops in the middle of its answer', async () => {
+  it('times out on a node that stalls in the middle of its response', async () => {
     const client = await clientOf(
       (_request, response) =>
         response.writeHead(200, { 'content-length': '10', etag: '"1.c04d-2"' }).write('hel'),
@@ -200,7 +200,7 @@ describe('ShiplogClient', () => {
         .and.to.include(`${clients[1]!.url} to c2`);
     });
 
-    it('meets nodes that go on while they are asked', async () => {
+    it('finds a common LSN while the nodes keep taking writes', async () => {
       // Each has passed by a few operations whatever it is asked for first, and keeps to what comes after.
       const running = (name: string, headStart: number): FakeRoute => {
         const fixed = tableRoute({ name });

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../env/time/clock.ts';
 
-/** Aborts an exchange in which nothing happens for too long, however long it takes as a whole. */
-export class Silence {
+/** An idle timeout: it aborts a request that makes no progress for too long, whatever its total duration. */
+export class IdleTimeout {
   readonly #clock: Clock;
   readonly #abort = new AbortController();
   #timer: Timer | undefined;
@@ -14,15 +14,15 @@ export class Silence {
     return this.#abort.signal;
   }
 
-  /** Something happened; the next thing has to within `withinMs`. */
-  expect(withinMs: number): void {
+  /** Restarts the timer: the signal aborts unless there is more progress within `withinMs`. */
+  restart(withinMs: number): void {
     this.#timer?.cancel();
     this.#timer = this.#clock.setTimer(withinMs, () =>
       this.#abort.abort(new Error(`nothing happened for ${withinMs} ms`)),
     );
   }
 
-  end(): void {
+  cancel(): void {
     this.#timer?.cancel();
   }
 }
