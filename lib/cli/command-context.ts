@@ -11,37 +11,34 @@ export interface CommandContext {
   readonly terminal: Terminal;
   readonly environment: Environment;
   /**
-   * The access token for nodes; undefined where the user names none.
-   * @throws ShiplogError `bad-config` where its file is wrong.
+   * Returns the access token to send to nodes, or undefined if the user gave none.
+   * @throws ShiplogError `bad-config` if the token file is invalid.
    */
   readonly accessToken: () => string | undefined;
   /**
-   * By which CAs nodes are believed, and what is shown to them.
-   * @throws ShiplogError `bad-config` where its files are wrong.
+   * Returns the trusted CAs and the client certificate for connections to nodes.
+   * @throws ShiplogError `bad-config` if one of their files is invalid.
    */
   readonly tls: () => TlsCredentials;
-  /**
-   * Replaces what the command line says about certificates, for new connections of the environment's
-   * transport.
-   */
+  /** Overrides the TLS credentials from the command line for new connections of `environment.transport`. */
   readonly useTls: (credentials: TlsCredentials) => void;
   readonly stdin: Readable;
   readonly stderr: Writable;
-  /** Environment variables of the process. */
+  /** The environment variables of the process. */
   readonly variables: Readonly<Record<string, string | undefined>>;
-  /** Told when a command turns to the default URL because nobody has named a node. */
+  /** A command calls this when it falls back to the default URL because the user named no node. */
   readonly onDefaultUrl: () => void;
   readonly version: string;
   readonly pid: number;
-  /** Says how the process is to end once nothing is left to do. */
+  /** Sets the exit code with which the process ends when it has no work left. */
   readonly exitWith: (reason: ExitReason | number) => void;
-  /** Ends the process now, whatever is under way. For what can't be stopped in any other way. */
+  /** Ends the process at once. Use this only for work that can't be cancelled. */
   readonly exitNow: (reason: ExitReason | number) => never;
-  /** From the first call on, SIGINT and SIGTERM no longer end the process by themselves. */
+  /** Installs handlers for SIGINT and SIGTERM, after which these signals no longer end the process. */
   readonly takeSignals: () => StopSignals;
   /**
-   * The same for a node, which other signals mean something to as well. `onReload`: read the configuration
-   * again.
+   * Installs the signal handlers of a node, which cover more signals than `takeSignals`. SIGHUP calls
+   * `onReload`.
    */
   readonly takeNodeSignals: (onReload: () => void) => NodeSignals;
 }

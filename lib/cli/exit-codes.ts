@@ -1,6 +1,6 @@
 /**
- * Exit codes, for scripts and service managers. Those from 64 on say why a node stopped: a service
- * manager must not restart a node whose data or configuration somebody has to look at first.
+ * The exit codes, for scripts and service managers. Codes from 64 on say why a node stopped, so that a
+ * service manager does not restart a node whose data or configuration needs an operator.
  */
 import { type ErrorCode, isShiplogError, isDiskFull } from '../base/errors.ts';
 import { TransportError } from '../env/network/transport.ts';
@@ -51,7 +51,7 @@ const REASON_OF_ERROR: Partial<Record<ErrorCode, ExitReason>> = {
   'log-poisoned': 'diskFailed',
   'data-directory-in-use': 'dataDirectoryInUse',
   'port-in-use': 'portInUse',
-  // At boot it may only not have it yet.
+  // During boot, the machine may not have been assigned the address yet.
   'no-such-address': 'retryLater',
   'data-directory-invalid': 'dataDirectoryInvalid',
   'store-failed': 'storeFailed',
@@ -82,7 +82,7 @@ const REASON_OF_SYSTEM_ERROR: Readonly<Record<string, ExitReason>> = {
   EIO: 'diskFailed',
   ENOSPC: 'diskFull',
   EDQUOT: 'diskFull',
-  // Of the lock file, which SQLite opens too.
+  // These SQLite errors also come from the lock file, which is opened with SQLite.
   SQLITE_CANTOPEN: 'noPermission',
   SQLITE_READONLY: 'noPermission',
 };
@@ -90,7 +90,7 @@ const REASON_OF_SYSTEM_ERROR: Readonly<Record<string, ExitReason>> = {
 function exitReasonOf(error: unknown): ExitReason {
   if (error instanceof TransportError) return 'unreachable';
   if (isShiplogError(error)) return REASON_OF_ERROR[error.code] ?? 'failed';
-  // What the system said may lie below what we said about it.
+  // The system error may be wrapped in other errors, so walk the chain of causes.
   for (let each = error; each instanceof Error; each = each.cause) {
     if (isDiskFull(each)) return 'diskFull';
     const { code = '' } = each as NodeJS.ErrnoException;

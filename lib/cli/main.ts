@@ -1,6 +1,6 @@
 /**
- * The command line, from end to end. Only here (and where context says so) the process is touched:
- * its arguments, streams, signals and exit code.
+ * The entry point of the `shiplog` command. This file owns the process's arguments, streams, signals and exit
+ * code; commands reach them through `CommandContext`.
  */
 import { fstatSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -28,7 +28,7 @@ const clientToken = new ClientToken(process.env);
 const clientTls = new ClientTls(process.env);
 let isNodeNamed = true;
 const context = createContext();
-// Timers of the clock don't hold the process open, and a command may have nothing else under way.
+// Keep the process alive while a command runs, because the timers of `Clock` don't.
 const keepOpen = setInterval(() => {}, 60_000);
 void run();
 
@@ -45,15 +45,17 @@ async function run(): Promise<void> {
           clientTls.useCaFile(caFile);
         },
         start: async (input) => {
-          // Half of the program, and most of its start-up time, which the other commands do without.
+          // This import is lazy because the server is half of the program, and would dominate the start-up of
+          // other commands.
           const { startServedNode } = await import('../server/start-served-node.ts');
-          // SQLite makes its files with the process's mask: data is for nobody else.
+          // SQLite creates its files with the process's umask, and other users must not read the data.
           process.umask(0o077);
           return startServedNode(input);
         },
         cluster: {
           self: [process.execPath, ...process.execArgv, import.meta.filename],
-          // An upgrade of an installed package deletes its directory.
+          // An installed package keeps its data elsewhere, because an upgrade deletes the package's
+          // directory.
           defaultDataDirectory: IS_CHECKOUT
             ? resolve(PROJECT_DIRECTORY, 'data')
             : userDataDirectory(process.env),
@@ -82,12 +84,12 @@ function createContext(): CommandContext {
     clock: environment.clock,
   });
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-    // `shiplog status | head -1`: whoever read the results has seen enough.
+    // A reader that closes the pipe early, as in `shiplog status | head -1`, is not an error.
     if (error.code === 'EPIPE') return;
     terminal.fail(`can't write to standard output: ${messageOf(error)}`);
     process.exitCode = exitCodeOf(error);
   });
-  // There is no other place to complain, and a node must not end because its log's disk is full.
+  // Ignore errors on stderr: they can't be reported anywhere, and a full log disk must not end a node.
   process.stderr.on('error', () => {});
   return {
     terminal,
@@ -114,8 +116,8 @@ function createContext(): CommandContext {
 }
 
 /**
- * Ends a process that has nothing left to do but wait for a name server that does not answer, or for SQLite
- * to copy a table: neither can be called off.
+ * Forces an exit once the output is flushed. A pending DNS lookup or SQLite table copy can't be cancelled,
+ * and would otherwise keep the process alive.
  */
 function endSoon(): void {
   const timer = setTimeout(() => {
@@ -126,19 +128,23 @@ function endSoon(): void {
 }
 
 /**
- * Not `process.exit()`: that waits for calls of the system which are under way in libuv's threads, for ever
- * where a disk hangs. A process that becomes another program waits for none of its threads, and keeps its
- * pid, for which a service manager looks. The shell is there: it has started this one.
+ * Exits at once by replacing the process with a shell that exits with `code`. `process.exit()` waits for
+ * system calls in libuv's threads, which never return if a disk hangs. `execve` waits for no thread, and
+ * keeps the pid that a service manager monitors. `/bin/sh` exists, because it ran our launcher.
  */
 function endNow(code: number): never {
-  // As at any end of Node's: whoever writes to the same pipes next expects them as they were.
+  // Restore blocking mode, as Node.js does on a normal exit. The next process that writes to these pipes
+  // expects it.
   for (const stream of [process.stdout, process.stderr]) {
     (stream as { _handle?: { setBlocking?: (isBlocking: boolean) => void } })._handle?.setBlocking?.(true);
   }
   return process.execve!('/bin/sh', ['sh', '-c', `exit ${code}`], {});
 }
 
-/** To Node a directory is an empty input: `shiplog set key - < directory` would write an empty value. */
+/**
+ * Returns standard input, or a failing stream if it is a directory. Node.js reads a directory as empty input,
+ * so `shiplog set key - < directory` would write an empty value.
+ */
 function standardInput(): Readable {
   if (!fstatSync(0).isDirectory()) return process.stdin;
   return new Readable({
@@ -156,12 +162,12 @@ function codeOf(reason: ExitReason | number): number {
 
 function report(error: unknown): void {
   if (error instanceof CommanderError) {
-    // Commander has said what there was to say; its own exit code tells help from mistakes.
+    // Commander has already printed its message. Its exit code is 0 for help, and non-zero for a usage error.
     process.exitCode = error.exitCode === 0 ? EXIT_CODES.ok.code : EXIT_CODES.usage.code;
     return;
   }
   context.terminal.fail(messageOf(error));
-  // Over HTTPS the message says what is wrong with the connection.
+  // If TLS is involved, the error message already explains the failure, and this hint would mislead.
   if (error instanceof TransportError && !error.involvesTls) {
     context.terminal.note(
       'Is a node running there? ' +

@@ -1,4 +1,4 @@
-/** The command line: its commands, and what is common to them. */
+/** Builds the Commander program with all its commands and their common settings. */
 import type { Writable } from 'node:stream';
 import { Command } from 'commander';
 import type { ClusterCommandOptions } from './commands/cluster.ts';
@@ -7,21 +7,19 @@ import { EXIT_CODES, type ExitReason } from './exit-codes.ts';
 import type { ServeOptions } from '../server/serve-node.ts';
 
 export interface ProgramOptions {
-  /**
-   * Called before a command runs, with what the command line says of the files that a client shows or trusts.
-   */
+  /** The program calls this before a command runs, with the values of `--token-file` and `--ca-file`. */
   readonly useClientFiles: (files: { readonly tokenFile?: string; readonly caFile?: string }) => void;
-  /** Brings up a node and its listener. */
+  /** Starts a node and its HTTP listener. */
   readonly start: ServeOptions['start'];
   readonly cluster: ClusterCommandOptions;
-  /** Where large results go. */
+  /** Commands write large results, such as exports, to this stream. */
   readonly results: Writable;
 }
 
 /**
- * Where they touch the process, they do it by `context` and `options`.
- * @param wanted the first word of the command line. Where it names a command, no other is loaded: that is
- * most of the time that a short one takes.
+ * Creates the program. Its commands reach the process only through `context` and `options`.
+ * @param wanted The first word of the command line. If it names a command, only that command is loaded,
+ * because loading dominates the run time of a short command.
  */
 export async function createProgram(
   context: CommandContext,
@@ -80,7 +78,7 @@ export async function createProgram(
       bench: async () => (await import('./commands/bench.ts')).addBenchCommand(program, context),
     },
   };
-  // That one tells of all others.
+  // `completion` describes all other commands, so it needs them all loaded.
   const isKnown =
     wanted !== undefined &&
     wanted !== 'completion' &&

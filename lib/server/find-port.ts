@@ -7,16 +7,17 @@ import { OpenStreams } from '../http/connection/open-streams.ts';
 
 export interface WantedPort {
   readonly host: string;
-  /** 0 = any free one. */
+  /** The configured port. 0 means any free port. */
   readonly port: number;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 /**
- * The port to listen on later. Nothing listens on a port that clients know: they would be let in and cut off,
- * and a write that was cut off may have been carried out. One that was refused has not been.
- * @throws ShiplogError `port-in-use`, or `no-such-address` where the host is none of this machine.
+ * Returns the port on which the node will listen after recovery. The check never binds the configured port: a
+ * client could connect and be cut off, and could not know whether its write happened. A refused connection
+ * leaves no such doubt.
+ * @throws ShiplogError `port-in-use`, or `no-such-address` if the host is not an address of this machine.
  */
 export async function findPort({ host, port, clock, logger }: WantedPort): Promise<number> {
   const any = new HttpListener({

@@ -1,6 +1,6 @@
 /**
- * The life of `shiplog serve`: configuration, logger, the node, readiness, changes of the
- * configuration, and one way out whatever ends it: a signal, the parent process, or the node itself.
+ * Runs the life cycle of `shiplog serve`: loads the configuration, starts the node, reports readiness and
+ * reloads changed files. A signal, the parent's exit and a failure of the node all lead to the same shutdown.
  */
 import type { Readable, Writable } from 'node:stream';
 import type { AccessToken } from '../protocol/access-token.ts';
@@ -22,7 +22,7 @@ import type { NodeSignals } from './process/node-signals.ts';
 import type { ServeInput, ServedNode } from './served-node.ts';
 import { SystemdNotify } from './process/systemd-notify.ts';
 
-/** What `serveNode` needs from the process in which it runs. */
+/** The parts of the process that `serveNode` needs. */
 export interface ServeContext {
   readonly environment: Environment;
   readonly version: string;
@@ -43,13 +43,13 @@ export interface ServeContext {
 
 export interface ServeOptions {
   readonly input: ConfigInput;
-  /** Resolves once the node has recovered and its port is open. */
+  /** Starts the node, and resolves once it has recovered and its port is open. */
   readonly start: (input: ServeInput) => Promise<ServedNode>;
   readonly hostName: string;
   readonly pid: number;
   /** Returns the exit code for an error that stops the node. */
   readonly exitCodeOf: (error: unknown) => number;
-  /** Standard input of the process, when its end means that the node has to stop. */
+  /** If set, the node stops when this pipe from the parent process closes. */
   readonly parentPipe?: Readable;
 }
 
@@ -78,7 +78,7 @@ export async function serveNode(context: ServeContext, options: ServeOptions): P
   });
   const stopRequest = waitForStopRequest(context, signals, options.parentPipe);
   let isStoppedAtStart = false;
-  /** What also fails while the node stops does not change why it does. */
+  /** The exit code of the first failure. A later failure during the shutdown does not replace it. */
   let failedWith: number | undefined;
 
   try {
@@ -102,8 +102,8 @@ export async function serveNode(context: ServeContext, options: ServeOptions): P
         ...startTokenReloader(config, tokens, context, logger, node),
         startTlsReloader(config, tls, context, logger, node),
       ];
-      // Not waited for, here and at the end: while systemd does not read, the node hears of a stop all the
-      // same.
+      // Don't await systemd, here or during the shutdown: the node must be able to stop even if systemd
+      // hangs.
       void systemd.ready(`${node.role} at ${node.url}`, () => started.proveAlive());
       terminal.write(`${name} listens at ${node.url}\n`);
 
@@ -118,11 +118,12 @@ export async function serveNode(context: ServeContext, options: ServeOptions): P
   }
   if (isStoppedAtStart) {
     await nodeLogger.close();
-    // Recovery only repeats what the log says, so it may be left at any point.
+    // Recovery only replays the log, so it is safe to exit at any point in it.
     context.exitNow('ok');
   }
 
-  // Also ends a process that something else keeps alive after a clean stop: no stop may take longer.
+  // This timer limits the shutdown. It is never cancelled, so it also ends a process that stays alive after a
+  // clean stop.
   environment.clock.setTimer(LIMITS.cleanStopMs, () => {
     terminal.fail(
       `did not stop within ${LIMITS.cleanStopMs} ms and was ended; the log keeps all that was acknowledged`,
@@ -138,7 +139,7 @@ function createNodeLogger({ stderr }: ServeContext, config: Config, name: string
   return createLogger({ level: config.logLevel, format, name, destination: stderr });
 }
 
-/** Resolves with the reason. */
+/** Resolves with the reason when a signal or the parent's exit asks the node to stop. */
 function waitForStopRequest(
   context: ServeContext,
   signals: NodeSignals,
@@ -153,7 +154,8 @@ function waitForStopRequest(
       ? []
       : [
           new Promise<string>((resolve) => {
-            // The parent holds the other end: it closes it, or the system does when the parent dies.
+            // The parent holds the pipe's other end. Either the parent closes it, or the kernel does when the
+            // parent dies.
             parentPipe.once('error', () => resolve('the parent process is gone'));
             parentPipe.once('close', () => resolve('the parent process closed the line'));
             parentPipe.once('end', () => resolve('the parent process closed the line'));
@@ -262,9 +264,9 @@ function startTlsReloader(
   });
 }
 
-/** Looks at files again and again, and takes over what has changed there. */
+/** A reloader monitors configuration files and applies their changes. */
 interface Reloader {
-  /** Looks now, and says again what is wrong with them. */
+  /** Reads the files now, and reports any error in them again. */
   reload(): void;
   close(): Promise<void>;
 }
@@ -284,7 +286,7 @@ async function stopAll(
 ): Promise<void> {
   const { logger } = nodeLogger;
   void systemd.stopping();
-  // Not waited for either: the files may be on another disk, which hangs.
+  // Don't await the reloaders: their files may be on another disk that hangs.
   for (const reloader of reloaders) void reloader.close();
   try {
     await node?.stop();

@@ -4,28 +4,30 @@ import type { Logger } from '../env/observe/logger.ts';
 import type { AccessToken } from '../protocol/access-token.ts';
 import type { Config } from './config/schema.ts';
 
-/** A node and its listener, as one thing that runs. */
+/** A running node together with its HTTP listener. */
 export interface ServedNode {
-  /** Where clients on this machine reach it. */
+  /** The URL at which clients on this machine reach the node. */
   readonly url: string;
   readonly role: string;
-  /** Takes over the options that are live. */
+  /** Applies the options that can change without a restart. */
   applyConfig(config: Config): void;
-  /** From here on these are valid, and no others. */
+  /** Replaces the set of valid access tokens. */
   applyTokens(tokens: readonly AccessToken[]): void;
-  /** For new connections of clients. */
+  /** Replaces the certificates for new incoming connections. */
   applyTls(credentials: TlsCredentials): void;
-  /** Clean stop: finishes what is in flight, syncs, closes. Resolves when all of it is done. */
+  /**
+   * Finishes the requests in flight, syncs the log and closes the node. Resolves when all of that is done.
+   */
   stop(): Promise<void>;
-  /** Resolves when the node can't go on by itself. */
+  /** Resolves with the error if the node fails and can't continue. */
   readonly failed: Promise<Error>;
-  /** Resolves once it has shown that it can do its part: a node that hangs does not. */
+  /** Resolves once the node has shown that it still works. It stays pending while the node hangs. */
   proveAlive(): Promise<void>;
 }
 
 export interface ServeInput {
   readonly config: Config;
-  /** Undefined where none is asked for. */
+  /** The valid access tokens, or undefined if the node requires none. */
   readonly tokens: readonly AccessToken[] | undefined;
   readonly tls: TlsCredentials;
   readonly name: string;

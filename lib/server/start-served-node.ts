@@ -1,4 +1,4 @@
-/** A node with its HTTP listener: what `shiplog serve` runs. */
+/** Wires a node to its HTTP listener. Both `shiplog serve` and the embedded replica start their node here. */
 import { resolve } from 'node:path';
 import type { AccessToken } from '../protocol/access-token.ts';
 import { LIMITS } from '../base/limits.ts';
@@ -29,8 +29,8 @@ export async function startServedNode({
   logger,
 }: ServeInput): Promise<ServedNode & { readonly node: Node }> {
   const { clock } = environment;
-  // Before recovery: a taken port is noticed before anything is founded, and where any port will do, the node
-  // knows its own URL from the start.
+  // Choose the port before recovery. A taken port is then noticed before a cluster is founded, and with port
+  // 0 the node knows its URL from the start.
   const port = await findPort({ host: config.host, port: config.port, clock, logger });
   const metrics = createMetrics({ clock });
   const localUrl = urlOf({ ...config, port });
@@ -46,7 +46,7 @@ export async function startServedNode({
     stores: sqliteStores({ keptMs: config.idempotencyMs, countMax: config.idempotencyKeysMax }),
     version,
     name,
-    // Others read it in the node's status: `shiplog salvage --data-dir` has to find it from everywhere.
+    // The path must be absolute, because users copy it from the status into `shiplog salvage --data-dir`.
     dataDirectory: resolve(config.dataDir),
     advertiseUrl,
     follow: config.follow,
@@ -88,7 +88,7 @@ export async function startServedNode({
       streams,
       bodyIdleMs: changed.bodyIdleMs,
     }).callback();
-  // The application is cheap, so a change of its options makes a new one; requests in flight keep theirs.
+  // A configuration change builds a new handler, which is cheap. Requests in flight keep the old one.
   let handler = handlerFor(config);
   let guard = new WriteGuard(ownHosts(config));
   const listener = new HttpListener({
@@ -143,14 +143,14 @@ export async function startServedNode({
       listener.replaceCredentials(changed);
     },
     stop: async () => {
-      // Requests in flight are finished first: they may be writes that wait for their sync.
+      // Finish the requests in flight first, because they may be writes that wait for their sync.
       await listener.close({ graceMs: LIMITS.cleanStopMs / 2, endStreams: () => node.beginStop() });
       await stopNode();
     },
   };
 }
 
-/** What this node shows to others. */
+/** Returns the replication tokens, which this node sends to its peers. */
 function peerTokensIn(tokens: readonly AccessToken[] = []): readonly string[] {
   return tokens.filter(({ scope }) => scope === 'replication').map(({ secret }) => secret);
 }

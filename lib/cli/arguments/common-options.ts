@@ -14,7 +14,7 @@ import { parsePosition } from '../../protocol/position.ts';
 
 export const DEFAULT_URL = 'http://127.0.0.1:4455';
 
-/** For commander: `host:port` will do. */
+/** Parses a node's URL from the command line. A bare `host:port` means HTTP. */
 export function parseUrl(text: string): string {
   const url = parseNodeUrl(text.includes('://') ? text : `http://${text}`);
   if (url === undefined) throw new InvalidArgumentError('Expected a URL like http://127.0.0.1:4455.');
@@ -22,8 +22,8 @@ export function parseUrl(text: string): string {
 }
 
 /**
- * For commander: a key or value. Bytes that are no UTF-8 arrive here as U+FFFD, so that what was
- * meant is lost; better refused than stored.
+ * Validates a key or value from the command line. Node.js replaces invalid UTF-8 in arguments with U+FFFD, so
+ * the original bytes are lost; this function refuses such text rather than store it.
  */
 export function parseText(text: string): string {
   if (text.includes('\uFFFD')) {
@@ -32,7 +32,7 @@ export function parseText(text: string): string {
   return text;
 }
 
-/** For commander: a position. */
+/** Validates a log position from the command line, such as `1.c04d-42`. */
 export function parseMin(text: string): string {
   if (parsePosition(text) === undefined) {
     throw new InvalidArgumentError('Expected a position like 1.c04d-42.');
@@ -40,7 +40,7 @@ export function parseMin(text: string): string {
   return text;
 }
 
-/** For commander: what the parameter `ttl` takes. */
+/** Validates a time to live by the same rules as the HTTP parameter `ttl`. */
 export function parseLifetime(text: string): string {
   try {
     parseTtl('it', text);
@@ -50,7 +50,7 @@ export function parseLifetime(text: string): string {
   return text;
 }
 
-/** For commander. */
+/** Parses the value of `--ack`. */
 export function parseAck(text: string): AckLevel {
   const level = parseAckLevel(text);
   if (level === undefined) throw new InvalidArgumentError(`Expected ${ACK_LEVEL_EXPECTED}.`);
@@ -85,7 +85,7 @@ export const ACK_OPTION = [
 ] as const;
 export const JSON_OPTION = ['--json', 'print JSON'] as const;
 
-/** For a number as an option: what commander calls. */
+/** Returns a Commander parser for an integer option. Both bounds are inclusive. */
 export function integerIn(from: number, through: number): (text: string) => number {
   return (text) => {
     const value = Number(text);

@@ -1,4 +1,4 @@
-/** The flags of a node, from the table of options. */
+/** Derives the command-line flags of a node from the table of configuration options. */
 import { type Command, Option } from 'commander';
 import { formatDuration, formatSize } from '../../server/config/option-types.ts';
 import {
@@ -36,7 +36,10 @@ const PLACEHOLDERS: Partial<Record<OptionName, string>> = {
   logFormat: 'format',
 };
 
-/** Their values stay text: the schema judges them together with file and environment. */
+/**
+ * Adds a flag for each option. The values stay strings here; `loadConfig` validates them together with the
+ * file and the environment.
+ */
 export function addConfigFlags(command: Command): Command {
   command.option('--config <file>', 'configuration file, JSON (default: SHIPLOG_CONFIG)');
   for (const name of OPTION_NAMES) {
@@ -52,7 +55,7 @@ export function addConfigFlags(command: Command): Command {
   return command;
 }
 
-/** Where the values of a node come from, given what commander parsed. */
+/** Builds the input for `loadConfig` from the parsed flags and the environment variables. */
 export function configInput(
   options: Readonly<Record<string, unknown>>,
   variables: ConfigInput['environment'],
@@ -64,7 +67,7 @@ export function configInput(
   return { file: named === '' ? undefined : named, environment: variables, flags };
 }
 
-/** As one would write it. */
+/** Formats an option's value as a user would write it, such as `64MiB`. */
 export function shownValue(name: OptionName, value: Config[OptionName]): string {
   if (value === undefined) return '-';
   if (typeof value === 'object') return value.length === 0 ? '-' : value.join(',');

@@ -1,8 +1,8 @@
 import { ShiplogError } from '../../base/errors.ts';
 
 /**
- * A value, as it is.
- * @throws ShiplogError `bad-utf8` where `source`, as the message names it, holds no text.
+ * Decodes a value as UTF-8 and keeps any byte order mark.
+ * @throws ShiplogError `bad-utf8` if the bytes are not UTF-8. The message names `source`.
  */
 export function decodeValue(content: Uint8Array, source: string): string {
   try {

@@ -1,4 +1,4 @@
-/** The result of `shiplog bench`, as a document and in words. */
+/** Describes the result of `shiplog bench` as a JSON document, as table rows and as remarks. */
 import type { LagFigures } from './lag-probe.ts';
 import type { LatencyFigures } from './latency-histogram.ts';
 import type { LoadFigures, OperationFigures } from './load-figures.ts';
@@ -10,29 +10,29 @@ export interface BenchDocument {
   readonly valueBytes: number;
   readonly keys: number;
   readonly readPercent: number;
-  /** Null = as fast as answers came. */
+  /** The fixed request rate per second, or null for a closed loop. */
   readonly rate: number | null;
-  /** Null where nothing was to be measured. */
+  /** The measured figures, or null if no load was run. */
   readonly load: LoadFigures | null;
   readonly lag: readonly LagFigures[];
   readonly wrote: WroteKeys | null;
   readonly cleaned: { readonly deleted: number; readonly absent: number; readonly failed: number } | null;
-  /** The signal that ended it early. */
+  /** The name of the signal that ended the run early, if any. */
   readonly stoppedBy: string | null;
 }
 
-/** What may have been written, nothing beyond. */
+/** The keys that the benchmark may have written. It wrote no others. */
 export interface WroteKeys {
-  /** Null where there were only reads. */
+  /** The first key of the written range, or null if the benchmark only read. */
   readonly firstKey: string | null;
   readonly lastKey: string | null;
-  /** Of the probes for lag. */
+  /** The keys that the lag probes wrote. */
   readonly markers: readonly string[];
 }
 
 export const LATENCY_HEADING = ['', 'answered', 'per s', 'p50', 'p90', 'p99', 'p99.9', 'max'] as const;
 
-/** A row for all requests, and where there are both kinds one for each. */
+/** Returns a table row for reads and one for writes, if they occurred, and a total row if both did. */
 export function latencyRows(load: LoadFigures): readonly (readonly string[])[] {
   const seconds = load.elapsedMs / 1_000;
   const row = (name: string, { answered, latencyMs }: OperationFigures): readonly string[] => [
@@ -64,8 +64,8 @@ export interface Remark {
 }
 
 /**
- * What a reader of the table has to know.
- * @param cpuShare of one core, that the bench itself took.
+ * Returns the notes and warnings that go below the result table.
+ * @param cpuShare The share of one core that the benchmark process itself used.
  */
 export function remarksOnBench(
   { load, lag, rate, wrote, cleaned, stoppedBy }: BenchDocument,
@@ -117,7 +117,7 @@ export function remarksOnBench(
 }
 
 const CPU_SHARE_MAX = 0.9;
-/** Before that, most of it is the start of the program. */
+/** CPU use is not judged for a run shorter than this, because program start-up dominates it. */
 const CPU_MEASURED_MS = 1_000;
 
 export function wholeNumber(value: number): string {

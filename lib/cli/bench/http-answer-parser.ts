@@ -1,12 +1,12 @@
 /**
- * Finds where answers end, and nothing else: the status line's number, the end of the head, its
- * Content-Length. Answers may be cut at any byte and follow one another without a gap.
+ * A minimal parser of HTTP responses, which reads only the status code and Content-Length to find where each
+ * response ends. The input may be cut at any byte, and may hold several responses.
  */
 import type { AnswerParser, OnAnswer } from './protocol.ts';
 
 const HEAD_END = Buffer.from('\r\n\r\n');
 const HEAD_BYTES_MAX = 64 * 1024;
-/** `HTTP/1.1 200`: where the number is. */
+/** The offset of the status code in a status line such as `HTTP/1.1 200`. */
 const STATUS_AT = 9;
 const LENGTH_NAME = 'content-length:';
 const LINE_FEED = 0x0a;
@@ -17,11 +17,13 @@ const LETTER_C = 0x63;
 
 export class HttpAnswerParser implements AnswerParser {
   readonly #onAnswer: OnAnswer;
-  /** The beginning of a head whose end is not here yet. */
+  /** Holds an incomplete response head until the rest arrives. */
   #head: Buffer | undefined;
   #status = 0;
   #bodyBytesLeft = 0;
-  /** Where its line began in the last head: mostly it is there again. */
+  /**
+   * The offset of the Content-Length line in the previous head. The next head usually has the same layout.
+   */
   #lengthOffset = 0;
 
   constructor(onAnswer: OnAnswer) {
@@ -68,7 +70,7 @@ export class HttpAnswerParser implements AnswerParser {
     if (rest.length > HEAD_BYTES_MAX) {
       throw new Error(`the head of an answer is longer than ${HEAD_BYTES_MAX} bytes`);
     }
-    // The memory it came in is used again.
+    // Copy the bytes, because the socket reuses its read buffer.
     this.#head = Buffer.from(rest);
   }
 }
@@ -85,7 +87,7 @@ function statusAt(data: Buffer, start: number): number {
   return status;
 }
 
-/** Where it begins. */
+/** Returns the offset at which the Content-Length line begins. */
 function lengthLineOf(data: Buffer, start: number, headEnd: number): number {
   let lineStart = start;
   while (lineStart < headEnd) {

@@ -1,9 +1,12 @@
-/** One keep-alive connection, one request at a time, at the least cost for the core of whoever measures. */
+/**
+ * A minimal keep-alive HTTP connection that sends one request at a time. It uses as little CPU as possible,
+ * so as not to distort a measurement.
+ */
 import type { RawConnect, RawConnection } from '../../env/network/raw-connection.ts';
 
 export interface HttpAnswer {
   readonly status: number;
-  /** One character a byte, as the body. */
+  /** The status line and headers. Like the body, they are decoded as Latin-1. */
   readonly head: string;
   readonly body: string;
 }
@@ -16,7 +19,10 @@ export class HttpConnection {
   #waiting: PromiseWithResolvers<HttpAnswer> | undefined;
   #lost: Error | undefined;
 
-  /** @throws TransportError where there is no connection. */
+  /**
+   * Connects to a node.
+   * @throws TransportError if the connection fails.
+   */
   static async open(connect: RawConnect, url: string, accessToken?: string): Promise<HttpConnection> {
     const connection = new HttpConnection(url, accessToken);
     connection.#raw = await connect(url, {
@@ -31,14 +37,17 @@ export class HttpConnection {
     this.#hostLines = hostLines(url, accessToken);
   }
 
-  /** @throws Error where the connection is gone. */
+  /**
+   * Sends a GET request.
+   * @throws Error if the connection is lost.
+   */
   get(target: string): Promise<HttpAnswer> {
     return this.#send(`GET ${target} HTTP/1.1\r\n${this.#hostLines}\r\n`);
   }
 
   /**
-   * @param value ASCII.
-   * @throws Error unless the answer is 200.
+   * Writes a key. The value must be ASCII.
+   * @throws Error unless the status is 200.
    */
   async set(key: string, value: string): Promise<HttpAnswer> {
     const answer = await this.#send(
@@ -90,15 +99,12 @@ export class HttpConnection {
   }
 }
 
-/** The header lines that every request to a node needs. */
+/** Returns the header lines that every request to a node needs. */
 export function hostLines(url: string, accessToken: string | undefined): string {
   return `Host: ${new URL(url).host}\r\n${accessToken === undefined ? '' : `Authorization: Bearer ${accessToken}\r\n`}`;
 }
 
-/**
- * What a header says, undefined where there is none.
- * @param name in lower case.
- */
+/** Returns the value of a header, or undefined if it is missing. `name` must be in lower case. */
 export function headerOf({ head }: HttpAnswer, name: string): string | undefined {
   return head
     .split('\r\n')

@@ -14,7 +14,7 @@ import {
 export interface HttpProtocolOptions {
   readonly url: string;
   readonly valueBytes: number;
-  /** What writes ask for; default: as the server is configured. */
+  /** The ack level for writes. By default the server's configuration decides. */
   readonly ack?: AckLevel;
   readonly accessToken?: string | undefined;
 }

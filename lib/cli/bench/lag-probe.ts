@@ -1,6 +1,6 @@
 /**
- * How far a replica is behind, as a client sees it: writes a marker, and from the moment of the 200 on
- * waits until the replica answers for that position. The lag includes the way to the replica and back.
+ * Measures replication lag as a client sees it. The probe writes a marker key, then measures the time from
+ * the 200 response until the replica serves that position. The result includes one round trip to the replica.
  */
 import { messageOf } from '../../base/errors.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
@@ -12,27 +12,27 @@ import { KEY_PREFIX } from './protocol.ts';
 export interface LagProbeOptions {
   readonly clock: Clock;
   readonly connect: RawConnect;
-  /** Where markers are written. */
+  /** The URL of the node to which the probe writes its marker key. */
   readonly url: string;
   readonly replicaUrl: string;
-  /** Each probe of a run has a key of its own. */
+  /** The probe's number, which gives each probe of a run its own marker key. */
   readonly index: number;
   readonly accessToken?: string | undefined;
-  /** Told each lag. */
+  /** The probe calls this with each measured lag. */
   readonly onLag?: (lagMs: number) => void;
 }
 
 export interface LagFigures {
   readonly replica: string;
   readonly samples: number;
-  /** Milliseconds; null without samples. */
+  /** The lag percentiles in milliseconds, or null if there are no samples. */
   readonly lagMs: LatencyFigures | null;
-  /** Why it ended early, else null. */
+  /** The error that ended the probe early, or null. */
   readonly error: string | null;
 }
 
 const PROBE_INTERVAL_MS = 10;
-/** The replica is asked again after so long without the position, so that an end is heard of. */
+/** One read waits at most this long for the position, so that the probe notices an abort in time. */
 const WAIT_MS = 1_000;
 const GIVE_UP_MS = 30_000;
 
@@ -48,7 +48,10 @@ export class LagProbe {
     this.#options = options;
   }
 
-  /** Goes on until the signal; never rejects. A replica that goes away ends it, with the figures so far. */
+  /**
+   * Probes until `signal` aborts, and never rejects. If the replica fails, the result has the figures so far
+   * and the error.
+   */
   async run(signal: AbortSignal): Promise<LagFigures> {
     const { clock, connect, url, replicaUrl, accessToken } = this.#options;
     const connections: HttpConnection[] = [];
@@ -95,7 +98,7 @@ export class LagProbe {
             `ms: ${body}`,
         );
       }
-      // It is longer than this, which must show.
+      // Record the time waited so far: the real lag is at least this long, and must show in the figures.
       if (signal.aborted) break;
     }
     const lagMs = clock.monotonicMs() - writtenMs;

@@ -1,4 +1,4 @@
-/** Latencies, three digits exact, at a cost that does not grow with their number. */
+/** Records latencies with three significant digits, in constant time and memory. */
 import { type RecordableHistogram, createHistogram } from 'node:perf_hooks';
 
 export interface LatencyFigures {
@@ -14,7 +14,7 @@ const NS_MAX = 3_600 * 1_000 * NS_PER_MS;
 
 export class LatencyHistogram {
   readonly #histogram: RecordableHistogram = createHistogram({ lowest: 1, highest: NS_MAX, figures: 3 });
-  /** The histogram itself knows the longest only to three digits. */
+  /** The exact maximum latency. The histogram would round it to three digits. */
   #maxNs = 0;
 
   get count(): number {
@@ -32,7 +32,7 @@ export class LatencyHistogram {
     this.#maxNs = Math.max(this.#maxNs, other.#maxNs);
   }
 
-  /** In milliseconds; null where nothing was recorded: there is no figure then. */
+  /** Returns the percentiles in milliseconds, or null if nothing was recorded. */
   get figures(): LatencyFigures | null {
     if (this.count === 0) return null;
     const at = (percent: number): number =>

@@ -1,4 +1,4 @@
-/** How a load goes on, as a bar on a terminal; nothing where nobody looks. */
+/** Shows the progress of a load as a bar, but only if the stream is a terminal. */
 import type { Writable } from 'node:stream';
 import type { SingleBar } from 'cli-progress';
 import type { LoadProgress } from './load-generator.ts';
@@ -6,7 +6,7 @@ import { wholeNumber } from './bench-report.ts';
 import { newBar } from '../terminal/drawing.ts';
 
 const INTERVAL_MS = 200;
-/** The bar counts in these: what a load counts in, seconds or requests, does not matter to it. */
+/** The bar has this many steps, whether the load is limited by time or by requests. */
 const STEPS = 1_000;
 
 export class LoadBar {

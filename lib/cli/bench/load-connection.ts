@@ -1,7 +1,7 @@
 /**
- * One connection of a load, with as many requests on their way as the pipeline allows. Answers come
- * in the order of requests, so a ring of places is all that has to be remembered; each place has its
- * own copy of the request, which is free to be changed once its answer is here.
+ * One pipelined connection of a load. Responses arrive in request order, so a ring of slots is enough to
+ * match them to requests. Each slot has its own request buffers, which it reuses once the response has
+ * arrived.
  */
 import type { RawConnect, RawConnection } from '../../env/network/raw-connection.ts';
 import {
@@ -18,11 +18,11 @@ export interface LoadConnectionOptions {
   readonly protocol: Protocol;
   readonly templates: ReadonlyMap<RequestKind, RequestTemplate>;
   readonly pipeline: number;
-  /** Told for each answer, with what `start` was given. */
+  /** The connection calls this for each response, with the arguments that `start` received. */
   readonly onAnswer: (connection: LoadConnection, kind: RequestKind, sinceMs: number, status: number) => void;
-  /** Told once after all answers of one read. */
+  /** The connection calls this once per socket read, after `onAnswer` for all responses in that read. */
   readonly onRead: (connection: LoadConnection) => void;
-  /** Nothing on its way is answered any more. */
+  /** The connection calls this when it is lost, with the requests that will never get a response. */
   readonly onLost: (
     connection: LoadConnection,
     unanswered: readonly UnansweredRequest[],
@@ -48,7 +48,7 @@ export class LoadConnection {
   #raw: RawConnection | undefined;
   #first = 0;
   #count = 0;
-  /** Started, but not handed to the socket yet. */
+  /** The requests that `start` has built and `flush` has not yet sent. */
   #outgoing: Buffer[] = [];
 
   constructor(options: LoadConnectionOptions) {
@@ -61,7 +61,10 @@ export class LoadConnection {
     this.#parser = options.protocol.parser((status) => this.#takeAnswer(status));
   }
 
-  /** @throws TransportError where there is no connection. */
+  /**
+   * Connects to the node.
+   * @throws TransportError if the connection fails.
+   */
   async open(): Promise<void> {
     const { connect, url } = this.#options;
     this.#raw = await connect(url, {
@@ -78,7 +81,7 @@ export class LoadConnection {
     return this.#raw === undefined ? 0 : this.#places.length - this.#count;
   }
 
-  /** Makes a request; it leaves with `flush`. There must be a free place. */
+  /** Queues a request for the next `flush`. The caller must check that `freeCount` is above 0. */
   start(kind: RequestKind, key: number, sinceMs: number): void {
     const place = this.#places[(this.#first + this.#count) % this.#places.length]!;
     const { digitsAt, tail } = this.#options.templates.get(kind)!;
@@ -98,7 +101,7 @@ export class LoadConnection {
     this.#raw!.write(outgoing);
   }
 
-  /** @returns what was never answered. */
+  /** Closes the connection and returns the requests that got no response. */
   close(): readonly UnansweredRequest[] {
     this.#raw?.close();
     this.#raw = undefined;

@@ -1,21 +1,21 @@
-/** What came of a load. */
+/** The measured results of one load. */
 import { type LatencyFigures, LatencyHistogram } from './latency-histogram.ts';
 import type { RequestKind } from './protocol.ts';
 
 export interface LoadFigures {
   readonly elapsedMs: number;
-  /** Sent; each is answered or failed. */
+  /** The number of requests sent, which equals `answered` plus `failed`. */
   readonly requests: number;
-  /** With 200, or with 404 where there was no such key. */
+  /** The number of requests that got a 200, or a 404 for a missing key. */
   readonly answered: number;
   readonly failed: number;
-  /** Of those that were answered: no such key. */
+  /** The number of answered requests that found no such key. */
   readonly missing: number;
-  /** At a fixed rate: due, but never sent, since all connections were busy to the end. */
+  /** The number of fixed-rate requests that were due but never sent, because all connections stayed busy. */
   readonly unsent: number;
-  /** How many failed for which reason: a status, or what became of the connection. */
+  /** Counts the failures by reason: an HTTP status or a connection error. */
   readonly errors: Readonly<Record<string, number>>;
-  /** Why it ended early without anybody asking for it: nobody was there any more. Else null. */
+  /** The last connection error if the load gave up because the node stayed unreachable, else null. */
   readonly gaveUp: string | null;
   readonly requestsPerS: number;
   readonly reads: OperationFigures;
@@ -25,7 +25,7 @@ export interface LoadFigures {
 
 export interface OperationFigures {
   readonly answered: number;
-  /** Milliseconds; null where nothing was answered. */
+  /** The latency percentiles in milliseconds, or null if there are no samples. */
   readonly latencyMs: LatencyFigures | null;
 }
 
@@ -62,13 +62,18 @@ export class LoadRecord {
     if (isMissing) this.#missing += 1;
   }
 
-  /** A refusal may be quick, and would flatter: its latency does not count. */
+  /**
+   * Counts a failed request. Its latency is not recorded, because quick refusals would improve the figures.
+   */
   fail(reason: string): void {
     this.#failed += 1;
     this.#errors.set(reason, (this.#errors.get(reason) ?? 0) + 1);
   }
 
-  /** At the end there is no answer: it would have taken longer than this, which must show. */
+  /**
+   * Counts a request that is still unanswered at the end. Its wait is recorded as a lower bound of its
+   * latency.
+   */
   abandon(kind: RequestKind, waitedMs: number): void {
     this.fail('no answer');
     this.#of(kind).histogram.record(waitedMs);

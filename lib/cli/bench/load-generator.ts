@@ -1,8 +1,8 @@
 /**
- * Puts a load on one node: a closed loop (each connection sends its next request when it has an
- * answer) or a fixed rate (requests leave when they are due, whatever became of earlier ones).
+ * Puts a load on one node. In a closed loop, each connection sends its next request when a response arrives.
+ * At a fixed rate, requests leave when they are due, even if earlier ones are unanswered.
  *
- *     running ── time is up, enough requests, abort ──▶ draining ── all answered, or patience is over ──▶ done
+ *   running ── time up, request limit, abort ──▶ draining ── all answered, or timeout ──▶ done
  */
 import { messageOf } from '../../base/errors.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
@@ -15,12 +15,14 @@ import type { Workload } from './workload.ts';
 
 export interface LoadPlan {
   readonly connections: number;
-  /** Requests on their way on each connection. */
+  /** The number of requests in flight on each connection. */
   readonly pipeline: number;
-  /** The load ends with what comes first; one of the two must be there. */
+  /**
+   * The load ends at `requestsMax` or after `durationMs`, whichever comes first. At least one must be set.
+   */
   readonly requestsMax?: number;
   readonly durationMs?: number;
-  /** All connections together; as fast as answers come where it is missing. */
+  /** The fixed rate for all connections together. Without it, the load is a closed loop. */
   readonly requestsPerS?: number;
 }
 
@@ -32,8 +34,8 @@ export interface LoadGeneratorOptions {
   readonly workload: Workload;
   readonly plan: LoadPlan;
   /**
-   * Timers are up to a millisecond or two late, which at a fixed rate would be measured as latency.
-   * So the last part of a wait is spent looking at the clock, turn by turn. 0 = trust the timer.
+   * The generator polls the clock for this last part of each wait. Timers fire up to 2 ms late, which a
+   * fixed-rate load would measure as latency. With 0, the generator uses only timers.
    */
   readonly spinMs?: number;
 }
@@ -42,21 +44,21 @@ export interface LoadProgress {
   readonly answered: number;
   readonly failed: number;
   readonly elapsedMs: number;
-  /** 0 to 1. */
+  /** The completed share of the load, from 0 to 1. */
   readonly fraction: number;
 }
 
 const SPIN_MS = 2.5;
 const TIMER_MS_MIN = 0.001;
-/** How long answers are waited for when no more requests are sent. */
+/** The generator waits this long for outstanding responses after it stops sending. */
 const DRAIN_MS = 5_000;
 const RECONNECT_MS = 100;
 /**
- * At once: a TLS handshake takes processor time on both sides, and of thousands the last ones would come too
- * late.
+ * At most this many connections are opened at once. TLS handshakes cost CPU on both sides, so thousands in
+ * parallel would time out.
  */
 const OPENING_MAX = 64;
-/** Without a single connection for so long, nobody is there any more. */
+/** The generator gives up after this long without any open connection. */
 const GIVE_UP_MS = 10_000;
 
 const KINDS: readonly RequestKind[] = ['get', 'set', 'del'];
@@ -67,8 +69,8 @@ export class LoadGenerator {
   readonly #record = new LoadRecord();
   readonly #open = new Set<LoadConnection>();
   /**
-   * At a fixed rate: a connection stands here once for each free place, the one that has rested longest
-   * first.
+   * The free pipeline slots of a fixed-rate load, longest idle first. A connection appears once per free
+   * slot.
    */
   #idle: LoadConnection[] = [];
   readonly #timers = new Set<Timer>();
@@ -106,9 +108,9 @@ export class LoadGenerator {
   }
 
   /**
-   * Resolves with what came of it, also after an abort, or where nobody is there any more. Failed requests
+   * Runs the load and resolves with its figures, even after an abort or the loss of the node. Failed requests
    * are counted, not thrown.
-   * @throws TransportError where there is no connection to begin with.
+   * @throws TransportError if the initial connections fail.
    */
   async run(signal?: AbortSignal): Promise<LoadFigures> {
     await this.#openAll();
@@ -130,7 +132,7 @@ export class LoadGenerator {
 
   async #openAll(): Promise<void> {
     const connections = Array.from({ length: this.#options.plan.connections }, () => this.#makeConnection());
-    // Each takes its next one from the same list.
+    // All workers share this iterator, so each connection is opened once.
     const waiting = connections.values();
     const openSome = async (): Promise<void> => {
       for (const connection of waiting) await connection.open();
@@ -151,7 +153,7 @@ export class LoadGenerator {
       for (let place = 0; place < this.#options.plan.pipeline; place += 1) this.#idle.push(...this.#open);
     }
     if (durationMs !== undefined) {
-      // At a fixed rate the requests are counted: those that are late are sent all the same, for a while.
+      // A fixed-rate load ends by its request count, so late requests get `DRAIN_MS` of extra time.
       this.#after(this.#schedule === undefined ? durationMs : durationMs + DRAIN_MS, () =>
         this.#schedule === undefined ? this.#drain() : this.#done.resolve(),
       );
@@ -159,15 +161,15 @@ export class LoadGenerator {
     if (this.#schedule === undefined) for (const connection of this.#open) this.#fill(connection);
     else this.#sendDue();
     if (this.#open.size === 0) this.#aloneSinceMs = this.#startMs;
-    // A node waits some seconds for a first request: of thousands of connections the first may be lost before
-    // the last is open.
+    // Replace connections that were lost while others were still opening. A node closes a connection that
+    // sends no request for some seconds.
     for (let lost = this.#options.plan.connections - this.#open.size; lost > 0; lost -= 1) {
       void this.#reconnect();
     }
     this.#endIfComplete();
   }
 
-  /** Closed loop: every place is used. */
+  /** Sends a request on every free pipeline slot of the connection, for a closed loop. */
   #fill(connection: LoadConnection): void {
     const { workload } = this.#options;
     const nowMs = this.#nowMs();
@@ -178,7 +180,7 @@ export class LoadGenerator {
     connection.flush();
   }
 
-  /** Fixed rate: sends what is due as far as there are free places, and comes back when the next one is. */
+  /** Sends the due requests of a fixed-rate load while slots are free, and schedules the next wake-up. */
   #sendDue(nowMs = this.#nowMs()): void {
     const schedule = this.#schedule!;
     const { workload } = this.#options;
@@ -191,7 +193,7 @@ export class LoadGenerator {
       used.push(connection);
     }
     for (const connection of used) connection.flush();
-    // With all places taken, the next answer goes on.
+    // If all slots are busy, no timer is needed: the next response calls this method again.
     if (this.#started === dueCount && this.#started < this.#requestsMax) {
       this.#wakeAt(schedule.dueMs(this.#started));
     }
@@ -207,7 +209,7 @@ export class LoadGenerator {
     const spinMs = this.#options.spinMs ?? SPIN_MS;
     const waitMs = dueMs - this.#nowMs() - spinMs;
     if (waitMs <= 0 && spinMs > 0) this.#options.clock.defer(wake);
-    // Rounding may leave a rest that a clock does not notice.
+    // The minimum delay ensures that the clock advances, even if rounding leaves a tiny wait.
     else this.#after(Math.max(waitMs, TIMER_MS_MIN), wake);
   }
 
@@ -252,7 +254,7 @@ export class LoadGenerator {
     if (this.#state === 'running') this.#after(RECONNECT_MS, () => void this.#reconnect());
   }
 
-  /** Never rejects. */
+  /** Replaces a lost connection, and retries until the load ends or gives up. Never rejects. */
   async #reconnect(): Promise<void> {
     if (this.#state !== 'running') return;
     const connection = this.#makeConnection();
@@ -281,10 +283,11 @@ export class LoadGenerator {
     return this.#state !== 'running';
   }
 
-  /** Sends no more; waits for what is on its way. */
+  /** Stops sending and waits for the requests in flight. */
   #drain(): void {
     if (this.#state !== 'running') return;
-    // What became due since the last look had no chance yet, and what becomes due from here on gets none.
+    // Send the requests that have become due by now, so that they don't count as unsent. Later ones are
+    // dropped.
     const nowMs = this.#nowMs();
     if (this.#schedule !== undefined) this.#sendDue(nowMs);
     this.#state = 'draining';

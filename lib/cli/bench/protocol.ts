@@ -1,36 +1,42 @@
-/** What the load generator has to know of a protocol: how requests look, and where an answer ends. */
+/** Defines what the load generator needs from a protocol: request templates and a response parser. */
 
 export type RequestKind = 'get' | 'set' | 'del';
 
-/** Keys of a load: the prefix keeps them apart from everybody else's. */
+/** All benchmark keys have this prefix, which separates them from application data. */
 export const KEY_PREFIX = 'bench:';
 const KEY_DIGITS = 8;
 export const KEY_COUNT_MAX = 10 ** KEY_DIGITS;
 
-/** All keys have the same length, so that the number can be written over in a finished request. */
+/**
+ * Returns the key with the given index. All keys have the same length, so `setKey` can overwrite the digits
+ * in a prebuilt request.
+ */
 export function keyAt(index: number): string {
   return `${KEY_PREFIX}${String(index).padStart(KEY_DIGITS, '0')}`;
 }
 
-/** A finished request but for its key. */
+/** A prebuilt request in which only the key has to be filled in. */
 export interface RequestTemplate {
-  /** With the key of index 0. */
+  /** The encoded request for the key with index 0. */
   readonly bytes: Buffer;
-  /** Where the digits of the key begin. */
+  /** The offset of the key's digits in `bytes`. */
   readonly digitsAt: number;
-  /** What follows, the same for all: large values are not copied for each request. */
+  /** A large value that is sent after `bytes`. All requests share this buffer instead of copying it. */
   readonly tail?: Buffer;
 }
 
 export interface AnswerParser {
   /**
-   * Calls back for each answer that is complete.
-   * @throws Error where it can't be one.
+   * Parses more bytes and calls `OnAnswer` for each complete response.
+   * @throws Error if the bytes are not a valid response.
    */
   push(bytes: Buffer): void;
 }
 
-/** 200 and 404 as in HTTP; whatever else is counted as an error, by this number. */
+/**
+ * Receives the status of a response. 200 and 404 have their HTTP meaning; any other number counts as an
+ * error.
+ */
 export type OnAnswer = (status: number) => void;
 
 export interface Protocol {
@@ -38,7 +44,7 @@ export interface Protocol {
   parser(onAnswer: OnAnswer): AnswerParser;
 }
 
-/** @param text holds the key of index 0. */
+/** Builds a request template. `text` is the request's head and must contain the key with index 0. */
 export function templateOf(text: string, tail: Buffer): RequestTemplate {
   const head = Buffer.from(text, 'latin1');
   const digitsAt = text.indexOf(keyAt(0)) + KEY_PREFIX.length;
@@ -48,7 +54,9 @@ export function templateOf(text: string, tail: Buffer): RequestTemplate {
     : { bytes: head, digitsAt, tail };
 }
 
-/** Up to here one buffer is cheaper than two. */
+/**
+ * A value up to this size is copied into the request, because writing one buffer is cheaper than writing two.
+ */
 const COPIED_BYTES_MAX = 16 * 1024;
 const DIGIT_ZERO = 0x30;
 

@@ -1,7 +1,7 @@
 /**
- * When each request of a load at a fixed rate is due. Latency counts from that moment, not from the
- * one in which it was sent: a node that stands still for a second makes all requests of that second
- * wait, and not only those that happened to be on their way (coordinated omission).
+ * Computes when each request of a fixed-rate load is due. Latency counts from the due time, not from the send
+ * time, to avoid coordinated omission: a node that stalls for a second delays all requests of that second,
+ * not only those in flight.
  */
 export class RateSchedule {
   readonly #startMs: number;
@@ -12,16 +12,16 @@ export class RateSchedule {
     this.#intervalMs = 1_000 / requestsPerS;
   }
 
-  /** Of the request with this index, the first being 0. */
+  /** Returns the time at which the request with this zero-based index is due. */
   dueMs(index: number): number {
     return this.#startMs + index * this.#intervalMs;
   }
 
-  /** How many requests are due by now. */
+  /** Returns the number of requests that are due by `nowMs`. */
   dueCount(nowMs: number): number {
     if (nowMs < this.#startMs) return 0;
     const count = Math.floor((nowMs - this.#startMs) / this.#intervalMs) + 1;
-    // Rounding must not call one due before its own moment, whose wait would then be negative.
+    // Correct for rounding: a request that is counted before its due time would get a negative latency.
     return this.dueMs(count - 1) > nowMs ? count - 1 : count;
   }
 }

@@ -1,17 +1,14 @@
-/** Which request comes next. */
+/** A workload chooses the kind and the key of each request. */
 import type { Random } from '../../env/random.ts';
 import type { RequestKind } from './protocol.ts';
 
 export interface Workload {
   kind(): RequestKind;
-  /** The index of the key of the next request. */
+  /** Returns the index of the next request's key. */
   key(): number;
 }
 
-/**
- * Reads and writes of keys at random.
- * @param readPercent 0 to 100.
- */
+/** Returns a workload that reads and writes random keys. `readPercent` ranges from 0 to 100. */
 export function mixedWorkload(random: Random, readPercent: number, keyCount: number): Workload {
   return {
     kind: () =>
@@ -20,7 +17,10 @@ export function mixedWorkload(random: Random, readPercent: number, keyCount: num
   };
 }
 
-/** Each key once, in their order: for a load of as many requests as there are keys. */
+/**
+ * Returns a workload that visits each key once, in order. The load must send as many requests as there are
+ * keys.
+ */
 export function eachKeyOnce(kind: RequestKind): Workload {
   let next = 0;
   return { kind: () => kind, key: () => next++ };

@@ -1,6 +1,6 @@
 /**
- * `shiplog bench`: puts a load on a node and says how fast it was. Only keys with a prefix of its own are
- * touched.
+ * `shiplog bench` puts a load on a node and reports throughput and latency. It touches only keys with the
+ * prefix `bench:`.
  */
 import { type Command, InvalidArgumentError } from 'commander';
 import type { AckLevel } from '../../protocol/ack-level.ts';
@@ -55,7 +55,8 @@ interface BenchOptions {
 
 const SECONDS_DEFAULT = 10;
 /**
- * Keys are written before and deleted after the load on no more connections than that: they are not measured.
+ * Filling keys before the load and deleting them afterwards uses at most this many connections. Neither phase
+ * is measured.
  */
 const SIDE_CONNECTIONS_MAX = 64;
 
@@ -116,7 +117,10 @@ Ctrl-C ends it with the figures so far. Exit code 1: some requests failed; 4: th
     );
 }
 
-/** A load is only put on a node that the command line names, or on the local one that `npm start` starts. */
+/**
+ * Returns the URL from the command line, or else the local default. SHIPLOG_URL is refused, so that no load
+ * hits a production node by accident.
+ */
 function targetOf({ variables }: CommandContext, url: string | undefined): string {
   if (url !== undefined) return url;
   const named = variables['SHIPLOG_URL'] ?? '';
@@ -168,8 +172,8 @@ class BenchRun {
   }
 
   /**
-   * Whether they are there and can be measured, before anything is written.
-   * @throws TransportError, ShiplogError.
+   * Checks that the node and the replicas answer, before anything is written.
+   * @throws TransportError or ShiplogError if one does not.
    */
   async #look(): Promise<void> {
     const status = await clientOf(this.#context, this.#url).status();
@@ -226,7 +230,7 @@ class BenchRun {
   }
 
   async #clean(): Promise<NonNullable<BenchDocument['cleaned']>> {
-    // Also after Ctrl-C: the keys are to go. Who insists ends it at once.
+    // The clean-up also runs after Ctrl-C. A second Ctrl-C ends the process at once.
     const { keys, replica } = this.#options;
     let deleted = 0;
     let absent = 0;
@@ -240,7 +244,7 @@ class BenchRun {
         else deleted += 1;
       }
     } catch (error) {
-      // What was measured is said all the same.
+      // Print the error and go on, so that the measured figures are still reported.
       this.#context.terminal.fail(messageOf(error));
     }
     return { deleted, absent, failed: keys + replica.length - deleted - absent };

@@ -1,4 +1,6 @@
-/** `shiplog cluster`, and so `npm start`: a primary and its replicas on this machine, one process each. */
+/**
+ * `shiplog cluster` (and so `npm start`) runs a primary and its replicas on this machine, one process each.
+ */
 import { relative, resolve } from 'node:path';
 import { type Command, InvalidArgumentError } from 'commander';
 import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
@@ -33,19 +35,28 @@ import { EXIT_CODES, exitCodeOf } from '../exit-codes.ts';
 import { remarksOn } from '../status/status-table.ts';
 
 export interface ClusterCommandOptions {
-  /** Program and arguments that run this command line. */
+  /** The executable and arguments that start this program, used to spawn the nodes. */
   readonly self: readonly [string, ...string[]];
   readonly defaultDataDirectory: string;
   readonly workingDirectory: string;
 }
 
-/** Above what a node allows itself, so that it gets to say what held it up. */
+/**
+ * This timeout exceeds a node's own stop timeout, so that the node can report what delayed it before it is
+ * killed.
+ */
 const KILL_AFTER_MS = LIMITS.cleanStopMs + 2_000;
 const PORT_CHECK_TIMEOUT_MS = 1_000;
 const PATIENCE_MS = 3_000;
-/** A change of the primary that was interrupted by the last stop comes to its end by then. */
+/**
+ * The start waits this long for a primary, which is enough to finish a promotion that the last stop
+ * interrupted.
+ */
 const PRIMARY_PATIENCE_MS = 3_000;
-/** A replica that has just started is in step with its primary by then, even on a busy machine. */
+/**
+ * The start waits this long for new replicas to get in step with the primary, which is enough on a busy
+ * machine.
+ */
 const STEP_PATIENCE_MS = 10_000;
 const PRIMARY_INTERVAL_MS = 100;
 
@@ -92,7 +103,7 @@ Examples:
     });
 }
 
-/** For commander: what a node would refuse, too. */
+/** Validates `--data-dir` by the same rules that a node applies. */
 function parseDirectory(text: string): string {
   const directory = path('a directory')(text);
   if (directory instanceof Refusal) throw new InvalidArgumentError(`Expected ${directory.expected}.`);
@@ -120,7 +131,7 @@ class LocalCluster {
     this.#failed.promise.catch(() => {});
   }
 
-  /** Resolves when all processes are gone. */
+  /** Runs the cluster until it is stopped, and resolves when all node processes have exited. */
   async run(dataDirectory: string): Promise<void> {
     const { terminal } = this.#context;
     await Promise.all(this.#plans.map((plan) => checkPort(this.#environment, plan)));
@@ -152,8 +163,8 @@ class LocalCluster {
   }
 
   /**
-   * Resolves with what each node is. A primary that can't start shall be the only one that complains, so
-   * the replicas come after it.
+   * Starts the nodes and resolves with their statuses. The primary starts first, so that its failure is not
+   * buried under errors from the replicas.
    */
   async #start({ first, others }: StartOrder): Promise<readonly (StatusDocument | undefined)[]> {
     const impatience = this.#environment.clock.setTimer(PATIENCE_MS, () => {
@@ -179,12 +190,12 @@ class LocalCluster {
       command: [...this.#options.self, 'serve', ...serveFlags(plan)],
       variables: serveVariables(this.#context.variables),
       onTrouble: (line) => {
-        // While all nodes stop, each complains of the others.
+        // Hide warnings during the stop, when every node reports the loss of the others.
         if (!this.#isStopping()) terminal.note(`${terminal.colors.yellow(plan.name)}  ${printable(line)}`);
       },
     });
     this.#nodes.push(node);
-    // A stop that came while the log file was opened did not see this node.
+    // If the stop began while the log file was opening, it missed this node.
     if (this.#isStopping()) node.stop();
     void node.exited.then((exit) => this.#onExit(node, exit));
     if (!(await node.ready())) throw new NodeEndedError(plan, await node.exited);
@@ -195,8 +206,8 @@ class LocalCluster {
   }
 
   /**
-   * A node that can't start ends the cluster. One that is lost later doesn't: that the others go on
-   * is what replicas are for, and what people try first.
+   * Handles the exit of a node. A failure during the start ends the cluster. After that the other nodes keep
+   * running, so that users can try a failover.
    */
   #onExit(node: ClusterNode, exit: NodeExit): void {
     if (this.#phase === 'stopping') return;
@@ -213,7 +224,10 @@ class LocalCluster {
     this.#context.exitWith(error.exitCode);
   }
 
-  /** What each node is now, in the order of the plan; waits a while for a primary and its replicas. */
+  /**
+   * Waits a limited time for a primary with replicas in step, then returns the statuses in the order of the
+   * plan.
+   */
   async #statuses(): Promise<readonly (StatusDocument | undefined)[]> {
     const { clock } = this.#environment;
     const nodes = this.#plans.map((plan) => this.#nodes.find((node) => node.plan.name === plan.name));
@@ -283,7 +297,7 @@ class LocalCluster {
       }
     });
     for (const node of this.#nodes) node.stop();
-    // Promises of nodes that are only just being started are in the list one turn later.
+    // Yield once, so that nodes that are just being spawned get into `#nodes`.
     await sleep(clock, 0);
     await Promise.all(this.#nodes.map((node) => node.exited));
     kill.cancel();
@@ -305,7 +319,10 @@ class NodeEndedError extends Error {
   }
 }
 
-/** @throws ShiplogError `port-in-use`, before any process is started. */
+/**
+ * Checks that a node's port is free, before any process is started.
+ * @throws ShiplogError `port-in-use`.
+ */
 async function checkPort({ transport, clock }: Environment, plan: PlannedNode): Promise<void> {
   const client = new ShiplogClient({ transport, clock, url: plan.url, timeoutMs: PORT_CHECK_TIMEOUT_MS });
   try {
@@ -318,7 +335,10 @@ async function checkPort({ transport, clock }: Environment, plan: PlannedNode): 
   }
 }
 
-/** @throws ShiplogError `data-directory-invalid`, before any process is started. */
+/**
+ * Reads the data directories to decide which node starts first.
+ * @throws ShiplogError `data-directory-invalid`, before any process is started.
+ */
 async function findOrder(
   environment: Environment,
   plans: readonly [PlannedNode, ...PlannedNode[]],
@@ -338,11 +358,14 @@ async function findData({ disk }: Environment, directory: string): Promise<Found
   const { numberMax: promisedNumberMax } = await VoteBook.load(disk, directory, identity?.nodeId ?? '');
   if (current === undefined) return { role: 'none', promisedNumberMax };
   if (identity?.role === 'replica') return { role: 'replica', promisedNumberMax };
-  // Data without a role: a restored snapshot, which the first node that is started on it is the primary of.
+  // Data without a stored role is a restored snapshot. The first node that starts on it becomes the primary.
   return { role: (identity?.fence ?? null) === null ? 'primary' : 'fenced', promisedNumberMax };
 }
 
-/** The primary may be one of the replicas that were asked for last time, and are not now. */
+/**
+ * Throws if the primary's data belongs to a replica of an earlier run that the current `--replicas` leaves
+ * out.
+ */
 async function refuseAbsentPrimary(
   environment: Environment,
   replicas: number,
@@ -359,7 +382,7 @@ async function refuseAbsentPrimary(
   }
 }
 
-/** True while the primary reports that it is alone only because its replicas have just started. */
+/** Returns true while the primary reports that it is alone only because its replicas have just started. */
 function isFallingIntoStep(statuses: readonly (StatusDocument | undefined)[]): boolean {
   const answers = statuses.filter((status) => status !== undefined);
   const primary = answers.find(takesWrites);
@@ -368,7 +391,7 @@ function isFallingIntoStep(statuses: readonly (StatusDocument | undefined)[]): b
   );
 }
 
-/** What it does, rather than what its directory is called. */
+/** Returns the node's current role, which after a promotion may differ from its name. */
 function roleOf(status: StatusDocument | undefined): string {
   if (status === undefined) return '-';
   return status.fence === null ? status.role : status.state;

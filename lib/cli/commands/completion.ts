@@ -1,6 +1,6 @@
 /**
- * `shiplog completion`: what a shell needs to complete commands and flags by itself, without starting Node.js
- * at each press of a key.
+ * `shiplog completion` prints a script that lets a shell complete commands and flags without starting Node.js
+ * on each key press.
  */
 import { Argument, type Command } from 'commander';
 import type { CommandContext } from '../command-context.ts';
@@ -10,7 +10,9 @@ interface Word {
   readonly description: string;
 }
 
-/** What can follow the commands in `path`, such as `wal dump`; the empty path is the program itself. */
+/**
+ * The subcommands and flags that can follow `path`, such as `wal dump`. The empty path is the program itself.
+ */
 interface Completion {
   readonly path: string;
   readonly commands: readonly Word[];
@@ -51,7 +53,7 @@ function completionsOf(command: Command, path: readonly string[] = []): readonly
   ];
 }
 
-/** For bash and zsh: which of the words that were typed are commands. */
+/** Returns a bash and zsh function that picks the command names out of the words typed so far. */
 function pathFunction(completions: readonly Completion[]): string {
   const paths = completions.flatMap(({ path }) => (path === '' ? [] : [`'${path}'`]));
   return `_shiplog_path() {
@@ -117,7 +119,10 @@ function fishScript(completions: readonly Completion[]): string {
   return lines.join('\n');
 }
 
-/** For a shell; fish knows the backslash between quotes, too. */
+/**
+ * Quotes text for a shell. Apostrophes are replaced rather than escaped, because fish escapes them
+ * differently.
+ */
 function quoted(text: string): string {
   return `'${text.replaceAll("'", '’')}'`;
 }

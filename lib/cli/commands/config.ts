@@ -89,7 +89,7 @@ Exit code 78: the configuration is wrong, or other nodes will refuse the certifi
     });
 }
 
-/** Why other nodes will refuse it, in a sentence. */
+/** Returns why other nodes would refuse this node's certificate, or undefined if they would accept it. */
 async function certificateRefusal(
   { environment: { clock } }: CommandContext,
   identity: TlsIdentity,

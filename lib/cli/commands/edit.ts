@@ -74,7 +74,7 @@ Exit code 1: the key was changed meanwhile, or the editor failed. Nothing is wri
     });
 }
 
-/** An editor knows by it what it shows. */
+/** Returns a file extension for the key, so that the editor can choose its syntax highlighting. */
 function extensionOf(key: string): string {
   const extension = extname(key);
   return /^\.\w{1,10}$/.test(extension) ? extension : '.txt';
@@ -82,9 +82,9 @@ function extensionOf(key: string): string {
 
 async function openEditor({ variables, takeSignals }: CommandContext, file: string): Promise<void> {
   const editor = variables['VISUAL'] || variables['EDITOR'] || DEFAULT_EDITOR;
-  // Ctrl-C is meant for the editor, which has the terminal.
+  // Ignore Ctrl-C here: it is meant for the editor, which controls the terminal.
   takeSignals();
-  // It may have arguments: `code --wait`.
+  // Run the editor through a shell, because the variable may include arguments, as in `code --wait`.
   const child = spawn('/bin/sh', ['-c', `${editor} "$1"`, 'sh', file], { stdio: 'inherit' });
   const [code] = (await once(child, 'exit')) as [number | null];
   if (code !== 0) {

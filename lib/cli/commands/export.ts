@@ -27,7 +27,7 @@ interface ExportOptions {
   readonly json?: boolean;
 }
 
-/** `results` is where lines go that go to no file. */
+/** Adds `shiplog export`. Without a file argument, the export goes to the `results` stream. */
 export function addExportCommand(program: Command, context: CommandContext, results: Writable): void {
   program
     .command('export')
@@ -101,8 +101,8 @@ Examples:
 }
 
 /**
- * Made aside, under a name that no other export has, synced, renamed, directory synced: a file with this name
- * is complete, also after a power cut.
+ * Writes the export to a unique temporary file, syncs it, renames it and syncs the directory. A file with the
+ * final name is therefore complete, even after a power cut.
  */
 async function writeToFile(
   disk: Disk,
@@ -129,7 +129,7 @@ async function writeToFile(
       onProgress();
     }
   } catch (error) {
-    // It can't be gone on with: the next export is of another position.
+    // Remove the partial file. It can't be resumed, because the next export will be at another position.
     await opened.close().catch(() => {});
     await disk.remove(aside).catch(() => {});
     throw error;

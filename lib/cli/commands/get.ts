@@ -57,7 +57,7 @@ With --min, exit code 75: the node did not get there in time. 8: the position is
     );
 }
 
-/** A value must not steer the terminal that shows it, but may have lines and columns. */
+/** Escapes control characters, so that a value can't control the terminal. Newlines and tabs stay. */
 function harmless(value: string): string {
   return value
     .split(/(\r?\n|\t)/)

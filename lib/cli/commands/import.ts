@@ -117,7 +117,7 @@ Exit code 75: the import broke off, and the message says where. 6: later lines m
       });
       const { account, error } = await upload.run().finally(() => {
         bar.stop();
-        // A pipe that nobody reads any more must not hold the process.
+        // Close standard input, or an open pipe would keep the process alive.
         if (file === '-') context.stdin.destroy();
       });
       for (const notice of source.notices.lines) terminal.warn(notice);
@@ -130,7 +130,7 @@ Exit code 75: the import broke off, and the message says where. 6: later lines m
         else terminal.success(`${subject} in the cluster, at ${position ?? 'an unknown position'}`);
         return;
       }
-      // What was said to be there already, the file does not even have: nothing is known of any line.
+      // If the file has fewer lines than `--skip` claims were imported, the line counts mean nothing.
       const isOtherFile = account.line !== undefined && account.line < account.lines;
       const { unit } = source;
       const message = messageOf(error).replace(/^line(?= \d+: )/, unit);
@@ -151,13 +151,16 @@ Exit code 75: the import broke off, and the message says where. 6: later lines m
     });
 }
 
-/** A connection that broke is no reason to doubt what the node says of the lines. */
+/**
+ * Chooses the exit code of a failed import. The node's exact line count is trusted even if the connection
+ * broke.
+ */
 function exitOf(
   error: Error,
   { isExact, uncertainThroughLine }: ImportAccount,
 ): number | 'outcomeUnknown' | 'retryLater' {
   if (!isExact || uncertainThroughLine !== undefined) return 'outcomeUnknown';
-  // What could not be read to be sent.
+  // A ShiplogError as the cause means that the input could not be read.
   if (isShiplogError(error.cause)) return exitCodeOf(error.cause);
   return isShiplogError(error) && error.code !== 'peer-protocol' ? exitCodeOf(error) : 'retryLater';
 }
@@ -182,25 +185,25 @@ function describeAccount(
 
 interface ImportFailure {
   readonly error: Error;
-  /** True where reading the file failed, rather than the node or the connection. */
+  /** True if reading the file failed, rather than the node or the connection. */
   readonly isOfSource: boolean;
   readonly account: ImportAccount;
   readonly unit: ImportUnit;
 }
 
-/** Names a command that gets further than this one did, and what the user has to correct first. */
+/** Returns advice with the command that continues the import, and with what the user has to correct first. */
 function nextStep(failure: ImportFailure, file: string, options: ImportOptions): string {
   const { error, isOfSource, account, unit } = failure;
   const { lines, line } = account;
   if (isShiplogError(error, 'export-incomplete')) {
     return 'keys may be missing: make the export again, and import that one';
   }
-  // The node may have refused a line before the one at which reading stopped.
+  // Check the node's error first: it may have refused a line before the one at which reading stopped.
   if (line !== undefined && line > lines) {
     return `correct ${unit} ${line}, then go on with: ${commandFor(file, options, lines)}`;
   }
   if (error instanceof ChoiceNeededError) {
-    // Another quote style also changes the rows that are imported already.
+    // A different quote style also changes the rows that are already imported, so those are imported again.
     const skip = error.suggestion.quotes === undefined ? lines : options.skip;
     return `go on with: ${commandFor(file, { ...options, ...error.suggestion }, skip)}`;
   }
@@ -231,7 +234,7 @@ async function openFile(
   if (!(await disk.exists(path))) throw new ShiplogError('bad-request', `there is no file ${path}`);
   const file = await disk.open(path, { mode: 'read' });
   const totalBytes = await file.size();
-  // That it is a directory the system says only to who reads.
+  // Read one byte now, because only a read reveals that the path is a directory or a pipe.
   await file.readAt(0, Buffer.allocUnsafe(1)).catch(async (error: unknown) => {
     await file.close();
     if ((error as NodeJS.ErrnoException).code === 'ESPIPE') {

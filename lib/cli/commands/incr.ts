@@ -67,14 +67,14 @@ Examples:
     });
 }
 
-/** For commander. */
+/** Parses the value of `--by` or `--max`. */
 function parseNumber(text: string): bigint {
   const count = parseCount(text);
   if (count === undefined) throw new InvalidArgumentError(`Expected ${COUNT_EXPECTED}.`);
   return count;
 }
 
-/** Lets commander refuse a wrong `--window` before any request is sent. */
+/** Validates `--window`, so that a wrong value is refused before any request is sent. */
 function checkWindow(text: string): string {
   try {
     parseWindow('--window', text);

@@ -134,7 +134,7 @@ async function* linesOf(
       ...page.keys,
       ...(page.prefixes ?? []).map((folded) => ({ key: folded, isFolded: true })),
     ];
-    // Keys and what others are folded into come apart, and belong together.
+    // The node returns keys and common prefixes in separate lists; merge them in byte order.
     if (page.prefixes !== undefined) {
       entries.sort(
         (one, other) => (reverse ? -1 : 1) * Buffer.compare(Buffer.from(one.key), Buffer.from(other.key)),
@@ -165,7 +165,7 @@ async function deleteKeys(
 ): Promise<void> {
   const { terminal } = context;
   const isWhole = Object.values(range).every((text) => text === undefined || text === '');
-  // An empty prefix is often a variable of a script that was never set.
+  // Require `--all` to delete everything, because an empty prefix often comes from an unset shell variable.
   if (isWhole && !all) {
     command.error('error: --delete needs a prefix, --from or --before; to delete every key, add --all');
   }

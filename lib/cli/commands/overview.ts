@@ -1,4 +1,4 @@
-/** `shiplog` without a command, on a terminal: how the cluster is, and what to try next. */
+/** `shiplog` without a command, on a terminal, shows the cluster's status and suggests what to try next. */
 import { COMMANDS, IS_CHECKOUT } from '../../base/installation.ts';
 import type { CommandContext } from '../command-context.ts';
 import { defaultUrl } from '../connection/node-client.ts';

@@ -1,7 +1,7 @@
 /**
- * `shiplog promote`, which is also bin/promote. The node that becomes the primary does the work; this
- * asks for the plan, asks whether to go on, and tells what happens. So it may die at any moment, and
- * whoever runs it again finds the job done or finishes it.
+ * `shiplog promote` (also bin/promote) fetches the plan, asks for confirmation and prints the progress. The
+ * target node runs the promotion itself, so this command may die at any moment: a second run finishes the
+ * promotion or finds it done.
  */
 import { type Command, InvalidArgumentError } from 'commander';
 import { counted } from '../../base/counted.ts';
@@ -34,7 +34,10 @@ interface PromoteFlags extends ClientFiles {
   readonly json?: boolean;
 }
 
-/** How long the choice of a replica waits for a member, if the user sees the plan before anything changes. */
+/**
+ * While it chooses a replica, the command waits this long for each member, unless `--yes` skips the user's
+ * review.
+ */
 const MEMBER_TIMEOUT_MS = 1_500;
 
 export function addPromoteCommand(program: Command, context: CommandContext): void {
@@ -92,7 +95,7 @@ Exit code 6: the node did not say how the promotion ended; run the command again
       const choice: Choice =
         url === undefined ? await onlyReplica(context, flags) : { url, isSwitchover: false };
       if ('reason' in choice) promote.error(`error: ${choice.reason}`);
-      // The second run of such a line would switch back.
+      // Refuse an unattended switchover without a URL: running the same command again would switch back.
       if (url === undefined && choice.isSwitchover && flags.yes === true) {
         promote.error(`error: with --yes, name the node: ${commandFor(choice.url)} --yes`);
       }
@@ -107,13 +110,14 @@ function parseAcceptLoss(text: string): number | 'unknown' {
   throw new InvalidArgumentError('Expected a number of operations, or "unknown".');
 }
 
-/** `reason`: why there is no choice. */
+/** The node to promote, or the reason why no node could be chosen. */
 type Choice = { readonly url: string; readonly isSwitchover: boolean } | { readonly reason: string };
 
-/** The node that somebody means who names none: the one replica there is. */
+/** Chooses the target if the user named none. This succeeds only if the cluster has exactly one replica. */
 async function onlyReplica(context: CommandContext, flags: PromoteFlags): Promise<Choice> {
   const url = defaultUrl(context);
-  // With --yes nobody checks the choice, so a slow primary must not be taken for a dead one.
+  // With --yes the user does not review the choice, so wait longer: a slow primary must not be taken for
+  // dead.
   const memberTimeoutMs = flags.yes === true ? undefined : MEMBER_TIMEOUT_MS;
   const found = await findPrimaryWithProgress(context, { url, memberTimeoutMs }).catch((error: unknown) => {
     if (error instanceof TransportError) {
@@ -122,7 +126,7 @@ async function onlyReplica(context: CommandContext, flags: PromoteFlags): Promis
     throw error;
   });
   const { primary, answers } = found;
-  // Where there is no primary, a member that is silent may be it.
+  // If no primary answered, a silent member may be the primary, so only nodes that answered are candidates.
   const replicas =
     primary === undefined
       ? answers.filter((status) => status.role === 'replica')
@@ -168,7 +172,10 @@ class PromotionRun {
     await this.#carryOut(plan);
   }
 
-  /** Undefined where the node can't even make a plan, which has been said then. */
+  /**
+   * Fetches the plan with a dry run. If the node refuses to plan, this prints the refusal and returns
+   * undefined.
+   */
   async #askPlan(): Promise<PromotionPlan | undefined> {
     let plan: PromotionPlan | undefined;
     for await (const event of clientOf(this.#context, this.#url).promote(this.#request(true, undefined))) {
@@ -179,7 +186,7 @@ class PromotionRun {
     return plan;
   }
 
-  /** `agreed` is the plan that somebody said yes to. */
+  /** Runs the promotion. `agreed` is the plan that the user confirmed, or undefined with `--yes`. */
   async #carryOut(agreed: PromotionPlan | undefined): Promise<void> {
     const leave = new AbortController();
     void this.#context.takeSignals().stop.then((signal) => leave.abort(new Error(`left by ${signal}`)));
@@ -196,7 +203,7 @@ class PromotionRun {
     }
   }
 
-  /** Without a question nobody has agreed to one kind: any will do. */
+  /** Builds the request. Without a confirmed plan, the node may choose any kind of promotion. */
   #request(isDryRun: boolean, agreed: PromotionPlan | undefined): PromoteOptions {
     return {
       force: this.#flags.force === true,
@@ -208,20 +215,20 @@ class PromotionRun {
 
   #refused(refusal: PromotionRefusal): void {
     this.#view.refuse(refusal);
-    // It was refused in the middle, and what had been done by then is not certain.
+    // `outcome-unknown` means that the promotion failed midway, and may have partly taken effect.
     this.#context.exitWith(refusal.code === 'outcome-unknown' ? 'outcomeUnknown' : 'promotionRefused');
   }
 }
 
 interface PromotionView {
-  /** `agreed`: the plan that was shown before. */
+  /** Shows one event. `agreed` is the plan that the user has already seen and confirmed. */
   show(event: Exclude<PromoteEvent, { type: 'refused' }>, agreed?: PromotionPlan): void;
   refuse(refusal: PromotionRefusal): void;
   sayDryRun(plan: PromotionPlan): void;
   end(): void;
 }
 
-/** A line for each event, the node's own words. */
+/** Prints each event of the node unchanged, as one line of JSON. */
 class JsonView implements PromotionView {
   readonly #context: CommandContext;
 
@@ -242,7 +249,7 @@ class JsonView implements PromotionView {
   end(): void {}
 }
 
-/** Steps that each kind goes through, in this order. */
+/** The steps of each kind of promotion, in order. */
 const STEPS: Readonly<Record<PromotionKind, readonly string[]>> = {
   switchover: ['stopping-writes', 'catching-up', 'opening', 'announcing'],
   failover: ['collecting-promises', 'opening', 'announcing'],
@@ -267,7 +274,7 @@ class TableView implements PromotionView {
     switch (event.type) {
       case 'plan':
         this.#plan = event.plan;
-        // Shown already, unless things have changed while somebody thought it over.
+        // Show the plan again only if it has changed since the user confirmed it.
         if (agreed !== undefined && isSamePlan(event.plan, agreed)) return;
         if (agreed !== undefined) {
           this.#context.terminal.warn('things have changed since the plan was shown:');
@@ -289,7 +296,7 @@ class TableView implements PromotionView {
     const { terminal } = this.#context;
     terminal.fail(`refused: ${message}`);
     if (betterUrl !== null) terminal.note(`The better node: ${printable(betterUrl)}`);
-    // The node knows the command, but not how it is reached from here.
+    // Add this run's token and CA flags to the suggested command, because the node does not know them.
     if (command !== null) {
       terminal.note(
         'To go on, run: ' +
@@ -329,10 +336,10 @@ class TableView implements PromotionView {
 
   #showStep(step: string, message: string): void {
     const steps = STEPS[this.#plan?.kind ?? 'none'];
-    // One that has to wait is told a second time, with the reason.
+    // The node reports a step again if the step has to wait. Don't count it twice.
     if (step !== this.#step) this.#stepCount += 1;
     this.#step = step;
-    // Which steps there are is known only roughly: a job that is finished by a second run skips some.
+    // A second run of an interrupted promotion skips steps, so the step number may jump ahead.
     const number = Math.max(this.#stepCount, steps.indexOf(step) + 1);
     this.#stepCount = number;
     this.#bar ??= this.#context.terminal.steps('promotion');
@@ -389,7 +396,7 @@ function headlineOf({ kind, target, primary }: PromotionPlan): string {
     case 'none':
       return `${target.name} (${target.url}) is the primary already.`;
     default:
-      // A kind of a later version.
+      // A node of a later version may report a kind that this version does not know.
       return `${String(kind)} to ${target.name} (${target.url}): ${from}.`;
   }
 }

@@ -10,7 +10,10 @@ import { CA_OPTION, JSON_OPTION, TOKEN_OPTION, parseUrl } from '../arguments/com
 import { clientOf } from '../connection/node-client.ts';
 import { canAsk, isConfirmed } from '../terminal/question.ts';
 
-/** Many operations take longer: then the status tells. */
+/**
+ * The command waits this long for the salvage file. If the node needs longer, `shiplog status` shows the file
+ * later.
+ */
 const SET_ASIDE_MS_MAX = 10_000;
 const LOOK_INTERVAL_MS = 200;
 
@@ -81,8 +84,8 @@ Examples:
 }
 
 /**
- * @returns the path of the file on the node's machine; undefined where there is none yet, or nothing had to
- * be set aside.
+ * Waits for the node to write its salvage file, and returns the path on the node's machine. Returns undefined
+ * after the timeout, or if no operation had to be saved.
  */
 async function untilSetAside(
   { environment: { clock } }: CommandContext,

@@ -1,4 +1,4 @@
-/** `shiplog salvage`: what a failover left behind, shown, written back, or put away. */
+/** `shiplog salvage` lists, shows, writes back and archives the operations that a failover left behind. */
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
 import { SYNCED_ACK_EXPECTED, type SyncedAck } from '../../protocol/ack-level.ts';
@@ -176,7 +176,7 @@ Examples:
     });
 }
 
-/** More rows than that are no table that anybody reads. */
+/** A table on a terminal is cut off after this many rows, because a longer one is unreadable. */
 const TABLE_ROWS_MAX = 500;
 const SHOW_HEADING = ['class', 'operation', 'key', 'value', 'position'] as const;
 
@@ -193,7 +193,7 @@ async function showFile(context: CommandContext, file: LocatedSalvage, options: 
   if (reason !== null) terminal.note(`set aside because ${reason}`);
   const counts = noCounts();
   const tableRows: (readonly string[])[] = [];
-  // `| head`: nobody wants the rest.
+  // Stop early if the reader closes the pipe, as `| head` does.
   let isOutputGone = false;
   void terminal.outputClosed.then(() => {
     isOutputGone = true;
@@ -241,7 +241,7 @@ function showRow({ class: operationClass, write }: JudgedWrite): readonly string
 
 const VALUE_LENGTH_MAX = 60;
 
-/** In quotes, so that an empty value, or one that begins with a blank, looks like it. */
+/** Truncates a value and quotes it, so that an empty value or a leading space is visible. */
 function shortened(value: string): string {
   const start = JSON.stringify(value.slice(0, VALUE_LENGTH_MAX).toWellFormed());
   return value.length > VALUE_LENGTH_MAX ? `${start}…` : start;
@@ -339,7 +339,7 @@ async function applyFile(
     plan.chosen.size === 0
       ? untouched(comparison, plan, rules)
       : await executeApply(context, comparison, plan, rules);
-  // What is missing in the file can't be decided by what is in it.
+  // An incomplete file stays open, because the operations that it lacks still need a decision.
   const isDone = isDecided(account) && comparison.reader.header.isComplete;
   const donePath = isDone ? await putAway(environment.disk, file) : undefined;
   report(context, file, comparison, account, donePath, options);
@@ -461,7 +461,7 @@ Examples:
     )
     .action(async (names: readonly string[], options: SalvagePlaces & { json?: boolean }) => {
       const located = await locateSalvage(context, options);
-      // All of them are looked for before the first one moves.
+      // Resolve all names before moving any file, so that a wrong name changes nothing.
       const files = [...new Set(names.map((name) => chooseSalvage(located, name)!))];
       const moved: { readonly name: string; readonly movedTo: string }[] = [];
       for (const file of files) {
@@ -472,12 +472,12 @@ Examples:
     });
 }
 
-/** @returns where the file is then. */
+/** Moves a salvage file to `salvage/done/` and returns its new path. */
 function putAway(disk: Disk, { dataDirectory, name, path }: LocatedSalvage): Promise<string> {
   return withDirectoryOwner(dirname(path), () => markSalvageDone(disk, dataDirectory, name));
 }
 
-/** What somebody should know before they read on. */
+/** Warns if the file is incomplete, or if it was compared with a node other than the primary. */
 function remarkOn(
   { terminal }: CommandContext,
   { reader, client, nodeName, isPrimary }: SalvageComparison,

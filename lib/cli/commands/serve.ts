@@ -5,7 +5,7 @@ import { addConfigFlags, configInput } from '../arguments/config-flags.ts';
 import { exitCodeOf } from '../exit-codes.ts';
 import { type ServeOptions, serveNode } from '../../server/serve-node.ts';
 
-/** `start` brings up a node and its listener. */
+/** Adds `shiplog serve`. The `start` function starts a node and its HTTP listener. */
 export function addServeCommand(
   program: Command,
   context: CommandContext,

@@ -49,7 +49,8 @@ Examples:
           `${file} exists already: name another file, or remove it first`,
         );
       }
-      // A node that isn't there is told at once; one that goes away in the middle is waited for.
+      // Ask for the status first, so that an unreachable node fails at once. The download itself would keep
+      // retrying.
       const { name, positions, table } = await clientOf(context, url).status();
       if (table.verdict === 'damaged') {
         terminal.warn(
@@ -113,7 +114,7 @@ Examples:
       if (!(await environment.disk.exists(file))) {
         throw new ShiplogError('bad-request', `there is no file ${file}`);
       }
-      // SQLite tells neither a directory nor a lack of permission from a broken disk.
+      // Open the file ourselves first: SQLite reports a directory or missing permission like a disk failure.
       const snapshotFile = await environment.disk.open(file, { mode: 'read' });
       try {
         const head = Buffer.alloc(16);
@@ -134,7 +135,7 @@ Examples:
       } finally {
         await snapshotFile.close();
       }
-      // It brings the database along, which the other commands do without.
+      // This import is lazy because it loads SQLite, which most commands don't need.
       const { restoreDirectory } = await import('../../storage/directory/restore.ts');
       const { clusterId, lsn } = await withDirectoryOwner(dataDirectory, () =>
         restoreDirectory(file, dataDirectory, { environment, logger: SILENT_LOGGER }),

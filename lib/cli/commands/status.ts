@@ -9,7 +9,7 @@ import { type NodeAnswer, StatusSurvey, lacksAccess } from '../status/status-sur
 import { LiveStatus } from '../status/live-status.ts';
 
 const WATCH_INTERVAL_MS = 1_000;
-/** While one node is silent the picture stands still, so not for long. */
+/** With `--watch`, requests time out early, because one silent node freezes the whole display. */
 const WATCH_TIMEOUT_MS = 2_000;
 
 export function addStatusCommand(program: Command, context: CommandContext): void {
@@ -74,7 +74,7 @@ async function survey(
   urls: readonly string[],
   nodes: SlowNodes,
 ): Promise<readonly NodeAnswer[]> {
-  // Where the default node is not there, nobody meant it: that is said as with any other command.
+  // If the user named no node and the default node is down, fail with the same hint as other commands.
   if (urls.length === 0) await nodes.clientAt(defaultUrl(context)).status();
   return new StatusSurvey({ clientAt: (url) => nodes.clientAt(url), ...scopeOf(context, urls) }).ask();
 }

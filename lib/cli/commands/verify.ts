@@ -32,7 +32,7 @@ Exit code 5: there is damage, or the nodes differ. 9: nothing wrong was found, b
     .action(async (targets: string[], options: { json?: boolean }) => {
       const isUrl = targets.map((target) => target.includes('://'));
       if (targets.length === 1 && isUrl[0] === false) {
-        // It brings the database along, which the other commands do without.
+        // This import is lazy because it loads SQLite, which most commands don't need.
         const { verifyDataDirectory } = await import('../inspect/verify-directory.ts');
         return verifyDataDirectory(context, targets[0]!, options.json === true);
       }

@@ -8,7 +8,7 @@ import { locateLog } from '../inspect/log-location.ts';
 import { readableBytes } from '../terminal/terminal.ts';
 import { addWalDumpCommand } from '../inspect/wal-dump.ts';
 
-/** `results`: standard output, where the lines of a dump go. */
+/** Adds `shiplog wal` and its subcommands. `results` is the stream to which `wal dump` writes. */
 export function addWalCommand(program: Command, context: CommandContext, results: Writable): void {
   const wal = program
     .command('wal')

@@ -56,7 +56,7 @@ the watch ends. Exit code 8: the log does not have the position any more.`,
     )
     .action(async (prefix: string | undefined, { url, after, initial, exec, json }: WatchFlags) => {
       const node = clientOf(context, url);
-      // A wrong address is told at once.
+      // Contact the node first, so that a wrong address fails at once instead of being retried.
       await node.isHealthy();
       const end = new AbortController();
       void Promise.race([context.takeSignals().stop, context.terminal.outputClosed]).then(() => end.abort());
@@ -101,7 +101,10 @@ function verbOf({ deleted }: Change): string {
   return deleted === undefined ? 'set' : deleted === 'expired' ? 'expired' : 'deleted';
 }
 
-/** Key and value never become a part of the command line. */
+/**
+ * Runs the `--exec` command for one change. The key and value never enter the command line, so they can't
+ * inject shell code.
+ */
 async function runFor(change: Change, command: string, { variables }: CommandContext): Promise<void> {
   const { key, value = '', position = '' } = change;
   if (key.includes('\0')) {
@@ -114,7 +117,7 @@ async function runFor(change: Change, command: string, { variables }: CommandCon
     stdio: ['pipe', 'inherit', 'inherit'],
     env: { ...variables, KEY: key, CHANGE: verbOf(change), POSITION: position },
   });
-  // The command need not read it.
+  // Ignore write errors, because the command may exit without reading its input.
   child.stdin.on('error', () => {}).end(value);
   const [code] = (await once(child, 'exit')) as [number | null];
   if (code !== 0) {

@@ -3,7 +3,7 @@ import { type TlsFiles, parseTls } from '../../server/config/tls-files.ts';
 import type { TlsCredentials } from '../../env/network/tls-credentials.ts';
 import { readCredentialFile } from './credential-file.ts';
 
-/** By which CAs this process believes nodes, and what it shows to those that ask for a certificate. */
+/** Holds the CAs that this process trusts, and the client certificate that it presents to nodes. */
 export class ClientTls {
   #files: TlsFiles;
   #credentials: TlsCredentials | undefined;
@@ -18,19 +18,19 @@ export class ClientTls {
     };
   }
 
-  /** What the command line says counts more than the variable. */
+  /** Sets the CA file from `--ca-file`, which overrides SHIPLOG_CA_FILE. */
   useCaFile(caFile: string | undefined): void {
     this.#files = { ...this.#files, caFile: caFile ?? this.#files.caFile };
   }
 
-  /** Instead of all that: what a node's configuration says. */
+  /** Overrides the files with the credentials from a node's configuration. */
   use(credentials: TlsCredentials): void {
     this.#credentials = credentials;
   }
 
   /**
-   * Only when a node is asked over HTTPS: other commands do without the files.
-   * @throws ShiplogError `bad-config`.
+   * Reads the files on first use, so that commands without HTTPS never need them.
+   * @throws ShiplogError `bad-config` if a file is invalid.
    */
   read(): TlsCredentials {
     this.#credentials ??= parseTls(checked(this.#files), readCredentialFile);

@@ -3,8 +3,8 @@ import { parseClientToken } from '../../server/config/token-file.ts';
 import { readCredentialFile } from './credential-file.ts';
 
 /**
- * The access token that commands show to nodes. It comes from a file: arguments and variables of a process
- * are not secret.
+ * Provides the access token that commands send to nodes. The token comes from a file, because the arguments
+ * and environment of a process are not secret.
  */
 export class ClientToken {
   #file: string;
@@ -14,14 +14,15 @@ export class ClientToken {
     this.#file = variables['SHIPLOG_TOKEN_FILE'] ?? '';
   }
 
-  /** What the command line says counts more than the variable. */
+  /** Sets the token file from `--token-file`, which overrides SHIPLOG_TOKEN_FILE. */
   useFile(file: string | undefined): void {
     this.#file = file ?? this.#file;
   }
 
   /**
-   * Read each time: it may be replaced while a command runs. Only a pipe says it but once.
-   * @throws ShiplogError `bad-config`.
+   * Reads the file on every call, because the token may be rotated while a command runs. A pipe is read only
+   * once.
+   * @throws ShiplogError `bad-config` if the file is invalid.
    */
   read(): string | undefined {
     if (this.#file === '') return undefined;

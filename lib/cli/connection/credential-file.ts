@@ -3,8 +3,8 @@ import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { decodeConfigFile } from '../../server/config/config-file.ts';
 
 /**
- * Of a file that the command line or a variable names.
- * @throws ShiplogError `bad-config` where it can't be read, or is no text.
+ * Reads a token, certificate or key file as text.
+ * @throws ShiplogError `bad-config` if the file is unreadable or is not text.
  */
 export function readCredentialFile(file: string): string {
   let bytes: Buffer;

@@ -1,4 +1,4 @@
-/** Connects a command to a node: which URL it uses, and which access token it sends. */
+/** Connects a command to a node, with the right URL and access token. */
 import { ShiplogError } from '../../base/errors.ts';
 import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import { BearerTransport } from '../../env/network/bearer-transport.ts';
@@ -6,9 +6,7 @@ import type { Transport } from '../../env/network/transport.ts';
 import type { CommandContext } from '../command-context.ts';
 import { DEFAULT_URL, parseUrl } from '../arguments/common-options.ts';
 
-/**
- * The node that a client command talks to: `--url`, else SHIPLOG_URL, else the primary of a local cluster.
- */
+/** Returns a client for `url` if given, else for SHIPLOG_URL, else for the primary of a local cluster. */
 export function clientOf(context: CommandContext, url: string | undefined): ShiplogClient {
   return new ShiplogClient({
     transport: nodeTransport(context),
@@ -17,7 +15,7 @@ export function clientOf(context: CommandContext, url: string | undefined): Ship
   });
 }
 
-/** For all that a command asks of nodes. */
+/** Returns a transport that adds the user's access token to every request. */
 export function nodeTransport({ environment, accessToken }: CommandContext): Transport {
   return new BearerTransport(environment.transport, () => {
     const token = accessToken();
@@ -25,7 +23,10 @@ export function nodeTransport({ environment, accessToken }: CommandContext): Tra
   });
 }
 
-/** @throws ShiplogError `bad-config` where SHIPLOG_URL is no URL. */
+/**
+ * Returns SHIPLOG_URL, or else the URL of a local cluster's primary.
+ * @throws ShiplogError `bad-config` if SHIPLOG_URL is not a URL.
+ */
 export function defaultUrl(context: CommandContext): string {
   const named = context.variables['SHIPLOG_URL'] ?? '';
   if (named === '') {

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { isMissing } from '../../env/system-error.ts';
 
 /**
- * Does some work in a directory. What is new there belongs to whom the directory belongs to: a node could not
- * use what root has made among the data of its user.
+ * Runs `work`, then gives all new entries in `directory` to the directory's owner. Otherwise a command run as
+ * root would leave files that the node's user can't use.
  */
 export async function withDirectoryOwner<Result>(
   directory: string,
@@ -31,13 +31,13 @@ async function giveTo(owner: Owner, entry: Dirent): Promise<void> {
   try {
     await lchown(path, owner.uid, owner.gid);
   } catch (error) {
-    // Only root can, and has to.
+    // Ignore EPERM: only root may change an owner, and only root's files need the change.
     if ((error as NodeJS.ErrnoException).code !== 'EPERM') throw error;
   }
   if (entry.isDirectory()) for (const inner of await entriesIn(path)) await giveTo(owner, inner);
 }
 
-/** None where there is no such directory. */
+/** Lists a directory. A missing directory counts as empty. */
 async function entriesIn(directory: string): Promise<readonly Dirent[]> {
   try {
     return await readdir(directory, { withFileTypes: true });

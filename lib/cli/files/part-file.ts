@@ -4,18 +4,19 @@ import { basename, dirname, join } from 'node:path';
 import type { CommandContext } from '../command-context.ts';
 
 /**
- * A process that does not live here may live on another machine, or in another container, and write to the
- * same disk.
+ * A part file counts as abandoned only after this long without a write. Its process may run on another
+ * machine or in another container, so a missing pid is not enough.
  */
 const UNTOUCHED_MS = 60_000;
 
 /**
- * `FILE.PID.part`: where a command makes `file` until it is whole. A signal leaves nothing of it. What
- * processes have left that were killed is removed now.
+ * Returns the temporary path `FILE.PID.part`, to which a command writes until `file` is complete. A stop
+ * signal removes the part file. This function also removes the part files of killed processes.
  */
 export async function beginPartFile(context: CommandContext, file: string): Promise<string> {
   const { disk } = context.environment;
-  // Whoever may not look into a directory, or remove what is another's, may still write there.
+  // Ignore errors: a user may be allowed to write here, but not to list the directory or remove others'
+  // files.
   for (const path of await abandonedPartsOf(context, file).catch(() => [])) {
     await disk.remove(path).catch(() => {});
   }
@@ -44,12 +45,12 @@ function isAlive(pid: number): boolean {
   try {
     return process.kill(pid, 0);
   } catch (error) {
-    // Else it is another user's.
+    // Any error but ESRCH means that the process exists and belongs to another user.
     return (error as NodeJS.ErrnoException).code !== 'ESRCH';
   }
 }
 
-/** A signal ends the command as it would by itself, but leaves nothing at `path`, where half a file is. */
+/** Makes a stop signal remove the partial file at `path`, and then exit with the signal's usual code. */
 function removeOnSignal({ environment, exitNow, takeSignals }: CommandContext, path: string): void {
   const { stop, stopNow } = takeSignals();
   const end = (signal: NodeJS.Signals): never => exitNow(128 + constants.signals[signal]);
@@ -57,6 +58,6 @@ function removeOnSignal({ environment, exitNow, takeSignals }: CommandContext, p
     await environment.disk.remove(path).catch(() => {});
     end(signal);
   });
-  // A disk may hang.
+  // A second signal exits without waiting for the removal, because the disk may hang.
   void stopNow.then(end);
 }

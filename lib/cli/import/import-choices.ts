@@ -1,6 +1,6 @@
 /**
- * Some files hold data that Shiplog can't store as it is, or that can be read in two ways.
- * An import never changes such data in silence: it stops until the user chooses, or it prints a notice.
+ * Some files hold data that Shiplog can't store unchanged, or that can be read in two ways. An import never
+ * changes such data silently: it stops until the user chooses, or it prints a notice.
  */
 import { ShiplogError } from '../../base/errors.ts';
 
@@ -8,9 +8,9 @@ export const BINARY_CHOICES = ['skip', 'base64'] as const;
 export const QUOTE_CHOICES = ['literal', 'csv'] as const;
 export type QuoteStyle = (typeof QUOTE_CHOICES)[number];
 
-/** The flags of `shiplog import` that settle such cases. */
+/** The flags of `shiplog import` that say how to treat unsupported or ambiguous data. */
 export interface ImportChoices {
-  /** For keys with an etcd lease or a Consul session: `skip`, `never`, or a time to live. */
+  /** Says how to import keys with an etcd lease or a Consul session: `skip`, `never`, or a time to live. */
   readonly leased?: string;
   readonly binary?: (typeof BINARY_CHOICES)[number];
   readonly flags?: 'drop';
@@ -40,7 +40,7 @@ export class ImportNotices {
     return this.#leftOutCount;
   }
 
-  /** One line for each kind of notice, with its first examples. */
+  /** Returns one line for each kind of notice, with its first examples. */
   get lines(): readonly string[] {
     return [...this.#notices].map(([notice, { count, examples }]) => {
       const rest = count > examples.length ? ` and ${count - examples.length} more` : '';

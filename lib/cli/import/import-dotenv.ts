@@ -2,16 +2,20 @@ import { parseEnv } from 'node:util';
 import { ShiplogError } from '../../base/errors.ts';
 import type { KeyValue } from './key-value.ts';
 
-/** An assignment, whose value may be quoted and then have several lines; or a line that has none. */
+/** Matches an assignment, whose quoted value may span several lines, or else a blank or comment line. */
 const ENTRY =
   /[^\S\n]*(?:(?:export[^\S\n]+)?([\w.-]+)[^\S\n]*=([^\S\n]*(?:"[^"]*"|'[^']*'|`[^`]*`|(?!["'`])[^\n]*))[^\S\n]*(?:#[^\n]*)?|#[^\n]*|)(?:\n|$)/y;
 
-/** A # with no space before it begins a comment for Node.js, and is a part of the value for a shell. */
+/**
+ * Matches a # with no space before it. Node.js reads that as a comment, but a shell reads it as part of the
+ * value.
+ */
 const AMBIGUOUS = /^(?:\s*(?:"[^"]*"|'[^']*'|`[^`]*`)|(?!\s*["'`])[^#]*(?<!\s))#/;
 
 /**
- * Node.js reads the values, but passes over what it does not understand.
- * @throws ShiplogError `bad-request` naming a line that is no assignment.
+ * Parses a dotenv file. Node.js decodes each value, but this function checks the lines, because Node.js
+ * silently skips invalid ones.
+ * @throws ShiplogError `bad-request` with the number of the invalid line.
  */
 export function dotenvEntries(text: string): readonly KeyValue[] {
   const entries: KeyValue[] = [];

@@ -8,7 +8,7 @@ import { jsonPieces } from './import-json.ts';
 export interface ForeignEntry {
   readonly key: Buffer;
   readonly value: Buffer;
-  /** What ties the key's lifetime to a client; undefined for a permanent key. */
+  /** Names what ties the key's lifetime to a client. It is undefined for a permanent key. */
   readonly heldBy: 'lease' | 'session' | undefined;
   readonly hasFlags: boolean;
 }
@@ -52,7 +52,7 @@ export function etcdEntryOf(piece: string): ForeignEntry {
 
 /**
  * Converts an entry as the user has chosen. Returns undefined for an entry that is left out.
- * @throws ChoiceNeededError where the entry needs a choice that the user has not made.
+ * @throws ChoiceNeededError if the entry needs a choice that the user has not made.
  */
 export function recordOf(entry: ForeignEntry, { choices, notices }: ReadContext): ImportRecord | undefined {
   const { leased, binary, flags } = choices;
@@ -105,7 +105,7 @@ export function recordOf(entry: ForeignEntry, { choices, notices }: ReadContext)
 
 /**
  * Yields the entries of an etcd export, which is an object with the array `kvs` among a few short fields.
- * @throws ShiplogError `export-incomplete`, after the last entry, where etcd says that it has more keys.
+ * @throws ShiplogError `export-incomplete`, after the last entry, if etcd says that it has more keys.
  */
 export async function* etcdPieces(text: AsyncIterable<string>): AsyncGenerator<readonly string[], void> {
   // The envelope is the export without its entries.

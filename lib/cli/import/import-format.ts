@@ -1,32 +1,32 @@
 /**
- * Tells by the beginning of a file how its keys and values are written. What can't be imported comes with the
- * command that helps.
+ * Detects the format of an import file from its first bytes. For an unsupported format, the result suggests a
+ * command that converts the file.
  */
 import { KIB } from '../../base/limits.ts';
 
 export type ImportFormat =
-  /** As `/import` takes them: a record on each line. */
+  /** The file has one JSON record per line, which `/import` accepts unchanged. */
   | { readonly kind: 'lines' }
-  /** Objects with `key` and `value`, in an array or one after another, on any number of lines. */
+  /** The file has objects with `key` and `value`, in an array or one after another, with any line breaks. */
   | { readonly kind: 'documents' }
-  /** One object: its names are the keys. */
+  /** The file is one JSON object whose property names are the keys. */
   | { readonly kind: 'object' }
-  /** CSV and its relatives, with a header. */
+  /** The file is CSV or a similar table with a header line. */
   | ({ readonly kind: 'table' } & TableFormat)
-  /** `hint` names the format and what to do. In it, FILE stands for the name of the file. */
+  /** The file can't be imported as it is. `hint` says what to do, with FILE in place of the file's name. */
   | { readonly kind: 'foreign'; readonly hint: string };
 
 export interface TableFormat {
   readonly delimiter: string;
-  /** Number of the line with the header. */
+  /** The number of the line that holds the header. */
   readonly headerLine: 1 | 2;
-  /** The header has white space around its delimiters: then that belongs to no cell. */
+  /** True if the header has white space around its delimiters. Then all cells are trimmed. */
   readonly isSpaced: boolean;
 }
 
 type ForeignFormat = Extract<ImportFormat, { kind: 'foreign' }>;
 
-/** What is looked at before the format is decided. */
+/** Format detection reads at most this many bytes. */
 export const HEAD_BYTES_MAX = 64 * KIB;
 
 const LINES: ImportFormat = { kind: 'lines' };
@@ -36,7 +36,7 @@ const OBJECT: ImportFormat = { kind: 'object' };
 const UTF16_HINT =
   'this is UTF-16 text: save it as UTF-8, or use: iconv -f UTF-16 -t UTF-8 FILE | shiplog import';
 
-/** Files that begin with certain bytes, written here as Latin-1. */
+/** The magic bytes of unsupported formats, written as Latin-1, each with its hint for the user. */
 const SIGNATURES: readonly (readonly [signature: string, hint: string])[] = [
   ['\x1f\x8b', 'this is compressed with gzip: zcat FILE | shiplog import'],
   ['\x28\xb5\x2f\xfd', 'this is compressed with Zstandard: zstdcat FILE | shiplog import'],
@@ -87,8 +87,8 @@ const TABLE_WITHOUT_HEADER: ImportFormat = {
 };
 
 /**
- * Undefined where more has to be read first.
- * @param isWhole True where `head` is the whole file.
+ * Returns the file's format, or undefined if more bytes are needed.
+ * @param isWhole True if `head` is the whole file.
  */
 export function recognizeFormat(head: Buffer, isWhole: boolean): ImportFormat | undefined {
   const isAll = isWhole || head.length >= HEAD_BYTES_MAX;
@@ -97,21 +97,21 @@ export function recognizeFormat(head: Buffer, isWhole: boolean): ImportFormat | 
     if (beginning.startsWith(signature)) return { kind: 'foreign', hint };
     if (!isAll && signature.startsWith(beginning)) return undefined;
   }
-  // ASCII in UTF-16, without a byte order mark.
+  // Detect UTF-16 without a byte order mark: an ASCII character then has a zero byte beside it.
   if (/^(?:\0[^\0]|[^\0]\0)/.test(beginning)) {
     return {
       kind: 'foreign',
       hint: UTF16_HINT.replace('-f UTF-16', beginning.startsWith('\0') ? '-f UTF-16BE' : '-f UTF-16LE'),
     };
   }
-  // This also takes away a byte order mark.
+  // `trimStart` also removes a byte order mark.
   const text = head.toString('utf8').trimStart();
   if (text === '') return isAll ? LINES : undefined;
   if (text.startsWith('[')) return DOCUMENTS;
   return text.startsWith('{') ? formatOfObjects(text, isAll) : formatOfText(text, isAll);
 }
 
-/** A record as another program exports it; undefined for all others. */
+/** Returns the format if the record comes from etcd, Consul or redis-dump, else undefined. */
 export function foreignFormatOf(record: object): ForeignFormat | undefined {
   if ('kvs' in record || 'mod_revision' in record) return ETCD;
   if ('flags' in record || 'Flags' in record) return CONSUL;
@@ -121,8 +121,8 @@ export function foreignFormatOf(record: object): ForeignFormat | undefined {
 
 function formatOfObjects(text: string, isAll: boolean): ImportFormat | undefined {
   if (/^\{\s*"(?:header|kvs)"\s*:\s*[{[]/.test(text)) return ETCD;
-  // No object that is spread over lines has a second one there: the first line is wrong, which the node
-  // explains.
+  // If the second line opens an object too, the file has one record per line, even if the first line is
+  // malformed. The node then reports the error.
   const isFirstLineWhole = /^[^\n]*\n\s*\{/.test(text);
   const end = endOfDocument(text);
   if (end === undefined) {
@@ -138,7 +138,8 @@ function formatOfObjects(text: string, isAll: boolean): ImportFormat | undefined
   if (first === undefined) return records;
   const foreign = foreignFormatOf(first);
   if (foreign !== undefined) return foreign;
-  // With other names beside them it may be meant either way: the node refuses it.
+  // An object with a record's field counts as a record. If it has other fields too, it is ambiguous, and the
+  // node refuses it.
   if (
     ['key', 'value', 'del'].some((name) => name in first) ||
     ('type' in first && ['header', 'footer', 'failed'].includes(String(first.type)))
@@ -151,7 +152,7 @@ function formatOfObjects(text: string, isAll: boolean): ImportFormat | undefined
 
 function formatOfText(text: string, isAll: boolean): ImportFormat | undefined {
   const lines = text.split(/\r\n|\n|\r/);
-  // A line for spreadsheets, which names the delimiter.
+  // Spreadsheets may write a `sep=` line before the header, to name the delimiter.
   const headerLine = /^sep=.$/.test(lines[0]!) ? 2 : 1;
   if (lines.length <= headerLine && !isAll) return undefined;
   const header = lines[headerLine - 1] ?? '';
@@ -173,7 +174,7 @@ function formatOfText(text: string, isAll: boolean): ImportFormat | undefined {
   return /[,;\t]/.test(line) ? TABLE_WITHOUT_HEADER : LINES;
 }
 
-/** As people and spreadsheets write it: `"Key" ` is `key`. */
+/** Normalizes a header cell: strips spaces and quotes, and converts it to lower case. */
 export function columnName(cell: string): string {
   return cell
     .trim()
@@ -182,7 +183,7 @@ export function columnName(cell: string): string {
     .toLowerCase();
 }
 
-/** Index behind the object that `text` begins with; undefined where it does not end here. */
+/** Returns the index after the JSON object that starts `text`, or undefined if the object is incomplete. */
 function endOfDocument(text: string): number | undefined {
   let depth = 0;
   for (const { 0: token, index } of text.matchAll(/"(?:[^"\\]|\\[^])*(?:"|$)|[{}[\]]/g)) {

@@ -1,8 +1,9 @@
-/** Cuts JSON into pieces that are small enough to be parsed, as it arrives. */
+/** Splits streamed JSON into pieces that are small enough to parse one by one. */
 import { ShiplogError } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
 
 /**
+ * Selects which parts of the JSON become pieces:
  * - `members`: the members of an object, each as `"name": value`
  * - `documents`: objects that follow one another, or are the elements of an array
  * - `one-array`: the elements of an array; the text after it is returned
@@ -10,8 +11,8 @@ import { KIB, LIMITS } from '../../base/limits.ts';
 export type JsonContainer = 'members' | 'documents' | 'one-array';
 
 /**
- * The text of each piece; for each chunk those that end in it.
- * @throws ShiplogError `bad-json` where the end is missing, or something follows it.
+ * Yields, for each chunk of text, the pieces that end in that chunk.
+ * @throws ShiplogError `bad-json` if the JSON is truncated or has stray text.
  */
 export async function* jsonPieces(
   text: AsyncIterable<string>,
@@ -22,27 +23,30 @@ export async function* jsonPieces(
   return splitter.end();
 }
 
-/** What can change the state outside a string, and inside. */
+/** These patterns match the characters that change the splitter's state, outside and inside a string. */
 const OUTSIDE = /["{}[\],]/g;
 const INSIDE = /["\\]/g;
 
 const TAIL_LENGTH_MAX = 64 * KIB;
 
 class JsonSplitter {
-  /** Of the brackets whose content is cut. */
+  /**
+   * Has 1 for the kind of top-level bracket whose content is split, and 0 for the kind that is itself a
+   * piece.
+   */
   readonly #containerDepth: { readonly '[': 0 | 1; readonly '{': 0 | 1 };
   #depth = 0;
-  /** 1 within an array or object whose parts are the pieces. */
+  /** The nesting depth of the pieces: 1 inside a container that is being split, else 0. */
   #pieceDepth: 0 | 1 = 0;
   #isInString = false;
-  /** A chunk ended with the backslash of an escape. */
+  /** True if the previous chunk ended with the backslash of an escape sequence. */
   #isEscaped = false;
   #rest = '';
   readonly #isOnlyOne: boolean;
   #isDone = false;
-  /** The start of the text after the array, for `one-array`. */
+  /** In `one-array` mode, this holds the start of the text after the array. */
   #tail = '';
-  /** A comma came, so that another piece has to follow. */
+  /** True after a comma, when another piece must follow. */
   #isPieceDue = false;
 
   constructor(container: JsonContainer) {

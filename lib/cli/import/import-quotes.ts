@@ -1,14 +1,17 @@
 /**
- * Tables with tabs or bars come in two dialects. Spreadsheets quote cells as in CSV. To psql, mysql and
- * jq, a quotation mark is an ordinary character. This module tells the two apart by a sample that begins
- * at the first quotation mark, and rewrites the second dialect as the first, line for line.
+ * Tables with tabs or bars come in two dialects. Spreadsheets quote cells as in CSV. To psql, mysql and jq, a
+ * quotation mark is an ordinary character. This module detects the dialect from a sample that begins at the
+ * first quotation mark, and rewrites the second dialect as the first, line for line.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
 import { ChoiceNeededError, type QuoteStyle, type ReadContext } from './import-choices.ts';
 import type { TableFormat } from './import-format.ts';
 
-/** `unsure`: the only quotation marks enclose plain text, as in `"dark"`. They are kept, with a notice. */
+/**
+ * `unsure` means that quotation marks only enclose plain text, as in `"dark"`. The import keeps them and
+ * prints a notice.
+ */
 type Dialect = QuoteStyle | 'unsure';
 
 const SAMPLE_LENGTH = 64 * KIB;
@@ -19,7 +22,7 @@ const BOTH_CHOICES = '--quotes csv reads them as a spreadsheet does, --quotes li
 
 /**
  * Yields the text of a table with CSV quoting.
- * @throws ChoiceNeededError where the table can be read in both ways, and a wrong guess would garble it.
+ * @throws ChoiceNeededError if the table can be read in both ways, and a wrong guess would garble it.
  */
 export async function* withCsvQuoting(
   text: AsyncIterable<string>,
@@ -62,7 +65,7 @@ export async function* withCsvQuoting(
   yield rewrite(sample);
 }
 
-/** Cuts the text at line ends, and never between a CR and its LF. */
+/** Yields the text in blocks of whole lines, and never cuts between a CR and its LF. */
 async function* wholeLines(text: AsyncIterable<string>): AsyncGenerator<string, void> {
   let rest = '';
   for await (const chunk of text) {
@@ -81,7 +84,7 @@ async function* wholeLines(text: AsyncIterable<string>): AsyncGenerator<string, 
 interface SamplePlace {
   /** The number of the sample's first line. */
   readonly line: number;
-  /** True where the file ends with the sample. */
+  /** True if the file ends with the sample. */
   readonly isWhole: boolean;
 }
 
@@ -96,7 +99,8 @@ function detectDialect(sample: string, delimiter: string, { line, isWhole }: Sam
     if (match === null) {
       // The sample may end within a cell that has several lines.
       const isCutOff = !isWhole && /^ *"[^"]*(?:""[^"]*)*$/.test(sample.slice(index));
-      // A file that has shown CSV quoting is damaged here, which the parser will report.
+      // The sample is not valid CSV here. If earlier cells used CSV quoting, the file is damaged, and the
+      // parser will report it.
       if (!isCutOff) return isCsv ? 'csv' : 'literal';
       if (!spansRows(sample.slice(index).trimEnd(), delimiter)) isCsv = true;
       else ambiguousIndex ??= index;
@@ -106,7 +110,7 @@ function detectDialect(sample: string, delimiter: string, { line, isWhole }: Sam
     if (quoted !== undefined) {
       const needsQuotes = /["\r\n]/.test(quoted) || quoted.includes(delimiter);
       if (spansRows(quoted, delimiter)) ambiguousIndex ??= index;
-      // A program that quotes the key as well as the value quotes every cell.
+      // Two quoted cells in a row indicate CSV from a program that quotes every cell.
       else if (needsQuotes || isAfterQuotedCell) isCsv = true;
     }
     isAfterQuotedCell = quoted !== undefined && end === delimiter;
@@ -116,7 +120,7 @@ function detectDialect(sample: string, delimiter: string, { line, isWhole }: Sam
   throw ambiguous(`in line ${line + sample.slice(0, ambiguousIndex).split(LINE_END).length - 1}`);
 }
 
-/** True where the further lines of a quoted cell could also be rows of their own. */
+/** Returns true if the continuation lines of a quoted cell could also be separate rows. */
 function spansRows(content: string, delimiter: string): boolean {
   const furtherLines = content
     .split(LINE_END)
@@ -125,7 +129,7 @@ function spansRows(content: string, delimiter: string): boolean {
   return furtherLines.length > 0 && furtherLines.every((line) => line.includes(delimiter));
 }
 
-/** True for a cell with doubled quotation marks inside, or with an opening one that is not closed. */
+/** Returns true if the cell has doubled quotation marks inside, or an opening one that is not closed. */
 function needsCsvQuoting(cell: string): boolean {
   return /^"[^"]*(?:""[^"]*)*"?$/.test(cell) && !/^"[^"]*"$/.test(cell);
 }

@@ -1,4 +1,4 @@
-/** Turns what a file holds into the records that `/import` takes, one a line. */
+/** Converts the supported file formats into the JSON lines that `/import` accepts. */
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
 import { ChoiceNeededError, type ReadContext } from './import-choices.ts';
@@ -10,7 +10,7 @@ import { withCsvQuoting } from './import-quotes.ts';
 import { tableRows } from './import-table.ts';
 import type { KeyValue } from './key-value.ts';
 
-/** Those that can't be told by looking at a file, or whose values would have to be guessed. */
+/** The formats that need `--format`, because detecting them or decoding their values would be a guess. */
 export const NAMED_FORMATS = ['consul', 'etcd', 'dotenv'] as const;
 export type NamedFormat = (typeof NAMED_FORMATS)[number];
 
@@ -20,8 +20,8 @@ export type RecordFormat =
 const DOTENV_LENGTH_MAX = 16 * MIB;
 
 /**
- * The lines of the records in `text`, in their order.
- * @throws ShiplogError naming a record that can't be read, after all before it.
+ * Yields the records in `text` as JSON lines, in order.
+ * @throws ShiplogError for an unreadable record, after all earlier records have been yielded.
  */
 export async function* recordLines(
   text: AsyncIterable<string>,
@@ -51,8 +51,8 @@ export async function* recordLines(
 }
 
 /**
- * In batches, as they arrive; a record is read when it is its turn, so that one that is wrong holds back none
- * before it.
+ * Yields the records in batches. Each record is parsed lazily, so an invalid record does not block earlier
+ * ones in its batch.
  */
 function recordsOf(
   text: AsyncIterable<string>,
@@ -86,7 +86,7 @@ async function* converted<T>(
   }
 }
 
-/** What else is wrong with it the node says. */
+/** Parses one record and refuses exports of other stores. The node does all other validation. */
 function documentOf(piece: string): unknown {
   const document: unknown = JSON.parse(piece);
   const foreign = typeof document === 'object' && document !== null ? foreignFormatOf(document) : undefined;
@@ -125,7 +125,7 @@ function foreignConverter(
   };
 }
 
-/** Such files are small. */
+/** Reads a whole dotenv file into memory, since such files are small, and yields its entries. */
 async function* dotenvFile(text: AsyncIterable<string>): AsyncGenerator<readonly KeyValue[], void> {
   let whole = '';
   for await (const chunk of text) {

@@ -1,4 +1,4 @@
-/** What `shiplog import` was given, as the lines that `/import` takes. */
+/** Turns the input of `shiplog import`, in any supported format, into the lines that `/import` accepts. */
 import { ShiplogError } from '../../base/errors.ts';
 import { type ImportChoices, ImportNotices } from './import-choices.ts';
 import { type ImportFormat, recognizeFormat } from './import-format.ts';
@@ -7,16 +7,18 @@ import { commandLine } from '../terminal/command-line.ts';
 
 export interface ImportSourceOptions {
   readonly bytes: AsyncIterable<Uint8Array>;
-  /** For messages that name a command; `-` is standard input. */
+  /** The file's name, for the commands that error messages suggest. `-` means standard input. */
   readonly file: string;
-  /** Undefined where the content tells. */
+  /** The value of `--format`, or undefined to detect the format from the content. */
   readonly format: NamedFormat | undefined;
   readonly choices?: ImportChoices;
   /** The number of records at the start that the node ignores. */
   readonly skip?: number;
 }
 
-/** What the node counts as a line, by its name in the file. */
+/**
+ * The word that messages use for one imported item. The node counts lines, but a converted file has records.
+ */
 export type ImportUnit = 'line' | 'record';
 
 export class ImportSource {
@@ -28,12 +30,15 @@ export class ImportSource {
     this.#options = options;
   }
 
-  /** Known when the first line is there. */
+  /** Returns the unit for messages. It is final once `lines` has yielded for the first time. */
   get unit(): ImportUnit {
     return this.#unit;
   }
 
-  /** @throws ShiplogError where the file is of another format, or is damaged. */
+  /**
+   * Yields the input as JSON lines.
+   * @throws ShiplogError if the format is unsupported or the file is damaged.
+   */
   async *lines(): AsyncGenerator<Uint8Array, void> {
     const source = this.#options.bytes[Symbol.asyncIterator]();
     try {
@@ -53,7 +58,7 @@ export class ImportSource {
     }
   }
 
-  /** Reads no more than it takes: the lines of a pipe may come one a minute. */
+  /** Detects the format, and reads no more than necessary, because a pipe may deliver its lines slowly. */
   async #recognize(
     source: AsyncIterator<Uint8Array>,
     head: Buffer[],
@@ -82,7 +87,10 @@ async function* joined(
   for (let next = await rest.next(); next.done !== true; next = await rest.next()) yield next.value;
 }
 
-/** @throws ShiplogError `bad-utf8`: replacing what can't be read would change a value in silence. */
+/**
+ * Decodes UTF-8 strictly, because replacing invalid bytes would silently change a value.
+ * @throws ShiplogError `bad-utf8`.
+ */
 async function* decoded(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<string, void> {
   const decoder = new TextDecoder('utf-8', { fatal: true });
   try {

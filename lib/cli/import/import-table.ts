@@ -5,12 +5,12 @@ import { LIMITS } from '../../base/limits.ts';
 import { type TableFormat, columnName } from './import-format.ts';
 import type { KeyValue } from './key-value.ts';
 
-/** Files that several programs wrote to have different ones. */
+/** All line endings are accepted, because a file that several programs wrote to may mix them. */
 const LINE_ENDS = ['\r\n', '\n', '\r'];
 
 /**
- * The rows of a table whose header names the columns `key` and `value`; empty rows are none.
- * @throws ShiplogError `bad-request` naming the line.
+ * Yields the rows of a table whose header names the columns `key` and `value`. Empty rows are skipped.
+ * @throws ShiplogError `bad-request` with the number of the invalid line.
  */
 export async function* tableRows(
   text: AsyncIterable<string>,
@@ -18,7 +18,7 @@ export async function* tableRows(
 ): AsyncGenerator<readonly KeyValue[], void> {
   let columns: Columns | undefined;
   let rows: KeyValue[] = [];
-  // Taken here, not from the stream: that forgets at an error what it has read before.
+  // Collect rows in this callback, because the parser's stream discards buffered rows on an error.
   const takeRow = (cells: readonly string[], { lines }: { readonly lines: number }): null => {
     if (columns === undefined) columns = columnsOf(cells);
     else if (cells.some((cell) => cell.trim() !== '')) rows.push(rowOf(cells, columns, lines));
@@ -34,7 +34,7 @@ export async function* tableRows(
     max_record_size: LIMITS.importLineBytesMax,
     on_record: takeRow,
   });
-  // Told to whoever writes, too.
+  // Ignore the error event: the callbacks of `write` and `finished` receive the same error.
   parser.on('error', () => {});
   const takeRows = (): readonly KeyValue[] => {
     const taken = rows;
@@ -71,7 +71,7 @@ function columnsOf(header: readonly string[]): Columns {
   const other = names.findIndex(
     (name, index) => name !== '' && ((name !== 'key' && name !== 'value') || names.indexOf(name) !== index),
   );
-  // What would be left out might be missed later.
+  // Refuse extra columns, because ignoring them would silently drop data.
   if (other !== -1) {
     throw new ShiplogError(
       'bad-request',
@@ -81,7 +81,7 @@ function columnsOf(header: readonly string[]): Columns {
   return { key: names.indexOf('key'), value: names.indexOf('value') };
 }
 
-/** Spreadsheets leave empty cells behind the last column. */
+/** Converts cells to a record. Extra cells are allowed only if empty, because spreadsheets pad their rows. */
 function rowOf(cells: readonly string[], columns: Columns, line: number): KeyValue {
   const [key, value] = [cells[columns.key], cells[columns.value]];
   if (key === undefined || value === undefined) {

@@ -1,4 +1,4 @@
-/** Where the log is that somebody means who names a directory. */
+/** Finds the write-ahead log in a directory that the user named. */
 import type { LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import type { Disk } from '../../env/disk/disk.ts';
@@ -7,14 +7,15 @@ import { firstLsnOfFileName } from '../../storage/wal/segment-header.ts';
 
 export interface LogLocation {
   readonly directory: string;
-  /** Only a data directory tells these. */
+  /** The cluster id and the base are known only if the user named a data directory. */
   readonly clusterId?: string;
   readonly base?: LogPoint;
 }
 
 /**
- * Takes a data directory or a directory of segments.
- * @throws ShiplogError `data-directory-invalid` where it is neither: no log must not pass for a sound one.
+ * Locates the log in a data directory or a directory of segments.
+ * @throws ShiplogError `data-directory-invalid` for any other directory, so that a missing log is never
+ * reported as sound.
  */
 export async function locateLog(disk: Disk, directory: string): Promise<LogLocation> {
   const current = await readCurrent(disk, directory);

@@ -1,4 +1,4 @@
-/** A log, for eyes and for programs: one line for each record. */
+/** Prints a log with one line per record, as text or as JSON. */
 import { unreachable } from '../../base/errors.ts';
 import { hex32 } from '../../base/integers.ts';
 import type { Operation } from '../../protocol/operation.ts';
@@ -15,14 +15,15 @@ export interface LogPrinterOptions {
   readonly withValues: boolean;
 }
 
-/** Years beyond this have no calendar. */
+/** The largest timestamp that a `Date` can represent. */
 const CALENDAR_MS_MAX = 8.64e15;
 
 export class LogPrinter {
   readonly #terminal: Terminal;
   readonly #options: LogPrinterOptions;
   /**
-   * A frame names its epoch by number alone; the ids stand in headers, epoch-begin records and heartbeats.
+   * Maps epoch numbers to ids. A frame has only the number; the id comes from segment headers, epoch-begin
+   * records and heartbeats.
    */
   readonly #epochIds = new Map<number, string>();
 
@@ -157,7 +158,9 @@ export class LogPrinter {
     if (parent !== null) this.#epochIds.set(parent.number, parent.id);
   }
 
-  /** Undefined while the epoch's id is not known: a stream may begin in the middle of an epoch. */
+  /**
+   * Formats a position, or returns undefined if the epoch's id is unknown because the stream began mid-epoch.
+   */
   #position(epochNumber: number, lsn: number): string | undefined {
     const id = this.#epochIds.get(epochNumber);
     return id === undefined ? undefined : formatPosition({ epochNumber, epochTag: epochTagOf(id), lsn });
@@ -170,7 +173,7 @@ export class LogPrinter {
   }
 }
 
-/** For eyes only: it is no position that a node would take. */
+/** Formats a position whose epoch id is unknown. The result is for display only; no node accepts it. */
 function untagged(epochNumber: number, lsn: number): string {
   return `${epochNumber}.?-${lsn}`;
 }

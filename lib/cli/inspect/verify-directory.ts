@@ -1,4 +1,4 @@
-/** `shiplog verify DIRECTORY`: the data of a node that is stopped. */
+/** `shiplog verify DIRECTORY` checks the data of a stopped node. */
 import { DAMAGE_REMEDY } from '../../storage/damage-remedy.ts';
 import { ShiplogError, unreachable } from '../../base/errors.ts';
 import { formatPosition } from '../../protocol/position.ts';
@@ -13,8 +13,9 @@ import { withDirectoryOwner } from '../files/directory-owner.ts';
 import { readableBytes } from '../terminal/terminal.ts';
 
 /**
- * @throws ShiplogError `data-directory-in-use` while a node runs on it, `data-directory-invalid` where it is
- * none.
+ * Verifies a data directory and prints the result.
+ * @throws ShiplogError `data-directory-in-use` while a node runs on it, or `data-directory-invalid` if `path`
+ * is not a data directory.
  */
 export async function verifyDataDirectory(
   context: CommandContext,
@@ -23,7 +24,7 @@ export async function verifyDataDirectory(
 ): Promise<void> {
   const { terminal, environment } = context;
   const { disk } = environment;
-  // Before the lock, which would make its file in any directory.
+  // Check the directory before locking it, because the lock would create its file in any directory.
   const { identity, current } = await readDataDirectory(disk, path);
   if (current === undefined) {
     throw new ShiplogError(
@@ -32,7 +33,7 @@ export async function verifyDataDirectory(
         'there is no CURRENT file in it (for a wal directory: shiplog wal verify)',
     );
   }
-  // A start reads these, too, and refuses them where they are damaged.
+  // Load the member list and the votes too, because a node refuses to start if they are damaged.
   await MemberList.load(disk, path);
   await VoteBook.load(disk, path, identity?.nodeId ?? '');
   const bars = { log: terminal.progress('log'), table: terminal.progress('table') };
@@ -125,7 +126,8 @@ function conclude(
 ): void {
   if (isSound) {
     const olderCount = table?.olderCount ?? 0;
-    // LSN 1 opens the first epoch. What was written before the log begins may also be missing in the table.
+    // The check is complete only if the log starts at LSN 1, which opens the first epoch. Otherwise older
+    // rows could be missing from the table unnoticed.
     if (olderCount === 0 && log.start.lsn <= 1) return terminal.success(`${path} is sound`);
     const unchecked = olderCount === 0 ? 'whether older rows are missing' : `${olderCount} older rows`;
     terminal.fail(

@@ -13,7 +13,7 @@ import type { CommandContext } from '../command-context.ts';
 import { locateLog } from './log-location.ts';
 import { LogPrinter } from './log-printer.ts';
 
-/** `results` is where the lines go: the command ends when nobody reads them any more. */
+/** Adds `shiplog wal dump`. The command ends early if the reader of the `results` stream closes it. */
 export function addWalDumpCommand(wal: Command, context: CommandContext, results: Writable): void {
   wal
     .command('dump')
@@ -45,7 +45,7 @@ Exit code 5: not all of it could be read. On a running node, that may be a write
     )
     .action(async (source: string, options: { values?: boolean; json?: boolean }) => {
       const reader: ResultReader = { isGone: false };
-      // `| head`: a stream would otherwise go on for ever, with nobody looking.
+      // Stop when the reader closes the pipe, as `| head` does. A live stream would otherwise never end.
       results.once('error', () => {
         reader.isGone = true;
       });
@@ -74,14 +74,14 @@ interface ResultReader {
 
 async function segmentPathsOf(disk: Disk, source: string): Promise<string[]> {
   if (!(await disk.exists(source))) throw new ShiplogError('bad-request', `there is no ${source}`);
-  // Only a directory has an entry for itself.
+  // The path `source/.` exists only if `source` is a directory.
   if (!(await disk.exists(`${source}/.`))) return [source];
   const { directory } = await locateLog(disk, source);
   const names = await disk.list(directory);
   return names.filter((name) => firstLsnOfFileName(name) !== undefined).map((name) => `${directory}/${name}`);
 }
 
-/** @returns what could not be read, and why; the rest was printed. */
+/** Prints all readable records of the files, and returns an error message for each damaged file. */
 async function dumpFiles(
   disk: Disk,
   paths: readonly string[],
@@ -133,7 +133,10 @@ async function dumpFile(disk: Disk, path: string, printer: LogPrinter, results: 
   }
 }
 
-/** `curl URL/wal >FILE`: a stream, which begins with a control frame, or a refusal. */
+/**
+ * Returns true if the file is a saved response of `GET /wal`: a stream, which begins with a control frame, or
+ * a JSON error.
+ */
 async function isAnswerOfNode(file: DiskFile): Promise<boolean> {
   const first = Buffer.alloc(4);
   await file.readAt(0, first);
@@ -150,7 +153,9 @@ async function* contentOf(file: DiskFile): AsyncGenerator<Buffer, void> {
   }
 }
 
-/** Reads `GET /wal` as it comes, until it ends. A frame is printed once its chain is known to be right. */
+/**
+ * Prints a `GET /wal` stream as it arrives. Each frame is printed only after its chain checksum is verified.
+ */
 async function dumpStream(
   chunks: AsyncIterable<Buffer>,
   printer: LogPrinter,
@@ -176,7 +181,10 @@ async function dumpStream(
   }
 }
 
-/** The first frame of a stream that begins in the middle can't be held against anything. */
+/**
+ * Checks that a frame continues the previous one. The first frame of a stream that starts mid-log can't be
+ * checked.
+ */
 function checkFollows(
   header: FrameHeader,
   bytes: Buffer,
@@ -204,7 +212,7 @@ function operationsOf(header: FrameHeader, payload: Buffer): ReturnType<typeof d
   }
 }
 
-/** What is piped in by mistake: a node's refusal, or a segment. */
+/** Throws a helpful error if the input is a segment file or a node's JSON error instead of a stream. */
 function refuseOtherInput(chunk: Buffer): void {
   const text = chunk.toString('utf8', 0, 500);
   if (text.startsWith('SHIPLOGW')) {

@@ -1,8 +1,7 @@
 /**
- * One node of a local cluster: a `shiplog serve` process.
- *
- * The two hold a line between them, the node's standard input. To stop the node, its end is closed;
- * if this process dies, however it dies, the system closes it. Unlike a signal that can be said twice.
+ * One node of a local cluster, which is a `shiplog serve` child process. The node stops when its standard
+ * input closes. The parent closes that pipe to stop the node, and the kernel closes it if the parent dies.
+ * Unlike a second signal, a second close does not force an exit.
  */
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
@@ -18,15 +17,15 @@ export interface ClusterNodeOptions {
   readonly plan: PlannedNode;
   readonly environment: Environment;
   readonly client: ShiplogClient;
-  /** Program and arguments of the node's process. */
+  /** The executable and arguments of the node's process. */
   readonly command: readonly [string, ...string[]];
   readonly variables: Readonly<Record<string, string | undefined>>;
-  /** A warning, an error, or something that is no log line. */
+  /** This callback receives the node's warnings and errors, and any output that is not a log line. */
   readonly onTrouble: (line: string) => void;
 }
 
 export interface NodeExit {
-  /** Exit code; null when a signal ended the process. */
+  /** The exit code, or null if a signal ended the process. */
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
   /** The last error that the node reported. */
@@ -37,7 +36,7 @@ const HEALTH_INTERVAL_MS = 40;
 
 export class ClusterNode {
   readonly plan: PlannedNode;
-  /** Resolves when the process is gone and all it said has been read. */
+  /** Resolves when the process has exited and all its output has been read. */
   readonly exited: Promise<NodeExit>;
   readonly #options: ClusterNodeOptions;
   readonly #child: ChildProcessByStdio<Writable, null, Readable>;
@@ -59,7 +58,7 @@ export class ClusterNode {
     const log = await LogFile.open(options.environment.disk, options.plan.logFile);
     const [program, ...args] = options.command;
     const child = spawn(program, args, { env: { ...options.variables }, stdio: ['pipe', 'ignore', 'pipe'] });
-    // When the node is gone, its end of the line is too.
+    // Ignore errors on the pipe, which breaks when the node exits.
     child.stdin.on('error', () => {});
     return new ClusterNode(options, child, log);
   }
@@ -69,32 +68,31 @@ export class ClusterNode {
   }
 
   /**
-   * Resolves with true once the node answers, or says that it waits for somebody; with false when it exits
-   * first.
+   * Resolves with true once the node is healthy or waits for an operator, and with false if it exits first.
    */
   async ready(): Promise<boolean> {
     while (!this.#hasExited) {
       const isHealthy = await this.#options.client.isHealthy().catch(() => undefined);
       const isUp = isHealthy === true || (isHealthy === false && (await this.#waitsForOperator()));
-      // Whoever answers for a process that is gone, it is not this node.
+      // If our process has exited, the response came from another program on the same port.
       if (isUp) return !this.#hasExited;
       await sleep(this.#options.environment.clock, HEALTH_INTERVAL_MS);
     }
     return false;
   }
 
-  /** Undefined where it does not answer. */
+  /** Returns the node's status, or undefined if the node does not answer. */
   async status(): Promise<StatusDocument | undefined> {
     return this.#hasExited ? undefined : this.#options.client.status().catch(() => undefined);
   }
 
-  /** A former primary follows again by itself; from any other fence only a person leads back. */
+  /** Returns true if the node is fenced until an operator acts. A superseded primary rejoins by itself. */
   async #waitsForOperator(): Promise<boolean> {
     const fence = (await this.status())?.fence;
     return fence != null && fence.kind !== 'superseded';
   }
 
-  /** Asks for a clean stop. May be called again. */
+  /** Asks the node to stop cleanly. Repeated calls are harmless. */
   stop(): void {
     this.#child.stdin.end();
   }
@@ -122,7 +120,8 @@ export class ClusterNode {
 
   async #readLines(stderr: Readable, log: LogFile): Promise<void> {
     for await (const line of createInterface({ input: stderr })) {
-      // A full disk must not end the nodes' stdout; they report it themselves.
+      // Keep reading the node's output even if the log file's disk is full. The node reports a full disk
+      // itself.
       await log.append(`${line}\n`).catch(() => {});
       const { level, text } = readLogLine(line);
       if (level === 'error') this.#lastError = text;
@@ -132,8 +131,8 @@ export class ClusterNode {
 }
 
 /**
- * @returns the line for people. What is no log line comes from a crash, or from main.ts before there is a
- * logger.
+ * Converts a JSON log line to readable text. Any other line counts as an error: it comes from a crash, or
+ * from main.ts before the logger exists.
  */
 function readLogLine(line: string): { readonly level: 'info' | 'warn' | 'error'; readonly text: string } {
   try {

@@ -1,33 +1,33 @@
 /**
- * The nodes of a local cluster: names, ports and places, who follows whom, and what to paste into a
- * shell. A name says which role a node had when the cluster began; a promotion may have changed it.
+ * Plans a local cluster: the nodes' names, ports and directories, their start order, and example commands. A
+ * node's name reflects its initial role, which a promotion may have changed.
  */
 import { ShiplogError } from '../../base/errors.ts';
 
 export interface PlannedNode {
-  /** `primary`, `replica-1`, `replica-2`, … */
+  /** The node's name: `primary`, `replica-1`, `replica-2` and so on. */
   readonly name: string;
   readonly port: number;
   readonly url: string;
   readonly dataDirectory: string;
   readonly logFile: string;
-  /** Undefined where the node knows by itself what to do. */
+  /** The URL for `--follow`, or undefined if the node needs none. */
   readonly follow: string | undefined;
 }
 
-/** What the data directory of a node says, before the node is started. */
+/** The state of a node's data directory before the node starts. */
 export interface FoundData {
   /**
-   * `none`: it will found a cluster, or join one. `primary`: it was the primary when it stopped;
-   * `fenced`: until another one was promoted.
+   * The node's stored role. `none` means no data: the node will found or join a cluster. `fenced` means that
+   * the node was the primary until another node was promoted.
    */
   readonly role: 'none' | 'primary' | 'fenced' | 'replica';
-  /** Highest epoch number that the node ever promised itself to. */
+  /** The highest epoch number for which the node has voted. */
   readonly promisedNumberMax: number;
 }
 
 export interface StartOrder {
-  /** Starts alone. The primary, where the data directories say who that is. */
+  /** This node starts before the others. It is the primary, if the data directories identify one. */
   readonly first: PlannedNode;
   readonly others: readonly PlannedNode[];
 }
@@ -43,8 +43,8 @@ const PORT_STEP = 11;
 export const REPLICAS_MAX = 12;
 
 /**
- * The primary comes first.
- * @throws ShiplogError `bad-config` where the ports don't fit.
+ * Plans the nodes, with the primary first.
+ * @throws ShiplogError `bad-config` if a port would exceed 65535.
  */
 export function planCluster({
   replicas,
@@ -65,7 +65,7 @@ export function planCluster({
     port: port + index * PORT_STEP,
     url: `http://${HOST}:${port + index * PORT_STEP}`,
     dataDirectory: `${dataDirectory}/${name}`,
-    // Beside the data directory, which is the node's alone.
+    // The log file lies beside the data directory, because only the node may write inside it.
     logFile: `${dataDirectory}/${name}.log`,
     follow: index === 0 ? undefined : primaryUrl,
   });
@@ -75,16 +75,18 @@ export function planCluster({
   ];
 }
 
-/** `number`: 1 for the first. */
+/** Returns the name of a replica. Numbers start at 1. */
 export function replicaName(number: number): string {
   return `replica-${number}`;
 }
 
 /**
- * Who starts first, and whom the others follow. Two primaries are in the directories when one was down while
- * the other was promoted: whoever was promoted has promised itself to a higher number, so it comes first, and
- * the other learns of it before it takes a write. That is only courtesy; fencing is the nodes' own.
- * @throws ShiplogError `data-directory-invalid` where a second cluster would be founded.
+ * Decides which node starts first, and which node the others follow.
+ *
+ * Two directories claim the primary role if one node was down while the other was promoted. The promoted node
+ * has voted for the higher epoch, so it starts first, and the old primary learns of it before accepting a
+ * write. Safety does not depend on this order, because the nodes fence themselves.
+ * @throws ShiplogError `data-directory-invalid` if the start would found a second cluster.
  */
 export function orderStart(
   nodes: readonly [PlannedNode, ...PlannedNode[]],
@@ -119,7 +121,7 @@ function lostPrimary(primary: PlannedNode, replica: PlannedNode): ShiplogError {
   );
 }
 
-/** Flags of `shiplog serve` for one node. */
+/** Returns the flags of `shiplog serve` for one node. */
 export function serveFlags(node: PlannedNode): readonly string[] {
   return [
     ...['--name', node.name],
@@ -132,7 +134,10 @@ export function serveFlags(node: PlannedNode): readonly string[] {
   ];
 }
 
-/** Variables that would make all nodes the same node, or point them somewhere else. */
+/**
+ * The nodes don't inherit these variables, which would give them all the same identity or point them to
+ * another cluster.
+ */
 const OWN_VARIABLES: ReadonlySet<string> = new Set([
   'SHIPLOG_CONFIG',
   'SHIPLOG_NAME',
@@ -143,7 +148,7 @@ const OWN_VARIABLES: ReadonlySet<string> = new Set([
   'SHIPLOG_FOLLOW',
   'SHIPLOG_PEERS',
   'SHIPLOG_NEW_CLUSTER',
-  // Mostly a client's, for other nodes than these.
+  // These credential variables are usually set for a client of some other cluster.
   'SHIPLOG_TOKEN_FILE',
   'SHIPLOG_CERT_FILE',
   'SHIPLOG_KEY_FILE',
@@ -152,8 +157,8 @@ const OWN_VARIABLES: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * The environment of one node: log level, limits and the like are for all of them. What is set on one node,
- * all others show at once.
+ * Returns the environment for each node. Shared settings, such as log level and limits, are inherited. The
+ * default ack level is `step`, so that a write is at once visible on all nodes.
  */
 export function serveVariables(
   variables: Readonly<Record<string, string | undefined>>,
@@ -166,8 +171,7 @@ export function serveVariables(
 }
 
 /**
- * Three calls that work as they are: a write, a read of it elsewhere, and a write on the node farthest from
- * the primary.
+ * Returns three example commands: a write to the first node, a read from the second, and a write to the last.
  */
 export function curlLines(nodes: readonly PlannedNode[]): readonly string[] {
   const first = nodes[0]!;

@@ -1,9 +1,9 @@
 import { type Disk, type DiskFile, writeFully } from '../../env/disk/disk.ts';
 
-/** A larger file is put aside as `FILE.1` when it is opened. */
+/** A log file above this size is renamed to `FILE.1` when it is opened. */
 const SIZE_BYTES_MAX = 16 * 1024 * 1024;
 
-/** A file that lines are appended to. What it holds is for people: it is not synced. */
+/** An append-only file for a node's log messages. It is only diagnostic, so it is never synced. */
 export class LogFile {
   readonly #file: DiskFile;
   #offset: number;
@@ -25,7 +25,7 @@ export class LogFile {
     return new LogFile(file, size);
   }
 
-  /** Calls don't overlap. */
+  /** Appends text. The caller must await each call before making the next. */
   async append(text: string): Promise<void> {
     const data = Buffer.from(text);
     await writeFully(this.#file, this.#offset, data);

@@ -1,7 +1,7 @@
 /**
- * Writes operations of a salvage file back. First every key is judged, then somebody is asked, then it is
- * written, each under the condition that the key is still as it was judged: whatever happened since wins.
- * Run again after it was interrupted, it finds what is written already in place.
+ * Writes the operations of a salvage file back to the cluster. The command classifies every key, asks the
+ * user, and then writes. Each write is conditional on the key being unchanged since it was classified, so a
+ * concurrent write always wins. After an interruption, a second run finds the finished writes in place.
  */
 import type { SyncedAck } from '../../protocol/ack-level.ts';
 import { ERROR_KINDS, type ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
@@ -16,21 +16,21 @@ export interface ApplyRules {
   readonly ack: SyncedAck | undefined;
 }
 
-/** What came of each key of the file: the numbers add up to all keys. */
+/** Counts the keys of a salvage file by outcome. The counts add up to the number of keys in the file. */
 export interface ApplyAccount {
   readonly applied: number;
-  /** Said by the cluster already. */
+  /** The number of keys that already had the salvaged state in the cluster. */
   readonly inPlace: number;
-  /** Left alone, because the rules don't include them. */
+  /** The numbers of keys that were skipped because the rules exclude their class. */
   readonly skipped: Readonly<Record<Exclude<OperationClass, 'in-place'>, number>>;
-  /** Not asked for. */
+  /** The number of keys that `--key` did not select. */
   readonly leftOut: number;
-  /** Somebody wrote the key between the judgement and the write: left alone. */
+  /** The keys that another client wrote after they were classified. They were left unchanged. */
   readonly supersededMeanwhile: readonly string[];
-  /** No answer that tells. */
+  /** The keys whose write may or may not have happened. */
   readonly unknown: readonly string[];
   readonly notTried: number;
-  /** Why it ended before its end. */
+  /** The error or signal that stopped the run early, or undefined. */
   readonly stoppedBy: unknown;
 }
 
@@ -38,11 +38,14 @@ export interface ApplyPlan {
   readonly counts: ClassCounts;
   readonly chosenPuts: number;
   readonly chosenDeletes: number;
-  /** The positions that were judged, by key. */
+  /**
+   * Maps each key to be written to the position that it had when it was classified, or to null if it was
+   * absent.
+   */
   readonly chosen: ReadonlyMap<string, string | null>;
 }
 
-/** Judges every key. Nothing is written. */
+/** Classifies every key and selects the keys to write. This function writes nothing. */
 export async function planApply(comparison: SalvageComparison, rules: ApplyRules): Promise<ApplyPlan> {
   const counts = noCounts();
   const chosen = new Map<string, string | null>();
@@ -71,7 +74,10 @@ function isChosen(judged: JudgedWrite, { absent, overwrite }: ApplyRules): boole
   }
 }
 
-/** Stops, with a whole account, at the first failure that others would share, and at the first signal. */
+/**
+ * Writes the planned keys. It stops early at a signal, or at a failure that later writes would hit too, and
+ * still accounts for every key.
+ */
 export async function executeApply(
   context: CommandContext,
   comparison: SalvageComparison,
@@ -129,7 +135,7 @@ export async function executeApply(
   };
 }
 
-/** The account of a run that has written nothing. */
+/** Returns the counts for a run that has written nothing. */
 export function untouched(
   comparison: SalvageComparison,
   { counts, chosen }: ApplyPlan,
@@ -151,7 +157,7 @@ export function untouched(
   };
 }
 
-/** Nothing of the file is left to decide. */
+/** Returns true if no key of the file still needs a decision. */
 export function isDecided({
   skipped,
   leftOut,
@@ -184,23 +190,23 @@ async function writeBack(
       });
       return { kind: 'applied' };
     }
-    // A key that is gone needs no delete.
+    // If the key is already gone, the delete counts as in place.
     return { kind: (await client.del(write.key, options)) === undefined ? 'in-place' : 'applied' };
   } catch (error) {
     if (isShiplogError(error, 'precondition-failed')) return { kind: 'superseded' };
-    // Carried out; only the node in between does not show it yet.
+    // The write succeeded; only the forwarding replica has not applied it yet.
     if (isShiplogError(error, 'not-shown-yet')) return { kind: 'applied' };
     return { kind: isShiplogError(error) && mayBeWritten(error) ? 'unknown' : 'refused', error };
   }
 }
 
-/** True unless the node, or the connection that was never made, has said that nothing was written. */
+/** Returns true unless the error proves that nothing was written, as a refusal or a failed connect does. */
 function mayBeWritten(error: ShiplogError): boolean {
   const { status, retryable } = ERROR_KINDS[error.code];
   return error.code === 'peer-protocol' || (status >= 500 && status !== 503 && !retryable);
 }
 
-/** In words, for people. */
+/** Returns the message for a run that stopped early. */
 export function describeStop(account: ApplyAccount): string {
   return (
     `stopped before the end: ${messageOf(account.stoppedBy)}; run the command again, ` +

@@ -1,4 +1,4 @@
-/** A salvage file beside the cluster that it was set aside from: read whole, then compared key by key. */
+/** Compares a salvage file with its cluster. It reads the whole file first, and then compares key by key. */
 import { ShiplogError } from '../../base/errors.ts';
 import { parsePosition } from '../../protocol/position.ts';
 import type { ShiplogClient } from '../../client/admin/shiplog-client.ts';
@@ -10,17 +10,17 @@ import type { LocatedSalvage } from './salvage-location.ts';
 import { findPrimaryWithProgress } from '../status/slow-nodes.ts';
 
 export interface ComparisonOptions {
-  /** The node to ask for the primary. */
+  /** The URL of the node that is asked where the primary is. */
   readonly url?: string;
-  /** Only these keys. */
+  /** If set, only these keys are compared. */
   readonly keys?: readonly string[];
-  /** Without a primary, any node will do, though it may be behind. */
+  /** If false and there is no primary, the comparison uses the node at `url`, which may be behind. */
   readonly needsPrimary: boolean;
 }
 
 export class SalvageComparison {
   readonly reader: SalvageReader;
-  /** The primary, or the node that was asked where there is none. */
+  /** The client of the primary, or of the node that was asked first if there is no primary. */
   readonly client: ShiplogClient;
   readonly nodeName: string;
   readonly isPrimary: boolean;
@@ -45,8 +45,10 @@ export class SalvageComparison {
   }
 
   /**
-   * @throws ShiplogError `data-directory-invalid` where the file is damaged, `other-cluster`, `no-primary`,
-   * `not-found` for a key that the file does not have; TransportError.
+   * Reads the file and finds the node to compare it with.
+   * @throws ShiplogError `data-directory-invalid` if the file is damaged, `not-found` if it lacks a requested
+   * key, `other-cluster` or `no-primary`.
+   * @throws TransportError if the node is unreachable.
    */
   static async open(
     context: CommandContext,
@@ -82,17 +84,17 @@ export class SalvageComparison {
     );
   }
 
-  /** Keys of the file, each with one operation that counts. */
+  /** Returns the number of distinct keys in the file. */
   get keyCount(): number {
     return this.#lastWrites.keyCount;
   }
 
-  /** Keys that were not asked for. */
+  /** Returns the number of keys in the file that the `keys` option did not select. */
   get leftOutCount(): number {
     return this.#keys === undefined ? 0 : this.keyCount - this.#keys.size;
   }
 
-  /** What has become of each key, in the order of the file, in portions. */
+  /** Yields the classification of each key, in batches and in file order. */
   async *judged(): AsyncGenerator<readonly JudgedWrite[], void> {
     const givenUp = {
       history: this.reader.history,
@@ -103,7 +105,7 @@ export class SalvageComparison {
     }
   }
 
-  /** The operations that count, in the order of the file. */
+  /** Yields the last write of each key, in batches and in file order, and shows a progress bar. */
   async *portions(label: string): ReturnType<LastWrites['portions']> {
     const bar = this.#context.terminal.progress(label);
     try {

@@ -1,11 +1,11 @@
 /**
- * What has become of the keys of a salvage file since. Of each key only the last operation counts, and the
- * key's last write in the cluster decides:
+ * Classifies the keys of a salvage file. For each key, the last operation in the file is compared with the
+ * key's last write in the cluster:
  *
- *   in place      the cluster says the same already: nothing is to be done
- *   still newest  last written at or before the fork: nobody has touched the key since
- *   superseded    written after the fork
- *   absent        there is no such key now: it may have been deleted after the fork, or is new
+ *   in place      the cluster already has the same state, so there is nothing to do
+ *   still newest  the cluster's last write is at or before the fork
+ *   superseded    the cluster's last write is after the fork
+ *   absent        the cluster lacks the key: it was deleted after the fork, or it is new
  */
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import { parsePosition } from '../../protocol/position.ts';
@@ -22,17 +22,17 @@ export type ClassCounts = Readonly<Record<OperationClass, number>>;
 export interface JudgedWrite {
   readonly write: SalvagedWrite;
   readonly class: OperationClass;
-  /** Position of the key's last write in the cluster, or null where there is no such key. */
+  /** The position of the key's last write in the cluster, or null if the cluster has no such key. */
   readonly current: string | null;
 }
 
-/** What was given up, and where it left the history that survives. */
+/** The history that a failover abandoned, and the LSN at which it forked from the surviving history. */
 export interface GivenUpHistory {
   readonly history: EpochHistory;
   readonly forkLsn: number;
 }
 
-/** `current`: what the cluster has under the key. */
+/** Classifies a salvaged write. `current` is the key's present value in the cluster, if it has one. */
 export function judgeWrite(
   write: SalvagedWrite,
   current: ReadValue | undefined,
@@ -46,15 +46,16 @@ export function judgeWrite(
 }
 
 /**
- * LSNs alone don't tell: both histories have some after the fork, and a later failover may have forked
- * below it. An operation at or before the fork is one that both have, so its epoch is there in ours too.
+ * Returns true if the position is in the part that both histories share. Comparing LSNs is not enough: a
+ * later failover may have forked below `forkLsn` and reused its LSNs. So the abandoned history must also
+ * contain the position's epoch.
  */
 function isBeforeFork(text: string, { history, forkLsn }: GivenUpHistory): boolean {
   const position = parsePosition(text);
   return position !== undefined && position.lsn <= forkLsn && history.contains(position);
 }
 
-/** The last operation of each key. */
+/** Tracks the last write of each key in a salvage file. */
 export class LastWrites {
   readonly #lsns = new Map<string, number>();
 
@@ -62,7 +63,10 @@ export class LastWrites {
     return this.#lsns.size;
   }
 
-  /** Rows of the table, which stand before operations of the log, are in no order: the LSN decides. */
+  /**
+   * Records an operation if it has its key's highest LSN so far. File order can't decide this, because the
+   * table rows at the start of the file are unordered.
+   */
   note(operation: SalvagedOperation): void {
     if (!isWrite(operation)) return;
     const lsn = lsnOf(operation);
@@ -73,7 +77,10 @@ export class LastWrites {
     return this.#lsns.has(key);
   }
 
-  /** From the file again, in its order, in portions that are small enough to be under way at once. */
+  /**
+   * Reads the file again and yields each key's last write, in batches that are small enough to send
+   * concurrently.
+   */
   async *portions(
     reader: SalvageReader,
     keys: ReadonlySet<string> | undefined,
@@ -102,12 +109,12 @@ export class LastWrites {
 }
 
 const PORTION_COUNT_MAX = 16;
-/** Of values; a single one may be longer. */
+/** A batch ends once its values reach this total length. A single value may exceed it. */
 const PORTION_LENGTH_MAX = 4 * 1024 * 1024;
 
 /**
- * Asks the cluster about each of them.
- * @throws as `ShiplogClient.get`.
+ * Reads each key of the batch from the cluster and classifies its write.
+ * @throws the errors of `ShiplogClient.get`.
  */
 export function judgePortion(
   portion: readonly SalvagedWrite[],

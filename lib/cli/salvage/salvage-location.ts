@@ -1,4 +1,4 @@
-/** Which salvage files somebody means: those of one or more data directories, or one of them by its name. */
+/** Finds the salvage files that the user means: all files in some data directories, or one file by name. */
 import type { Command } from 'commander';
 import { ShiplogError } from '../../base/errors.ts';
 import { loadConfig } from '../../server/config/load.ts';
@@ -27,15 +27,15 @@ export function addPlaceOptions(command: Command): Command {
     );
 }
 
-/** For commander: an option that may be given again. */
+/** Collects the values of an option that may be given several times. */
 export function collect(value: string, previous: readonly string[] | undefined): readonly string[] {
   return [...(previous ?? []), value];
 }
 
 /**
- * All files that wait. Nothing is locked: the node may run.
- * @throws ShiplogError `bad-config`; `bad-request` where a directory is not there: no files must not pass for
- * none set aside.
+ * Lists all open salvage files. It takes no lock, so the node may be running.
+ * @throws ShiplogError `bad-config`, or `bad-request` if a directory is missing: a wrong path must not look
+ * like an empty list.
  */
 export async function locateSalvage(
   context: CommandContext,
@@ -57,8 +57,8 @@ export async function locateSalvage(
 }
 
 /**
- * Only what is really meant may be written back: undefined where nothing waits.
- * @throws ShiplogError `not-found`, `bad-request`.
+ * Returns the file with the given name. Without a name, returns the only file, or undefined if there is none.
+ * @throws ShiplogError `not-found`, or `bad-request` if the choice is ambiguous.
  */
 export function chooseSalvage(
   files: readonly LocatedSalvage[],

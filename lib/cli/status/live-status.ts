@@ -1,6 +1,6 @@
 /**
- * `shiplog status --watch`: the same picture again and again, until somebody stops it. On a terminal it
- * is painted over, with the lag of each replica over time; elsewhere lines are added, each with its time.
+ * `shiplog status --watch` repeats the status until the user stops it. On a terminal it repaints the screen
+ * and charts each replica's lag. Elsewhere it appends lines with timestamps.
  */
 import { unlessAborted } from '../../base/async/unless-aborted.ts';
 import { sleep } from '../../env/time/clock.ts';
@@ -18,16 +18,16 @@ export interface LiveStatusOptions {
   readonly asJson: boolean;
 }
 
-/** Samples of lag that are kept for each node. */
+/** The chart keeps this many lag samples for each node. */
 const SAMPLES_MAX = 20;
-/** A lag that fills a block, where none is longer: heartbeats come once a second. */
+/** The chart's scale reaches at least this lag, which is the interval between heartbeats. */
 const LAG_CEILING_MS = 1_000;
 const LAG_COLUMN = STATUS_HEADING.indexOf('lag');
 
 export class LiveStatus {
   readonly #context: CommandContext;
   readonly #options: LiveStatusOptions;
-  /** By URL; only of nodes that are in the picture. */
+  /** The recent lag samples of each displayed node, by URL. */
   #lagsMs = new Map<string, readonly (number | null)[]>();
   #lastRemarks = '';
   #hasHeading = false;
@@ -37,7 +37,7 @@ export class LiveStatus {
     this.#options = options;
   }
 
-  /** Resolves at Ctrl-C, or when nobody reads any more. */
+  /** Shows the status repeatedly, and resolves at Ctrl-C or when standard output is closed. */
   async run(): Promise<void> {
     const { terminal, environment } = this.#context;
     const end = new AbortController();
@@ -85,7 +85,7 @@ export class LiveStatus {
   #lagOverTime({ url, status }: NodeAnswer): string {
     const lagsMs = this.#lagsMs.get(url) ?? [];
     const known = lagsMs.filter((lag) => lag !== null);
-    // A primary lags behind nobody, unless it was a replica a moment ago.
+    // A primary has no lag, so it gets a chart only while samples from its time as a replica remain.
     if (known.length === 0 && status !== null && status.upstream === null) return '';
     const worst = known.length === 0 ? '' : ` max ${readableDuration(Math.max(...known))}`;
     return `${sparkline(lagsMs, LAG_CEILING_MS)}${worst}`;
@@ -94,13 +94,13 @@ export class LiveStatus {
   #printLines(answers: readonly NodeAnswer[]): void {
     const { terminal } = this.#context;
     const time = this.#time();
-    // Written as lines also on a terminal that can't be painted over.
+    // Print tab-separated lines rather than a table, even on a terminal that can't be repainted.
     const lines = answers.map((answer) => [time, ...statusRow(answer, answers)]);
     const heading = this.#hasHeading ? [] : [['time', ...STATUS_HEADING]];
     this.#hasHeading = true;
     terminal.write([...heading, ...lines].map((row) => `${row.map(printable).join('\t')}\n`).join(''));
     const remarks = remarksOn(answers, this.#options.isWhole);
-    // Said again only when it changes.
+    // Repeat the remarks only when they change.
     if (remarks.join('\n') !== this.#lastRemarks) for (const remark of remarks) terminal.warn(remark);
     this.#lastRemarks = remarks.join('\n');
   }

@@ -1,6 +1,6 @@
 /**
- * A frozen node accepts a connection and never answers, so a request waits for its whole timeout.
- * A shorter timeout would fail on slow links. Commands show what they know after a second instead.
+ * A frozen node accepts a connection and never answers, so a request waits for its whole timeout. A shorter
+ * timeout would fail on slow links. Instead, commands show their partial results after a second.
  */
 import { type FoundPrimary, findPrimary } from '../../client/admin/find-primary.ts';
 import { ShiplogClient, type ShiplogClientOptions } from '../../client/admin/shiplog-client.ts';
@@ -16,11 +16,14 @@ const SLOW_AFTER_MS = 1_000;
 export class SlowNodes {
   readonly #context: CommandContext;
   readonly #showKnown: (answers: readonly NodeAnswer[], slowUrls: readonly string[]) => void;
-  /** The nodes in the order of their requests; undefined while a node has not answered. */
+  /** The responses by URL, in request order. An entry is undefined while its node has not answered. */
   readonly #answers = new Map<string, NodeAnswer | undefined>();
   readonly #reportedUrls = new Set<string>();
 
-  /** @param showKnown runs before the warning, if any node has answered. */
+  /**
+   * @param showKnown This callback prints the responses so far. It runs before the warning, if any node has
+   * answered.
+   */
   constructor(
     context: CommandContext,
     showKnown: (answers: readonly NodeAnswer[], slowUrls: readonly string[]) => void,
@@ -79,7 +82,10 @@ interface FindOptions {
   readonly memberTimeoutMs?: number | undefined;
 }
 
-/** Runs `findPrimary`. If a node is slow, this names it and says what the others have answered. */
+/**
+ * Runs `findPrimary`. If a node is slow, this function names it and prints what the other nodes have
+ * answered.
+ */
 export function findPrimaryWithProgress(
   context: CommandContext,
   { url, memberTimeoutMs }: FindOptions,

@@ -6,7 +6,7 @@ import type { Terminal } from '../terminal/terminal.ts';
 /** Prints the status table and its remarks, in several parts if some nodes answer late. */
 export class StatusReport {
   readonly #terminal: Terminal;
-  /** The URLs that have a row, and whether that row shows a status. */
+  /** Maps each URL that has a printed row to whether that row shows a status. */
   readonly #rows = new Map<string, boolean>();
   readonly #remarks = new Set<string>();
 
@@ -14,13 +14,19 @@ export class StatusReport {
     this.#terminal = terminal;
   }
 
-  /** Shows the answers so far. A pipe gets one row for each node, so there a slow node's row has to wait. */
+  /**
+   * Shows the responses so far. A terminal gets placeholder rows for slow nodes; a pipe doesn't, because it
+   * must get exactly one row per node.
+   */
   showKnown(answers: readonly NodeAnswer[], slowUrls: readonly string[]): void {
     const placeholders = this.#terminal.isInteractive ? slowUrls.map((url) => ({ url, status: null })) : [];
     this.show([...answers, ...placeholders], false);
   }
 
-  /** Shows what is new in `answers`. `isWhole` is true if they cover all known members. */
+  /**
+   * Prints the rows and remarks that were not printed before. `isWhole` is true if `answers` covers all known
+   * members.
+   */
   show(answers: readonly NodeAnswer[], isWhole: boolean): void {
     this.#showRows(answers);
     const remarks = remarksOn(answers, isWhole).filter((remark) => !this.#remarks.has(remark));

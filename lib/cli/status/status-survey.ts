@@ -1,6 +1,6 @@
 /**
- * Asks the nodes of a cluster for their status, once or again and again. A node that does not answer
- * keeps its place, with the name that the others know it by.
+ * Asks the nodes of a cluster for their status, once or repeatedly. A node that does not answer stays in the
+ * result, so that it can be shown under the name that the other nodes know.
  */
 import { type ErrorCode, isShiplogError, messageOf } from '../../base/errors.ts';
 import type { StatusDocument } from '../../client/admin/status-document.ts';
@@ -9,21 +9,21 @@ import type { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 export interface NodeAnswer {
   readonly url: string;
   readonly status: StatusDocument | null;
-  /** Why there is no status. */
+  /** The error message, if the status request failed. */
   readonly error?: string;
-  /** Where the node itself has refused. */
+  /** The error code, if the node itself refused the request. */
   readonly code?: ErrorCode;
 }
 
 export interface StatusSurveyOptions {
   readonly clientAt: (url: string) => ShiplogClient;
-  /** Asked always. */
+  /** The survey asks these URLs in every round. */
   readonly urls: readonly string[];
-  /** Ask also the members that these know. */
+  /** If true, the survey also asks the members that the nodes at `urls` report. */
   readonly followsMembers: boolean;
 }
 
-/** The node is there, and answers others. */
+/** Returns true if the node is up, but refused the request for lack of a token or certificate. */
 export function lacksAccess({ code }: NodeAnswer): boolean {
   return code === 'token-required' || code === 'certificate-required';
 }
@@ -32,12 +32,12 @@ export function failedAnswer(url: string, error: unknown): NodeAnswer {
   return { url, status: null, error: messageOf(error), ...(isShiplogError(error) && { code: error.code }) };
 }
 
-/** A cluster has few members; a node that tells of more is not believed. */
+/** The survey asks at most this many members, in case a faulty node reports an absurd number. */
 const NODES_MAX = 1_000;
 
 export class StatusSurvey {
   readonly #options: StatusSurveyOptions;
-  /** URLs of members that no URL of the options leads to, as of the last round that had an answer. */
+  /** The URLs of the members that `urls` does not cover, from the last round in which a node answered. */
   #memberUrls: readonly string[] = [];
 
   constructor(options: StatusSurveyOptions) {
@@ -58,20 +58,20 @@ export class StatusSurvey {
   }
 
   /**
-   * The members known to the answers, without those that were asked under another URL. Undefined where nobody
+   * Returns the URLs of the reported members that `urls` does not already cover, or undefined if no node
    * answered.
    */
   #membersOf(answers: readonly NodeAnswer[]): readonly string[] | undefined {
     const { urls } = this.#options;
     const said = answers.flatMap(({ status }) => (status === null ? [] : [status]));
     if (said.length === 0) return undefined;
-    // An answer under one of the given URLs may know itself by another one.
+    // A node that was reached at one of `urls` may advertise a different URL, so match by node id too.
     const named = answers.flatMap(({ url, status }) =>
       status === null || !urls.includes(url) ? [] : [status],
     );
     const isShown = ({ nodeId, url }: { readonly nodeId: string; readonly url: string }): boolean =>
       urls.includes(url) || named.some((status) => status.nodeId === nodeId || status.url === url);
-    // A machine that was replaced is two members at one URL.
+    // Remove duplicates: after a machine is replaced, two members share one URL.
     return [
       ...new Set(
         said.flatMap((status) =>
@@ -87,7 +87,7 @@ export class StatusSurvey {
         try {
           return { url, status: await this.#options.clientAt(url).status() };
         } catch (error) {
-          // Of this program, not of the node.
+          // `bad-config` is an error in this command's own credentials, not a failure of the node.
           if (isShiplogError(error, 'bad-config')) throw error;
           return failedAnswer(url, error);
         }

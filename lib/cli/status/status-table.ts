@@ -1,4 +1,4 @@
-/** What nodes said about themselves, as rows of a table and as remarks below it. Pure. */
+/** Pure functions that turn the nodes' status documents into table rows and remarks. */
 import { COMMANDS } from '../../base/installation.ts';
 import { epochTagOf } from '../../protocol/position.ts';
 import { takesWrites } from '../../client/admin/find-primary.ts';
@@ -38,7 +38,10 @@ export function statusRow(answer: NodeAnswer, answers: readonly NodeAnswer[]): r
   ];
 }
 
-/** What somebody should know or do, a line each. `isWhole`: all members that are known were asked. */
+/**
+ * Returns warnings and advice for the operator, one line each. `isWhole` is true if all known members were
+ * asked.
+ */
 export function remarksOn(answers: readonly NodeAnswer[], isWhole: boolean): readonly string[] {
   return [
     ...answers.flatMap(({ url, error }) => (error === undefined ? [] : [`${url}: ${error}`])),
@@ -92,7 +95,10 @@ function remarksOf(url: string, status: StatusDocument): string[] {
   return remarks;
 }
 
-/** Only the primary knows. While somebody is away, nobody becomes settled. */
+/**
+ * Warns of members that don't count for acks yet. Only the primary knows them. No member becomes settled
+ * while another is disconnected.
+ */
 function remarksOnMembers(url: string, { nodeId, members, followers }: StatusDocument): string[] {
   const others = members.filter((member) => member.nodeId !== nodeId);
   const unsettled = others.filter((member) => member.isSettled !== true);
@@ -101,7 +107,7 @@ function remarksOnMembers(url: string, { nodeId, members, followers }: StatusDoc
     (member) => !followers.some((follower) => follower.nodeId === member.nodeId && follower.connected),
   );
   const who = unsettled.map((member) => member.name).join(', ');
-  // One that was emptied has come back as another member of the same name.
+  // A wiped node rejoins as a new member with the same name, so call the old entry "the former".
   const awayInWords = away.map(({ name }) =>
     others.filter((member) => member.name === name).length > 1 ? `the former ${name}` : name,
   );
@@ -114,8 +120,9 @@ function remarksOnMembers(url: string, { nodeId, members, followers }: StatusDoc
 }
 
 /**
- * Behind tunnels, for instance. Who is not reached there misses a change of the primary. One that was emptied
- * has its former name, too.
+ * Warns if several members advertise the same URL, as happens behind tunnels: a member that is unreachable
+ * there misses a change of primary. Members with the same name count as one, because a wiped node keeps its
+ * name.
  */
 function remarksOnAddresses({ members }: StatusDocument): string[] {
   return [...Map.groupBy(members, ({ url }) => url)].flatMap(([url, sharing]) => {
@@ -129,7 +136,10 @@ function remarksOnAddresses({ members }: StatusDocument): string[] {
   });
 }
 
-/** Where a configuration still names a former primary, nobody would notice before a promotion. */
+/**
+ * Warns of nodes that follow a replica, typically a former primary that their configuration still names.
+ * Otherwise this would go unnoticed until a promotion.
+ */
 function remarksOnOutsiders(answers: readonly NodeAnswer[]): string[] {
   const statuses = answers.flatMap(({ status }) => (status === null ? [] : [status]));
   const primary = statuses.find(takesWrites);
@@ -158,7 +168,7 @@ function remarksOnPrimaries(answers: readonly NodeAnswer[], isWhole: boolean): s
         'the later epoch is the valid one, and the other node steps down as soon as the two can connect',
     ];
   }
-  // A node without data does not know of any.
+  // A bootstrapping node knows no members, so its status can't show that there is no primary.
   const isKnown = isWhole && statuses.some(({ state }) => state !== 'bootstrapping');
   if (!isKnown || primaries.length > 0) return [];
   return [
@@ -189,12 +199,14 @@ function silentRow(answer: NodeAnswer, answers: readonly NodeAnswer[]): readonly
   ];
 }
 
-/** The role in the data directory outlives the power that it gave. */
+/**
+ * Returns the role to display. A fenced node still has the stored role `primary`, but no longer acts as one.
+ */
 function roleOf({ role, fence }: StatusDocument): string {
   return role === 'primary' && fence !== null ? 'former primary' : role;
 }
 
-/** With what takes long: `bootstrapping, snapshot 45 %`. */
+/** Returns the node's state with its long-running tasks, such as `bootstrapping, snapshot 45 %`. */
 function stateOf(status: StatusDocument): string {
   const tasks = status.tasks.map(({ name, doneBytes, totalBytes }) =>
     totalBytes === null || totalBytes === 0
@@ -204,7 +216,7 @@ function stateOf(status: StatusDocument): string {
   return [status.state, ...tasks].join(', ');
 }
 
-/** As positions begin. */
+/** Formats the epoch like the start of a position, such as `1.c04d`. */
 function epochOf({ epoch }: StatusDocument): string {
   return epoch === null ? '-' : `${epoch.number}.${epochTagOf(epoch.id)}`;
 }
@@ -218,7 +230,10 @@ function lagOf({ upstream, inStep }: StatusDocument): string {
     : `${upstream.lagOperations} ops, ${readableDuration(upstream.lagMs)}`;
 }
 
-/** A former primary remembers those who follow another one now. */
+/**
+ * Returns the connected and total follower counts. A replica with none connected shows `-`, because a former
+ * primary still lists its old followers.
+ */
 function followersOf({ role, followers }: StatusDocument): string {
   const connected = followers.filter((follower) => follower.connected).length;
   return followers.length === 0 || (role === 'replica' && connected === 0)

@@ -1,12 +1,12 @@
-/** Commands that a message names, as somebody can type them. */
+/** Builds the commands that messages suggest, quoted so that the user can paste them into a shell. */
 
-/** What a command was called with, and the next one needs as well. */
+/** The credential flags of the current command, which a suggested command has to repeat. */
 export interface ClientFiles {
   readonly tokenFile?: string;
   readonly caFile?: string;
 }
 
-/** `flags` by their names; those without a value are left out. */
+/** Joins words and flags into a shell command. Flags whose value is undefined are left out. */
 export function commandLine(
   words: readonly string[],
   flags: Readonly<Record<string, string | number | undefined>>,

@@ -1,6 +1,6 @@
 /**
- * What draws on terminals. It is loaded when it is needed: most commands draw nothing, and it is a quarter of
- * what they would load.
+ * Loads the libraries for progress bars and tables on first use. Most commands draw nothing, and these
+ * libraries would be a quarter of what they load.
  */
 import { createRequire } from 'node:module';
 import type { Writable } from 'node:stream';
@@ -9,7 +9,7 @@ import type CliTable from 'cli-table3';
 
 const load = createRequire(import.meta.url);
 
-/** A bar that is gone when it has come to its end. */
+/** Creates a progress bar that disappears when it completes. */
 export function newBar(stream: Writable, format: string): CliProgress.SingleBar {
   const { SingleBar } = load('cli-progress') as typeof CliProgress;
   return new SingleBar({ stream, format, hideCursor: true, clearOnComplete: true });

@@ -1,14 +1,17 @@
-/** A table that is no wider than the terminal: spare columns go first, then the widest ones are cut. */
+/**
+ * Draws a table that fits the terminal's width. It drops optional columns first, and then truncates the
+ * widest ones.
+ */
 import { newTable } from './drawing.ts';
 
 export interface TableFit {
   readonly width: number;
-  /** Titles of the columns that may go, the least important first. */
+  /** The titles of the columns that may be dropped, least important first. */
   readonly spare: readonly string[];
   readonly emphasize: (title: string) => string;
 }
 
-/** With its padding. */
+/** The smallest width of a column, including its padding. */
 const COLUMN_WIDTH_MIN = 5;
 
 export function fittedTable(
@@ -17,7 +20,7 @@ export function fittedTable(
   { width, spare, emphasize }: TableFit,
 ): string {
   const draw = (columns: readonly number[], colWidths: number[] = []): string => {
-    // Its own colours don't know about NO_COLOR.
+    // Turn off the library's own colours, because they ignore NO_COLOR.
     const table = newTable({
       head: columns.map((column) => emphasize(heading[column]!)),
       colWidths,
@@ -27,7 +30,7 @@ export function fittedTable(
     return table.toString();
   };
   const whole = draw([...heading.keys()]);
-  // The top border tells the widths, whatever characters the cells have.
+  // Measure the columns on the top border, which is accurate even if cells have wide characters.
   const widths = new Map(
     whole
       .split('\n', 1)[0]!

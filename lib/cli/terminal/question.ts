@@ -1,14 +1,14 @@
-/** A question with the answers yes and no, to whoever sits at the terminal. */
+/** Asks the user a yes-or-no question on the terminal. */
 import { createInterface } from 'node:readline';
 import { printable } from '../../env/observe/printable.ts';
 import type { CommandContext } from '../command-context.ts';
 
-/** Is there somebody who sees a question and can answer it? Not in cron, not in a pipe. */
+/** Returns true if a user can see and answer a question, which is not so in cron or in a pipe. */
 export function canAsk({ stdin, stderr }: CommandContext): boolean {
   return isTerminal(stdin) && isTerminal(stderr);
 }
 
-/** Anything but y or yes is no, and so is the end of input. */
+/** Asks the question and returns true for "y" or "yes". Any other reply, or the end of input, means no. */
 export async function isConfirmed({ stdin, stderr }: CommandContext, question: string): Promise<boolean> {
   stderr.write(`${printable(question)} [y/N] `);
   const lines = createInterface({ input: stdin, terminal: false });
@@ -17,7 +17,7 @@ export async function isConfirmed({ stdin, stderr }: CommandContext, question: s
     lines.once('close', () => resolve(undefined));
   });
   lines.close();
-  // The cursor is still behind the question.
+  // At the end of input the user typed no newline, so finish the question's line.
   if (answer === undefined) stderr.write('\n');
   return /^\s*y(es)?\s*$/i.test(answer ?? '');
 }

@@ -1,11 +1,11 @@
-/** Numbers over time as one line of blocks, oldest first. */
+/** Draws a series of numbers as one line of block characters, oldest first. */
 
 const BLOCKS = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'] as const;
 const GAP = '·';
 
 /**
- * `ceiling` is what fills a block where no sample is higher, so that small numbers look small.
- * Null = not known then.
+ * Draws the samples. The scale reaches at least `ceiling`, so that small numbers look small. A null sample is
+ * drawn as a gap.
  */
 export function sparkline(samples: readonly (number | null)[], ceiling: number): string {
   const top = Math.max(ceiling, ...samples.map((sample) => sample ?? 0));

@@ -1,6 +1,6 @@
 /**
- * Progress of work that has few steps with names: a bar on a terminal, gone when the work is done;
- * elsewhere a line for each step.
+ * Shows the progress of a few named steps: as a temporary bar on a terminal, and elsewhere as one line per
+ * step.
  */
 import type { Writable } from 'node:stream';
 import type { SingleBar } from 'cli-progress';
@@ -17,14 +17,14 @@ export class StepBar {
     this.#stream = stream;
   }
 
-  /** The step that begins now, the first being 1. */
+  /** Shows that a step begins. Steps are numbered from 1. */
   show(step: number, stepCount: number, message: string): void {
     const text = printable(message);
     if (this.#stream.isTTY !== true) {
       this.#stream.write(`${step} of ${stepCount}: ${text}\n`);
       return;
     }
-    // Shown done is what is behind: the last step may be the one that takes long.
+    // The bar counts only finished steps, so that it is not full while a slow last step runs.
     const done = Math.min(step - 1, stepCount);
     if (this.#bar === undefined) {
       this.#bar = newBar(this.#stream, `${this.#label} {bar} {value} of {total}  {text}`);

@@ -1,6 +1,6 @@
 /**
- * Where commands speak. Results go to standard output: tables for eyes, tab-separated lines or JSON
- * for programs. Everything about them (success, progress, errors) goes to standard error.
+ * Handles the output of commands. Results go to standard output, as tables for people or as tab-separated
+ * lines or JSON for programs. Success messages, progress and errors go to standard error.
  */
 import type { Writable } from 'node:stream';
 import type { SingleBar } from 'cli-progress';
@@ -13,7 +13,7 @@ import { StepBar } from './step-bar.ts';
 import { wrapLines, wrapParagraphs } from './word-wrap.ts';
 
 export interface TerminalOptions {
-  /** `rows` and `columns` are 0 where a terminal does not tell. */
+  /** Standard output. Its `rows` and `columns` are 0 if the terminal does not report its size. */
   readonly stdout: Writable & { readonly isTTY?: boolean; readonly rows?: number; readonly columns?: number };
   readonly stderr: Writable & { readonly isTTY?: boolean; readonly columns?: number };
   readonly environment: Readonly<Record<string, string | undefined>>;
@@ -22,17 +22,17 @@ export interface TerminalOptions {
 
 type Colors = ReturnType<typeof pc.createColors>;
 
-/** What is done sooner needs no bar. */
+/** A progress bar appears only after this delay, so that quick work shows none. */
 const BAR_AFTER_MS = 1_000;
 
 export class Terminal {
-  /** True where a person reads the results. */
+  /** True if standard output is a terminal. */
   readonly isInteractive: boolean;
-  /** True where results can be painted over. */
+  /** True if standard output is a terminal that supports cursor movement. */
   readonly canRepaint: boolean;
-  /** Resolves when nobody takes results any more: `shiplog status --watch | head`. */
+  /** Resolves when the reader closes standard output, as in `shiplog status --watch | head`. */
   readonly outputClosed: Promise<void>;
-  /** For what goes to standard error. */
+  /** The colour functions for text that goes to standard error. */
   readonly colors: Colors;
   readonly #resultColors: Colors;
   readonly #options: TerminalOptions;
@@ -48,7 +48,7 @@ export class Terminal {
     this.#resultColors = pc.createColors(wantsColors && this.isInteractive);
   }
 
-  /** A result, as it is. */
+  /** Writes text to standard output unchanged. */
   write(text: string): void {
     this.#options.stdout.write(text);
   }
@@ -59,22 +59,25 @@ export class Terminal {
     this.write(this.isInteractive && columns > 0 ? wrapParagraphs(text, columns) : text);
   }
 
-  /** A result for programs: one JSON document and a newline. */
+  /** Prints a result as one JSON document and a newline. */
   json(value: unknown): void {
     this.write(`${JSON.stringify(value, null, this.isInteractive ? 2 : 0)}\n`);
   }
 
-  /** A result for both: a table on a terminal, else a line with tabs for the heading and for each row. */
+  /** Prints a table on a terminal. Elsewhere it prints the heading and each row as tab-separated lines. */
   table(heading: readonly string[], rows: readonly (readonly string[])[], spare?: readonly string[]): void {
     this.write(this.tableText(heading, rows, spare));
   }
 
-  /** Adds rows to a table that went into a pipe. */
+  /** Appends tab-separated rows to a table that `table` has written to a pipe. */
   appendRows(rows: readonly (readonly string[])[]): void {
     this.write(rows.map((row) => `${row.map(printable).join('\t')}\n`).join(''));
   }
 
-  /** @param spare the columns that a narrow terminal does without, the least important first. */
+  /**
+   * Returns the text that `table` prints.
+   * @param spare The columns to drop on a narrow terminal, least important first.
+   */
   tableText(
     heading: readonly string[],
     rows: readonly (readonly string[])[],
@@ -102,7 +105,7 @@ export class Terminal {
     return this.#options.stdout.columns || COLUMNS_DEFAULT;
   }
 
-  /** Begins a picture that is painted over and over, until it ends. */
+  /** Returns a screen on standard output that can be repainted in place. */
   screen(): Screen {
     return new Screen(this.#options.stdout);
   }
@@ -115,7 +118,7 @@ export class Terminal {
     this.note(this.colors.yellow(printable(text)));
   }
 
-  /** Each line of the message is one line, whatever it quotes. */
+  /** Prints an error with a prefix on each line, and escapes its control characters. */
   fail(message: string): void {
     for (const line of message.split('\n')) this.note(`${this.colors.red('shiplog:')} ${printable(line)}`);
   }
@@ -127,14 +130,14 @@ export class Terminal {
     stderr.write(`${isTTY && columns > 0 ? wrapLines(text, columns) : text}\n`);
   }
 
-  /** A bar for work in steps that have names; lines where nobody looks. */
+  /** Returns a progress bar for named steps. Without a terminal it prints one line per step. */
   steps(label: string): StepBar {
     return new StepBar(label, this.#options.stderr);
   }
 
   /**
-   * A bar for work that is counted, in bytes or as `sizeOf` says; nothing where nobody looks, or where it is
-   * over soon.
+   * Returns a progress bar whose total `sizeOf` formats, by default as bytes. The bar appears only on a
+   * terminal, and only if the work takes a while.
    */
   progress(label: string, sizeOf: (total: number) => string = readableBytes): ProgressBar {
     return new ProgressBar(label, sizeOf, this.#options.stderr, this.#options.clock);
@@ -182,14 +185,15 @@ const CLEAR_LINE_END = '\u001b[K';
 const CLEAR_BELOW = '\u001b[J';
 const HIDE_CURSOR = '\u001b[?25l';
 const SHOW_CURSOR = '\u001b[?25h';
-/** A line that is too long is cut: wrapped, it would take the place of others. */
+/** This sequence turns off line wrapping, so that a long line does not push other lines off the screen. */
 const NO_WRAP = '\u001b[?7l';
 const WRAP = '\u001b[?7h';
 const ROWS_DEFAULT = 24;
 const COLUMNS_DEFAULT = 80;
 
 /**
- * A picture that is painted over in place, without flicker: nothing is cleared before its line is written.
+ * Repaints the terminal in place. To avoid flicker, it overwrites each line instead of clearing the screen
+ * first.
  */
 export class Screen {
   readonly #stream: TerminalOptions['stdout'];
@@ -201,7 +205,7 @@ export class Screen {
 
   paint(text: string): void {
     const lines = text.trimEnd().split('\n');
-    // One row is for the cursor; a picture that scrolls could not be painted over.
+    // Reserve one row for the cursor. If the text scrolled, it could not be repainted in place.
     const rowsMax = Math.max(2, (this.#stream.rows || ROWS_DEFAULT) - 1);
     const shown =
       lines.length <= rowsMax
@@ -212,7 +216,7 @@ export class Screen {
     this.#stream.write(`${start}${shown.map((line) => `${line}${CLEAR_LINE_END}\n`).join('')}${CLEAR_BELOW}`);
   }
 
-  /** Leaves the last picture where it is. */
+  /** Restores the terminal's settings and leaves the last text on the screen. */
   end(): void {
     if (this.#hasPainted) this.#stream.write(WRAP + SHOW_CURSOR);
   }
@@ -220,7 +224,7 @@ export class Screen {
 
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'] as const;
 
-/** For people: three digits are enough. */
+/** Formats a byte count with a binary unit and about three digits, such as `64.0 MiB`. */
 export function readableBytes(bytes: number): string {
   const step = Math.min(UNITS.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
   const value = bytes / 1024 ** step;

@@ -4,7 +4,8 @@ import { stripVTControlCharacters } from 'node:util';
 /** The programs whose command lines appear in messages. */
 const PROGRAM = /(?:(?:bin\/)?shiplog|bin\/promote|npm|curl|[jy]q|iconv|etcdctl|[a-z]*cat) /;
 /**
- * A command begins a line or follows a colon or "with". It may be coloured, and it runs to the line's end.
+ * Matches a suggested command, which begins a line or follows a colon or "with". It may be coloured, and it
+ * runs to the line's end.
  */
 const COMMAND = new RegExp(`(?<=^ *|: |with )(?:\\$ |(?:\u001b\\[\\d+m)?${PROGRAM.source}).*`);
 /** Matches a word and the spaces before it. Text in backticks counts as one word. */
@@ -39,7 +40,9 @@ function wrapLine(line: string, width: number): string {
   return [...lines, current].join('\n');
 }
 
-/** Colours take no room. East Asian characters and emoji take two columns. */
+/**
+ * Returns the display width of text. Colour codes take no columns; East Asian characters and emoji take two.
+ */
 function columnsOf(text: string): number {
   let columns = 0;
   for (const character of stripVTControlCharacters(text)) columns += character < '\u2e80' ? 1 : 2;

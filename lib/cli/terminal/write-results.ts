@@ -3,8 +3,8 @@ import type { Writable } from 'node:stream';
 import { unlessAborted } from '../../base/async/unless-aborted.ts';
 
 /**
- * Writes large results as fast as they are taken. Ends early where nobody takes them any more: `| head` has
- * seen enough.
+ * Streams large results with backpressure. It returns early if the reader closes the stream, as `| head`
+ * does.
  */
 export async function writeResults(
   results: Writable,

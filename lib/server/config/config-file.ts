@@ -1,16 +1,14 @@
-/**
- * The files that a configuration consists of: options, access tokens, certificates and keys. All are text.
- */
+/** Reads the text files of a configuration: options, access tokens, certificates and keys. */
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 
-/** Room for 250,000 access tokens. Something longer was named by mistake. */
+/** This limit fits 250,000 access tokens. A larger file was probably named by mistake. */
 const BYTES_MAX = 16 * MIB;
 
 /**
- * Also from a pipe, as `--config <(…)` names one.
- * @throws ShiplogError `bad-config` where the file can't be read, or is no text.
+ * Reads a configuration file, which may be a pipe as in `--config <(…)`.
+ * @throws ShiplogError `bad-config` if the file is unreadable or is not text.
  */
 export async function readConfigFile(disk: Disk, path: string): Promise<string> {
   let bytes: Buffer;
@@ -22,7 +20,10 @@ export async function readConfigFile(disk: Disk, path: string): Promise<string> 
   return decodeConfigFile(path, bytes);
 }
 
-/** @throws ShiplogError `bad-config`. */
+/**
+ * Decodes a configuration file as UTF-8.
+ * @throws ShiplogError `bad-config` if the file is too large or is UTF-16.
+ */
 export function decodeConfigFile(path: string, bytes: Buffer): string {
   if (bytes.length > BYTES_MAX) {
     throw new ShiplogError(
@@ -30,7 +31,8 @@ export function decodeConfigFile(path: string, bytes: Buffer): string {
       `${path} is longer than ${BYTES_MAX / MIB} MiB: it is no file of a configuration`,
     );
   }
-  // All of these files begin with an ASCII character, beside which UTF-16 has a zero.
+  // Detect UTF-16 by its byte order mark, or by the zero byte beside the first character, which is always
+  // ASCII.
   const isUtf16 = /^(fffe|feff|00..|..00)/.test(bytes.toString('hex', 0, 2));
   if (isUtf16) throw new ShiplogError('bad-config', `${path} is UTF-16 text: save it as UTF-8`);
   return bytes.toString('utf8');

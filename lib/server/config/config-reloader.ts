@@ -1,4 +1,4 @@
-/** Takes over changes of the configuration file while the node runs. */
+/** Applies changes to the configuration file while the node runs. */
 import { isDeepStrictEqual } from 'node:util';
 import { isShiplogError } from '../../base/errors.ts';
 import type { Clock } from '../../env/time/clock.ts';
@@ -8,23 +8,26 @@ import { type ConfigInput, composeConfig } from './load.ts';
 import { type Config, OPTION_NAMES, type OptionName, isLive } from './schema.ts';
 
 export interface ConfigChange {
-  /** What the node runs with from now on. */
+  /** The configuration that is in effect from now on. */
   readonly config: Config;
-  /** Options that changed and are in effect. */
+  /** The options that changed and took effect at once. */
   readonly applied: readonly OptionName[];
-  /** Options whose value in the file is another than the one the node was started with. */
+  /** The options that changed in the file, but take effect only after a restart. */
   readonly needsRestart: readonly OptionName[];
 }
 
 export interface ConfigReloaderOptions {
   readonly clock: Clock;
   readonly disk: Disk;
-  /** As at start: flags and environment stay stronger than the file. */
+  /** The same sources as at start-up. Flags and environment variables still override the file. */
   readonly input: ConfigInput & { readonly file: string };
-  /** What the node was started with. */
+  /** The configuration with which the node started. */
   readonly config: Config;
   readonly onChange: (change: ConfigChange) => void;
-  /** The file is wrong now: the node goes on with what it has. Called once for each wrong content. */
+  /**
+   * The reloader calls this once for each invalid version of the file. The node keeps its current
+   * configuration.
+   */
   readonly onInvalid: (error: Error) => void;
 }
 
@@ -46,12 +49,12 @@ export class ConfigReloader {
     });
   }
 
-  /** What the node runs with. */
+  /** Returns the configuration that is in effect. */
   get config(): Config {
     return this.#config;
   }
 
-  /** Reads the file now, and says again what is wrong there or needs a restart. */
+  /** Reads the file now, and reports errors and pending restarts again even if they are unchanged. */
   reload(): void {
     this.#lastNeedsRestart = [];
     this.#watch.reload();

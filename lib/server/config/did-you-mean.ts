@@ -1,7 +1,7 @@
-/** Longer names are no typing mistakes, and comparing them takes long. */
+/** Longer names get no suggestion: they are not typos, and comparing them is slow. */
 const NAME_LENGTH_MAX = 64;
 
-/** `; did you mean port?`, or nothing where no known name is near. */
+/** Returns a suffix such as `; did you mean port?`, or an empty string if no known name is similar. */
 export function didYouMean(given: string, known: readonly string[]): string {
   if (given.length > NAME_LENGTH_MAX) return '';
   const plain = (name: string): string => name.toLowerCase().replaceAll(/[-_]/g, '');
@@ -13,7 +13,7 @@ export function didYouMean(given: string, known: readonly string[]): string {
   return isNear ? `; did you mean ${nearest.name}?` : '';
 }
 
-/** Insertions, deletions, replacements and swaps of neighbours that make one text of the other. */
+/** Counts the insertions, deletions, replacements and adjacent swaps that turn one string into the other. */
 function editDistance(from: string, to: string): number {
   const rows: number[][] = [Array.from({ length: to.length + 1 }, (_, column) => column)];
   for (let row = 1; row <= from.length; row += 1) {

@@ -1,9 +1,8 @@
 /**
- * Notices what a file says, again whenever it says something else.
- *
- * chokidar is a hint only: it misses events and doubles them, and editors replace files in several
- * steps. So every hint, and every ten seconds without one, leads to the same thing: read the file
- * until two readings agree, and compare its content with the one that was told last.
+ * Reports a file's content whenever it changes. Events from chokidar are only hints, because they can be lost
+ * or duplicated, and editors replace files in several steps. After each hint, and every ten seconds without
+ * one, the reloader reads the file until two reads agree. It then compares the content with what it last
+ * reported.
  */
 import { basename, dirname, resolve } from 'node:path';
 import { type FSWatcher, watch } from 'chokidar';
@@ -15,16 +14,16 @@ export interface FileReloaderOptions {
   readonly clock: Clock;
   readonly disk: Disk;
   readonly file: string;
-  /** Called for the content that it begins with, and for each other one. */
+  /** The reloader calls this with the initial content, and again after each change. */
   readonly onReading: (reading: Reading) => void;
 }
 
-/** The content, or why there is none. */
+/** The file's content, or the error that prevented reading it. */
 export type Reading = { readonly text: string } | { readonly error: Error };
 
 const SETTLE_MS = 100;
 const REREAD_INTERVAL_MS = 10_000;
-/** A file that is never the same twice in a row is judged as it is after this many readings. */
+/** If the file keeps changing, the reloader accepts its content after this many reads. */
 const READINGS_MAX = 20;
 
 export class FileReloader {
@@ -36,7 +35,7 @@ export class FileReloader {
   #hintedMeanwhile = false;
   #timer: Timer | undefined;
 
-  /** Watches the directory: a file that is replaced by a rename is another file. */
+  /** Watches the file's directory rather than the file, because a rename replaces the file's inode. */
   constructor(options: FileReloaderOptions) {
     this.#options = options;
     const directory = dirname(resolve(options.file));
@@ -44,17 +43,18 @@ export class FileReloader {
     this.#watcher = watch(directory, {
       depth: 0,
       persistent: false,
-      // Without an event for what is there already, a change between load and watch would be missed.
+      // Ask for an initial event, or a change between loading the file and starting the watcher would be
+      // missed.
       ignoreInitial: false,
       ignored: (path) => path !== directory && basename(path) !== name,
     });
     this.#watcher.on('all', () => this.#hint());
-    // Too few inotify watches, for example: the slow way remains.
+    // If the watcher fails, for example for lack of inotify watches, the periodic reads still find changes.
     this.#watcher.on('error', () => this.#hint());
     this.#hint();
   }
 
-  /** Reads the file now, and tells what it says even if that is nothing new. */
+  /** Reads the file now, and reports its content even if it is unchanged. */
   reload(): void {
     this.#lastTold = undefined;
     this.#hint();
@@ -87,7 +87,7 @@ export class FileReloader {
   }
 
   async #look(): Promise<void> {
-    // It was read when the node started, and has nothing more to say.
+    // A pipe can't be read again: the node consumed it at start-up.
     if (await this.#options.disk.isStream(this.#options.file)) return;
     const reading = await this.#settledReading();
     if (
@@ -101,7 +101,7 @@ export class FileReloader {
     this.#options.onReading(reading);
   }
 
-  /** The file once it holds still; undefined when the watch was closed meanwhile. */
+  /** Reads the file until two reads agree. Returns undefined if the reloader is closed meanwhile. */
   async #settledReading(): Promise<Reading | undefined> {
     let last = await this.#read();
     for (let count = 1; count < READINGS_MAX; count += 1) {

@@ -1,6 +1,6 @@
 /**
- * Puts the values of all options together: flags before `SHIPLOG_*` variables before the file before
- * the defaults. What is wrong anywhere is an error, also where a stronger source hides it.
+ * Merges the sources of configuration. Flags override `SHIPLOG_*` variables, which override the file, which
+ * overrides the defaults. An invalid value is an error even if another source overrides it.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import type { Disk } from '../../env/disk/disk.ts';
@@ -21,11 +21,11 @@ import { isServiceVariable } from './service-variables.ts';
 import { shortened, shown } from './shown.ts';
 
 export interface ConfigInput {
-  /** Path of the JSON file; without it there is none. */
+  /** The path of the JSON configuration file, if there is one. */
   readonly file?: string | undefined;
-  /** The process's environment; only names that begin with `SHIPLOG_` are looked at. */
+  /** The process's environment. Only variables that begin with `SHIPLOG_` are read. */
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** Values by option name, as the command line gave them. */
+  /** The values from the command line, by option name. */
   readonly flags: Readonly<Record<string, unknown>>;
 }
 
@@ -35,30 +35,29 @@ export interface LoadedConfig {
   readonly values: Config;
   readonly sources: Readonly<Record<OptionName, ConfigSource>>;
   /**
-   * Names of variables that Kubernetes or Docker set for a service of this name: they say nothing to a node.
+   * The `SHIPLOG_*` variables that were ignored, because Kubernetes or Docker set them for a service named
+   * shiplog.
    */
   readonly passedOver: readonly string[];
 }
 
-/** What people are told of them. */
+/** The message that reports the ignored variables of Kubernetes or Docker. */
 export const PASSED_OVER = 'passed over variables that Kubernetes or Docker set for a service of this name';
 
-/**
- * Variables that begin like options but belong to the command line: the file's path, and the client's node.
- */
+/** These variables have the prefix of options, but belong to the command line. */
 const OTHER_VARIABLES: readonly string[] = ['SHIPLOG_CONFIG', 'SHIPLOG_URL'];
 
 const UNKNOWN_SHOWN_MAX = 5;
 
 /**
- * @throws ShiplogError `bad-config` with one line for each thing that is wrong; `bad-flag` where only flags
- * are.
+ * Reads and validates the configuration.
+ * @throws ShiplogError `bad-config` with one line per problem, or `bad-flag` if only flags are wrong.
  */
 export async function loadConfig(disk: Disk, input: ConfigInput): Promise<LoadedConfig> {
   return composeConfig(input, input.file === undefined ? undefined : await readConfigFile(disk, input.file));
 }
 
-/** As `loadConfig`, with the file's content at hand. */
+/** Works like `loadConfig`, but takes the file's content instead of reading it. */
 export function composeConfig(input: ConfigInput, fileText: string | undefined): LoadedConfig {
   const fileName = input.file ?? 'configuration';
   const flags = readLayer('flag', input.flags, flagOf, '--');
@@ -84,7 +83,7 @@ export function composeConfig(input: ConfigInput, fileText: string | undefined):
   const config = values as Config;
 
   const problems = layers.flatMap((layer) => layer.problems);
-  // Whether values fit each other can only be said of values that are right by themselves.
+  // Check for contradictions between options only if every single value is valid.
   if (problems.length === 0) {
     for (const [name, complaint] of contradictions(config)) {
       problems.push(`${whereOf(name, sources[name]!, fileName)}: ${complaint}`);
@@ -114,7 +113,7 @@ function readFile(path: string, text: string): Layer {
 function readEnvironment(variables: readonly (readonly [name: string, value: string | undefined])[]): Layer {
   const optionOf = new Map<string, OptionName>(OPTION_NAMES.map((name) => [variableOf(name), name]));
   const unknown = variables.map(([variable]) => variable).filter((variable) => !optionOf.has(variable));
-  // An empty variable is how service managers say that it is not set.
+  // An empty variable counts as unset, because service managers unset variables that way.
   const values = Object.fromEntries(
     variables.flatMap(([variable, value]) =>
       optionOf.has(variable) && value !== '' ? [[optionOf.get(variable), value]] : [],
@@ -125,8 +124,8 @@ function readEnvironment(variables: readonly (readonly [name: string, value: str
 }
 
 /**
- * Judges what one source says. `where` names an option's place in it, `prefix` stands before a name that is
- * no option.
+ * Validates the values of one source. In error messages, `where` names an option, and `prefix` precedes an
+ * unknown name.
  */
 function readLayer(
   source: ConfigSource,
@@ -154,7 +153,9 @@ function readLayer(
   return { source, values: problems.length > 0 ? {} : values, problems };
 }
 
-/** Names the first few: a data file that is taken for a configuration has thousands. */
+/**
+ * Describes only the first few unknown names, because a data file that is passed by mistake has thousands.
+ */
 function describeUnknown(
   names: readonly string[],
   known: readonly string[],

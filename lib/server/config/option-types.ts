@@ -1,23 +1,23 @@
 /**
- * What an option's value may look like. Each type takes what a JSON file says (numbers, booleans,
- * lists) as well as what flags and environment variables can say (text), so that one schema judges
- * all three. A type says in words what it expects, for the error message.
+ * The value types of options. Each type accepts JSON values from the file as well as strings from flags and
+ * environment variables, so that one schema validates all three. A type also describes what it expects, for
+ * error messages.
  */
 import { ACK_LEVEL_EXPECTED, type AckLevel, parseAckLevel } from '../../protocol/ack-level.ts';
 import { DURATION_UNITS } from '../../base/duration.ts';
 import { GIB, KIB, MIB } from '../../base/limits.ts';
 import { parseNodeUrl } from '../../protocol/node-url.ts';
 
-/** What a parser returns for a value that it does not take. */
+/** A parser returns this symbol for an invalid value. */
 const REFUSED = Symbol('refused');
 
-/** Makes a value of what a source says, or says why not. */
+/** Parses a raw value from any source, and returns the value or a `Refusal`. */
 export type OptionType<Value> = (raw: unknown) => Value | Refusal;
 
 export class Refusal {
   readonly expected: string;
   readonly got: unknown;
-  /** Within the value: `[1]` for the second item of a list. */
+  /** The place of the error within the value, such as `[1]` for the second item of a list. */
   readonly place: string;
 
   constructor(expected: string, got: unknown, place = '') {
@@ -41,7 +41,7 @@ const SIZE_UNITS: ReadonlyMap<string, number> = new Map([
   ['GiB', GIB],
 ]);
 
-/** A number of bytes: `67108864` or `"64MiB"`. */
+/** Accepts a number of bytes, such as `67108864` or `"64MiB"`. */
 export function size(from: number, through: number): OptionType<number> {
   return optionType(`bytes, e.g. "64MiB", from ${formatSize(from)} to ${formatSize(through)}`, (raw) =>
     within(withUnit(raw, SIZE_UNITS), from, through),
@@ -51,7 +51,7 @@ export function size(from: number, through: number): OptionType<number> {
 /** Without a unit, a number means milliseconds. */
 const OPTION_UNITS: ReadonlyMap<string, number> = new Map([['', 1], ...DURATION_UNITS]);
 
-/** A number of milliseconds: `5000` or `"5s"`. */
+/** Accepts a duration, such as `5000` or `"5s"`, and returns milliseconds. */
 export function duration(from: number, through: number): OptionType<number> {
   return optionType(
     `a duration, e.g. "500ms" or "10m", from ${formatDuration(from)} to ${formatDuration(through)}`,
@@ -79,8 +79,8 @@ export function text(expected: string, pattern: RegExp): OptionType<string> {
 }
 
 /**
- * What a path must not hold, since it would silently name another place: an empty data directory founds a
- * second cluster.
+ * Paths that match these patterns are refused, because they would silently name the wrong place. A node that
+ * finds an empty data directory founds a second cluster.
  */
 const NO_PATHS: readonly (readonly [pattern: RegExp, expected: string])[] = [
   [/^~/, 'without ~, which only a shell replaces (./~ is a directory of that name)'],
@@ -92,7 +92,7 @@ const NO_PATHS: readonly (readonly [pattern: RegExp, expected: string])[] = [
   [/\uFFFD/, 'in UTF-8'],
 ];
 
-/** @param what `a file` or `a directory` */
+/** Accepts a path. `what` is "a file" or "a directory", for the error message. */
 export function path(what: string): OptionType<string> {
   const expected = `the path of ${what}`;
   return (raw) => {
@@ -102,21 +102,21 @@ export function path(what: string): OptionType<string> {
   };
 }
 
-/** `local`, `all`, `1` … */
+/** Accepts an ack level, such as `local`, `all` or `1`. */
 export function ackLevel(): OptionType<AckLevel> {
   return optionType(ACK_LEVEL_EXPECTED, (raw) =>
     typeof raw === 'string' || typeof raw === 'number' ? (parseAckLevel(String(raw)) ?? REFUSED) : REFUSED,
   );
 }
 
-/** The address of a node, without a trailing slash. */
+/** Accepts the URL of a node, and returns it without a trailing slash. */
 export function nodeUrl(): OptionType<string> {
   return optionType('a URL like "http://10.0.0.5:4455"', (raw) =>
     typeof raw === 'string' ? (parseNodeUrl(raw) ?? REFUSED) : REFUSED,
   );
 }
 
-/** A JSON list, or text with commas between the items. */
+/** Accepts a JSON array or a comma-separated string. */
 export function listOf<Item>(item: OptionType<Item>): OptionType<readonly Item[]> {
   return (raw) => {
     const items: unknown = typeof raw === 'string' ? raw.split(',').filter((part) => part !== '') : raw;
@@ -131,12 +131,12 @@ export function listOf<Item>(item: OptionType<Item>): OptionType<readonly Item[]
   };
 }
 
-/** The largest unit that divides the size without a rest, e.g. `64MiB`. */
+/** Formats a size with the largest unit that divides it evenly, such as `64MiB`. */
 export function formatSize(bytes: number): string {
   return withLargestUnit(bytes, SIZE_UNITS, 'B');
 }
 
-/** The largest unit that divides the duration without a rest, e.g. `10m`. */
+/** Formats a duration with the largest unit that divides it evenly, such as `10m`. */
 export function formatDuration(ms: number): string {
   return withLargestUnit(ms, DURATION_UNITS, 'ms');
 }

@@ -1,4 +1,4 @@
-/** The options in the text of a configuration file, or what is wrong with it. */
+/** Parses the JSON of a configuration file into raw options and a list of problems. */
 import { messageOf } from '../../base/errors.ts';
 import { shortened, shown } from './shown.ts';
 
@@ -12,8 +12,8 @@ const REPEATED_SHOWN_MAX = 5;
 
 export function parseOptions(path: string, text: string): ParsedOptions {
   const refused = (problem: string): ParsedOptions => ({ options: {}, problems: [problem] });
-  // Bytes that are no UTF-8 were decoded as this character. In a path they would name another directory, an
-  // empty one.
+  // Refuse invalid UTF-8, which decoding turned into U+FFFD. In a path, it would name a different, empty
+  // directory.
   const wrongIndex = text.indexOf(REPLACEMENT);
   if (wrongIndex >= 0) {
     const before = text.slice(0, wrongIndex);
@@ -41,8 +41,8 @@ export function parseOptions(path: string, text: string): ParsedOptions {
 }
 
 /**
- * Names that an object has several times. JSON.parse takes the last value, and does not tell. `text` is valid
- * JSON.
+ * Returns the top-level names that occur more than once in `text`, which must be valid JSON. `JSON.parse`
+ * would silently keep the last value.
  */
 function repeatedNames(text: string): ReadonlySet<string> {
   const seen = new Set<string>();

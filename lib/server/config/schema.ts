@@ -1,7 +1,7 @@
 /**
- * Every option of a node, once: its type, default, description, and whether a running node takes a
- * new value. The configuration file (`dataDir`), the environment (`SHIPLOG_DATA_DIR`) and the flags
- * (`--data-dir`) all come from this table.
+ * Defines every option of a node: its type, default and description, and whether it can change at run time.
+ * The names in the file (`dataDir`), the environment (`SHIPLOG_DATA_DIR`) and the flags (`--data-dir`) all
+ * come from this table.
  */
 import { GIB, LIMITS, MIB } from '../../base/limits.ts';
 import { isLoopback } from '../../protocol/node-url.ts';
@@ -20,13 +20,13 @@ import {
 } from './option-types.ts';
 
 const DAY_MS = 86_400_000;
-/** The largest value, its key, and room for how they are written. */
+/** The size of the largest write: the largest value, plus its key and the encoding overhead. */
 const LARGEST_WRITE_BYTES = LIMITS.valueBytesMax + 1 * MIB;
 
 const filePath = path('a file');
 const hostName = text('a host name or address', /^[A-Za-z0-9._:-]{1,253}$/);
 
-/** Options by their name in the file. Those marked `live` take effect without a restart. */
+/** All options, by their name in the file. Options marked `live` take effect without a restart. */
 export const OPTIONS = {
   name: optional({
     type: text('1 to 64 letters, digits, dots, dashes or underscores', /^[A-Za-z0-9._-]{1,64}$/),
@@ -269,17 +269,17 @@ export const OPTIONS = {
 export type OptionName = keyof typeof OPTIONS;
 export type OptionGroup = 'node' | 'log' | 'limits';
 
-/** Values of all options: sizes in bytes, durations in milliseconds. */
+/** The values of all options. Sizes are in bytes, and durations are in milliseconds. */
 export type Config = { readonly [Name in OptionName]: ValueOf<(typeof OPTIONS)[Name]> };
 
 export const OPTION_NAMES = Object.keys(OPTIONS) as readonly OptionName[];
 
-/** `dataDir` → `--data-dir` */
+/** Returns an option's flag, such as `--data-dir` for `dataDir`. */
 export function flagOf(name: OptionName): string {
   return `--${inWords(name).join('-')}`;
 }
 
-/** `dataDir` → `SHIPLOG_DATA_DIR` */
+/** Returns an option's environment variable, such as `SHIPLOG_DATA_DIR` for `dataDir`. */
 export function variableOf(name: OptionName): string {
   return `SHIPLOG_${inWords(name).join('_').toUpperCase()}`;
 }
@@ -289,8 +289,8 @@ export function isLive(name: OptionName): boolean {
 }
 
 /**
- * What contradicts itself although every single value is acceptable: pairs of an option and what is wrong
- * with it.
+ * Finds conflicts between options that are each valid alone. Returns pairs of an option and its error
+ * message.
  */
 export function contradictions(config: Config): readonly (readonly [OptionName, string])[] {
   const found: [OptionName, string][] = [];
@@ -345,7 +345,7 @@ function isEveryAddress(host: string): boolean {
   return host === '0.0.0.0' || host === '::';
 }
 
-/** Under which a node is reached that listens with these options. */
+/** Returns the URL of a node that listens with these options. */
 export function urlOf({ host, port, certFile }: Pick<Config, 'host' | 'port' | 'certFile'>): string {
   return `${certFile === undefined ? 'http' : 'https'}://${host.includes(':') ? `[${host}]` : host}:${port}`;
 }
@@ -358,7 +358,7 @@ interface Option<Value> {
   readonly description: string;
 }
 
-/** An option whose missing value has a meaning of its own. */
+/** An option without a default. Leaving it unset has its own meaning. */
 interface OptionalOption<Value> extends Omit<Option<Value>, 'fallback'> {
   readonly fallback: undefined;
 }

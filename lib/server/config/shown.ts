@@ -1,6 +1,6 @@
 const LENGTH_MAX = 80;
 
-/** What was got, in one short line. */
+/** Formats a value as one short line for an error message. */
 export function shown(value: unknown): string {
   return shortened(JSON.stringify(value) ?? String(value));
 }

@@ -1,4 +1,7 @@
-/** The files of certificates and keys, all in PEM. Messages name a file and never what stands there. */
+/**
+ * Reads and validates the PEM files of certificates and keys. Error messages name a file but never quote its
+ * content.
+ */
 import { X509Certificate } from 'node:crypto';
 import { checkServerIdentity, createSecureContext } from 'node:tls';
 import { ShiplogError, messageOf } from '../../base/errors.ts';
@@ -9,14 +12,20 @@ import type { Config } from './schema.ts';
 
 export type TlsFiles = Pick<Config, 'certFile' | 'keyFile' | 'caFile' | 'clientCaFile'>;
 
-/** @throws ShiplogError `bad-config` where a file can't be read, or is not what it should be. */
+/**
+ * Reads the configured TLS files.
+ * @throws ShiplogError `bad-config` if a file is unreadable or invalid.
+ */
 export async function readTls(disk: Disk, files: TlsFiles): Promise<TlsCredentials> {
   const texts = new Map<string, string>();
   for (const file of new Set(namesOf(files))) texts.set(file, await readConfigFile(disk, file));
   return parseTls(files, (file) => texts.get(file)!);
 }
 
-/** @throws as `readTls`. */
+/**
+ * Validates the TLS files, whose content `textOf` supplies.
+ * @throws ShiplogError `bad-config` if a file is invalid.
+ */
 export function parseTls(
   { certFile, keyFile, caFile, clientCaFile }: TlsFiles,
   textOf: (file: string) => string,
@@ -37,18 +46,18 @@ export function namesOf({ certFile, keyFile, caFile, clientCaFile }: TlsFiles): 
   return [certFile, keyFile, caFile, clientCaFile].filter((file) => file !== undefined);
 }
 
-/** The names that the certificate is for, as `DNS:a.example, IP Address:10.0.0.1`. */
+/** Returns the certificate's subject alternative names, such as `DNS:a.example, IP Address:10.0.0.1`. */
 export function namesInCertificate({ certificates }: TlsIdentity): string {
   return new X509Certificate(certificates).subjectAltName ?? 'no name';
 }
 
-/** Whether those who ask for this URL will believe the certificate, as far as its names go. */
+/** Returns true if the certificate's names cover the host of `url`. */
 export function isForUrl({ certificates }: TlsIdentity, url: string): boolean {
   const host = new URL(url).hostname.replace(/^\[|\]$/g, '');
   return checkServerIdentity(host, new X509Certificate(certificates).toLegacyObject()) === undefined;
 }
 
-/** When the first of the certificates that are shown ends. */
+/** Returns the earliest expiry date in the certificate chain. */
 export function expiryOf({ certificates }: TlsIdentity): Date {
   return new Date(
     Math.min(

@@ -1,7 +1,6 @@
 /**
- * Takes over certificates and keys that were replaced while a node runs, and says in time when they end. A
- * certificate and its key are two files: whichever changes, all are judged again, and only what fits is
- * handed on.
+ * Reloads certificates and keys while a node runs, and warns before they expire. When any file changes, the
+ * reloader validates all of them again, and passes on only a consistent set.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Clock, Timer } from '../../env/time/clock.ts';
@@ -14,12 +13,17 @@ export interface TlsReloaderOptions {
   readonly clock: Clock;
   readonly disk: Disk;
   readonly files: TlsFiles;
-  /** Those that were read last. */
+  /** The credentials that are in use when the reloader starts. */
   readonly credentials: TlsCredentials;
   readonly onChange: (credentials: TlsCredentials) => void;
-  /** The files are wrong now, or don't fit each other: what was valid stays in use. */
+  /**
+   * The reloader calls this if the files are invalid or don't match. The previous credentials stay in use.
+   */
   readonly onInvalid: (error: Error) => void;
-  /** Once a day, from `EXPIRY_NOTICE_DAYS` before. `daysLeft` is below 0 where it has ended. */
+  /**
+   * The reloader calls this daily from `EXPIRY_NOTICE_DAYS` before the expiry. `daysLeft` is negative after
+   * it.
+   */
   readonly onExpiring: (expiry: Date, daysLeft: number) => void;
 }
 
@@ -34,8 +38,8 @@ export class TlsReloader {
   #lastError = '';
   #complaint: Timer | undefined;
   /**
-   * What each file said when it last held still: one that is just being written anew may lack its end, and a
-   * pipe is never read again.
+   * The last stable content of each file. It is cached because a file that is being rewritten may be
+   * incomplete, and a pipe can't be read again.
    */
   readonly #readings = new Map<string, Reading>();
   #timer: Timer | undefined;
@@ -64,7 +68,7 @@ export class TlsReloader {
     this.#noticeExpiry();
   }
 
-  /** Reads the files now, and says again what is wrong with them. */
+  /** Reads the files now, and reports an error again even if it is unchanged. */
   reload(): void {
     this.#lastError = '';
     for (const watch of this.#watches) watch.reload();
@@ -88,7 +92,8 @@ export class TlsReloader {
       });
     } catch (error) {
       const { message } = error as Error;
-      // A certificate and its key are replaced one after the other, and fit together again a moment later.
+      // Delay the error: a certificate and its key are replaced one after the other, so they briefly don't
+      // match.
       this.#complaint = clock.setTimer(PAIR_MS, () => {
         if (message !== this.#lastError) onInvalid(error as Error);
         this.#lastError = message;
@@ -114,7 +119,7 @@ export class TlsReloader {
   }
 }
 
-/** Whole days, rounded down. */
+/** Returns the number of whole days until `expiry`, rounded down. */
 export function daysUntil(expiry: Date, clock: Clock): number {
   return Math.floor((expiry.getTime() - clock.wallMs()) / DAY_MS);
 }

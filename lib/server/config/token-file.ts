@@ -1,11 +1,11 @@
 /**
- * The file of access tokens, one a line:
+ * Parses the file of access tokens, which has one token per line:
  *
  *   # for the backup
  *   client-read 6LqX…
  *
- * Several lines of one scope are valid at once: that is how a token is replaced. Messages name the line and
- * never what stands there.
+ * A scope may have several valid tokens at once, which allows rotation. Error messages name a line but never
+ * quote it.
  */
 import { type AccessToken, SCOPES, type Scope, isScope } from '../../protocol/access-token.ts';
 import { ShiplogError } from '../../base/errors.ts';
@@ -13,7 +13,7 @@ import type { Disk } from '../../env/disk/disk.ts';
 import type { Random } from '../../env/random.ts';
 import { readConfigFile } from './config-file.ts';
 
-/** What a Bearer header may carry (RFC 6750), and too long to be guessed. */
+/** A secret must be valid in a Bearer header (RFC 6750), and too long to guess. */
 const SECRET = /^(?=.{32,256}$)[\w.~+/-]+=*$/;
 const NEW_SECRET_BYTES = 32;
 
@@ -25,12 +25,19 @@ export function formatToken({ scope, secret }: AccessToken): string {
   return `${scope} ${secret}`;
 }
 
-/** @throws ShiplogError `bad-config`, also where there is no token: an empty file must not open a node. */
+/**
+ * Reads a token file.
+ * @throws ShiplogError `bad-config` if it is invalid or has no token: an empty file must not disable access
+ * control.
+ */
 export async function readTokens(disk: Disk, file: string): Promise<readonly AccessToken[]> {
   return parseTokens(file, await readConfigFile(disk, file));
 }
 
-/** @throws as `readTokens`. */
+/**
+ * Parses the text of a token file.
+ * @throws ShiplogError `bad-config` if it is invalid or has no token.
+ */
 export function parseTokens(file: string, text: string): readonly AccessToken[] {
   const tokens = linesOf(text).map(({ number, words }): AccessToken => {
     const [scope, secret = '', ...rest] = words;
@@ -56,9 +63,9 @@ export function parseTokens(file: string, text: string): readonly AccessToken[] 
 }
 
 /**
- * The token that a client shows: that of an admin where there are several. A client's file may also hold a
- * token alone.
- * @throws as `readTokens`.
+ * Returns the token that a client should send: the admin token if the file has one, else the first. A
+ * client's file may also hold one token without a scope.
+ * @throws ShiplogError `bad-config` if the file is invalid or has no token.
  */
 export function parseClientToken(file: string, text: string): string {
   const lines = linesOf(text);
@@ -74,7 +81,7 @@ export function countScopes(tokens: readonly AccessToken[]): Readonly<Record<str
   );
 }
 
-/** `admin 1, replication 1, client-write 2, client-read none, monitor 1` */
+/** Describes the number of tokens per scope, such as `admin 1, replication 2, monitor none`. */
 export function describeScopes(tokens: readonly AccessToken[]): string {
   return Object.entries(countScopes(tokens))
     .map(([scope, count]) => `${scope} ${count === 0 ? 'none' : count}`)

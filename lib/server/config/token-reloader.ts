@@ -9,10 +9,10 @@ export interface TokenReloaderOptions {
   readonly clock: Clock;
   readonly disk: Disk;
   readonly file: string;
-  /** Those that were read last. */
+  /** The tokens that are in use when the reloader starts. */
   readonly tokens: readonly AccessToken[];
   readonly onChange: (tokens: readonly AccessToken[]) => void;
-  /** The file is wrong now: what was valid stays valid. Called once for each wrong content. */
+  /** The reloader calls this once for each invalid version of the file. The previous tokens stay valid. */
   readonly onInvalid: (error: Error) => void;
 }
 

@@ -1,7 +1,7 @@
 /**
- * What other nodes of the cluster would make of this node's certificate: they are taken to have the same CAs,
- * and it connects with itself, in memory. So OpenSSL judges all that it will judge then: signatures, dates,
- * names, and what a CA allows a certificate to be used for.
+ * Predicts whether other nodes will accept this node's certificate, assuming that they trust the same CAs.
+ * The node makes a TLS handshake with itself in memory, so OpenSSL runs the same checks as on a real
+ * connection: signatures, dates, names and permitted uses.
  */
 import { duplexPair } from 'node:stream';
 import { type TLSSocket, connect, createSecureContext, createServer, getCACertificates } from 'node:tls';
@@ -15,18 +15,18 @@ const NO_CLIENT =
 export interface TrialOptions {
   readonly identity: TlsIdentity;
   readonly cas: Pick<TlsCredentials, 'serverCas' | 'clientCas'>;
-  /** Under which others reach this node. */
+  /** The URL at which other nodes reach this node. */
   readonly url: string;
   /**
-   * Whether a node lets this connection do what another node needs. Asked only where nodes ask for
-   * certificates.
+   * Returns true if the client's certificate grants the scopes that a peer needs. It is called only if client
+   * certificates are required.
    */
   readonly allowsNode: (client: TLSSocket) => boolean;
 }
 
 /**
- * Why others will refuse the certificate: as that of a server, or else as that of a client. Undefined where
- * they won't.
+ * Returns why other nodes would refuse the certificate, as a server's or as a client's, or undefined if they
+ * would accept it.
  */
 export async function refusalOf({
   identity,
@@ -46,7 +46,7 @@ export async function refusalOf({
     socket: near,
     host,
     servername: serverNameOf(host),
-    // Without a caFile nobody knows which CA the others believe: then any will do.
+    // Without a caFile, the CAs that other nodes trust are unknown, so trust the certificate's own chain.
     secureContext: createSecureContext({
       ...shown,
       ca: [...getCACertificates('system'), serverCas ?? identity.certificates],
@@ -73,7 +73,10 @@ export async function refusalOf({
   }
 }
 
-/** Node gives the code alone, or the error, whatever its types say. */
+/**
+ * Returns the socket's authorization error as an Error. Despite its types, Node.js may give only a code
+ * string.
+ */
 function errorOf({ authorizationError: error }: TLSSocket): unknown {
   if (typeof error !== 'string') return error;
   return Object.assign(

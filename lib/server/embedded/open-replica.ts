@@ -1,5 +1,5 @@
 /**
- * `shiplog/node`: a replica within a Node.js program. It is a member like any other, with a port of its own.
+ * `shiplog/node` runs a replica inside a Node.js program. The replica is a normal member with its own port.
  */
 import { hostname } from 'node:os';
 import { basename } from 'node:path';
@@ -22,27 +22,28 @@ import { Replica } from './replica.ts';
 export type { Replica };
 
 /**
- * All options of `shiplog serve`, as its configuration file names them. `port` is any free one by default.
+ * Accepts all options of `shiplog serve`, named as in its configuration file. By default, `port` is any free
+ * port.
  */
 export interface ReplicaOptions extends Partial<Config> {
   readonly follow: string;
   readonly dataDir: string;
-  /** The access token for this program's calls. `tokenFile` is the node's own. */
+  /** The access token for this program's calls. The node itself uses the tokens in `tokenFile`. */
   readonly token?: string;
   /**
-   * The deadline of each call. It also ends the wait for the first snapshot, where that makes no progress.
-   * Default: `15s`.
+   * The timeout of each call, `15s` by default. `openReplica` also fails if the first snapshot makes no
+   * progress for this long.
    */
   readonly timeout?: string;
-  /** Gets the node's messages: `console` will do. */
+  /** Receives the node's log messages. `console` is a valid logger. */
   readonly logger?: Logger;
 }
 
 const POLL_MS = 20;
 
 /**
- * Resolves when the replica has data to show.
- * @throws ShiplogError as `shiplog serve` would fail, or `not-ready`.
+ * Starts a replica, and resolves when it can serve reads.
+ * @throws ShiplogError with the start-up errors of `shiplog serve`, or `not-ready`.
  */
 export async function openReplica({
   token,
@@ -95,8 +96,8 @@ export async function openReplica({
 }
 
 /**
- * A snapshot may take as long as it needs.
- * @throws ShiplogError `not-ready` when none is under way for `timeoutMs`.
+ * Waits until the node can serve reads. A snapshot may take any time while it makes progress.
+ * @throws ShiplogError `not-ready` after `timeoutMs` without progress.
  */
 async function untilReadable(node: NodeApi, clock: Clock, timeoutMs: number): Promise<void> {
   for (let sinceMs = clock.monotonicMs(), bytes = 0; !node.health().ok; await sleep(clock, POLL_MS)) {

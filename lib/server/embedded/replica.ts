@@ -11,15 +11,15 @@ interface OwnNode extends Pick<Replica, 'url' | 'failed' | 'close'> {
 }
 
 /**
- * A client that reads single keys from the copy in this process. All other calls, and reads that have to
- * wait, go over HTTP.
+ * A client that reads single keys from the replica in this process. All other calls, and reads of a position
+ * that the replica has not reached, use HTTP.
  */
 export class Replica extends Client implements AsyncDisposable {
-  /** Where this node listens. */
+  /** The URL at which this replica listens. */
   readonly url: string;
-  /** Resolves with the reason if the node can't go on. Calls then go to the node that it followed. */
+  /** Resolves with the error if the replica fails. Calls then go to the node that it followed. */
   readonly failed: Promise<Error>;
-  /** Stops the node cleanly. Its data stays. */
+  /** Stops the replica cleanly and keeps its data. */
   readonly close: () => Promise<void>;
   readonly #own: OwnNode;
 

@@ -1,25 +1,27 @@
 /**
- * What the signals of administrators and of the system mean to a node. By default most of them would end it
- * without a word in its log.
+ * Handles the signals that a node may receive. By default, most of them would end it without a log message.
  *
- *   SIGINT SIGTERM SIGQUIT SIGPWR    stop
- *   SIGHUP                           read the configuration again; stop where it says that the node's terminal was closed
- *   SIGUSR1 SIGUSR2                  nothing: other programs open their logs again, or worse, Node.js its debugger
- *   others                           stop, as after a failure: a service manager then starts the node again
+ *   SIGINT SIGTERM SIGQUIT SIGPWR   stop cleanly
+ *   SIGHUP                          reload the configuration, or stop if the terminal was closed
+ *   SIGUSR1 SIGUSR2                 ignore: log rotation sends them, and USR1 would open the debugger
+ *   others                          stop with a failure, so that a service manager restarts the node
  */
 import type { EventEmitter } from 'node:events';
 import type { Clock } from '../../env/time/clock.ts';
 import { StopWish, type StopSignals } from './stop-signals.ts';
 
 export interface NodeSignals extends StopSignals {
-  /** Resolves with what ended the node although nobody wished it to stop. */
+  /** Resolves with an error when a fatal signal arrives that is not a stop request, such as SIGXCPU. */
   readonly killed: Promise<Error>;
 }
 
 export interface NodeSignalsOptions {
   readonly clock: Clock;
   readonly onReload: () => void;
-  /** Whether this descriptor is a terminal at the moment: one that was closed is none any more. */
+  /**
+   * Returns true if the file descriptor is currently a terminal. This turns false when the terminal is
+   * closed.
+   */
   readonly isTerminal: (descriptor: number) => boolean;
 }
 

@@ -1,8 +1,7 @@
 /**
- * SIGINT and SIGTERM as two events: the wish to stop, and the wish to stop at once.
- *
- * One Ctrl-C arrives more than once: the terminal signals the whole process group, and npm sends the
- * same signal to its child again. So what follows the first signal closely is its echo.
+ * Turns SIGINT and SIGTERM into two events: a request to stop, and a request to stop at once. One Ctrl-C
+ * arrives more than once, because the terminal signals the whole process group and npm forwards the signal to
+ * its child. So a signal that closely follows the first is ignored as an echo.
  */
 import type { EventEmitter } from 'node:events';
 import type { Clock } from '../../env/time/clock.ts';
@@ -10,7 +9,7 @@ import type { Clock } from '../../env/time/clock.ts';
 export interface StopSignals {
   /** Resolves with the name of the first signal. */
   readonly stop: Promise<NodeJS.Signals>;
-  /** Resolves when somebody insists. */
+  /** Resolves when a second signal arrives at least a second after the first. */
   readonly stopNow: Promise<NodeJS.Signals>;
 }
 
@@ -23,7 +22,7 @@ export function takeStopSignals(process: Pick<EventEmitter, 'on'>, clock: Clock)
   return wish;
 }
 
-/** Tells the first signal, its echo, and the one that insists from each other. */
+/** Distinguishes the first stop signal, its echo, and a deliberate second signal. */
 export class StopWish implements StopSignals {
   readonly #clock: Clock;
   readonly #stop = Promise.withResolvers<NodeJS.Signals>();

@@ -1,8 +1,9 @@
 /**
- * Tells systemd how the service is (Type=notify). Node can't make Unix datagram sockets, but writes to one
- * that it was started with: `bin/shiplog` connects it, or systemd does (OpenFile=). So each message comes
- * from the main process, the only one that NotifyAccess=main believes. The connection stays when systemd is
- * replaced by a newer version. Without NOTIFY_SOCKET, silence.
+ * Reports the service's state to systemd (Type=notify), and does nothing without NOTIFY_SOCKET.
+ *
+ * Node.js can't create Unix datagram sockets, but it can write to an inherited one, which `bin/shiplog` or
+ * systemd (OpenFile=) connects. So each message comes from the main process, as NotifyAccess=main requires.
+ * The connection survives an upgrade of systemd.
  */
 import { write } from 'node:fs';
 import { messageOf } from '../../base/errors.ts';
@@ -12,16 +13,18 @@ export interface SystemdNotifyOptions {
   readonly clock: Clock;
   readonly variables: Readonly<Record<string, string | undefined>>;
   readonly pid: number;
-  /** A message did not get through: systemd may give the service up. */
+  /**
+   * This callback reports that a message was not sent, after which systemd may consider the service failed.
+   */
   readonly onFailure: (message: string) => void;
 }
 
 export class SystemdNotify {
   readonly #options: SystemdNotifyOptions;
   readonly #isAsked: boolean;
-  /** Undefined where nobody has passed one on. */
+  /** The file descriptor of the notification socket, or undefined if the process inherited none. */
   readonly #descriptor: number | undefined;
-  /** Undefined where there is no watchdog. */
+  /** The interval between watchdog pings, or undefined if the watchdog is off. */
   readonly #watchdogIntervalMs: number | undefined;
   #timer: Timer | undefined;
   #isProving = false;
@@ -37,14 +40,14 @@ export class SystemdNotify {
     this.#isAsked = (socket ?? '') !== '';
     this.#descriptor = passedDescriptor(options);
     const isForUs = (watchdogPid ?? '') === '' || watchdogPid === String(options.pid);
-    // Half of the limit leaves room for one late message.
+    // Ping at half of the watchdog's timeout, so that one late message does no harm.
     const intervalMs = Number(microseconds) / 2_000;
     this.#watchdogIntervalMs = isForUs && intervalMs > 0 ? intervalMs : undefined;
   }
 
   /**
-   * The service is up; from here on the watchdog is fed each time that `prove` resolves, and starves while it
-   * does not.
+   * Reports that the service is up, and starts the watchdog pings. Each ping is sent only after `prove`
+   * resolves.
    */
   async ready(status: string, prove: () => Promise<void>): Promise<void> {
     await this.#send('READY=1', `STATUS=${status}`);
@@ -83,7 +86,7 @@ export class SystemdNotify {
     }
   }
 
-  /** Never rejects. */
+  /** Sends one message to systemd. Never rejects; failures go to `onFailure`. */
   #send(...assignments: readonly string[]): Promise<void> {
     if (!this.#isAsked) return Promise.resolve();
     return new Promise((resolve) => {
@@ -99,7 +102,7 @@ export class SystemdNotify {
             'OpenFile= in the unit from systemd 253 on',
         );
       }
-      // One write is one datagram. Not writeSync: a systemd that reads nothing would hold the event loop.
+      // One write is one datagram. `writeSync` would block the event loop if systemd stopped reading.
       else {
         write(this.#descriptor, assignments.join('\n'), (error) => done(error?.message));
       }
@@ -107,7 +110,9 @@ export class SystemdNotify {
   }
 }
 
-/** By the protocol of sd_listen_fds(3): names of descriptors, the first of which is 3. */
+/**
+ * Finds the descriptor named `notify`, by the protocol of sd_listen_fds(3): passed descriptors start at 3.
+ */
 function passedDescriptor({ variables, pid }: SystemdNotifyOptions): number | undefined {
   const { LISTEN_PID: listenPid, LISTEN_FDNAMES: names = '' } = variables;
   const index = listenPid === String(pid) ? names.split(':').indexOf('notify') : -1;
