@@ -476,7 +476,7 @@ export class DataService {
       return;
     }
     try {
-      if (ttlMs !== undefined) generation.sender?.knownWrites.admit('expiry');
+      if (ttlMs !== undefined) generation.downstream?.knownWrites.admit('expiry');
       if (asked !== 'local') acknowledgements.admit(durability.ack, live);
     } catch (error) {
       return listener.onFailed(error);
@@ -571,8 +571,8 @@ export class DataService {
     if (state !== 'primary' || generation === undefined) {
       throw new ShiplogError('not-primary', 'this node is not the primary');
     }
-    if (operations.some(setsDeadline)) generation.sender?.knownWrites.admit('expiry');
-    if (request !== undefined) generation.sender?.knownWrites.admit('answers');
+    if (operations.some(setsDeadline)) generation.downstream?.knownWrites.admit('expiry');
+    if (request !== undefined) generation.downstream?.knownWrites.admit('answers');
     return generation;
   }
 

@@ -103,7 +103,7 @@ export class NodeCore {
     this.acknowledgements = new Acknowledgements({
       clock: node.environment.clock,
       others: () => this.#confirmedMembers(),
-      minAppliedLsn: () => this.#generation?.sender?.minAppliedLsn ?? Number.POSITIVE_INFINITY,
+      minAppliedLsn: () => this.#generation?.downstream?.leases.minAppliedLsn ?? Number.POSITIVE_INFINITY,
     });
     this.upstream = new UpstreamLink({
       node,
@@ -129,8 +129,8 @@ export class NodeCore {
   }
 
   #confirmedMembers(): readonly ConfirmedMember[] {
-    const sender = this.#generation?.sender;
-    if (sender !== undefined) return sender.confirmedMembers;
+    const downstream = this.#generation?.downstream;
+    if (downstream !== undefined) return downstream.membership.confirmedMembers;
     return this.members.all
       .filter((member) => member.nodeId !== this.nodeId)
       .map(({ nodeId }) => ({ nodeId, durableLsn: null }));
@@ -287,14 +287,17 @@ export class NodeCore {
   /** Do reads here show all that was answered at `ack=step`? */
   get isInStep(): boolean {
     if (this.#state !== 'primary') return this.upstream.minAppliedLsn >= 0 && this.upstream.isInStep;
-    const sender = this.#generation?.sender;
-    return !keepsStep(this.live) || (sender !== undefined && sender.minAppliedLsn >= 0 && sender.isFollowed);
+    const downstream = this.#generation?.downstream;
+    return (
+      !keepsStep(this.live) ||
+      (downstream !== undefined && downstream.leases.minAppliedLsn >= 0 && downstream.leases.isFollowed)
+    );
   }
 
   /** Up to here all nodes in step show the log; -1 while nobody knows, Infinity where there are no others. */
   get minAppliedLsn(): number {
     return this.#state === 'primary'
-      ? (this.#generation?.sender?.minAppliedLsn ?? Number.POSITIVE_INFINITY)
+      ? (this.#generation?.downstream?.leases.minAppliedLsn ?? Number.POSITIVE_INFINITY)
       : this.upstream.minAppliedLsn;
   }
 

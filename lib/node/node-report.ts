@@ -123,7 +123,9 @@ export class NodeReport {
       inStep: this.#core.isInStep,
       doubt:
         this.#step.doubt ??
-        (this.role === 'primary' && this.#core.generation?.sender?.isUnheard === true ? 'alone' : null),
+        (this.role === 'primary' && this.#core.generation?.downstream?.membership.isIsolated === true
+          ? 'alone'
+          : null),
       uptimeMs: Math.round(options.environment.clock.monotonicMs() - this.#startedMs),
       upstream: this.#upstreamStatus(),
       members: members.all,
@@ -174,19 +176,19 @@ export class NodeReport {
 
   #followers(): readonly FollowerStatus[] {
     const { engine, generation } = this.#core;
-    const sender = generation?.sender;
-    if (engine === undefined || sender === undefined) return [];
-    return sender.followers.map((follower) => ({
+    const downstream = generation?.downstream;
+    if (engine === undefined || downstream === undefined) return [];
+    return downstream.followers.all.map((follower) => ({
       nodeId: follower.nodeId,
       name: follower.name,
       connected: follower.streamId !== null,
-      inStep: sender.isInStep(follower.nodeId),
+      inStep: downstream.leases.isInStep(follower.nodeId),
       sent: this.#position(follower.sentLsn),
       durable: this.#position(follower.durableLsn),
       applied: this.#position(follower.appliedLsn),
       lagOperations: engine.wal.end.lsn - follower.appliedLsn,
       lagBytes: engine.wal.bytesAfter(follower.durableLsn),
-      lagMs: Math.round(sender.lagMs(follower)),
+      lagMs: Math.round(downstream.followers.lagMs(follower)),
       table: this.#tableStatus(follower.table),
     }));
   }

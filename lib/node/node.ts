@@ -333,9 +333,9 @@ export class Node implements NodeApi {
   // ——— what other nodes ask for ———
 
   async serveLog(request: TransportRequest): Promise<TransportResponse> {
-    const sender = this.#core.generation?.sender;
-    if (sender === undefined || this.#core.state === 'failed') throw this.#core.notReady();
-    return sender.serve(request);
+    const downstream = this.#core.generation?.downstream;
+    if (downstream === undefined || this.#core.state === 'failed') throw this.#core.notReady();
+    return downstream.sender.serve(request);
   }
 
   async serveSnapshot(request: TransportRequest, min?: Position): Promise<TransportResponse> {
@@ -353,9 +353,9 @@ export class Node implements NodeApi {
   async servePeer(request: TransportRequest): Promise<TransportResponse> {
     const path = request.target.split('?')[0];
     if (path === '/peer/confirm' && request.method === 'POST') {
-      const sender = this.#core.generation?.sender;
-      if (sender === undefined) throw this.#core.notReady();
-      return sender.takeConfirmations(request);
+      const downstream = this.#core.generation?.downstream;
+      if (downstream === undefined) throw this.#core.notReady();
+      return downstream.confirmations.serve(request);
     }
     // Asked by those who would send writes there: nodes up to 0.5 don't know it.
     if (path === '/peer/writes' && request.method === 'GET') {
@@ -406,7 +406,7 @@ export class Node implements NodeApi {
     const isMeant = ({ nodeId, name }: Member): boolean =>
       nodeId !== this.nodeId && (nodeId === nodeIdOrName || name === nodeIdOrName);
     // Who asked for the log and confirmed nothing is no member, and is among the followers all the same.
-    const meant = [...members.all, ...(generation?.sender?.followers ?? [])].filter(isMeant);
+    const meant = [...members.all, ...(generation?.downstream?.followers.all ?? [])].filter(isMeant);
     // One that was emptied has the name of what it was.
     const node = meant.find(({ nodeId }) => !this.#roleChanges.isStreamingTo(nodeId)) ?? meant[0];
     if (node === undefined) {
@@ -474,7 +474,7 @@ export class Node implements NodeApi {
   /** First half of a clean stop: no new writes, streams end with an end frame. What is in flight goes on. */
   beginStop(): void {
     if (this.#core.state !== 'stopping') this.#core.apply('stop-requested');
-    this.#core.generation?.sender?.close('the node is stopping');
+    this.#core.generation?.downstream?.close('the node is stopping');
     // Writes elsewhere need not wait until all requests are answered here.
     void this.#core.upstream.leaveStep();
   }

@@ -6,7 +6,8 @@
 import type { Acknowledgements } from '../write/acknowledgements.ts';
 import { Expirer } from '../write/expirer.ts';
 import { GroupCommit } from '../write/group-commit.ts';
-import { LogSender } from '../cluster/replication/log-sender.ts';
+import { Downstream } from '../cluster/replication/downstream.ts';
+import { neededAfterLsn } from '../cluster/replication/log-holder.ts';
 import type { MemberList } from '../cluster/membership/member-list.ts';
 import type { HeartbeatFrame } from '../cluster/replication/stream-protocol.ts';
 import type { LogNeeds } from '../storage/wal/retention.ts';
@@ -26,7 +27,7 @@ export interface OpenGenerationOptions {
   readonly acknowledgements: Acknowledgements;
   /** A replica shows more, or is in step no more. */
   readonly onConfirmed: () => void;
-  /** See `LogSenderOptions`. */
+  /** See `DownstreamOptions`. */
   readonly askMembers: () => Promise<void>;
   /** The primary's last words, as they came here. */
   readonly lastHeartbeat: () => HeartbeatFrame | undefined;
@@ -53,13 +54,13 @@ export class OpenGeneration {
   readonly groupCommit: GroupCommit;
   readonly #options: OpenGenerationOptions;
   readonly #expirer: Expirer;
-  #sender: LogSender | undefined;
+  #downstream: Downstream | undefined;
 
   private constructor(options: OpenGenerationOptions, engine: Engine) {
     const { environment, logger, metrics } = options.node;
     this.#options = options;
     this.engine = engine;
-    this.#sender = this.#newSender();
+    this.#downstream = this.#newDownstream();
     this.groupCommit = new GroupCommit({
       committer: engine.committer,
       table: engine.table,
@@ -108,24 +109,24 @@ export class OpenGeneration {
   }
 
   /** Undefined from the moment on in which the generation is being closed. */
-  get sender(): LogSender | undefined {
-    return this.#sender;
+  get downstream(): Downstream | undefined {
+    return this.#downstream;
   }
 
   dropFollowers(reason: string): void {
-    this.#sender?.close(reason);
-    this.#sender?.drop();
+    this.#downstream?.close(reason);
+    this.#downstream?.sender.drop();
   }
 
   /** Followers are served again, where they were sent away. */
   admitFollowers(): void {
-    if (this.#sender?.isClosed === true) this.#sender = this.#newSender();
+    if (this.#downstream?.isClosed === true) this.#downstream = this.#newDownstream();
   }
 
-  #newSender(): LogSender {
+  #newDownstream(): Downstream {
     const { node, directory, members, acknowledgements, onConfirmed, askMembers } = this.#options;
     const { environment, logger, metrics } = node;
-    return new LogSender({
+    return new Downstream({
       wal: this.engine.wal,
       disk: environment.disk,
       clock: environment.clock,
@@ -137,15 +138,17 @@ export class OpenGeneration {
       nodeName: node.name,
       members,
       heartbeat: () => this.#heartbeat(),
-      shownWriteLevel: () => this.engine.table.writeLevel,
-      untilShown: (lsn, signal) => this.engine.table.visible.reached(lsn, signal),
+      visibleWriteLevel: () => this.engine.table.writeLevel,
+      untilVisible: (lsn, signal) => this.engine.table.visible.reached(lsn, signal),
       // Also in the moment in which it becomes the primary: see beginTerm.
-      keepsMembers: () => directory.identity.role === 'primary',
+      isPrimary: () => directory.identity.role === 'primary',
       onConfirmed: () => {
         acknowledgements.noteChange();
         onConfirmed();
       },
       keepsStep: () => this.#keepsStep,
+      primaryNeededAfterLsn: () =>
+        directory.identity.role === 'replica' ? this.#options.lastHeartbeat()?.neededAfterLsn : undefined,
       askMembers,
     });
   }
@@ -188,18 +191,17 @@ export class OpenGeneration {
    * What a replica keeps for the others, should it become the primary, is what the primary keeps for them.
    */
   get #logNeeds(): LogNeeds {
-    if (this.#sender === undefined) return KEEP_ALL;
-    const told =
-      this.#options.directory.identity.role === 'replica'
-        ? this.#options.lastHeartbeat()?.neededAfterLsn
-        : undefined;
-    return { neededAfterLsn: this.#sender.neededAfterLsn(told), readAfterLsn: this.#sender.readAfterLsn };
+    if (this.#downstream === undefined) return KEEP_ALL;
+    return {
+      neededAfterLsn: neededAfterLsn(this.#downstream.logHolders),
+      readAfterLsn: this.#downstream.sender.neededAfterLsn,
+    };
   }
 
   /** Sends followers away and finishes the writes that were taken. Reads go on until `engine.close`. */
   async finish(reason: string): Promise<void> {
     this.dropFollowers(reason);
-    this.#sender = undefined;
+    this.#downstream = undefined;
     this.#expirer.stop();
     this.engine.beginClose();
     await this.groupCommit.close();

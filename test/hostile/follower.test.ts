@@ -50,7 +50,6 @@ describe('a hostile follower', () => {
           durableLsn: lsn,
           appliedLsn: lsn,
           isReady: true,
-          membersDigest: '',
         });
       }
       isConfirmed.resolve();

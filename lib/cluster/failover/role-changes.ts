@@ -158,14 +158,14 @@ export class RoleChanges implements FailoverHost {
   }
 
   #follower(nodeId: string): Follower | undefined {
-    return this.#core.generation?.sender?.followers.find((follower) => follower.nodeId === nodeId);
+    return this.#core.generation?.downstream?.followers.all.find((follower) => follower.nodeId === nodeId);
   }
 
   // ——— members ———
 
   async dropMember(nodeId: string): Promise<void> {
     await this.members.remove(nodeId);
-    this.#core.generation?.sender?.forget(nodeId);
+    this.#core.generation?.downstream?.followers.forget(nodeId);
   }
 
   saveAgain(): void {
@@ -433,6 +433,6 @@ export class RoleChanges implements FailoverHost {
     this.#core.isRejoinAllowed = false;
     this.#core.engine?.tableHealth.beginTerm();
     await members.add({ nodeId, name: options.name, url: options.advertiseUrl, writeLevel: OWN_WRITE_LEVEL });
-    await this.#core.generation?.sender?.beginTerm();
+    await this.#core.generation?.downstream?.beginTerm();
   }
 }

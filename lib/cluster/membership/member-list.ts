@@ -8,7 +8,6 @@
  * Addresses of nodes that left the list are kept: an old primary that was forgotten and comes back all
  * the same has to hear that there is another one.
  */
-import { hash } from 'node:crypto';
 import { isId } from '../../base/id.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Disk } from '../../env/disk/disk.ts';
@@ -22,8 +21,8 @@ export interface Member {
   /** True once no promotion can miss it; absent, as in lists of version 0.1, where that is not known. */
   readonly isSettled?: boolean;
   /**
-   * What kinds of writes it knows: see `protocol/write-level`. Absent where it has not said so to a primary that
-   * asks.
+   * What kinds of writes it knows: see `protocol/write-level`. Absent where it has not said so to a primary
+   * that asks.
    */
   readonly writeLevel?: number;
 }
@@ -75,7 +74,6 @@ export class MemberList {
   #nextSave: Promise<void> | undefined;
   /** What the file holds. */
   #saved: MemberListContent;
-  readonly #digests = new WeakMap<readonly Member[], string>();
   readonly #listeners = new Set<() => void>();
 
   private constructor(file: DurableJsonFile, content: MemberListContent) {
@@ -100,26 +98,6 @@ export class MemberList {
   /** Where nodes were that this one knew and does not count as members any more; oldest first. */
   get formerUrls(): readonly string[] {
     return this.#content.formerUrls;
-  }
-
-  /** Says who is in the list; two nodes with equal digests know the same members. */
-  get digest(): string {
-    return this.#digestOf(this.all);
-  }
-
-  /** The digest of the list that a crash would leave. */
-  get savedDigest(): string {
-    return this.#digestOf(this.#saved.members);
-  }
-
-  /** Asked for with every confirmation, and a list never changes: another one takes its place. */
-  #digestOf(members: readonly Member[]): string {
-    let digest = this.#digests.get(members);
-    if (digest === undefined) {
-      digest = digestOf(members);
-      this.#digests.set(members, digest);
-    }
-    return digest;
   }
 
   get isSaved(): boolean {
@@ -233,9 +211,4 @@ function says(
   return (
     known.nodeId === nodeId && known.name === name && known.url === url && known.writeLevel === writeLevel
   );
-}
-
-function digestOf(members: readonly Member[]): string {
-  const ids = members.map((member) => member.nodeId).toSorted();
-  return hash('sha256', ids.join(), 'hex').slice(0, 16);
 }

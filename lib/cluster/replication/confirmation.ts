@@ -1,111 +1,103 @@
 /**
- * What a replica says to its upstream, in the body of `POST /peer/confirm`: a line for each group that is
- * durable there, and one now and then as a sign of life. `<crc32 of what follows> <JSON>`: acknowledged
- * writes rest on these digits.
+ * Encodes and decodes the body of `POST /peer/confirm`. A replica sends one line after each group of frames
+ * that it has made durable, and also periodically as a sign of life.
+ *
+ * A line is `<CRC-32 of the JSON> <JSON>`. It carries a checksum because the primary acknowledges writes on
+ * the strength of these LSNs.
  */
 import { crc32 } from 'node:zlib';
-import type { TableFinding } from '../../protocol/digest-point.ts';
+import * as v from 'valibot';
 import { ShiplogError } from '../../base/errors.ts';
 import { hex32 } from '../../base/integers.ts';
+import { LineSplitter } from '../../base/line-splitter.ts';
+import { validated } from '../../base/schema.ts';
+import type { TableFinding } from '../../protocol/digest-point.ts';
 
 export interface Confirmation {
   readonly epochId: string;
   readonly durableLsn: number;
   readonly appliedLsn: number;
-  /** False while it has no consistent state: it then counts for no acknowledgement. */
+  /** False while the replica has no consistent state. It then does not count toward acknowledgements. */
   readonly isReady: boolean;
-  /**
-   * Digest of the list of members that is on its disk; empty where it keeps none. All that nodes up to 0.3
-   * say of it.
-   */
-  readonly membersDigest: string;
-  /**
-   * How many lists of members have come on this stream, where the last of them is on its disk; 0 where it is
-   * not yet.
-   */
+  /** The number of member lists received on this stream if the last list is on disk, and otherwise 0. */
   readonly listCount?: number | undefined;
-  /** The number of its question for a lease: see `step-lease`. */
-  readonly ask?: number | undefined;
-  /** The question whose grant has come. */
-  readonly granted?: number | undefined;
-  /** What it has found about its own table; undefined while nothing could be checked, and of nodes of 0.2. */
+  /** The sequence number of a new lease request, if the replica makes one: see `step-lease.ts`. */
+  readonly leaseRequest?: number | undefined;
+  /** The sequence number of the lease request whose grant the replica has just received. */
+  readonly receivedGrant?: number | undefined;
+  /** The result of the replica's last check of its own table; undefined before the first check. */
   readonly table?: TableFinding | undefined;
 }
 
 const LINE_BYTES_MAX = 1024;
 
+const INTEGER = v.pipe(v.number(), v.safeInteger());
+
+const WIRE_CONFIRMATION = v.object({
+  epoch: v.string(),
+  durable: INTEGER,
+  applied: INTEGER,
+  ready: v.boolean(),
+  members: v.string(),
+  lists: v.optional(INTEGER),
+  ask: v.optional(INTEGER),
+  granted: v.optional(INTEGER),
+  table: v.optional(v.object({ isSound: v.boolean(), lsn: INTEGER })),
+});
+
 export function encodeConfirmation(confirmation: Confirmation): Buffer {
-  const { epochId, durableLsn, appliedLsn, isReady, membersDigest, listCount, ask, granted, table } =
-    confirmation;
   const text = JSON.stringify({
-    epoch: epochId,
-    durable: durableLsn,
-    applied: appliedLsn,
-    ready: isReady,
-    members: membersDigest,
-    lists: listCount,
-    ask,
-    granted,
-    table,
-  });
+    epoch: confirmation.epochId,
+    durable: confirmation.durableLsn,
+    applied: confirmation.appliedLsn,
+    ready: confirmation.isReady,
+    // Every supported release requires this field, but ignores its value because `lists` is present.
+    members: '',
+    lists: confirmation.listCount,
+    ask: confirmation.leaseRequest,
+    granted: confirmation.receivedGrant,
+    table: confirmation.table,
+  } satisfies v.InferInput<typeof WIRE_CONFIRMATION>);
   return Buffer.from(`${hex32(crc32(text))} ${text}\n`);
 }
 
-/** Reads confirmations from chunks that may end anywhere. */
+/** Decodes confirmations from chunks that may end in the middle of a line. */
 export class ConfirmationDecoder {
-  #rest = '';
+  readonly #splitter = new LineSplitter({
+    lineBytesMax: LINE_BYTES_MAX,
+    tooLong: () => new ShiplogError('bad-request', 'a confirmation is too long'),
+  });
 
-  /** @throws ShiplogError `bad-request` at the first line that is no confirmation. */
+  /** @throws ShiplogError `bad-request` at the first line that is not a valid confirmation. */
   *push(chunk: Uint8Array): Generator<Confirmation> {
-    const lines = (
-      this.#rest + Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length).toString('latin1')
-    ).split('\n');
-    this.#rest = lines.pop()!;
-    if (this.#rest.length > LINE_BYTES_MAX) {
-      throw new ShiplogError('bad-request', 'a confirmation is too long');
+    for (const line of this.#splitter.lines(chunk)) {
+      yield parseConfirmation(line.toString('latin1'));
     }
-    for (const line of lines) yield parseConfirmation(line);
   }
 }
 
 function parseConfirmation(line: string): Confirmation {
-  const [checksum, text] = [line.slice(0, 8), line.slice(9)];
-  try {
-    const value = JSON.parse(text) as Record<string, unknown>;
-    const { epoch, durable, applied, ready, members, lists, ask, granted, table } = value;
-    const isComplete =
-      typeof epoch === 'string' &&
-      Number.isSafeInteger(durable) &&
-      Number.isSafeInteger(applied) &&
-      typeof ready === 'boolean' &&
-      typeof members === 'string' &&
-      (table === undefined || isFinding(table));
-    if (
-      isComplete &&
-      [lists, ask, granted].every((each) => each === undefined || Number.isSafeInteger(each)) &&
-      checksum === hex32(crc32(text))
-    ) {
-      const [listCount, asked, taken] = [lists, ask, granted] as readonly (number | undefined)[];
-      const finding = table && { isSound: table.isSound, lsn: table.lsn };
-      return {
-        epochId: epoch,
-        durableLsn: durable as number,
-        appliedLsn: applied as number,
-        isReady: ready,
-        membersDigest: members,
-        listCount,
-        ask: asked,
-        granted: taken,
-        table: finding,
-      };
-    }
-  } catch {
-    // Said below, together with what parsed but doesn't fit.
-  }
-  throw new ShiplogError('bad-request', `not a confirmation: ${line.slice(0, 100)}`);
+  const text = line.slice(9);
+  const wire =
+    line.slice(0, 8) === hex32(crc32(text)) ? validated(WIRE_CONFIRMATION, parseJson(text)) : undefined;
+  if (wire === undefined) throw new ShiplogError('bad-request', `not a confirmation: ${line.slice(0, 100)}`);
+  return {
+    epochId: wire.epoch,
+    durableLsn: wire.durable,
+    appliedLsn: wire.applied,
+    isReady: wire.ready,
+    listCount: wire.lists,
+    leaseRequest: wire.ask,
+    receivedGrant: wire.granted,
+    table: wire.table,
+  };
 }
 
-function isFinding(value: unknown): value is TableFinding {
-  const finding = value as Partial<TableFinding> | null;
-  return typeof finding?.isSound === 'boolean' && Number.isSafeInteger(finding.lsn);
+/** Returns undefined if the text is not JSON. */
+function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
 }

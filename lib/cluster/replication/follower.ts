@@ -3,12 +3,16 @@ import type { TableFinding } from '../../protocol/digest-point.ts';
 import type { Confirmation } from './confirmation.ts';
 import type { Member } from '../membership/member-list.ts';
 
-export interface Follower {
+/** What a follower states about itself when it requests the log. */
+export interface FollowerIdentity {
   readonly nodeId: string;
   readonly name: string;
   readonly url: string;
-  /** See `protocol/write-level`. */
+  /** The highest write level that the follower can decode: see `protocol/write-level`. */
   readonly writeLevel: number;
+}
+
+export interface Follower extends FollowerIdentity {
   /** Its one live stream, or null. */
   readonly streamId: string | null;
   readonly sentLsn: number;
@@ -21,7 +25,7 @@ export interface Follower {
   readonly members: readonly Member[] | null;
   readonly table: TableFinding | undefined;
   /** Monotonic ms of the last byte from it. */
-  readonly heardMs: number;
+  readonly lastContactMs: number;
   /** A durable end of this log that it was last waited for to apply … */
   readonly awaitedLsn: number;
   /** … and the monotonic ms at which that was the end. */
@@ -30,11 +34,7 @@ export interface Follower {
 
 export function connected(
   previous: Follower | undefined,
-  claim: {
-    nodeId: string;
-    name: string;
-    url: string;
-    writeLevel: number;
+  claim: FollowerIdentity & {
     streamId: string;
     afterLsn: number;
     ownDurableLsn: number;
@@ -54,7 +54,7 @@ export function connected(
     hasConfirmed: previous?.hasConfirmed ?? false,
     members: null,
     table: previous?.table,
-    heardMs: claim.nowMs,
+    lastContactMs: claim.nowMs,
     awaitedLsn: previous?.awaitedLsn ?? claim.ownDurableLsn,
     awaitedSinceMs: previous?.awaitedSinceMs ?? claim.nowMs,
   };
@@ -80,7 +80,7 @@ export function confirmed(
     hasConfirmed: true,
     members: state.members,
     table: confirmation.table,
-    heardMs: state.nowMs,
+    lastContactMs: state.nowMs,
     awaitedLsn: isThere ? state.ownDurableLsn : follower.awaitedLsn,
     awaitedSinceMs: isThere ? state.nowMs : follower.awaitedSinceMs,
   };

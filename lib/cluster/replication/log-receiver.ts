@@ -27,7 +27,7 @@ import type { FrameSource } from '../../storage/wal/wal.ts';
 import { encodeConfirmation } from './confirmation.ts';
 import { OWN_LEVEL_HEADERS } from '../membership/known-writes.ts';
 import type { Member, MemberList } from '../membership/member-list.ts';
-import { GIVES_BACK, HeldLease, LEASE_RENEWAL_MS, type StepGrant } from '../step/step-lease.ts';
+import { RELEASE_REQUEST, HeldLease, LEASE_RENEWAL_MS, type StepGrant } from '../step/step-lease.ts';
 import {
   type ControlFrame,
   type HeartbeatFrame,
@@ -69,7 +69,7 @@ export interface LogReceiverOptions {
   /** More of the log is shown by all in step: see `minAppliedLsn`. */
   readonly onMinAppliedLsn?: () => void;
   /** Where `onMembers` puts them; absent where this node keeps none. */
-  readonly members?: Pick<MemberList, 'savedDigest' | 'isSaved'>;
+  readonly members?: Pick<MemberList, 'isSaved'>;
   /** What this node has found about its own table. */
   readonly tableFinding?: () => TableFinding | undefined;
   readonly onHeartbeat?: (heartbeat: HeartbeatFrame) => void;
@@ -522,7 +522,7 @@ class StreamSession {
   }
 
   #takeLease(grant: StepGrant): void {
-    if (grant.ask === GIVES_BACK) return this.#onLeft();
+    if (grant.ask === RELEASE_REQUEST) return this.#onLeft();
     const wasInStep = this.isInStep;
     // What the others show comes next.
     if (this.minAppliedLsn === Number.POSITIVE_INFINITY) this.minAppliedLsn = -1;
@@ -660,7 +660,7 @@ class StreamSession {
   }
 
   async *#confirmations(): AsyncGenerator<Buffer> {
-    const { sink, members } = this.#options;
+    const { sink } = this.#options;
     while (!this.#connection.signal.aborted) {
       const durableLsn = sink.end.lsn;
       const appliedLsn = Math.min(sink.visibleLsn, durableLsn);
@@ -671,10 +671,9 @@ class StreamSession {
         durableLsn,
         appliedLsn,
         isReady: sink.isReady,
-        membersDigest: members?.savedDigest ?? '',
         listCount,
-        ask,
-        granted: this.#lease.nameGrant(),
+        leaseRequest: ask,
+        receivedGrant: this.#lease.nameGrant(),
         table: this.#options.tableFinding?.(),
       });
       // What became durable or visible while the last line was on its way is said at once.

@@ -25,7 +25,7 @@ export const LEASE_RENEWAL_MS = 150;
 /** One clock may run faster than the other by this share: a hundred times what quartz does. */
 const DRIFT_MAX = 0.01;
 /** In place of a question: this replica holds no lease from here on. */
-export const GIVES_BACK = 0;
+export const RELEASE_REQUEST = 0;
 
 /** What the primary says: all that was answered before has an LSN up to `lsn`. */
 export interface StepGrant {
@@ -134,7 +134,7 @@ export class GrantedLeases {
   }
 
   /** The replica has named a grant: it followed this primary after that was given. */
-  noteTaken(nodeId: string, ask: number): void {
+  noteReceived(nodeId: string, ask: number): void {
     const lease = this.#leases.get(nodeId);
     if (lease !== undefined) lease.taken = lease.grants.get(ask) ?? lease.taken;
   }
@@ -179,7 +179,7 @@ export class HeldLease {
    * one.
    */
   ask(): number | undefined {
-    if (this.#isGivenBack) return GIVES_BACK;
+    if (this.#isGivenBack) return RELEASE_REQUEST;
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#lastAskedMs < LEASE_RENEWAL_MS) return undefined;
     this.#lastAskedMs = nowMs;

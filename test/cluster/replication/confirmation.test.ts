@@ -5,7 +5,7 @@ import { ConfirmationDecoder, encodeConfirmation } from '../../../lib/cluster/re
 describe('ConfirmationDecoder', () => {
   it('keeps only the known fields of what a replica says about its table', () => {
     const table = { isSound: true, lsn: 3, later: 'field' };
-    const known = { epochId: 'e'.repeat(32), durableLsn: 3, appliedLsn: 3, isReady: true, membersDigest: '' };
+    const known = { epochId: 'e'.repeat(32), durableLsn: 3, appliedLsn: 3, isReady: true };
     const [confirmation] = new ConfirmationDecoder().push(encodeConfirmation({ ...known, table }));
     expect(confirmation!.table).to.deep.equal({ isSound: true, lsn: 3 });
   });

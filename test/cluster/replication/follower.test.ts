@@ -23,7 +23,6 @@ const confirmation: Confirmation = {
   durableLsn: 10,
   appliedLsn: 10,
   isReady: true,
-  membersDigest: '',
 };
 const at = (nowMs: number, ownDurableLsn = 100) => ({ members: null, nowMs, ownDurableLsn });
 

@@ -452,7 +452,7 @@ export const MUTANTS: readonly Mutant[] = [
         to: '  if (claim.epochId === "never") {\n',
       },
       {
-        file: 'cluster/replication/log-sender.ts',
+        file: 'cluster/replication/wal-request.ts',
         from: '    if (chain === undefined || chain === point.chain) return;\n',
         to: '    if (chain === undefined || afterLsn >= 0) return;\n    void point;\n',
       },
@@ -598,7 +598,7 @@ export const MUTANTS: readonly Mutant[] = [
         to: '{ after: String(this.#options.rewound ?? sink.end.lsn) }',
       },
       {
-        file: 'cluster/replication/log-sender.ts',
+        file: 'cluster/replication/wal-request.ts',
         from: '    if (chain === undefined || chain === point.chain) return;',
         to: '    if (chain !== null) return;',
       },
@@ -995,7 +995,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a primary that hears of no replica shows what it has as if nobody had taken its place',
     edits: [
       {
-        file: 'cluster/replication/log-sender.ts',
+        file: 'cluster/step/lease-granter.ts',
         from: 'return this.#options.members.all.length <= 1 || this.#leases.isFollowed;',
         to: 'return true;',
       },

@@ -3,7 +3,8 @@ import { expect } from 'chai';
 import { LIMITS } from '../../../lib/base/limits.ts';
 import type { TransportRequest, TransportResponse } from '../../../lib/env/network/transport.ts';
 import { encodeConfirmation } from '../../../lib/cluster/replication/confirmation.ts';
-import { LogSender } from '../../../lib/cluster/replication/log-sender.ts';
+import { Downstream } from '../../../lib/cluster/replication/downstream.ts';
+import { neededAfterLsn } from '../../../lib/cluster/replication/log-holder.ts';
 import { LEASE_MS } from '../../../lib/cluster/step/step-lease.ts';
 import { MemberList } from '../../../lib/cluster/membership/member-list.ts';
 import { StreamDecoder, type StreamRecord } from '../../../lib/cluster/replication/stream-protocol.ts';
@@ -17,13 +18,13 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 const CLUSTER_ID = 'c1'.repeat(16);
 const nodeId = (index: number): string => index.toString(16).padStart(32, '0');
 
-async function senderUnderTest(logger: Logger = SILENT_LOGGER, keepsStep = false) {
+async function downstreamUnderTest(logger: Logger = SILENT_LOGGER, keepsStep = false) {
   const test = await CommitUnderTest.create();
   const { clock, disk, wal } = test;
   await disk.makeDirectory('/node');
   const members = await MemberList.load(disk, '/node');
   let confirmations = 0;
-  const sender = new LogSender({
+  const downstream = new Downstream({
     wal,
     disk,
     clock,
@@ -34,11 +35,12 @@ async function senderUnderTest(logger: Logger = SILENT_LOGGER, keepsStep = false
     nodeId: nodeId(0xffff),
     nodeName: 'primary',
     members,
-    keepsMembers: () => true,
+    isPrimary: () => true,
+    primaryNeededAfterLsn: () => undefined,
     keepsStep: () => keepsStep,
     askMembers: () => Promise.resolve(),
-    shownWriteLevel: () => 1,
-    untilShown: () => Promise.resolve(),
+    visibleWriteLevel: () => 1,
+    untilVisible: () => Promise.resolve(),
     onConfirmed: () => {
       confirmations += 1;
     },
@@ -51,11 +53,21 @@ async function senderUnderTest(logger: Logger = SILENT_LOGGER, keepsStep = false
     }),
   });
   const serve = (query: string, more: Partial<TransportRequest> = {}): Promise<TransportResponse> =>
-    clock.until(sender.serve({ method: 'GET', target: `/wal?${query}`, headers: {}, ...more }));
+    clock.until(downstream.sender.serve({ method: 'GET', target: `/wal?${query}`, headers: {}, ...more }));
   /** What a follower says that has all there is now. */
   const atEnd = (): string =>
     `after=${wal.end.lsn}&epoch=${EPOCH.id}&chain=${wal.end.chain.toString(16).padStart(8, '0')}`;
-  return { test, clock, disk, wal, members, sender, serve, atEnd, confirmationCount: () => confirmations };
+  return {
+    test,
+    clock,
+    disk,
+    wal,
+    members,
+    downstream,
+    serve,
+    atEnd,
+    confirmationCount: () => confirmations,
+  };
 }
 
 /** Reads a stream's records until `enough` says so; the stream stays open. */
@@ -92,9 +104,9 @@ async function kindsUntil(
   return kinds;
 }
 
-describe('LogSender', () => {
+describe('Downstream', () => {
   it('says who it is, then the salt, then every frame, and a heartbeat each second when there is nothing more', async () => {
-    const { test, clock, serve } = await senderUnderTest();
+    const { test, clock, serve } = await downstreamUnderTest();
     await clock.until(test.put('a', '1'));
     const stream = reader(await serve('after=0'));
     expect(await kindsUntil(stream, clock, (kinds) => kinds.length >= 7)).to.deep.equal([
@@ -116,7 +128,7 @@ describe('LogSender', () => {
   });
 
   it('sends what becomes durable at once, without waiting for the next heartbeat', async () => {
-    const { test, clock, serve } = await senderUnderTest();
+    const { test, clock, serve } = await downstreamUnderTest();
     const stream = reader(await serve('after=1'));
     await kindsUntil(stream, clock, (kinds) => kinds.includes('heartbeat'));
     const next = stream.next();
@@ -129,7 +141,7 @@ describe('LogSender', () => {
   });
 
   it('streams nothing that is not durable', async () => {
-    const { test, clock, serve, wal } = await senderUnderTest();
+    const { test, clock, serve, wal } = await downstreamUnderTest();
     const stream = reader(await serve(`after=0&node=${nodeId(1)}`));
     for (let index = 0; index < 30; index += 1) {
       const write = test.put(`k${index}`, 'v');
@@ -143,10 +155,10 @@ describe('LogSender', () => {
   });
 
   it('ends its streams with an end frame that says why', async () => {
-    const { clock, sender, serve } = await senderUnderTest();
+    const { clock, downstream, serve } = await downstreamUnderTest();
     const stream = reader(await serve('after=1'));
     await kindsUntil(stream, clock, (kinds) => kinds.includes('heartbeat'));
-    sender.close('the node is stopping');
+    downstream.close('the node is stopping');
     const nowMs = clock.monotonicMs();
     expect(await kindsUntil(stream, clock, () => false)).to.deep.equal(['end']);
     expect(clock.monotonicMs(), 'at once').to.equal(nowMs);
@@ -165,18 +177,18 @@ describe('LogSender', () => {
   ];
   for (const [title, query, code] of bad) {
     it(`refuses ${title}`, async () => {
-      const { disk, serve, sender } = await senderUnderTest();
+      const { disk, serve, downstream } = await downstreamUnderTest();
       const open = [...disk.openFiles];
       expect(
         await rejectionOf(serve(`${query}${query.includes('node') ? '' : `&node=${nodeId(1)}`}`)),
       ).to.include({ code });
-      expect(sender.followers).to.deep.equal([]);
+      expect(downstream.followers.all).to.deep.equal([]);
       expect(disk.openFiles).to.deep.equal(open);
     });
   }
 
   it('tells who only reads, and begins within a batch, where that ends; a node would hold another log', async () => {
-    const { test, clock, serve } = await senderUnderTest();
+    const { test, clock, serve } = await downstreamUnderTest();
     await clock.until(Promise.all(['a', 'b', 'c'].map((key) => test.put(key, '1'))));
     const refusal = await rejectionOf(serve('after=3'));
     expect(refusal).to.include({
@@ -189,7 +201,7 @@ describe('LogSender', () => {
   });
 
   it('says which part of a position it wants', async () => {
-    const { serve } = await senderUnderTest();
+    const { serve } = await downstreamUnderTest();
     expect(await rejectionOf(serve('after=1.9241-5'))).to.have.property(
       'message',
       'after is "1.9241-5", expected an LSN: the number after the dash of a position',
@@ -197,7 +209,7 @@ describe('LogSender', () => {
   });
 
   it('says nothing in the middle of a frame, not even that it ends', async () => {
-    const { test, clock, sender, serve } = await senderUnderTest();
+    const { test, clock, downstream, serve } = await downstreamUnderTest();
     // Three chunks, the last one smaller than an end frame: its bytes would be taken for the value's.
     await clock.until(test.put('large', 'x'.repeat(2 * LIMITS.streamChunkBytes - 60)));
     const chunks = (await serve('after=1')).body[Symbol.asyncIterator]();
@@ -207,14 +219,14 @@ describe('LogSender', () => {
       if (done === true) break;
       sent.push(Buffer.from(value));
       // Hello, salt, and the first part of the frame are out.
-      if (sent.length === 4) sender.close('the node is stopping');
+      if (sent.length === 4) downstream.close('the node is stopping');
     }
     expect(sent.length).to.equal(4);
     expect(sent.at(-1)!.includes('the node is stopping')).to.equal(false);
   });
 
   it('keeps nothing of a HEAD, of a peer that left before it read, or of one that left later', async () => {
-    const { test, clock, disk, serve, sender, atEnd } = await senderUnderTest();
+    const { test, clock, disk, serve, downstream, atEnd } = await downstreamUnderTest();
     for (let index = 0; index < 20; index += 1) await clock.until(test.put(`k${index}`, 'v'));
     const open = [...disk.openFiles];
     for (const leave of [
@@ -228,26 +240,28 @@ describe('LogSender', () => {
       },
     ]) {
       await leave();
-      expect(sender.neededAfterLsn(), 'nobody reads').to.equal(null);
-      expect(sender.followers.every((follower) => follower.streamId === null)).to.be.true;
+      expect(neededAfterLsn(downstream.logHolders), 'nobody reads').to.equal(null);
+      expect(downstream.followers.all.every((follower) => follower.streamId === null)).to.be.true;
       expect(disk.openFiles).to.deep.equal(open);
     }
   });
 
   it('remembers no more followers than there may be members, however many ids it is told', async () => {
-    const { clock, serve, sender, atEnd } = await senderUnderTest();
+    const { clock, serve, downstream, atEnd } = await downstreamUnderTest();
     const stays = reader(await serve(`${atEnd()}&node=${nodeId(0)}`));
     await clock.until(stays.next());
     for (let index = 1; index <= LIMITS.membersMax + 50; index += 1) {
       await reader(await serve(`${atEnd()}&node=${nodeId(index)}`)).leave();
     }
-    expect(sender.followers).to.have.length(LIMITS.membersMax);
-    expect(sender.followers[0], 'one that is connected is not forgotten').to.include({ nodeId: nodeId(0) });
+    expect(downstream.followers.all).to.have.length(LIMITS.membersMax);
+    expect(downstream.followers.all[0], 'one that is connected is not forgotten').to.include({
+      nodeId: nodeId(0),
+    });
     await stays.leave();
   });
 
   it('lets a second stream of one node id in only when the first no longer confirms', async () => {
-    const { clock, serve, sender, atEnd } = await senderUnderTest();
+    const { clock, serve, downstream, atEnd } = await downstreamUnderTest();
     const first = reader(await serve(`${atEnd()}&node=${nodeId(1)}`));
     await clock.until(first.next());
     expect(await rejectionOf(serve(`${atEnd()}&node=${nodeId(1)}`))).to.include({
@@ -256,16 +270,16 @@ describe('LogSender', () => {
     });
     await clock.advance(2 * LIMITS.heartbeatIntervalMs);
     const second = reader(await serve(`${atEnd()}&node=${nodeId(1)}`));
-    expect(sender.followers).to.have.length(1);
+    expect(downstream.followers.all).to.have.length(1);
     expect(await kindsUntil(first, clock, () => false), 'the first is dropped').to.not.include('end');
     await clock.until(second.next());
     await second.leave();
   });
 
   it('drops a follower that confirms nothing for too long, with its confirmations', async () => {
-    const { clock, serve, sender, atEnd } = await senderUnderTest();
+    const { clock, serve, downstream, atEnd } = await downstreamUnderTest();
     const response = await serve(`${atEnd()}&node=${nodeId(1)}&name=frozen`);
-    const confirming = sender.takeConfirmations({
+    const confirming = downstream.confirmations.serve({
       method: 'POST',
       target: `/peer/confirm?stream=${response.headers['shiplog-stream']}`,
       headers: {},
@@ -279,13 +293,13 @@ describe('LogSender', () => {
     expect(isDropped).to.be.false;
     await clock.advance(3_000);
     expect(isDropped).to.be.true;
-    expect(sender.followers[0]).to.include({ name: 'frozen', streamId: null });
+    expect(downstream.followers.all[0]).to.include({ name: 'frozen', streamId: null });
     expect((await clock.until(confirming)).status, 'a half-open link says no end itself').to.equal(204);
   });
 
   it('names a buffering proxy where it drops a follower whose confirmations never began to arrive', async () => {
     const warnings: unknown[] = [];
-    const { clock, serve } = await senderUnderTest({
+    const { clock, serve } = await downstreamUnderTest({
       ...SILENT_LOGGER,
       warn: (message, fields) => void warnings.push([message, fields?.['hint']]),
     });
@@ -300,7 +314,7 @@ describe('LogSender', () => {
   });
 
   it('drops a watcher that reads nothing for too long, and keeps one that does', async () => {
-    const { clock, serve } = await senderUnderTest();
+    const { clock, serve } = await downstreamUnderTest();
     const [deaf, awake] = [await serve('after=1'), await serve('after=1')];
     const stream = reader(awake);
     await kindsUntil(
@@ -313,7 +327,7 @@ describe('LogSender', () => {
   });
 
   it('believes confirmations up to what it sent, and drops who sends something else', async () => {
-    const { test, clock, serve, sender } = await senderUnderTest();
+    const { test, clock, serve, downstream } = await downstreamUnderTest();
     await clock.until(test.put('a', '1'));
     const response = await serve(`after=0&node=${nodeId(1)}`);
     const stream = reader(response);
@@ -324,24 +338,23 @@ describe('LogSender', () => {
         durableLsn: 999,
         appliedLsn: 999,
         isReady: true,
-        membersDigest: '',
       }),
       Buffer.from('{"epoch":1}\n'),
     ];
-    const confirming = sender.takeConfirmations({
+    const confirming = downstream.confirmations.serve({
       method: 'POST',
       target: `/peer/confirm?stream=${response.headers['shiplog-stream']}`,
       headers: {},
       body: inPieces(lines),
     });
     expect(await rejectionOf(clock.until(confirming))).to.include({ code: 'bad-request' });
-    expect(sender.followers[0]).to.include({ durableLsn: 2, appliedLsn: 2 });
+    expect(downstream.followers.all[0]).to.include({ durableLsn: 2, appliedLsn: 2 });
     expect(response.abort?.aborted).to.be.true;
     await stream.leave();
   });
 
   it('keeps no confirmation in memory while the stream lives', async () => {
-    const { serve, sender } = await senderUnderTest();
+    const { serve, downstream } = await downstreamUnderTest();
     const response = await serve(`after=0&node=${nodeId(1)}`);
     const sent: WeakRef<Buffer>[] = [];
     let keptCount = Number.NaN;
@@ -352,7 +365,6 @@ describe('LogSender', () => {
           durableLsn: 0,
           appliedLsn: 0,
           isReady: true,
-          membersDigest: '',
         });
         sent.push(new WeakRef(line));
         yield line;
@@ -361,7 +373,7 @@ describe('LogSender', () => {
       collectGarbage();
       keptCount = sent.filter((line) => line.deref() !== undefined).length;
     }
-    await sender.takeConfirmations({
+    await downstream.confirmations.serve({
       method: 'POST',
       target: `/peer/confirm?stream=${response.headers['shiplog-stream']}`,
       headers: {},
@@ -371,11 +383,11 @@ describe('LogSender', () => {
   });
 
   it('goes on counting a node that came back while somebody was having it forgotten', async () => {
-    const { clock, members, sender, serve, confirmationCount } = await senderUnderTest();
+    const { clock, members, downstream, serve, confirmationCount } = await downstreamUnderTest();
     const known = `after=0&node=${nodeId(1)}&name=r&advertise=${encodeURIComponent('http://r')}`;
     const stream = reader(await serve(known));
     await kindsUntil(stream, clock, (kinds) => kinds.includes('heartbeat'));
-    const streamId = sender.followers.find((follower) => follower.nodeId === nodeId(1))?.streamId;
+    const streamId = downstream.followers.all.find((follower) => follower.nodeId === nodeId(1))?.streamId;
     expect(streamId, 'its live stream').to.be.a('string');
     expect(members.all, 'who only asked for the stream is no member').to.deep.equal([]);
     const reading = Promise.withResolvers<void>();
@@ -385,14 +397,13 @@ describe('LogSender', () => {
       durableLsn: 0,
       appliedLsn: 0,
       isReady: true,
-      membersDigest: '',
     });
     const body = (async function* () {
       reading.resolve();
       await forgotten.promise;
       yield line;
     })();
-    const confirming = sender.takeConfirmations({
+    const confirming = downstream.confirmations.serve({
       method: 'POST',
       target: `/peer/confirm?stream=${streamId}`,
       headers: {},
@@ -400,18 +411,18 @@ describe('LogSender', () => {
     });
     await clock.until(reading.promise);
     // The order to forget it was given before it came, and comes to its end now.
-    sender.forget(nodeId(1));
+    downstream.followers.forget(nodeId(1));
     expect(members.all.map((member) => member.nodeId)).to.include(nodeId(1));
     forgotten.resolve();
     await clock.until(confirming);
     expect(confirmationCount()).to.equal(1);
     await stream.leave();
-    sender.forget(nodeId(1));
-    expect(sender.followers).to.deep.equal([]);
+    downstream.followers.forget(nodeId(1));
+    expect(downstream.followers.all).to.deep.equal([]);
   });
 
   it('believes no confirmation of which a bit has flipped', async () => {
-    const { test, clock, serve, sender, confirmationCount } = await senderUnderTest();
+    const { test, clock, serve, downstream, confirmationCount } = await downstreamUnderTest();
     for (let index = 0; index < 5; index += 1) await clock.until(test.put(`k${index}`, 'v'));
     const response = await serve(`after=0&node=${nodeId(1)}`);
     const stream = reader(response);
@@ -421,39 +432,38 @@ describe('LogSender', () => {
       durableLsn: 2,
       appliedLsn: 2,
       isReady: true,
-      membersDigest: '',
     });
     line[line.indexOf('"durable":2') + '"durable":'.length]! ^= 4;
     expect(line.toString()).to.include('"durable":6');
-    const confirming = sender.takeConfirmations({
+    const confirming = downstream.confirmations.serve({
       method: 'POST',
       target: `/peer/confirm?stream=${response.headers['shiplog-stream']}`,
       headers: {},
       body: inPieces([line]),
     });
     expect(await rejectionOf(clock.until(confirming))).to.include({ code: 'bad-request' });
-    expect(sender.followers[0]).to.include({ durableLsn: 0 });
+    expect(downstream.followers.all[0]).to.include({ durableLsn: 0 });
     expect(confirmationCount()).to.equal(0);
     await stream.leave();
   });
 
   it('waits for leases that a former primary may have granted', async () => {
-    const { clock, sender, members } = await senderUnderTest(SILENT_LOGGER, true);
+    const { clock, downstream, members } = await downstreamUnderTest(SILENT_LOGGER, true);
     await clock.until(members.add({ nodeId: nodeId(7), name: 'away', url: 'http://away' }));
-    await clock.until(sender.beginTerm());
+    await clock.until(downstream.beginTerm());
     const begunMs = clock.monotonicMs();
-    await clock.untilTrue(() => sender.minAppliedLsn === Number.POSITIVE_INFINITY);
+    await clock.untilTrue(() => downstream.leases.minAppliedLsn === Number.POSITIVE_INFINITY);
     expect(clock.monotonicMs() - begunMs).to.be.greaterThan(LEASE_MS);
   });
 
   it('says what of the log is still needed: by streams, and by members that it has not heard yet', async () => {
-    const { test, clock, serve, sender, wal, members } = await senderUnderTest();
+    const { test, clock, serve, downstream, wal, members } = await downstreamUnderTest();
     for (let index = 0; index < 5; index += 1) await clock.until(test.put(`k${index}`, 'v'));
-    expect(sender.neededAfterLsn()).to.equal(null);
+    expect(neededAfterLsn(downstream.logHolders)).to.equal(null);
     const stream = reader(await serve('after=3'));
-    expect(sender.neededAfterLsn()).to.equal(3);
+    expect(neededAfterLsn(downstream.logHolders)).to.equal(3);
     await clock.until(members.add({ nodeId: nodeId(7), name: 'away', url: 'http://away' }));
-    expect(sender.neededAfterLsn()).to.equal(wal.start.lsn);
+    expect(neededAfterLsn(downstream.logHolders)).to.equal(wal.start.lsn);
     await stream.leave();
   });
 });

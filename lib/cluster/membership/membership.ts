@@ -1,0 +1,162 @@
+/**
+ * Decides which followers become members, and whose confirmations count toward acknowledging a write. Only
+ * the primary changes the member list; replicas store the list that it sends. See `member-list.ts` for why a
+ * member must be settled before it counts.
+ */
+import { messageOf } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import type { Logger } from '../../env/observe/logger.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import type { ConfirmedMember } from '../../write/acknowledgements.ts';
+import type { FollowerTable, StreamRef } from '../replication/follower-table.ts';
+import type { WriteReader } from './known-writes.ts';
+import type { Member, MemberList } from './member-list.ts';
+
+export interface MembershipOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly nodeId: string;
+  readonly members: Pick<MemberList, 'all' | 'add' | 'hasSaved' | 'settle'>;
+  readonly followers: Pick<FollowerTable, 'all' | 'get' | 'ofStream' | 'forget'>;
+  /** Returns true if this node is the primary, and therefore owns the cluster's member list. */
+  readonly isPrimary: () => boolean;
+}
+
+export class Membership {
+  readonly #options: MembershipOptions;
+  /** True once any follower has sent a confirmation since this node started or became the primary. */
+  #hasConfirmation = false;
+  /**
+   * The monotonic time at which this node started or became the primary; Infinity once it has warned of
+   * isolation.
+   */
+  #termStartMs: number;
+
+  constructor(options: MembershipOptions) {
+    this.#options = options;
+    this.#termStartMs = options.clock.monotonicMs();
+  }
+
+  /** Returns all members except this node. */
+  get others(): readonly Member[] {
+    return this.#options.members.all.filter((member) => member.nodeId !== this.#options.nodeId);
+  }
+
+  isMember(nodeId: string): boolean {
+    return this.#options.members.all.some((member) => member.nodeId === nodeId);
+  }
+
+  /**
+   * True if the cluster has other members, but none has followed this node since it started or was promoted.
+   * This node may then be an old primary that cannot reach its successor.
+   */
+  get isIsolated(): boolean {
+    return !this.#hasConfirmation && this.others.length > 0;
+  }
+
+  /**
+   * Lists the other members with the LSN that each has on disk. The LSN is null if the member does not count.
+   */
+  get confirmedMembers(): readonly ConfirmedMember[] {
+    const { members, followers, nodeId } = this.#options;
+    // No confirmation counts until this node is settled itself. A member that does not know this node could
+    // be promoted without asking this node's followers, and would lose the writes that they confirmed.
+    const isSettled = members.all.some((member) => member.nodeId === nodeId && member.isSettled === true);
+    return this.others.map((member) => {
+      const follower = followers.get(member.nodeId);
+      const counts =
+        isSettled &&
+        member.isSettled === true &&
+        follower !== undefined &&
+        follower.streamId !== null &&
+        follower.isReady;
+      return { nodeId: member.nodeId, durableLsn: counts ? follower.durableLsn : null };
+    });
+  }
+
+  /**
+   * Lists the nodes that read this log now or will read it later. For a connected member, the write level
+   * from its stream takes precedence over the stored level.
+   */
+  get readers(): readonly WriteReader[] {
+    const live = this.#options.followers.all.filter(({ streamId }) => streamId !== null);
+    return [
+      ...live,
+      ...this.others.filter(({ nodeId }) => !live.some((follower) => follower.nodeId === nodeId)),
+    ];
+  }
+
+  /**
+   * Adds the stream's follower to the member list, if this node is the primary. Call this only once the
+   * follower has opened its confirmation request. A `GET /wal` alone must not create a member: nodes ask
+   * members who the primary is, and any web page can make a browser send a GET.
+   */
+  async enroll(stream: StreamRef): Promise<void> {
+    const { members, followers, isPrimary } = this.#options;
+    const follower = followers.ofStream(stream);
+    if (follower !== undefined && follower.url !== '' && isPrimary() && !members.hasSaved(follower)) {
+      await members.add(follower);
+    }
+  }
+
+  /**
+   * Forgets the positions of disconnected followers when this node becomes the primary, because they may have
+   * followed another node since. The whole log is then retained for them until they reconnect.
+   */
+  beginTerm(): void {
+    const { followers, clock } = this.#options;
+    for (const { nodeId } of followers.all) followers.forget(nodeId);
+    this.#hasConfirmation = false;
+    this.#termStartMs = clock.monotonicMs();
+  }
+
+  /**
+   * Marks all members as settled once every other member has confirmed that the current list is on its disk.
+   */
+  noteConfirmation(): void {
+    const { members, followers, isPrimary, logger } = this.#options;
+    this.#hasConfirmation = true;
+    if (!isPrimary() || members.all.every((member) => member.isSettled === true)) return;
+    if (!this.others.every((member) => followers.get(member.nodeId)?.members === members.all)) return;
+    // A failed save is safe: the members are settled in fact, and after a restart the primary finds that out
+    // again.
+    members
+      .settle()
+      .catch((error: unknown) =>
+        logger.warn('the list of members could not be written', { reason: messageOf(error) }),
+      );
+  }
+
+  /**
+   * Forgets disconnected followers that will not return, so that no log is retained for them. There are two
+   * cases. A wiped node has returned with the same name and URL but a new id. Or this node is a replica, and
+   * the follower is a member, which follows the primary. The primary's own members are removed by `Failover`.
+   */
+  forgetDepartedFollowers(): void {
+    const { followers, isPrimary } = this.#options;
+    for (const { nodeId, name, url } of followers.all) {
+      const hasDeparted = this.isMember(nodeId)
+        ? !isPrimary()
+        : followers.all.some(
+            (other) =>
+              other.nodeId !== nodeId && other.streamId !== null && other.name === name && other.url === url,
+          );
+      if (hasDeparted) followers.forget(nodeId);
+    }
+  }
+
+  /**
+   * Warns once per term if no member follows this primary. A grace period covers nodes that start together.
+   */
+  warnIfIsolated(): void {
+    const { clock, logger, isPrimary } = this.#options;
+    if (!isPrimary() || !this.isIsolated || clock.monotonicMs() - this.#termStartMs < LIMITS.peerSilentMs) {
+      return;
+    }
+    this.#termStartMs = Number.POSITIVE_INFINITY;
+    logger.warn(
+      'this node is the primary, and no other member follows it: ' +
+        'if one of them was promoted meanwhile, what is written here will be lost to the cluster',
+    );
+  }
+}

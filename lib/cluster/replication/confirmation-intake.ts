@@ -1,0 +1,107 @@
+/**
+ * Reads the confirmations of followers, and passes each one on to the follower table, membership and leases.
+ */
+import { unlessAborted } from '../../base/async/unless-aborted.ts';
+import { ShiplogError, isDiskFull, isShiplogError } from '../../base/errors.ts';
+import {
+  type TransportRequest,
+  type TransportResponse,
+  bodyOf,
+  queryOf,
+} from '../../env/network/transport.ts';
+import type { Logger } from '../../env/observe/logger.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import type { Wal } from '../../storage/wal/wal.ts';
+import type { Membership } from '../membership/membership.ts';
+import type { LeaseGranter } from '../step/lease-granter.ts';
+import { type Confirmation, ConfirmationDecoder } from './confirmation.ts';
+import type { FollowerTable } from './follower-table.ts';
+import type { OutgoingStream } from './outgoing-stream.ts';
+
+export interface ConfirmationIntakeOptions {
+  readonly wal: Pick<Wal, 'history'>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly streams: ReadonlyMap<string, OutgoingStream>;
+  readonly followers: Pick<FollowerTable, 'ofStream' | 'confirm'>;
+  readonly membership: Pick<Membership, 'enroll' | 'noteConfirmation'>;
+  readonly leases: Pick<LeaseGranter, 'noteConfirmation'>;
+}
+
+export class ConfirmationIntake {
+  readonly #options: ConfirmationIntakeOptions;
+
+  constructor(options: ConfirmationIntakeOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Serves `POST /peer/confirm?stream=<id>`. The request body carries one line per confirmation for as long
+   * as the log stream lives. Every line also counts as a sign of life.
+   */
+  async serve(request: TransportRequest): Promise<TransportResponse> {
+    const streamId = queryOf(request.target).get('stream') ?? '';
+    const stream = this.#options.streams.get(streamId);
+    if (stream?.nodeId === undefined) {
+      throw new ShiplogError('bad-request', `there is no stream ${streamId} that takes confirmations`);
+    }
+    if (request.body === undefined || request.body instanceof Uint8Array) {
+      throw new ShiplogError('bad-request', 'confirmations come as an endless body');
+    }
+    stream.hasConfirmationRequest = true;
+    try {
+      await this.#options.membership.enroll(stream);
+      // On a half-open link the request body never ends, so stop reading when the stream is dropped.
+      await unlessAborted(this.#readConfirmations(stream, request.body), stream.dropping.signal);
+    } catch (error) {
+      if (isDiskFull(error)) {
+        throw new ShiplogError(
+          'disk-full',
+          `the primary has no disk space to save this replica as a member: ${error.message}`,
+          { cause: error },
+        );
+      }
+      // Most streams end with a broken connection, so a transport error is not reported.
+      if (isShiplogError(error)) throw error;
+    } finally {
+      // The log stream is useless without its confirmations, so both connections end together.
+      stream.dropping.abort(new Error('the confirmations ended'));
+    }
+    return { status: 204, headers: {}, body: bodyOf() };
+  }
+
+  async #readConfirmations(stream: OutgoingStream, body: AsyncIterable<Uint8Array>): Promise<void> {
+    const decoder = new ConfirmationDecoder();
+    for await (const chunk of body) {
+      for (const confirmation of decoder.push(chunk)) {
+        if (stream.dropping.signal.aborted || !this.#options.streams.has(stream.streamId)) return;
+        this.#confirm(stream, confirmation);
+      }
+    }
+  }
+
+  #confirm(stream: OutgoingStream, confirmation: Confirmation): void {
+    const { wal, clock, logger, followers, membership, leases } = this.#options;
+    const follower = followers.ofStream(stream);
+    if (follower === undefined) return;
+    stream.pace.noteConfirmation(follower, clock.monotonicMs());
+    // LSNs from an epoch that is not in this log's history refer to different writes, so they count as 0.
+    const isOurs = wal.history.find(confirmation.epochId) !== undefined || confirmation.durableLsn === 0;
+    // Member lists are matched by their sequence number, not their content. If a node is removed and rejoins,
+    // the same content occurs twice, and confirming the first list must not count as confirming the second.
+    const savedMembers = confirmation.listCount === stream.listCount ? stream.sentMembers : null;
+    followers.confirm(
+      follower,
+      isOurs ? confirmation : { ...confirmation, durableLsn: 0, appliedLsn: 0, isReady: false },
+      savedMembers,
+    );
+    if (confirmation.table?.isSound === false && follower.table?.isSound !== false) {
+      logger.error('the table of a follower is damaged: the messages of that node say why, and what to do', {
+        follower: follower.name,
+        lsn: confirmation.table.lsn,
+      });
+    }
+    membership.noteConfirmation();
+    leases.noteConfirmation(follower.nodeId, stream, confirmation);
+  }
+}

@@ -1,0 +1,113 @@
+/**
+ * Wires together the parts that serve a node's followers. Both primaries and replicas can have followers.
+ *
+ *   GET /wal           ─▶ LogSender ──────────┬─▶ FollowerTable   what each follower was sent and has confirmed
+ *   POST /peer/confirm ─▶ ConfirmationIntake ─┘        │
+ *                                                      ├─▶ Membership          whose confirmations count
+ *                                                      ├─▶ LeaseGranter        which replicas are in step
+ *                                                      └─▶ FollowerRetention   how much log they still need
+ *
+ * `membership.confirmedMembers` and `leases.minAppliedLsn` decide when a write may be acknowledged.
+ * `logHolders` decides which log may be deleted.
+ */
+import { LIMITS } from '../../base/limits.ts';
+import type { Clock, Timer } from '../../env/time/clock.ts';
+import { KnownWrites } from '../membership/known-writes.ts';
+import type { MemberList } from '../membership/member-list.ts';
+import { Membership, type MembershipOptions } from '../membership/membership.ts';
+import { LeaseGranter, type LeaseGranterOptions } from '../step/lease-granter.ts';
+import { ConfirmationIntake } from './confirmation-intake.ts';
+import { FollowerRetention, type FollowerRetentionOptions } from './follower-retention.ts';
+import { FollowerTable } from './follower-table.ts';
+import type { LogHolder } from './log-holder.ts';
+import { LogSender, type LogSenderOptions } from './log-sender.ts';
+
+export interface DownstreamOptions
+  extends
+    Omit<LogSenderOptions, 'members' | 'followers' | 'leases' | 'knownWrites'>,
+    Pick<MembershipOptions, 'isPrimary'>,
+    Pick<LeaseGranterOptions, 'keepsStep' | 'askMembers' | 'onConfirmed'>,
+    Pick<FollowerRetentionOptions, 'primaryNeededAfterLsn'> {
+  readonly members: MemberList;
+  /**
+   * Returns the highest write level among the operations that this node has applied: see
+   * `protocol/write-level`.
+   */
+  readonly visibleWriteLevel: () => number;
+}
+
+export class Downstream {
+  readonly followers: FollowerTable;
+  readonly membership: Membership;
+  readonly knownWrites: KnownWrites;
+  readonly leases: LeaseGranter;
+  readonly sender: LogSender;
+  readonly confirmations: ConfirmationIntake;
+  /**
+   * Lists what retains log on behalf of followers: the open streams, and the positions that followers
+   * confirmed.
+   */
+  readonly logHolders: readonly LogHolder[];
+  readonly #clock: Clock;
+  #sweepTimer: Timer | undefined;
+
+  constructor(options: DownstreamOptions) {
+    const followers = new FollowerTable(options);
+    const membership = new Membership({ ...options, followers });
+    const knownWrites = new KnownWrites({
+      levelInLog: options.visibleWriteLevel,
+      readers: () => membership.readers,
+    });
+    const leases = new LeaseGranter({
+      ...options,
+      followers,
+      membership,
+      streams: () => this.sender.streams.values(),
+    });
+    const sender = new LogSender({ ...options, followers, leases, knownWrites });
+    this.followers = followers;
+    this.membership = membership;
+    this.knownWrites = knownWrites;
+    this.leases = leases;
+    this.sender = sender;
+    this.confirmations = new ConfirmationIntake({
+      ...options,
+      streams: sender.streams,
+      followers,
+      membership,
+      leases,
+    });
+    this.logHolders = [sender, new FollowerRetention({ ...options, followers, membership })];
+    this.#clock = options.clock;
+    this.#scheduleSweep();
+  }
+
+  get isClosed(): boolean {
+    return this.sender.isClosed;
+  }
+
+  /** Starts this node's term as the primary. The nodes that already follow it become members. */
+  async beginTerm(): Promise<void> {
+    this.membership.beginTerm();
+    this.leases.presumeLeases();
+    for (const stream of this.sender.streams.values()) {
+      if (stream.hasConfirmationRequest) await this.membership.enroll(stream);
+    }
+  }
+
+  /** Stops all timers, ends every stream with an end frame, and refuses new followers. */
+  close(reason: string): void {
+    this.#sweepTimer?.cancel();
+    this.leases.close();
+    this.sender.close(reason);
+  }
+
+  #scheduleSweep(): void {
+    this.#sweepTimer = this.#clock.setTimer(LIMITS.heartbeatIntervalMs, () => {
+      this.sender.dropSilentStreams();
+      this.membership.forgetDepartedFollowers();
+      this.membership.warnIfIsolated();
+      if (!this.isClosed) this.#scheduleSweep();
+    });
+  }
+}

@@ -1,0 +1,41 @@
+import type { Wal } from '../../storage/wal/wal.ts';
+import type { Membership } from '../membership/membership.ts';
+import type { FollowerTable } from './follower-table.ts';
+import { type LogHolder, lowestLsn } from './log-holder.ts';
+
+export interface FollowerRetentionOptions {
+  readonly wal: Pick<Wal, 'start'>;
+  readonly followers: Pick<FollowerTable, 'all' | 'get'>;
+  readonly membership: Pick<Membership, 'others' | 'isMember'>;
+  /**
+   * On a replica, returns the `neededAfterLsn` of the primary's last heartbeat. Returns undefined on the
+   * primary, and before the first heartbeat.
+   */
+  readonly primaryNeededAfterLsn: () => number | undefined;
+}
+
+/** Retains the log that members and other followers have not confirmed yet, even while they are offline. */
+export class FollowerRetention implements LogHolder {
+  readonly #options: FollowerRetentionOptions;
+
+  constructor(options: FollowerRetentionOptions) {
+    this.#options = options;
+  }
+
+  get neededAfterLsn(): number | null {
+    const { wal, followers, membership, primaryNeededAfterLsn } = this.#options;
+    const primaryLsn = primaryNeededAfterLsn();
+    if (primaryLsn === undefined) {
+      // A member that has not connected since this node started may need the whole log.
+      return lowestLsn(
+        membership.others.map(({ nodeId }) => followers.get(nodeId)?.durableLsn ?? wal.start.lsn),
+      );
+    }
+    // The primary reports what the members need, but it does not know this replica's own followers. A
+    // follower that is still bootstrapping counts too: it reconnects once it has built its table.
+    const own = followers.all.filter(
+      ({ nodeId, hasConfirmed }) => hasConfirmed && !membership.isMember(nodeId),
+    );
+    return lowestLsn([primaryLsn, ...own.map(({ durableLsn }) => durableLsn)]);
+  }
+}

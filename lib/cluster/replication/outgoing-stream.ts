@@ -1,0 +1,41 @@
+import { OWN_WRITE_LEVEL } from '../../protocol/write-level.ts';
+import type { WalCursor } from '../../storage/wal/wal-cursor.ts';
+import type { Member } from '../membership/member-list.ts';
+import type { LeaseStream } from '../step/lease-granter.ts';
+import type { StepGrant } from '../step/step-lease.ts';
+import { StepPace } from '../step/step-pace.ts';
+import type { FollowerIdentity } from './follower.ts';
+
+/** Holds the sender's state for one open `GET /wal` response. */
+export class OutgoingStream implements LeaseStream {
+  readonly streamId: string;
+  /** The follower's node id. It is undefined for an anonymous reader, which sends no confirmations. */
+  readonly nodeId: string | undefined;
+  /** The highest write level that the reader can decode: see `protocol/write-level`. */
+  readonly writeLevel: number;
+  readonly cursor: WalCursor;
+  /** Aborting this controller ends the stream gracefully, with an end frame. */
+  readonly ending = new AbortController();
+  /** Aborting this controller cuts the connection at once. */
+  readonly dropping = new AbortController();
+  /** The monotonic time at which the reader last asked for a chunk. */
+  pulledMs: number;
+  /** True once the follower has opened its `POST /peer/confirm` request for this stream. */
+  hasConfirmationRequest = false;
+  /** The member list that was last sent on this stream. */
+  sentMembers: readonly Member[] = [];
+  /** The number of member lists that were sent on this stream. */
+  listCount = 0;
+  readonly pace = new StepPace();
+  pendingGrant: StepGrant | undefined;
+  announcedLsn = Number.NaN;
+  wake = (): void => {};
+
+  constructor(streamId: string, node: FollowerIdentity | undefined, cursor: WalCursor, nowMs: number) {
+    this.streamId = streamId;
+    this.nodeId = node?.nodeId;
+    this.writeLevel = node?.writeLevel ?? OWN_WRITE_LEVEL;
+    this.cursor = cursor;
+    this.pulledMs = nowMs;
+  }
+}

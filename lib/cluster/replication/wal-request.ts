@@ -1,0 +1,136 @@
+/** Parses a `GET /wal` request, and refuses a reader that cannot continue from this node's log. */
+import { ShiplogError, unreachable } from '../../base/errors.ts';
+import { ID } from '../../base/id.ts';
+import { hex32 } from '../../base/integers.ts';
+import { type TransportRequest, queryOf } from '../../env/network/transport.ts';
+import type { Logger } from '../../env/observe/logger.ts';
+import { FIRST_WRITE_LEVEL } from '../../protocol/write-level.ts';
+import type { WalCursor } from '../../storage/wal/wal-cursor.ts';
+import type { Wal } from '../../storage/wal/wal.ts';
+import { writeLevelIn } from '../membership/known-writes.ts';
+import { MEMBER_NAME, MEMBER_URL } from '../membership/member-list.ts';
+import type { FollowerIdentity } from './follower.ts';
+import { type FollowerClaim, planHandshake } from './handshake.ts';
+
+export interface WalRequest extends FollowerClaim {
+  /** Identifies the requesting node. Undefined for an anonymous reader, such as curl. */
+  readonly node: FollowerIdentity | undefined;
+}
+
+const KNOWN_PARAMETERS = new Set(['after', 'epoch', 'chain', 'cluster', 'node', 'name', 'advertise']);
+
+/** @throws ShiplogError `unknown-parameter` or `bad-request`. */
+export function parseWalRequest({ target, headers }: TransportRequest): WalRequest {
+  const parameters = queryOf(target);
+  for (const name of parameters.keys()) {
+    if (!KNOWN_PARAMETERS.has(name)) {
+      throw new ShiplogError(
+        'unknown-parameter',
+        `/wal does not know the parameter ${name}; it takes ${[...KNOWN_PARAMETERS].join(', ')}`,
+      );
+    }
+  }
+  const text = (
+    name: string,
+    pattern: RegExp,
+    expected = `what matches ${pattern.source}`,
+  ): string | undefined => {
+    const value = parameters.get(name) ?? undefined;
+    if (value !== undefined && !pattern.test(value)) {
+      throw new ShiplogError('bad-request', `${name} is ${JSON.stringify(value)}, expected ${expected}`);
+    }
+    return value;
+  };
+  const nodeId = text('node', ID);
+  const chain = text('chain', /^[0-9a-f]{8}$/);
+  return {
+    afterLsn: Number(text('after', /^\d{1,15}$/, 'an LSN: the number after the dash of a position') ?? '0'),
+    epochId: text('epoch', ID),
+    chain: chain === undefined ? undefined : Number.parseInt(chain, 16),
+    clusterId: text('cluster', ID),
+    node:
+      nodeId === undefined
+        ? undefined
+        : {
+            nodeId,
+            name: text('name', MEMBER_NAME) ?? nodeId.slice(0, 8),
+            url: text('advertise', MEMBER_URL) ?? '',
+            writeLevel: writeLevelIn(headers) ?? FIRST_WRITE_LEVEL,
+          },
+  };
+}
+
+/** Throws the error that matches the verdict of `planHandshake`, unless the reader may stream. */
+export function refuseOtherHistory(
+  claim: FollowerClaim,
+  { wal, clusterId, logger }: { readonly wal: Wal; readonly clusterId: string; readonly logger: Logger },
+): void {
+  const history = wal.history;
+  const plan = planHandshake(claim, { clusterId, history, durable: wal.end, startLsn: wal.start.lsn });
+  const extra = { history: history.toJSON(), durableLsn: wal.end.lsn, clusterId };
+  switch (plan.verdict) {
+    case 'stream':
+      return;
+    case 'other-cluster':
+      throw new ShiplogError(
+        'other-cluster',
+        `this node belongs to cluster ${clusterId}, you to ${claim.clusterId}`,
+        { extra: { clusterId } },
+      );
+    case 'history-diverged':
+      throw new ShiplogError('history-diverged', `the histories diverge after LSN ${plan.forkLsn}`, {
+        extra,
+      });
+    case 'follower-ahead':
+      logger.error(
+        'a follower holds operations that this node does not have: has this node lost durable data?',
+        { afterLsn: claim.afterLsn, durableLsn: wal.end.lsn },
+      );
+      throw new ShiplogError(
+        'follower-ahead',
+        `you are at LSN ${claim.afterLsn}, this node's log ends at ${wal.end.lsn}`,
+        { extra },
+      );
+    case 'position-gone':
+      throw new ShiplogError(
+        'position-gone',
+        `the log begins at LSN ${wal.start.lsn + 1}, asked for ${claim.afterLsn + 1}; take a snapshot`,
+      );
+    default:
+      unreachable(plan);
+  }
+}
+
+/**
+ * Acknowledged writes rest on a follower's confirmations. A follower must therefore be a different node than
+ * this one, and must prove its position by naming the epoch and the chain checksum.
+ */
+export function refuseImposter(
+  { afterLsn, epochId, chain }: FollowerClaim,
+  nodeId: string,
+  ownNodeId: string,
+): void {
+  if (nodeId === ownNodeId) {
+    throw new ShiplogError(
+      'duplicate-node',
+      `both ends are node ${nodeId}: this address leads back to the node that asks, ` +
+        'or one data directory is a copy of the other',
+    );
+  }
+  if (afterLsn > 0 && (epochId === undefined || chain === undefined)) {
+    throw new ShiplogError(
+      'bad-request',
+      'a node names the epoch and the chain of the position that it continues from',
+    );
+  }
+}
+
+/** Throws if the reader's chain checksum differs from this log's checksum at the same LSN. */
+export function refuseOtherChain({ afterLsn, chain }: FollowerClaim, { point }: WalCursor): void {
+  if (chain === undefined || chain === point.chain) return;
+  throw new ShiplogError(
+    'chain-mismatch',
+    `at LSN ${afterLsn} this node's chain is ${hex32(point.chain)}, yours is ${hex32(chain)}: ` +
+      'one of the logs is damaged',
+  );
+}
