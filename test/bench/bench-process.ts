@@ -98,9 +98,9 @@ export class BenchProcess {
   /** Killed where it does not end by itself: no run may hang on its end. */
   async stop(): Promise<void> {
     this.#child.kill('SIGTERM');
-    const patience = setTimeout(() => this.#child.kill('SIGKILL'), STOP_MS_MAX);
+    const killTimer = setTimeout(() => this.#child.kill('SIGKILL'), STOP_MS_MAX);
     await this.#exited;
-    clearTimeout(patience);
+    clearTimeout(killTimer);
   }
 
   async kill(): Promise<void> {

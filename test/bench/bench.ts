@@ -180,7 +180,7 @@ async function runRound(
   };
 }
 
-async function measureLag(
+export async function measureLag(
   primaryUrl: string,
   replicaUrl: string,
   writesPerS: number,

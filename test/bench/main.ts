@@ -1,12 +1,14 @@
-/** `npm run bench`: measures Shiplog against what Node itself can do, beside Redis, and as pictures. */
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+/** `npm run bench`: parses the options, runs one kind of benchmark, and prints or saves its report. */
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { messageOf } from '../../lib/base/errors.ts';
 import { compileOnce, runBench } from './bench.ts';
+import { renderHeadline, renderSummary, runHeadline } from './headline.ts';
 import { type GeneratorName, chooseGenerator } from './load.ts';
-import { sectionOf, withSection } from './markdown.ts';
-import { missingPeer, renderPeers, runPeers } from './peers.ts';
+import { BENCHMARKS_PAGE, DOCS_DIRECTORY, README_HEADING, README_PAGE, saveSection } from './pages.ts';
+import { missingPeer } from './peer.ts';
+import { renderPeers, runPeers } from './peers.ts';
 import {
   CONNECTION_COUNTS,
   PERCENTS,
@@ -17,29 +19,39 @@ import {
 } from './plots.ts';
 import { renderReport } from './report.ts';
 import { COUNTS, type RowsOptions } from './rows/row.ts';
-import { ROWS_HEADING, mergeRows } from './rows/rows-section.ts';
+import { ROWS_HEADING, mergeRows, renderGoals } from './rows/rows-section.ts';
 import { type MeasuredRow, ROWS, rowsNamed, runRows } from './rows/rows.ts';
 
-const USAGE = `Usage: npm run bench -- [options]
+const USAGE = `Usage: npm run bench -- [mode] [options]
 
-  --peers          beside redis-server, instead of against what Node can do
-  --plots          draw test/bench/throughput.svg and latency.svg instead
-  --rows [A,B]     the other rows of the table of performance, or only those with these names:
+Without a mode, compares a node with a bare node:http server and a bare socket (4 minutes).
+The peer is valkey-server if it is on the PATH, otherwise redis-server.
+
+Modes:
+  --headline       the figures of docs/benchmarks.md, beside the peer (under 5 minutes)
+  --peers          only GET and SET beside the peer, in more detail (2 minutes)
+  --plots          throughput by connections and latency by load, as SVG files in --dir (10 minutes)
+  --rows [A,B]     single features (an hour and 3 GB of disk for all), or only the rows with these names:
                    ${ROWS.map((row) => row.name).join(',')}
+
+Options:
   --runs N         rounds that count (5); medians are of these
   --seconds N      length of each load, whole seconds (3)
   --connections N  connections of the generator (64)
   --keys N         keys (100000); with --rows larger tables are multiples of it
-  --generator G    wrk or autocannon (wrk where it is installed); not with --peers, --plots
+  --generator G    wrk or autocannon (wrk where it is installed); without a mode, and for --rows
   --dir D          a directory on a real disk (data/ of this project)
-  --save           keep the report in test/bench/BENCHMARKS.md`;
+  --save           write the figures of --headline, --plots or --rows into docs/benchmarks.md;
+                   --headline also updates the README`;
 
 const VALUE_BYTES = 32;
 const EXIT_USAGE = 2;
+const MODES = ['headline', 'peers', 'plots', 'rows'] as const;
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
+    headline: { type: 'boolean', default: false },
     peers: { type: 'boolean', default: false },
     plots: { type: 'boolean', default: false },
     rows: { type: 'boolean', default: false },
@@ -54,7 +66,8 @@ const { values, positionals } = parseArgs({
   },
 });
 
-const refusal = values.peers ? missingPeer() : wrongPositionals();
+const refusal =
+  wrongMode() ?? wrongPositionals() ?? (values.peers || values.headline ? missingPeer() : undefined);
 if (values.help) console.log(USAGE);
 else if (refusal !== undefined) refuse(refusal);
 else await main();
@@ -71,40 +84,51 @@ async function main(): Promise<void> {
     directory,
     onStep: (step: string) => console.error(`· ${step}`),
   };
+  const options = { ...common, ...COUNTS, warmUp: true, generator: generatorName(values.generator) };
   await compileOnce(directory);
-  if (values.peers) return publish('Beside Redis', renderPeers(await runPeers({ ...common, warmUp: true })));
-  if (values.plots) {
-    const result = await runPlots({ ...common, connectionCounts: CONNECTION_COUNTS, percents: PERCENTS });
-    writeFileSync(join(import.meta.dirname, 'throughput.svg'), throughputChart(result));
-    writeFileSync(join(import.meta.dirname, 'latency.svg'), latencyChart(result));
-    return publish('By connections, and by load', renderPlots(result));
-  }
-  if (values.rows) {
-    return await measureRows({
-      ...common,
-      ...COUNTS,
-      warmUp: true,
-      generator: generatorName(values.generator),
-    });
-  }
-  publish(
-    'Latest run',
-    renderReport(await runBench({ ...common, warmUp: true, generator: generatorName(values.generator) })),
-  );
+  if (values.headline) await measureHeadline(options);
+  else if (values.peers) console.log(renderPeers(await runPeers(options)));
+  else if (values.plots) await drawPlots(options);
+  else if (values.rows) await measureRows(options);
+  else console.log(renderReport(await runBench(options)));
 }
 
-/** With --save each row is kept as soon as it is there. */
+async function measureHeadline(options: RowsOptions): Promise<void> {
+  const result = await runHeadline(options);
+  for (const [heading, text] of renderHeadline(result)) publish(heading, text);
+  if (values.save) saveSection(README_PAGE, README_HEADING, () => renderSummary(result));
+}
+
+async function drawPlots(options: RowsOptions): Promise<void> {
+  const result = await runPlots({ ...options, connectionCounts: CONNECTION_COUNTS, percents: PERCENTS });
+  writePlot('throughput.svg', throughputChart(result));
+  writePlot('latency.svg', latencyChart(result));
+  publish('By connections, and by load', renderPlots(result));
+}
+
+/** With --save, each row is saved as soon as it is measured, so that a later failure does not lose it. */
 async function measureRows(options: RowsOptions): Promise<void> {
   const measured: MeasuredRow[] = [];
   const order = ROWS.map((row) => row.name);
   try {
     await runRows(rowsNamed(positionals[0]), options, (row) => {
       measured.push(row);
-      if (values.save) save(ROWS_HEADING, (before) => mergeRows(before, [row], order));
+      if (values.save) {
+        saveSection(BENCHMARKS_PAGE, ROWS_HEADING, (before) => mergeRows(before, [row], order));
+      }
     });
   } finally {
-    if (measured.length > 0) console.log(mergeRows('', measured, order));
+    if (measured.length > 0) console.log(`${mergeRows('', measured, order)}\n\n${renderGoals(measured)}`);
   }
+}
+
+function wrongMode(): string | undefined {
+  const modes = MODES.filter((mode) => values[mode]).map((mode) => `--${mode}`);
+  if (modes.length > 1) return `${modes.join(' and ')} exclude each other`;
+  if (values.save && (modes.length === 0 || values.peers)) {
+    return '--save needs --headline, --plots or --rows';
+  }
+  return undefined;
 }
 
 /** Only --rows takes a list of names. */
@@ -141,13 +165,12 @@ function generatorName(name: string): GeneratorName {
 }
 
 function publish(heading: string, report: string): void {
-  console.log(report);
-  if (values.save) save(heading, () => report);
+  console.log(`## ${heading}\n\n${report}\n`);
+  if (values.save) saveSection(BENCHMARKS_PAGE, heading, () => report);
 }
 
-/** @param change of what stands under the heading now */
-function save(heading: string, change: (before: string) => string): void {
-  const path = join(import.meta.dirname, 'BENCHMARKS.md');
-  const document = readFileSync(path, 'utf8');
-  writeFileSync(path, withSection(document, heading, change(sectionOf(document, heading) ?? '')));
+function writePlot(name: string, svg: string): void {
+  const path = resolve(values.save ? DOCS_DIRECTORY : values.dir, name);
+  writeFileSync(path, svg);
+  console.error(`· wrote ${path}`);
 }

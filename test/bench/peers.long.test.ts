@@ -5,10 +5,11 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { setKey } from '../../lib/cli/bench/protocol.ts';
 import { requires } from '../support/requires.ts';
+import { PEER, storeLabel } from './peer.ts';
 import { renderPeers, runPeers } from './peers.ts';
 import { RespAnswerParser, RespProtocol } from './resp-protocol.ts';
 
-describe('the bench beside Redis', () => {
+describe('the bench beside Valkey or Redis', () => {
   it('makes requests that Redis takes, with the key written in', () => {
     const protocol = new RespProtocol(3);
     const { bytes, digitsAt } = protocol.template('set');
@@ -45,14 +46,14 @@ describe('the bench beside Redis', () => {
     expect(() => parse(Buffer.from('HTTP/1.1 200 OK\r\n'))).to.throw('expected RESP');
   });
 
-  it('says what to install where there is no redis-server, and exits with 2', () => {
+  it('says what to install if there is no peer, and exits with 2', () => {
     const { status, stderr, stdout } = spawnSync(
       process.execPath,
       [join(import.meta.dirname, 'main.ts'), '--peers'],
       { env: { PATH: '/nowhere' }, encoding: 'utf8' },
     );
     expect(stderr).to.equal(
-      'npm run bench: --peers needs redis-server on the PATH: ' +
+      'npm run bench: the comparison needs valkey-server or redis-server on the PATH: ' +
         'apt-get install -y --no-install-recommends redis-server\n',
     );
     expect(stdout).to.equal('');
@@ -84,15 +85,16 @@ describe('the bench beside Redis', () => {
       }
       expect(steps.filter((step) => /^round \d of 2: get/.test(step))).to.deep.equal([
         'round 1 of 2: get on shiplog',
-        'round 1 of 2: get on redis',
-        'round 2 of 2: get on redis',
+        'round 1 of 2: get on peer',
+        'round 2 of 2: get on peer',
         'round 2 of 2: get on shiplog',
       ]);
       const report = renderPeers(result);
       for (const part of [
-        `Redis ${result.redisVersion}`,
+        storeLabel('peer'),
         '`appendfsync always`',
-        'shiplog : redis = ',
+        `Shiplog : ${PEER.name} = `,
+        'processor time per call',
         'operations per batch',
         'syncs',
         'batches',

@@ -1,19 +1,21 @@
 /**
- * Shiplog beside Redis, which answers a write after the same promise: `appendfsync always` syncs its
- * log before the answer, once for all writes of a turn. Both are measured by the same generator, since
- * a ratio of two servers by two generators is one of generators, too. Both live through the whole run,
- * and take turns; every other round Redis goes first.
+ * Measures GET and SET on Shiplog and on the peer. With `appendfsync always` the peer gives the same
+ * guarantee: it syncs its log before it replies. One generator loads both, because a ratio from two
+ * generators would also compare the generators. Both servers run throughout and take turns; the peer goes
+ * first in every other round.
  */
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { loadavg } from 'node:os';
 import { join } from 'node:path';
 import { freePort } from '../support/free-port.ts';
 import { serveCommand } from './bench.ts';
-import { BenchProcess, CAN_PIN, SERVER_CORE, isOnPath } from './bench-process.ts';
+import { BenchProcess, CAN_PIN, SERVER_CORE } from './bench-process.ts';
 import { type GeneratedFigures, type GeneratedLoad, generateLoad } from './generated-load.ts';
 import { type LogCounters, countersBetween, readLogCounters } from './log-counters.ts';
 import { type Machine, assertRealDisk, describeMachine } from './machine.ts';
 import { type Row, ms, ratio, table, whole, withRange } from './markdown.ts';
+import { PEER, PEER_READY, STORES, type StoreName, peerCommand, storeLabel } from './peer.ts';
+import { cpuSeconds } from './process-figures.ts';
 import { eachRound, restAfterWrites } from './rounds.ts';
 import { median } from './statistics.ts';
 
@@ -28,12 +30,19 @@ export interface PeersOptions {
   readonly onStep: (step: string) => void;
 }
 
-export const PEERS = ['shiplog', 'redis'] as const;
-export type PeerName = (typeof PEERS)[number];
+export interface ServedLoad extends GeneratedFigures {
+  /** The server's processor time, including the work that it does in the pause after the load. */
+  readonly cpuUsPerCall: number;
+}
+
+interface Server {
+  readonly url: string;
+  readonly pid: number;
+}
 
 export interface PeersRound {
-  readonly get: Readonly<Record<PeerName, GeneratedFigures>>;
-  readonly set: Readonly<Record<PeerName, GeneratedFigures>>;
+  readonly get: Readonly<Record<StoreName, ServedLoad>>;
+  readonly set: Readonly<Record<StoreName, ServedLoad>>;
   /** Shiplog's log during its `set`. */
   readonly log: LogCounters;
 }
@@ -41,16 +50,8 @@ export interface PeersRound {
 export interface PeersResult {
   readonly options: PeersOptions;
   readonly machine: Machine;
-  readonly redisVersion: string;
   readonly rounds: readonly PeersRound[];
   readonly loadAverageAtEnd: number;
-}
-
-export const REDIS_INSTALL = 'apt-get install -y --no-install-recommends redis-server';
-
-/** What is missing, in words that say how to get it; undefined where all is there. */
-export function missingPeer(): string | undefined {
-  return isOnPath('redis-server') ? undefined : `--peers needs redis-server on the PATH: ${REDIS_INSTALL}`;
 }
 
 export async function runPeers(options: PeersOptions): Promise<PeersResult> {
@@ -66,91 +67,71 @@ export async function runPeers(options: PeersOptions): Promise<PeersResult> {
   try {
     options.onStep('starting the servers');
     const port = await freePort();
-    const redis = start(redisCommand(join(directory, 'redis'), port));
-    const [, redisVersion] = await redis.said(/version=([\d.]+)/i);
-    await redis.said(/ready to accept connections/i);
-    const urls = {
-      shiplog: await start(await serveCommand(join(directory, 'shiplog'))).readyUrl(),
-      redis: `http://127.0.0.1:${port}`,
+    const peer = start(peerCommand(join(directory, 'peer'), port));
+    await peer.said(PEER_READY);
+    const shiplog = start(await serveCommand(join(directory, 'shiplog')));
+    const servers = {
+      shiplog: { url: await shiplog.readyUrl(), pid: shiplog.pid },
+      peer: { url: `http://127.0.0.1:${port}`, pid: peer.pid },
     };
-    for (const peer of PEERS) {
-      options.onStep(`writing ${options.keys} keys to ${peer}`);
-      await generateLoad(loadOn(urls, peer, 'fill', options));
+    for (const store of STORES) {
+      options.onStep(`writing ${options.keys} keys to ${store}`);
+      await generateLoad(loadOn(servers, store, 'fill', options));
     }
     const rounds = await eachRound(options, (count, onStep) =>
-      runRound(urls, count % 2 === 0 ? PEERS.toReversed() : PEERS, { ...options, onStep }),
+      runRound(servers, count % 2 === 0 ? STORES.toReversed() : STORES, { ...options, onStep }),
     );
-    return { options, machine, redisVersion: redisVersion!, rounds, loadAverageAtEnd: loadavg()[0]! };
+    return { options, machine, rounds, loadAverageAtEnd: loadavg()[0]! };
   } finally {
     await Promise.all(processes.map((each) => each.stop()));
     rmSync(directory, { recursive: true, force: true });
   }
 }
 
-/**
- * Its defaults but for what makes its promise the same: every answered write is synced. No snapshots beside.
- */
-export function redisCommand(directory: string, port: number, primaryPort?: number): readonly string[] {
-  mkdirSync(directory);
-  return [
-    'redis-server',
-    '--port',
-    String(port),
-    '--bind',
-    '127.0.0.1',
-    '--dir',
-    directory,
-    '--appendonly',
-    'yes',
-    '--appendfsync',
-    'always',
-    '--save',
-    '',
-    ...(primaryPort === undefined ? [] : ['--replicaof', `127.0.0.1 ${primaryPort}`]),
-  ];
-}
-
 async function runRound(
-  urls: Readonly<Record<PeerName, string>>,
-  order: readonly PeerName[],
+  servers: Readonly<Record<StoreName, Server>>,
+  order: readonly StoreName[],
   options: PeersOptions,
 ): Promise<PeersRound> {
   let log: LogCounters | undefined;
-  const load = async (what: 'get' | 'set', peer: PeerName): Promise<GeneratedFigures> => {
-    options.onStep(`${what} on ${peer}`);
-    const before = peer === 'shiplog' ? await readLogCounters(urls.shiplog) : undefined;
-    const figures = await generateLoad(loadOn(urls, peer, what, options));
+  const load = async (what: 'get' | 'set', store: StoreName): Promise<ServedLoad> => {
+    options.onStep(`${what} on ${store}`);
+    const before = store === 'shiplog' ? await readLogCounters(servers.shiplog.url) : undefined;
+    const cpuBefore = cpuSeconds(servers[store].pid);
+    const figures = await generateLoad(loadOn(servers, store, what, options));
     if (before !== undefined && what === 'set') {
-      log = countersBetween(before, await readLogCounters(urls.shiplog));
+      log = countersBetween(before, await readLogCounters(servers.shiplog.url));
     }
     if (what === 'set') await restAfterWrites(options.seconds);
-    return figures;
+    const cpuUs = 1e6 * (cpuSeconds(servers[store].pid) - cpuBefore);
+    return { ...figures, cpuUsPerCall: cpuUs / figures.load.answered };
   };
-  const both = async (what: 'get' | 'set'): Promise<Record<PeerName, GeneratedFigures>> => {
-    const figures: Partial<Record<PeerName, GeneratedFigures>> = {};
-    for (const peer of order) figures[peer] = await load(what, peer);
-    return figures as Record<PeerName, GeneratedFigures>;
+  const both = async (what: 'get' | 'set'): Promise<Record<StoreName, ServedLoad>> => {
+    const figures: Partial<Record<StoreName, ServedLoad>> = {};
+    for (const store of order) figures[store] = await load(what, store);
+    return figures as Record<StoreName, ServedLoad>;
   };
   return { get: await both('get'), set: await both('set'), log: log! };
 }
 
 function loadOn(
-  urls: Readonly<Record<PeerName, string>>,
-  peer: PeerName,
+  servers: Readonly<Record<StoreName, Server>>,
+  store: StoreName,
   what: GeneratedLoad['what'],
   { connections, seconds, keys, valueBytes }: PeersOptions,
 ): GeneratedLoad {
   const plan = { connections, pipeline: 1, ...(what !== 'fill' && { durationMs: seconds * 1_000 }) };
-  return { url: urls[peer], protocol: peer === 'redis' ? 'resp' : 'http', what, keys, valueBytes, plan };
+  return {
+    url: servers[store].url,
+    protocol: store === 'peer' ? 'resp' : 'http',
+    what,
+    keys,
+    valueBytes,
+    plan,
+  };
 }
 
-export function renderPeers({
-  options,
-  machine,
-  redisVersion,
-  rounds,
-  loadAverageAtEnd,
-}: PeersResult): string {
+export function renderPeers({ options, machine, rounds, loadAverageAtEnd }: PeersResult): string {
   const { runs, seconds, connections, keys, valueBytes } = options;
   const pinning = CAN_PIN
     ? 'the server on one core, the generator on another'
@@ -158,10 +139,10 @@ export function renderPeers({
   const log = (figure: (round: PeersRound) => number): number => median(rounds.map(figure));
   return [
     `Machine: ${machine.description}, ${loadAverageAtEnd.toFixed(1)} at the end.`,
-    `Commit: ${machine.commit}. Redis ${redisVersion}, \`appendonly yes\`, \`appendfsync always\`, ` +
+    `Commit: ${machine.commit}. ${storeLabel('peer')}, \`appendonly yes\`, \`appendfsync always\`, ` +
       'no snapshots.',
     `Method: medians of ${runs} interleaved rounds of ${seconds} s per load; ` +
-      `the generator of \`shiplog bench\` for both (for Redis it speaks RESP), keep-alive, ` +
+      `the generator of \`shiplog bench\` for both (for ${PEER.name} it speaks RESP), keep-alive, ` +
       `no pipelining, ${pinning}; ${whole(keys)} keys at random, values of ${valueBytes} bytes. ` +
       'Ratios are medians of the ratios within a round, in brackets the lowest and the highest of them. ' +
       `Where the generator's core is near 100 %, the server is faster than the figure.`,
@@ -200,29 +181,30 @@ function peersTable(
   connections: number,
   rounds: readonly PeersRound['get'][],
 ): readonly string[] {
-  const rows = PEERS.map((peer): Row => {
-    const figure = (read: (figures: GeneratedFigures) => number): number =>
-      median(rounds.map((round) => read(round[peer])));
+  const rows = STORES.map((store): Row => {
+    const figure = (read: (figures: ServedLoad) => number): number =>
+      median(rounds.map((round) => read(round[store])));
     const latencyOf = ({ load }: GeneratedFigures): NonNullable<typeof load.all.latencyMs> =>
       load.all.latencyMs!;
     return [
-      peer,
+      storeLabel(store),
       whole(figure(({ load }) => load.requestsPerS)),
       ms(figure((figures) => latencyOf(figures).p50)),
       ms(figure((figures) => latencyOf(figures).p99)),
       ms(figure((figures) => latencyOf(figures).p999)),
+      `${figure(({ cpuUsPerCall }) => cpuUsPerCall).toFixed(1)} µs`,
       `${Math.round(100 * figure(({ cpuShare }) => cpuShare))} %`,
     ];
   });
   const against = (read: (figures: GeneratedFigures) => number): readonly number[] =>
-    rounds.map((round) => read(round.shiplog) / read(round.redis));
+    rounds.map((round) => read(round.shiplog) / read(round.peer));
   const throughput = against(({ load }) => load.requestsPerS);
   return [
     `### ${title}, ${connections} connections`,
     '',
-    ...table(['', 'requests/s', 'p50', 'p99', 'p99.9', "generator's core"], rows),
+    ...table(['', 'requests/s', 'p50', 'p99', 'p99.9', 'processor time per call', "generator's core"], rows),
     '',
-    `shiplog : redis = ${withRange(throughput)} in requests/s, ` +
+    `Shiplog : ${PEER.name} = ${withRange(throughput)} in requests/s, ` +
       `${ratio(against(({ load }) => load.all.latencyMs!.p50))} in p50, ` +
       `${ratio(against(({ load }) => load.all.latencyMs!.p99))} in p99.`,
   ];

@@ -160,7 +160,7 @@ describe('the plots of the bench', () => {
   });
 });
 
-describe('a section of BENCHMARKS.md', () => {
+describe('a section of docs/benchmarks.md', () => {
   const document = '# T\n\n## A\n\nold a\n\n## B\n\nold b\n';
   it('is replaced, and the others stay', () => {
     expect(withSection(document, 'A', 'new a')).to.equal('# T\n\n## A\n\nnew a\n\n## B\n\nold b\n');

@@ -24,6 +24,18 @@ describe('withFigures', () => {
     );
   });
 
+  it('appends the table to a page that has none', () => {
+    expect(withFigures('# Reliability\n', [reportOf('pause', 100)], 'bbbbbbb').split('\n')).to.deep.equal([
+      '# Reliability',
+      '',
+      '## Latest results',
+      '',
+      ...DOCUMENT.split('\n').slice(2, 4),
+      '| `pause` | bbbbbbb | 100 | 1000 | 2 | 3 | 1 | 0 | 61 s |',
+      '',
+    ]);
+  });
+
   it('adds to a line of the same commit', () => {
     const changed = withFigures(DOCUMENT, [reportOf('pause', 100)], 'aaaaaaa');
     expect(changed).to.equal(

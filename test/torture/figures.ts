@@ -1,20 +1,26 @@
 /**
- * The table of figures in RELIABILITY.md. A row that has run takes the place of its line, or adds to it where
- * that is of the same commit: long runs may be made in parts. All others stay.
+ * Writes results into a table in docs/reliability.md. A row's result replaces its line, or is added to it if
+ * both are of the same commit, so that a long run can be made in parts.
  */
 import type { RowReport } from './row-run.ts';
 import { lostOf, phantomOf } from './row.ts';
 
 const HEAD = '| row | commit | rounds |';
+const EMPTY_SECTION = `## Latest results
+
+${HEAD} acknowledged | refused | unknown | lost | phantom | time |
+|---|---|--:|--:|--:|--:|--:|--:|--:|
+`;
 
 /**
- * @param commit of what ran.
- * @throws Error where there is no such table.
+ * Returns the document with the reports in its table. A document without the table gets one at its end.
+ * @param commit the commit that was tested.
  */
 export function withFigures(document: string, reports: readonly RowReport[], commit: string): string {
-  const lines = document.split('\n');
+  const lines = (
+    document.includes(`\n${HEAD}`) ? document : `${document.trimEnd()}\n\n${EMPTY_SECTION}`
+  ).split('\n');
   const head = lines.findIndex((line) => line.startsWith(HEAD));
-  if (head === -1) throw new Error(`expected a table that begins with ${HEAD}`);
   for (const report of reports) {
     if ('failures' in report) continue;
     const { rounds, acknowledged, refused, unknown, findings } = report.result;
@@ -39,7 +45,7 @@ export function withFigures(document: string, reports: readonly RowReport[], com
   return lines.join('\n');
 }
 
-/** Undefined where the line is of another commit. */
+/** Returns the line's figures, or undefined if the line is of another commit. */
 function figuresOf(line: string | undefined, commit: string): readonly number[] | undefined {
   const cells = line?.split('|').map((cell) => cell.trim()) ?? [];
   return cells[2] === commit ? cells.slice(3, -1).map((cell) => Number.parseInt(cell, 10)) : undefined;

@@ -1,4 +1,4 @@
-/** `npm run torture`: all rows with the rounds that were promised, or those that are asked for. */
+/** `npm run torture`: runs all rows, or those that the options select. */
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,7 +11,7 @@ import { JOBS_DEFAULT, type RowReport, SHORT_ROWS_AT_ONCE, runInTurn, runRow } f
 import type { Row } from './row.ts';
 import { ROWS } from './rows.ts';
 
-const FIGURES = new URL('RELIABILITY.md', import.meta.url);
+const FIGURES = new URL('../../docs/reliability.md', import.meta.url);
 
 const HELP = `npm run torture -- [--only ROW[,ROW]] [--rounds N] [--long|--short] [--jobs N] [--seed S] [--directory D] [--record]
 
@@ -19,12 +19,12 @@ Runs faults against real processes on a real disk, and checks after each that no
 missing and no refused one is there. Exit code 1 on any loss, 2 when it can't run.
 
   --only       ${ROWS.map((row) => row.name).join(', ')}
-  --rounds     instead of the number that each row promises
-  --long       as often as promised: also where nothing is said
+  --rounds     rounds of each row, instead of the numbers below
+  --long       the numbers of rounds below (the default)
   --short      a few rounds of each, several rows side by side, as in CI
   --jobs       clusters at once, each with a share of the rounds (default: ${JOBS_DEFAULT}, two for each processor)
   --seed       repeats the choices of an earlier run (not its timing)
-  --record     puts the figures into RELIABILITY.md, each row in the place of its line; those of the same commit are added up
+  --record     writes the results into docs/reliability.md; runs of the same row and commit are added up
   --directory  on the disk to test (default: ${tmpdir()})
 
 ${ROWS.map((row) => `  ${row.name.padEnd(18)} ${String(row.rounds.full).padStart(4)} rounds  ${row.summary}`).join('\n')}

@@ -14,7 +14,7 @@ const SHORT_ROWS = ROWS.filter(({ rounds }) => rounds.short > 0);
 /** Whoever picks some tests gets those rows and no others, one after the other. */
 const IS_PICKED = process.argv.some((argument) => /^(-f|-g|--fgrep|--grep)\b/.test(argument));
 
-/** The whole of it is `npm run torture`; its figures are in RELIABILITY.md. */
+/** `npm run torture` runs all rounds; docs/reliability.md describes the rows. */
 describe('torture, a few rounds of it', () => {
   const seed = 1 + Math.floor(Math.random() * 1e9);
   const run = (row: Row): Promise<RowReport> =>

@@ -10,7 +10,7 @@ import { wrkFor } from '../load.ts';
 import { table, whole } from '../markdown.ts';
 import { restAfterWrites } from '../rounds.ts';
 import { median } from '../statistics.ts';
-import { cpuSeconds } from './process-figures.ts';
+import { cpuSeconds } from '../process-figures.ts';
 import type { Rig, RunningNode } from './rig.ts';
 import { type Row, type RowReport, type RowsOptions, ratioFinding } from './row.ts';
 

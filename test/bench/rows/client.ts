@@ -1,6 +1,6 @@
 /**
- * The client in one process: one call at a time beside plain `fetch`, many at a time beside ioredis on Redis,
- * and an embedded replica's reads.
+ * The client in one process: one call at a time beside plain `fetch`, many at a time beside ioredis on the
+ * peer, and an embedded replica's reads.
  */
 import { Redis } from 'ioredis';
 import { keyAt } from '../../../lib/cli/bench/protocol.ts';
@@ -8,7 +8,7 @@ import { connect } from '../../../lib/client/index.ts';
 import { openReplica } from '../../../lib/server/embedded/open-replica.ts';
 import { freePort } from '../../support/free-port.ts';
 import { table, whole } from '../markdown.ts';
-import { redisCommand } from '../peers.ts';
+import { PEER_READY, peerCommand, storeLabel } from '../peer.ts';
 import { median } from '../statistics.ts';
 import type { Rig } from './rig.ts';
 import { type Row, type RowReport, type RowsOptions, ratioFinding } from './row.ts';
@@ -32,7 +32,7 @@ export const client: Row = {
 export async function measureClient(rig: Rig): Promise<readonly ClientRound[]> {
   const { seconds, clients, valueBytes } = rig.options;
   const port = await freePort();
-  await rig.start(redisCommand(rig.newPath('redis'), port), undefined).said(/ready to accept connections/i);
+  await rig.start(peerCommand(rig.newPath('peer'), port), undefined).said(PEER_READY);
   const { url } = await rig.serve({ dataDirectory: rig.newPath('client'), core: null });
   const [db, redis] = [connect(url), new Redis(port, '127.0.0.1')];
   using _ = { [Symbol.dispose]: () => redis.disconnect() };
@@ -115,7 +115,7 @@ export function renderClient(rounds: readonly ClientRound[], { clients, keys }: 
   const method =
     `One process calls one node, on ${whole(Math.min(keys, KEYS_MAX))} keys. ` +
     `\`fetch\` sends the same requests as the client. ` +
-    `ioredis has as many plain calls under way as the client, on Redis with \`appendfsync always\`. ` +
+    `ioredis has as many plain calls under way as the client, on ${storeLabel('peer')} with \`appendfsync always\`. ` +
     `Nothing is pinned. A \`get\` of an embedded replica took ` +
     `${(1e6 / rounds[0]!.embeddedGet).toFixed(1)} µs.`;
   const rows = WAYS.map((way) => [

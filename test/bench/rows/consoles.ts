@@ -1,7 +1,7 @@
 /** What open consoles cost an idle node. */
 import { chromium } from 'playwright-core';
 import { pause } from '../../support/cluster.ts';
-import { cpuSeconds } from './process-figures.ts';
+import { cpuSeconds } from '../process-figures.ts';
 import type { Rig } from './rig.ts';
 import { type Row, type RowReport, atMost } from './row.ts';
 

@@ -8,7 +8,7 @@ import { table, whole, withRange } from '../markdown.ts';
 import { median } from '../statistics.ts';
 import { loadConstantly } from './constant-load.ts';
 import { endReaders, startReaders } from './followers.ts';
-import { cpuSeconds } from './process-figures.ts';
+import { cpuSeconds } from '../process-figures.ts';
 import type { Rig, RunningNode } from './rig.ts';
 import type { Row, RowReport, RowsOptions } from './row.ts';
 

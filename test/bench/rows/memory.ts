@@ -5,7 +5,7 @@ import { table, whole } from '../markdown.ts';
 import { loadConstantly } from './constant-load.ts';
 import { endReaders, startReaders } from './followers.ts';
 import { HUGE_TABLE } from './get-10m.ts';
-import { type MemoryFigures, memoryOf } from './process-figures.ts';
+import { type MemoryFigures, memoryOf } from '../process-figures.ts';
 import { tableRead } from './node-status.ts';
 import type { Rig } from './rig.ts';
 import { type Row, type RowReport, type RowsOptions, atMost } from './row.ts';

@@ -11,7 +11,7 @@ import { type LoadFigures, runLoad } from '../load.ts';
 import { ms, table, whole } from '../markdown.ts';
 import { median } from '../statistics.ts';
 import { durableLsn, visibleLsn } from './node-status.ts';
-import { cpuSeconds } from './process-figures.ts';
+import { cpuSeconds } from '../process-figures.ts';
 import { type Rig, type RunningNode, until } from './rig.ts';
 import { type Row, type RowReport, type RowsOptions, ratioFinding } from './row.ts';
 

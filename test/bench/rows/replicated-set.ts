@@ -1,22 +1,23 @@
 /**
- * SET that waits for a replica, beside Redis's `SET` with `WAIT 1`; both replicas sync before they confirm.
+ * SET that waits for a replica, beside the peer's `SET` with `WAIT 1`; both replicas sync before they
+ * confirm.
  */
 import { freePort } from '../../support/free-port.ts';
 import { type GeneratedFigures, type GeneratedLoad, generateLoad } from '../generated-load.ts';
 import { ms, table, whole } from '../markdown.ts';
-import { type PeerName, PEERS, redisCommand } from '../peers.ts';
+import { PEER, PEER_READY, STORES, type StoreName, peerCommand, storeLabel } from '../peer.ts';
 import { median } from '../statistics.ts';
 import { type Rig, until } from './rig.ts';
 import { type Row, type RowReport, type RowsOptions, ratioFinding } from './row.ts';
 
 /** As multiples of those that were asked for. */
-const CONNECTIONS = [1, 4] as const;
+export const CONNECTIONS = [1, 4] as const;
 const POLL_MS = 50;
 /** At `ack=1`, writes then also wait for all that `ack=step` waits for. */
 const IN_STEP = ['--ack-default', 'step'];
 
 /** By the multiple of connections. */
-export type ReplicatedSetRound = readonly Readonly<Record<PeerName, GeneratedFigures>>[];
+export type ReplicatedSetRound = readonly Readonly<Record<StoreName, GeneratedFigures>>[];
 
 export const replicatedSet: Row = {
   name: 'replicated-set',
@@ -24,16 +25,16 @@ export const replicatedSet: Row = {
 };
 
 export async function measureReplicatedSet(rig: Rig): Promise<readonly ReplicatedSetRound[]> {
-  const urls = { shiplog: await startShiplog(rig), redis: await startRedis(rig) };
+  const urls = { shiplog: await startShiplog(rig), peer: await startPeer(rig) };
   return await rig.rounds(async (count, onStep) => {
-    const all: Record<PeerName, GeneratedFigures>[] = [];
+    const all: Record<StoreName, GeneratedFigures>[] = [];
     for (const multiple of CONNECTIONS) {
-      const figures: Partial<Record<PeerName, GeneratedFigures>> = {};
-      for (const peer of count % 2 === 0 ? PEERS.toReversed() : PEERS) {
-        onStep(`set on ${peer} and its replica, ${multiple * rig.options.connections} connections`);
-        figures[peer] = await generateLoad(loadOn(urls, peer, multiple, rig.options));
+      const figures: Partial<Record<StoreName, GeneratedFigures>> = {};
+      for (const store of count % 2 === 0 ? STORES.toReversed() : STORES) {
+        onStep(`set on ${store} and its replica, ${multiple * rig.options.connections} connections`);
+        figures[store] = await generateLoad(loadOn(urls, store, multiple, rig.options));
       }
-      all.push(figures as Record<PeerName, GeneratedFigures>);
+      all.push(figures as Record<StoreName, GeneratedFigures>);
     }
     return all;
   });
@@ -53,25 +54,25 @@ async function startShiplog(rig: Rig): Promise<string> {
   return primary.url;
 }
 
-async function startRedis(rig: Rig): Promise<string> {
+async function startPeer(rig: Rig): Promise<string> {
   const [port, replicaPort] = [await freePort(), await freePort()];
-  await rig.start(redisCommand(rig.newPath('redis'), port), undefined).said(/ready to accept connections/i);
+  await rig.start(peerCommand(rig.newPath('peer'), port), undefined).said(PEER_READY);
   await rig
-    .start(redisCommand(rig.newPath('redis-replica'), replicaPort, port), undefined)
+    .start(peerCommand(rig.newPath('peer-replica'), replicaPort, port), undefined)
     .said(/Finished with success/i);
   return `http://127.0.0.1:${port}`;
 }
 
 function loadOn(
-  urls: Readonly<Record<PeerName, string>>,
-  peer: PeerName,
+  urls: Readonly<Record<StoreName, string>>,
+  store: StoreName,
   multiple: number,
   { connections, seconds, keys, valueBytes }: RowsOptions,
 ): GeneratedLoad {
   const plan = { connections: connections * multiple, pipeline: 1, durationMs: seconds * 1_000 };
   return {
-    url: urls[peer],
-    protocol: peer === 'redis' ? 'resp' : 'http',
+    url: urls[store],
+    protocol: store === 'peer' ? 'resp' : 'http',
     what: 'set',
     keys,
     valueBytes,
@@ -86,21 +87,21 @@ export function renderReplicatedSet(
 ): RowReport {
   const findings = CONNECTIONS.map((multiple, index) => {
     const ratios = rounds.map(
-      (round) => round[index]!.shiplog.load.requestsPerS / round[index]!.redis.load.requestsPerS,
+      (round) => round[index]!.shiplog.load.requestsPerS / round[index]!.peer.load.requestsPerS,
     );
     return ratioFinding(
       `SET with \`ack=1\`, ${whole(connections * multiple)} connections`,
       ratios,
-      '× redis `SET` + `WAIT 1`',
+      `× ${PEER.name} \`SET\` + \`WAIT 1\``,
       { atLeast: 1, aim: 1.5 },
     );
   });
   const rows = CONNECTIONS.flatMap((multiple, index) =>
-    PEERS.map((peer) => {
+    STORES.map((store) => {
       const of = (figure: (figures: GeneratedFigures) => number): number =>
-        median(rounds.map((round) => figure(round[index]![peer])));
+        median(rounds.map((round) => figure(round[index]![store])));
       return [
-        `${peer}, ${whole(connections * multiple)} connections`,
+        `${storeLabel(store)}, ${whole(connections * multiple)} connections`,
         whole(of(({ load }) => load.requestsPerS)),
         ms(of(({ load }) => load.all.latencyMs!.p50)),
         ms(of(({ load }) => load.all.latencyMs!.p99)),
@@ -108,7 +109,7 @@ export function renderReplicatedSet(
     }),
   );
   const method =
-    'The generator of `shiplog bench`; for Redis it sends `SET` and `WAIT 1 0` together. ' +
+    'The generator of `shiplog bench`; to the peer it sends `SET` and `WAIT 1 0` together. ' +
     'Both have `appendfsync always` on both nodes, and Shiplog has `ackDefault: "step"`: ' +
     'it also waits until the replica shows the write, as at `ack=step`. Nothing is pinned: primary, ' +
     'replica and generator share the cores.';

@@ -1,16 +1,16 @@
 /**
- * The section of BENCHMARKS.md about these rows: one table with all findings, then for each row where,
- * how and what exactly. Rows are measured one by one, so a report replaces those that it holds and
- * leaves the others as they are.
+ * Renders rows for docs/benchmarks.md: one table of all findings, then each row's machine, method and
+ * figures. A new report replaces the rows that it measured and keeps the others. A row's goals help
+ * developers to tune the code, so they appear on the terminal only.
  */
 import { CAN_PIN } from '../bench-process.ts';
 import { table } from '../markdown.ts';
 import type { Finding, Goal } from './row.ts';
 import type { MeasuredRow } from './rows.ts';
 
-export const ROWS_HEADING = 'The other rows';
+export const ROWS_HEADING = 'More measurements';
 
-const HEAD = ['row', 'what', 'measured', 'at least', 'aim', 'reached'] as const;
+const HEAD = ['row', 'what', 'measured'] as const;
 const RUNS_WANTED = 5;
 const SECONDS_WANTED = 3;
 const KEYS_WANTED = 100_000;
@@ -41,6 +41,21 @@ export function mergeRows(
     ),
     ...names.flatMap((name) => ['', `### ${name}`, '', rows.get(name)!.text]),
   ].join('\n');
+}
+
+/** Returns a table that compares each finding with its goals. */
+export function renderGoals(measured: readonly MeasuredRow[]): string {
+  const rows = measured.flatMap(({ name, report }) =>
+    report.findings.map((finding) => [
+      name,
+      finding.what,
+      finding.measured,
+      textOf(finding.atLeast),
+      textOf(finding.aim),
+      verdictOf(finding),
+    ]),
+  );
+  return table([...HEAD, 'at least', 'aim', 'reached'], rows).join('\n');
 }
 
 /** The rows of a section that `mergeRows` has written. */
@@ -82,14 +97,7 @@ function renderRow({ name, report, options, machine, loadAverageAtEnd }: Measure
     report.text,
   ].join('\n');
   return {
-    findings: report.findings.map((finding) => [
-      name,
-      finding.what,
-      finding.measured,
-      textOf(finding.atLeast),
-      textOf(finding.aim),
-      verdictOf(finding),
-    ]),
+    findings: report.findings.map(({ what, measured }) => [name, what, measured]),
     text,
   };
 }

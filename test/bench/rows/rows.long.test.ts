@@ -9,6 +9,7 @@ import { expect } from 'chai';
 import { requires } from '../../support/requires.ts';
 import { sectionOf, withSection } from '../markdown.ts';
 import { chooseGenerator } from '../load.ts';
+import { PEER } from '../peer.ts';
 import { measureBootstrap, renderBootstrap } from './bootstrap.ts';
 import { CALLS, loadByWrk, measureCalls, renderCalls } from './calls.ts';
 import { measureCatchUp, renderCatchUp } from './catch-up.ts';
@@ -26,12 +27,12 @@ import { measureInStep, renderInStep } from './in-step.ts';
 import { measureKeyRanges, renderKeyRanges } from './key-ranges.ts';
 import { massExpiry } from './mass-expiry.ts';
 import { measureMemory, renderMemory } from './memory.ts';
-import { cpuSeconds, memoryOf } from './process-figures.ts';
+import { cpuSeconds, memoryOf } from '../process-figures.ts';
 import { measureReplicaGet, renderReplicaGet } from './replica-get.ts';
 import { measureReplicatedSet, renderReplicatedSet } from './replicated-set.ts';
 import { Rig } from './rig.ts';
 import { type RowReport, type RowsOptions, atLeast, atMost } from './row.ts';
-import { mergeRows } from './rows-section.ts';
+import { mergeRows, renderGoals } from './rows-section.ts';
 import { type MeasuredRow, ROWS, rowsNamed, runRows } from './rows.ts';
 import { measureSlowClients, renderSlowClients } from './slow-clients.ts';
 import { measureStart, renderStart } from './start.ts';
@@ -217,10 +218,16 @@ describe('npm run bench -- --rows', () => {
     it('replicated-set: writes to both with a replica each', async function () {
       requires(this, 'redis-server');
       const rounds = await withRig({}, measureReplicatedSet);
-      for (const { shiplog, redis } of rounds[0]!) {
-        for (const { load } of [shiplog, redis]) expect(load.answered).to.be.above(0);
+      for (const { shiplog, peer } of rounds[0]!) {
+        for (const { load } of [shiplog, peer]) expect(load.answered).to.be.above(0);
       }
-      expectReport(renderReplicatedSet(rounds, options), '`ack=1`', 'WAIT 1', '1.0 × redis', '1.5 × redis');
+      expectReport(
+        renderReplicatedSet(rounds, options),
+        '`ack=1`',
+        'WAIT 1',
+        `1.0 × ${PEER.name}`,
+        `1.5 × ${PEER.name}`,
+      );
     });
 
     it('in-step: reads and writes, and the pauses of writes while a replica is disturbed', async function () {
@@ -265,7 +272,7 @@ describe('npm run bench -- --rows', () => {
       requires(this, 'redis-server');
       const results = await withRig({}, measureValueSizes);
       expect(results.map(({ bytes }) => bytes)).to.deep.equal([1_000, 10_000, 100_000]);
-      expectReport(renderValueSizes(results, options), 'GET of 1 KB', 'SET of 100 KB', '× redis');
+      expectReport(renderValueSizes(results, options), 'GET of 1 KB', 'SET of 100 KB', `× ${PEER.name}`);
     });
 
     it('loads for longer where a short load was over before its first answer', async function () {
@@ -401,8 +408,9 @@ describe('npm run bench -- --rows', () => {
     it('replaces the rows that were measured and keeps the others, each with its machine and commit', () => {
       const first = mergeRows('', [measuredRow('c', 'three'), measuredRow('a', 'one')], order);
       expect(first.split('\n').slice(2, 4).join('')).to.match(
-        /^\| a +\| +what a is +\| +one +\| +0\.8 × x +\| +≤ 1 s +\| +at least +\|\| c .* three /,
+        /^\| a +\| +what a is +\| +one +\|\| c .* three /,
       );
+      expect(first).not.to.match(/at least|aim/);
       const second = mergeRows(first, [measuredRow('b', 'two'), measuredRow('a', 'once more')], order);
       expect([...second.matchAll(/^### (.*)$/gm)].map(([, name]) => name)).to.deep.equal(order);
       expect(second.slice(second.indexOf('### c'))).to.equal(first.slice(first.indexOf('### c')));
@@ -439,10 +447,11 @@ describe('npm run bench -- --rows', () => {
           atLeast: { text: 'l', isReached: atLeastReached },
           aim: { text: 'i', isReached: aimReached },
         };
-        return mergeRows('', [{ ...row, report: { ...row.report, findings: [finding] } }], order).split(
-          '\n',
-        )[2]!;
+        return renderGoals([{ ...row, report: { ...row.report, findings: [finding] } }]).split('\n')[2]!;
       };
+      expect(renderGoals([measuredRow('a', 'one')])).to.match(
+        /\| +one +\| +0\.8 × x +\| +≤ 1 s +\| +at least +\|$/,
+      );
       expect(cells(true, true)).to.match(/ aim \|$/);
       expect(cells(true, false)).to.match(/ at least \|$/);
       expect(cells(false, true)).to.match(/ no \|$/);

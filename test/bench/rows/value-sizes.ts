@@ -1,8 +1,8 @@
-/** GET and SET of larger values, beside Redis with the same ones. */
+/** GET and SET of larger values, beside the peer. */
 import { freePort } from '../../support/free-port.ts';
 import { type GeneratedFigures, type GeneratedLoad, generateLoad } from '../generated-load.ts';
 import { table, whole } from '../markdown.ts';
-import { PEERS, type PeerName, redisCommand } from '../peers.ts';
+import { PEER, PEER_READY, STORES, type StoreName, peerCommand, storeLabel } from '../peer.ts';
 import { restAfterWrites } from '../rounds.ts';
 import { median } from '../statistics.ts';
 import type { Rig } from './rig.ts';
@@ -16,7 +16,7 @@ const SIZES = [
 /** All values together: more would not fit into the memory of either. */
 const TABLE_BYTES_MAX = 10e6;
 
-type SizedLoads = Readonly<Record<'get' | 'set', Readonly<Record<PeerName, GeneratedFigures>>>>;
+type SizedLoads = Readonly<Record<'get' | 'set', Readonly<Record<StoreName, GeneratedFigures>>>>;
 
 /** Of one size, all rounds. */
 export interface SizeResult {
@@ -31,35 +31,35 @@ export const valueSizes: Row = {
 
 export async function measureValueSizes(rig: Rig): Promise<readonly SizeResult[]> {
   const port = await freePort();
-  await rig.start(redisCommand(rig.newPath('redis'), port), undefined).said(/ready to accept connections/i);
+  await rig.start(peerCommand(rig.newPath('peer'), port), undefined).said(PEER_READY);
   const urls = {
     shiplog: (await rig.serve({ dataDirectory: rig.newPath('value-sizes'), core: null })).url,
-    redis: `http://127.0.0.1:${port}`,
+    peer: `http://127.0.0.1:${port}`,
   };
   const results: SizeResult[] = [];
   for (const { bytes } of SIZES) {
-    const loadOn = (peer: PeerName, what: GeneratedLoad['what']): GeneratedLoad => {
+    const loadOn = (store: StoreName, what: GeneratedLoad['what']): GeneratedLoad => {
       const { connections, seconds, keys } = rig.options;
       const plan = { connections, pipeline: 1, ...(what !== 'fill' && { durationMs: seconds * 1_000 }) };
       return {
-        url: urls[peer],
-        protocol: peer === 'redis' ? 'resp' : 'http',
+        url: urls[store],
+        protocol: store === 'peer' ? 'resp' : 'http',
         what,
         keys: Math.min(keys, TABLE_BYTES_MAX / bytes),
         valueBytes: bytes,
         plan,
       };
     };
-    for (const peer of PEERS) await generateLoad(loadOn(peer, 'fill'));
+    for (const store of STORES) await generateLoad(loadOn(store, 'fill'));
     const rounds = await rig.rounds(async (count, onStep) => {
-      const both = async (what: 'get' | 'set'): Promise<Readonly<Record<PeerName, GeneratedFigures>>> => {
-        const figures: Partial<Record<PeerName, GeneratedFigures>> = {};
-        for (const peer of count % 2 === 0 ? PEERS.toReversed() : PEERS) {
-          onStep(`${what} of ${bytes} bytes on ${peer}`);
-          figures[peer] = await generateLoad(loadOn(peer, what));
+      const both = async (what: 'get' | 'set'): Promise<Readonly<Record<StoreName, GeneratedFigures>>> => {
+        const figures: Partial<Record<StoreName, GeneratedFigures>> = {};
+        for (const store of count % 2 === 0 ? STORES.toReversed() : STORES) {
+          onStep(`${what} of ${bytes} bytes on ${store}`);
+          figures[store] = await generateLoad(loadOn(store, what));
           if (what === 'set') await restAfterWrites(rig.options.seconds);
         }
-        return figures as Record<PeerName, GeneratedFigures>;
+        return figures as Record<StoreName, GeneratedFigures>;
       };
       return { get: await both('get'), set: await both('set') };
     });
@@ -73,21 +73,24 @@ export function renderValueSizes(results: readonly SizeResult[], { connections }
     (['get', 'set'] as const).map((what) => ({ bytes, what, loads: rounds.map((round) => round[what]) })),
   );
   const findings = each.map(({ bytes, what, loads }) => {
-    const ratios = loads.map(({ shiplog, redis }) => shiplog.load.requestsPerS / redis.load.requestsPerS);
+    const ratios = loads.map(({ shiplog, peer }) => shiplog.load.requestsPerS / peer.load.requestsPerS);
     return ratioFinding(
       `${what.toUpperCase()} of ${bytes / 1_000} KB`,
       ratios,
-      '× redis',
+      `× ${PEER.name}`,
       SIZES.find((size) => size.bytes === bytes)![what],
     );
   });
   const rows = each.map(({ bytes, what, loads }) => [
     `${what.toUpperCase()} of ${bytes / 1_000} KB`,
-    ...PEERS.map((peer) => whole(median(loads.map((load) => load[peer].load.requestsPerS)))),
+    ...STORES.map((store) => whole(median(loads.map((load) => load[store].load.requestsPerS)))),
   ]);
   const method =
     `The generator of \`shiplog bench\`, ${connections} connections; ` +
-    `as many keys as make ${TABLE_BYTES_MAX / 1e6} MB. Redis has \`appendfsync always\`. ` +
-    'Nothing is pinned.';
-  return { findings, text: [method, '', ...table(['requests/s', ...PEERS], rows)].join('\n') };
+    `as many keys as make ${TABLE_BYTES_MAX / 1e6} MB. ${PEER.name} has \`appendfsync always\`. ` +
+    'The servers may use every core.';
+  return {
+    findings,
+    text: [method, '', ...table(['requests/s', ...STORES.map(storeLabel)], rows)].join('\n'),
+  };
 }

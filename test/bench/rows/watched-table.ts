@@ -7,7 +7,7 @@ import { type LoadFigures, runLoad } from '../load.ts';
 import { ms, table, whole, withRange } from '../markdown.ts';
 import { median } from '../statistics.ts';
 import { tableRead } from './node-status.ts';
-import { cpuSeconds } from './process-figures.ts';
+import { cpuSeconds } from '../process-figures.ts';
 import type { Rig } from './rig.ts';
 import type { Finding, Row, RowReport, RowsOptions } from './row.ts';
 

@@ -6,7 +6,7 @@ import { generateLoad } from '../generated-load.ts';
 import { table, whole } from '../markdown.ts';
 import { median } from '../statistics.ts';
 import { SET, loadByWrk } from './calls.ts';
-import { memoryOf } from './process-figures.ts';
+import { memoryOf } from '../process-figures.ts';
 import { type Rig, until } from './rig.ts';
 import { type Row, type RowReport, type RowsOptions, ratioFinding } from './row.ts';
 

@@ -4,13 +4,13 @@ import { readFileSync } from 'node:fs';
 /** Linux counts in hundredths of a second on every platform that Node runs on. */
 const TICKS_PER_S = 100;
 
-/** All threads, user and system. */
+/** Returns the user and system time of all threads, and of child processes that have ended. */
 export function cpuSeconds(pid: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
   // The name may hold spaces and brackets; behind it fields are counted from the third on.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  const [user, system] = [Number(fields[14 - 3]), Number(fields[15 - 3])];
-  return (user + system) / TICKS_PER_S;
+  const ticks = fields.slice(14 - 3, 18 - 3).reduce((sum, field) => sum + Number(field), 0);
+  return ticks / TICKS_PER_S;
 }
 
 export interface MemoryFigures {

@@ -1,0 +1,59 @@
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { requires } from '../support/requires.ts';
+import { renderHeadline, renderSummary, runHeadline } from './headline.ts';
+import { sectionOf } from './markdown.ts';
+import { BENCHMARKS_PAGE, README_HEADING, README_PAGE } from './pages.ts';
+import { storeLabel } from './peer.ts';
+import { COUNTS } from './rows/row.ts';
+
+describe('npm run bench -- --headline', () => {
+  it('measures every figure, for sections that the pages have', async function () {
+    requires(this, 'redis-server');
+    this.timeout(180_000);
+    const directory = mkdtempSync(join(tmpdir(), 'shiplog-headline-'));
+    try {
+      const result = await runHeadline({
+        ...COUNTS,
+        runs: 1,
+        warmUp: false,
+        seconds: 0.3,
+        connections: 4,
+        keys: 50,
+        valueBytes: 32,
+        generator: 'autocannon',
+        directory,
+        onStep: () => {},
+      });
+      const sections = renderHeadline(result);
+      const page = readFileSync(BENCHMARKS_PAGE, 'utf8');
+      for (const heading of sections.keys()) expect(sectionOf(page, heading), heading).to.be.a('string');
+      expect(sectionOf(readFileSync(README_PAGE, 'utf8'), README_HEADING)).to.be.a('string');
+
+      expect(sections.get('Reads and writes')).to.contain(`SET, ${storeLabel('peer')}`);
+      expect(storeLabel('peer')).to.match(/^(Valkey|Redis) \d+\.\d+/);
+      expect(result.peers.rounds[0]!.get.shiplog.cpuUsPerCall).to.be.above(0);
+      expect([...sections.values(), renderSummary(result)].join('\n')).not.to.match(/NaN|Infinity|undefined/);
+      expect(readdirSync(directory)).to.deep.equal([]);
+    } finally {
+      rmSync(directory, { recursive: true, force: true });
+    }
+  });
+
+  it('refuses two modes at once, and --save for a report that no page holds', () => {
+    for (const args of [['--headline', '--plots'], ['--save']]) {
+      const { status, stderr } = spawnSync(
+        process.execPath,
+        [join(import.meta.dirname, 'main.ts'), ...args],
+        {
+          encoding: 'utf8',
+        },
+      );
+      expect(stderr).to.contain(args[0]);
+      expect(status).to.equal(2);
+    }
+  });
+});

@@ -1,0 +1,206 @@
+/**
+ * Measures the figures of docs/benchmarks.md and of the README in one run of less than five minutes: GET and
+ * SET beside the peer, larger values, writes that wait for a replica, and the replica's lag.
+ */
+import { readFileSync } from 'node:fs';
+import { loadavg } from 'node:os';
+import { type LagFigures, measureLag } from './bench.ts';
+import { CAN_PIN } from './bench-process.ts';
+import { type GeneratedFigures, fill } from './generated-load.ts';
+import { ms, table, whole, withRange } from './markdown.ts';
+import { PEER, STORES, type StoreName, storeLabel } from './peer.ts';
+import { type PeersResult, type ServedLoad, runPeers } from './peers.ts';
+import { CONNECTIONS, type ReplicatedSetRound, measureReplicatedSet } from './rows/replicated-set.ts';
+import { Rig } from './rows/rig.ts';
+import type { RowsOptions } from './rows/row.ts';
+import { type SizeResult, measureValueSizes } from './rows/value-sizes.ts';
+import { median, percentile } from './statistics.ts';
+
+/** Everything but plain GET and SET gets fewer and shorter rounds, to keep the run within five minutes. */
+const SHORT_RUNS_MAX = 3;
+const SHORT_SECONDS_MAX = 2;
+const CALLS = ['get', 'set'] as const;
+
+export interface HeadlineResult {
+  readonly peers: PeersResult;
+  /** The options with which `sizes`, `replicated` and `lag` were measured. */
+  readonly shortOptions: RowsOptions;
+  readonly sizes: readonly SizeResult[];
+  readonly replicated: readonly ReplicatedSetRound[];
+  readonly lag: LagFigures;
+  readonly loadAverageAtEnd: number;
+}
+
+/** The same load on both stores, within one round. */
+type Pair = Readonly<Record<StoreName, GeneratedFigures>>;
+
+export async function runHeadline(options: RowsOptions): Promise<HeadlineResult> {
+  const peers = await runPeers(options);
+  const shortOptions = {
+    ...options,
+    runs: Math.min(options.runs, SHORT_RUNS_MAX),
+    seconds: Math.min(options.seconds, SHORT_SECONDS_MAX),
+    warmUp: false,
+  };
+  const rig = new Rig(shortOptions);
+  try {
+    const sizes = await measureValueSizes(rig);
+    await rig.stopAll();
+    const replicated = await measureReplicatedSet(rig);
+    await rig.stopAll();
+    const lag = await measureReplicaLag(rig, Math.round(rateOf(pairsOf(peers, 'set'), 'shiplog') / 2));
+    return { peers, shortOptions, sizes, replicated, lag, loadAverageAtEnd: loadavg()[0]! };
+  } finally {
+    await rig.close();
+  }
+}
+
+async function measureReplicaLag(rig: Rig, writesPerS: number): Promise<LagFigures> {
+  const primary = await rig.serve({ dataDirectory: rig.newPath('primary'), core: null });
+  await fill(primary.url, rig.options);
+  const replica = await rig.serve({
+    dataDirectory: rig.newPath('replica'),
+    core: null,
+    flags: ['--follow', primary.url],
+  });
+  return await measureLag(primary.url, replica.url, writesPerS, rig.options);
+}
+
+/** Returns the generated sections of docs/benchmarks.md, by their headings. */
+export function renderHeadline(result: HeadlineResult): ReadonlyMap<string, string> {
+  return new Map([
+    ['Release and hardware', renderSetup(result)],
+    ['Reads and writes', renderCalls(result)],
+    ['Larger values', renderSizes(result)],
+    ['Writes that wait for a replica', renderReplicated(result)],
+    ['Replica lag', renderLag(result)],
+  ]);
+}
+
+/** Returns the README's section on speed. */
+export function renderSummary({ peers, lag }: HeadlineResult): string {
+  const rates = (store: StoreName): string =>
+    `${roughly(rateOf(pairsOf(peers, 'get'), store))} reads/s and ` +
+    `${roughly(rateOf(pairsOf(peers, 'set'), store))} synced writes/s`;
+  return [
+    `${CAN_PIN ? 'On one core, with' : 'With'} ${peers.options.connections} connections: ${rates('shiplog')}.`,
+    `${storeLabel('peer')} with \`appendfsync always\` reaches ${rates('peer')} from the same load generator.`,
+    `At ${roughly(lag.writesPerS)} writes/s, a replica is ${median(lag.lagsMs).toFixed(1)} ms behind (median).`,
+    '[Benchmarks](docs/benchmarks.md) has the hardware, the method and more figures.',
+  ].join('\n');
+}
+
+function renderSetup({ peers: { machine }, loadAverageAtEnd }: HeadlineResult): string {
+  const manifest = readFileSync(new URL('../../package.json', import.meta.url), 'utf8');
+  const { version } = JSON.parse(manifest) as { version: string };
+  return [
+    `- Shiplog ${version} (commit ${machine.commit}), beside ${storeLabel('peer')}.`,
+    `- ${machine.description}, ${loadAverageAtEnd.toFixed(1)} at the end.`,
+  ].join('\n');
+}
+
+function renderCalls({ peers }: HeadlineResult): string {
+  const { connections, keys, valueBytes } = peers.options;
+  const rows = CALLS.flatMap((call) =>
+    STORES.map((store) => {
+      const pairs = pairsOf(peers, call);
+      const loads = pairs.map((pair) => pair[store]);
+      return [
+        `${call.toUpperCase()}, ${storeLabel(store)}`,
+        ...speedCells(pairs, store),
+        `${median(loads.map((load) => load.cpuUsPerCall)).toFixed(1)} µs`,
+        `${Math.round(100 * median(loads.map((load) => load.cpuShare)))} %`,
+      ];
+    }),
+  );
+  return [
+    `${connections} connections, ${whole(keys)} keys, values of ${valueBytes} bytes; ${roundsOf(peers.options)}.`,
+    CAN_PIN ? 'The server has one core and the generator another.' : 'No process is pinned to a core.',
+    '',
+    ...table([...SPEED_HEAD, 'processor time per call', "generator's core"], rows),
+    '',
+    "Processor time counts all of the server's threads, in user and kernel mode, including the work that it defers.",
+  ].join('\n');
+}
+
+function renderSizes({ sizes, shortOptions }: HeadlineResult): string {
+  const rows = CALLS.flatMap((call) =>
+    sizes.map(({ bytes, rounds }) => {
+      const pairs = rounds.map((round) => round[call]);
+      return [
+        `${call.toUpperCase()} of ${bytes / 1_000} KB`,
+        ...STORES.map((store) => whole(rateOf(pairs, store))),
+        ratioOf(pairs),
+      ];
+    }),
+  );
+  return [
+    `${shortOptions.connections} connections, 10 MB of values in all; ${roundsOf(shortOptions)}. ` +
+      'The servers may use every core.',
+    '',
+    ...table(['requests/s', ...STORES.map(storeLabel), `× ${PEER.name}`], rows),
+  ].join('\n');
+}
+
+function renderReplicated({ replicated, shortOptions }: HeadlineResult): string {
+  const rows = CONNECTIONS.flatMap((multiple, index) => {
+    const pairs = replicated.map((round) => round[index]!);
+    return STORES.map((store) => [
+      `${multiple * shortOptions.connections} connections, ${storeLabel(store)}`,
+      ...speedCells(pairs, store),
+    ]);
+  });
+  return [
+    `SET with \`ack=1\`, beside \`SET\` and \`WAIT 1 0\`; ${roundsOf(shortOptions)}. Both replicas sync before they confirm.`,
+    'Shiplog runs with `ackDefault: "step"`, so it also waits until reads on the replica show the write.',
+    'Primary, replica and generator share the cores.',
+    '',
+    ...table(SPEED_HEAD, rows),
+  ].join('\n');
+}
+
+function renderLag({ lag: { lagsMs, writesPerS } }: HeadlineResult): string {
+  const percentiles = [50, 99, 100].map((percent) => ms(percentile(lagsMs, percent)));
+  return [
+    "The time from the primary's `200` until a read on the replica returns that write, including the read's round trip.",
+    'The primary takes half of its highest write rate. Primary, replica and generator share the cores.',
+    '',
+    ...table(
+      ['writes/s', 'p50', 'p99', 'longest', 'samples'],
+      [[whole(writesPerS), ...percentiles, whole(lagsMs.length)]],
+    ),
+  ].join('\n');
+}
+
+const SPEED_HEAD = ['', 'requests/s', `× ${PEER.name}`, 'p50', 'p99'];
+
+function speedCells(pairs: readonly Pair[], store: StoreName): readonly string[] {
+  const latency = (name: 'p50' | 'p99'): string =>
+    ms(median(pairs.map((pair) => pair[store].load.all.latencyMs![name])));
+  return [
+    whole(rateOf(pairs, store)),
+    store === 'peer' ? '' : ratioOf(pairs),
+    latency('p50'),
+    latency('p99'),
+  ];
+}
+
+function pairsOf({ rounds }: PeersResult, call: 'get' | 'set'): readonly Record<StoreName, ServedLoad>[] {
+  return rounds.map((round) => round[call]);
+}
+
+function rateOf(pairs: readonly Pair[], store: StoreName): number {
+  return median(pairs.map((pair) => pair[store].load.requestsPerS));
+}
+
+function ratioOf(pairs: readonly Pair[]): string {
+  return withRange(pairs.map(({ shiplog, peer }) => shiplog.load.requestsPerS / peer.load.requestsPerS));
+}
+
+function roundsOf({ runs, seconds }: { readonly runs: number; readonly seconds: number }): string {
+  return `${runs} round${runs === 1 ? '' : 's'} of ${seconds} s`;
+}
+
+function roughly(value: number): string {
+  return whole(Number(value.toPrecision(3)));
+}
