@@ -7,7 +7,7 @@ import type { AccessToken } from '../protocol/access-token.ts';
 import { counted } from '../base/counted.ts';
 import { messageOf } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import { type ConfigInput, PASSED_OVER, loadConfig } from './config/load.ts';
+import { type ConfigInput, IGNORED_VARIABLES_MESSAGE, loadConfig } from './config/load.ts';
 import type { Config } from './config/schema.ts';
 import { describeScopes, readTokens } from './config/token-file.ts';
 import { createTokenReloader } from './config/token-reloader.ts';
@@ -55,7 +55,7 @@ export interface ServeOptions {
 
 export async function serveNode(context: ServeContext, options: ServeOptions): Promise<void> {
   const { environment, terminal } = context;
-  const { values: config, passedOver } = await loadConfig(environment.disk, options.input);
+  const { values: config, ignoredVariables } = await loadConfig(environment.disk, options.input);
   const tokens =
     config.tokenFile === undefined ? undefined : await readTokens(environment.disk, config.tokenFile);
   const tls = await readTls(environment.disk, config);
@@ -63,7 +63,9 @@ export async function serveNode(context: ServeContext, options: ServeOptions): P
   const name = config.name ?? `${options.hostName}-${config.port}`;
   const nodeLogger = createNodeLogger(context, config, name);
   const { logger } = nodeLogger;
-  if (passedOver.length > 0) logger.info(PASSED_OVER, { variables: passedOver.join(', ') });
+  if (ignoredVariables.length > 0) {
+    logger.info(IGNORED_VARIABLES_MESSAGE, { variables: ignoredVariables.join(', ') });
+  }
   const systemd = new SystemdNotify({
     clock: environment.clock,
     variables: context.variables,

@@ -14,7 +14,7 @@ function split(chunks: readonly Buffer[], lineBytesMax = 64 * KIB): { lines: str
 }
 
 describe('LineSplitter', () => {
-  it('gives the same lines whatever pieces they come in', () => {
+  it('yields the same lines however the input is cut', () => {
     const text = fc
       .array(fc.constantFrom('\n', 'a', 'bc', 'd'.repeat(5_000), ''), { maxLength: 30 })
       .map((parts) => parts.join(''));
@@ -33,7 +33,7 @@ describe('LineSplitter', () => {
     );
   });
 
-  it('holds a piece of a line in one buffer, however it comes, and gives a large one back', () => {
+  it('keeps an incomplete line in one growing buffer, and frees a large buffer', () => {
     const bytes = Array.from({ length: 20_000 }, () => Buffer.from('x'));
     const { lines, reserved } = split([...bytes, Buffer.from('\nshort'), Buffer.from(' one\n')]);
     expect(lines.map((line) => line.length)).to.deep.equal([20_000, 9]);

@@ -15,7 +15,7 @@ const find = (port: number, host = HOST): Promise<number> =>
 describe('findPort', () => {
   afterEach(() => restore());
 
-  it('finds one where any will do, and leaves one that is free as it is', async () => {
+  it('finds a free port for port 0, and returns a given free port unchanged', async () => {
     const port = await find(0);
     expect(port).to.be.above(0);
     expect(await find(port)).to.equal(port);
@@ -32,7 +32,7 @@ describe('findPort', () => {
     expect(String(refusal)).to.include('192.0.2.1').and.not.include('port 0');
   });
 
-  it('lets no client in that tries the port at that moment: it is refused, not cut off', async () => {
+  it('refuses a client that connects during the check, instead of cutting it off', async () => {
     const port = await find(0);
     const outcomes: Promise<string | undefined>[] = [];
     const listen = stub(Server.prototype, 'listen').callsFake(function (this: Server, ...options: unknown[]) {

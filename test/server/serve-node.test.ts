@@ -82,7 +82,7 @@ describe('serveNode', () => {
     await serving;
   });
 
-  it('says in one line which variables it passes over, since they belong to a service of its name', async () => {
+  it('logs in one line the service variables that it ignores', async () => {
     const serving = serve(
       {},
       { environment: { SHIPLOG_PORT: 'tcp://10.96.0.7:4455', SHIPLOG_SERVICE_HOST: '10.96.0.7' } },
@@ -98,7 +98,7 @@ describe('serveNode', () => {
     ).to.have.lengthOf(1);
   });
 
-  it('stops when the parent process closes the line', async () => {
+  it('stops when the parent process closes the pipe', async () => {
     const serving = serve();
     await until(isReady);
     context.stdin.end();
@@ -106,7 +106,7 @@ describe('serveNode', () => {
     expect(calls).to.deep.equal(['start', 'stop']);
   });
 
-  it('leaves a start that takes long when it is asked to stop', async () => {
+  it('abandons a slow start when it is asked to stop', async () => {
     const serving = serve({}, { start: () => new Promise(() => {}) });
     context.signal();
     await serving.then(
@@ -151,7 +151,7 @@ describe('serveNode', () => {
     expect(calls).to.deep.equal(['start', 'stop']);
   });
 
-  it('exits with the reason for which a node can not go on, whatever else fails while it stops', async () => {
+  it('exits with the code of the first failure, even if the shutdown fails too', async () => {
     const stop = (): Promise<void> =>
       Promise.reject(Object.assign(new Error('can not remove a snapshot'), { code: 'EROFS' }));
     const serving = serve({}, { start: async (given) => ({ ...(await start(given)), stop }) });

@@ -35,7 +35,7 @@ export interface UnansweredRequest {
   readonly sinceMs: number;
 }
 
-interface Place {
+interface Slot {
   kind: RequestKind;
   sinceMs: number;
   readonly requests: Map<RequestKind, Buffer>;
@@ -43,7 +43,7 @@ interface Place {
 
 export class LoadConnection {
   readonly #options: LoadConnectionOptions;
-  readonly #places: readonly Place[];
+  readonly #slots: readonly Slot[];
   readonly #parser: AnswerParser;
   #raw: RawConnection | undefined;
   #first = 0;
@@ -53,7 +53,7 @@ export class LoadConnection {
 
   constructor(options: LoadConnectionOptions) {
     this.#options = options;
-    this.#places = Array.from({ length: options.pipeline }, () => ({
+    this.#slots = Array.from({ length: options.pipeline }, () => ({
       kind: 'get',
       sinceMs: 0,
       requests: new Map(),
@@ -78,17 +78,17 @@ export class LoadConnection {
   }
 
   get freeCount(): number {
-    return this.#raw === undefined ? 0 : this.#places.length - this.#count;
+    return this.#raw === undefined ? 0 : this.#slots.length - this.#count;
   }
 
   /** Queues a request for the next `flush`. The caller must check that `freeCount` is above 0. */
   start(kind: RequestKind, key: number, sinceMs: number): void {
-    const place = this.#places[(this.#first + this.#count) % this.#places.length]!;
+    const slot = this.#slots[(this.#first + this.#count) % this.#slots.length]!;
     const { digitsAt, tail } = this.#options.templates.get(kind)!;
-    place.kind = kind;
-    place.sinceMs = sinceMs;
+    slot.kind = kind;
+    slot.sinceMs = sinceMs;
     this.#count += 1;
-    const request = this.#requestIn(place, kind);
+    const request = this.#requestIn(slot, kind);
     setKey(request, digitsAt, key);
     this.#outgoing.push(request);
     if (tail !== undefined) this.#outgoing.push(tail);
@@ -107,14 +107,14 @@ export class LoadConnection {
     this.#raw = undefined;
     const unanswered = Array.from(
       { length: this.#count },
-      (_, index) => this.#places[(this.#first + index) % this.#places.length]!,
+      (_, index) => this.#slots[(this.#first + index) % this.#slots.length]!,
     );
     this.#count = 0;
     this.#outgoing = [];
     return unanswered.map(({ kind, sinceMs }) => ({ kind, sinceMs }));
   }
 
-  #requestIn({ requests }: Place, kind: RequestKind): Buffer {
+  #requestIn({ requests }: Slot, kind: RequestKind): Buffer {
     let request = requests.get(kind);
     if (request === undefined) {
       request = Buffer.from(this.#options.templates.get(kind)!.bytes);
@@ -135,8 +135,8 @@ export class LoadConnection {
 
   #takeAnswer(status: number): void {
     if (this.#count === 0) throw new Error('an answer to no request');
-    const { kind, sinceMs } = this.#places[this.#first]!;
-    this.#first = (this.#first + 1) % this.#places.length;
+    const { kind, sinceMs } = this.#slots[this.#first]!;
+    this.#first = (this.#first + 1) % this.#slots.length;
     this.#count -= 1;
     this.#options.onAnswer(this, kind, sinceMs, status);
   }

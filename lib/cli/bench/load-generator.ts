@@ -82,7 +82,7 @@ export class LoadGenerator {
   #endMs = 0;
   #started = 0;
   #isWakeSet = false;
-  #aloneSinceMs: number | undefined;
+  #disconnectedSinceMs: number | undefined;
 
   constructor(options: LoadGeneratorOptions) {
     this.#options = options;
@@ -150,7 +150,7 @@ export class LoadGenerator {
     const { requestsPerS, durationMs } = this.#options.plan;
     if (requestsPerS !== undefined) {
       this.#schedule = new RateSchedule(this.#startMs, requestsPerS);
-      for (let place = 0; place < this.#options.plan.pipeline; place += 1) this.#idle.push(...this.#open);
+      for (let slot = 0; slot < this.#options.plan.pipeline; slot += 1) this.#idle.push(...this.#open);
     }
     if (durationMs !== undefined) {
       // A fixed-rate load ends by its request count, so late requests get `DRAIN_MS` of extra time.
@@ -160,7 +160,7 @@ export class LoadGenerator {
     }
     if (this.#schedule === undefined) for (const connection of this.#open) this.#fill(connection);
     else this.#sendDue();
-    if (this.#open.size === 0) this.#aloneSinceMs = this.#startMs;
+    if (this.#open.size === 0) this.#disconnectedSinceMs = this.#startMs;
     // Replace connections that were lost while others were still opening. A node closes a connection that
     // sends no request for some seconds.
     for (let lost = this.#options.plan.connections - this.#open.size; lost > 0; lost -= 1) {
@@ -222,7 +222,7 @@ export class LoadGenerator {
       templates: this.#templates,
       pipeline: plan.pipeline,
       onAnswer: (connection, kind, sinceMs, status) => this.#takeAnswer(connection, kind, sinceMs, status),
-      onRead: (connection) => this.#goOn(connection),
+      onRead: (connection) => this.#continue(connection),
       onLost: (connection, unanswered, error) => this.#takeLoss(connection, unanswered, error),
     });
   }
@@ -235,7 +235,7 @@ export class LoadGenerator {
     if (this.#schedule !== undefined) this.#idle.push(connection);
   }
 
-  #goOn(connection: LoadConnection): void {
+  #continue(connection: LoadConnection): void {
     if (this.#state === 'running') {
       if (this.#schedule === undefined) this.#fill(connection);
       else this.#sendDue();
@@ -249,7 +249,7 @@ export class LoadGenerator {
     this.#open.delete(connection);
     this.#idle = this.#idle.filter((each) => each !== connection);
     for (let count = unanswered.length; count > 0; count -= 1) this.#record.fail(messageOf(error));
-    if (this.#open.size === 0) this.#aloneSinceMs ??= this.#nowMs();
+    if (this.#open.size === 0) this.#disconnectedSinceMs ??= this.#nowMs();
     this.#endIfComplete();
     if (this.#state === 'running') this.#after(RECONNECT_MS, () => void this.#reconnect());
   }
@@ -261,7 +261,7 @@ export class LoadGenerator {
     try {
       await connection.open();
     } catch (error) {
-      if (this.#aloneSinceMs !== undefined && this.#nowMs() - this.#aloneSinceMs > GIVE_UP_MS) {
+      if (this.#disconnectedSinceMs !== undefined && this.#nowMs() - this.#disconnectedSinceMs > GIVE_UP_MS) {
         this.#record.giveUp(messageOf(error));
         this.#done.resolve();
       } else this.#after(RECONNECT_MS, () => void this.#reconnect());
@@ -271,12 +271,12 @@ export class LoadGenerator {
       connection.close();
       return;
     }
-    this.#aloneSinceMs = undefined;
+    this.#disconnectedSinceMs = undefined;
     this.#open.add(connection);
     if (this.#schedule !== undefined) {
-      for (let place = 0; place < this.#options.plan.pipeline; place += 1) this.#idle.push(connection);
+      for (let slot = 0; slot < this.#options.plan.pipeline; slot += 1) this.#idle.push(connection);
     }
-    this.#goOn(connection);
+    this.#continue(connection);
   }
 
   #hasEnded(): boolean {

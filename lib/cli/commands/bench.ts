@@ -150,7 +150,7 @@ class BenchRun {
   }
 
   async run(): Promise<void> {
-    await this.#look();
+    await this.#checkNodes();
     const { stop, stopNow } = this.#context.takeSignals();
     void stop.then((signal) => {
       this.#stoppedBy = signal;
@@ -175,14 +175,14 @@ class BenchRun {
    * Checks that the node and the replicas answer, before anything is written.
    * @throws TransportError or ShiplogError if one does not.
    */
-  async #look(): Promise<void> {
+  async #checkNodes(): Promise<void> {
     const status = await clientOf(this.#context, this.#url).status();
     if (this.#options.json !== true) this.#context.terminal.note(`${this.#url}: ${status.role}`);
     for (const url of this.#options.replica) await clientOf(this.#context, url).status();
   }
 
   async #fill(): Promise<void> {
-    const { failed, errors, gaveUp } = await this.#runAside(
+    const { failed, errors, gaveUp } = await this.#runUnmeasured(
       'writing keys',
       eachKeyOnce('set'),
       this.#stop.signal,
@@ -235,7 +235,7 @@ class BenchRun {
     let deleted = 0;
     let absent = 0;
     try {
-      const { answered, missing } = await this.#runAside('deleting keys', eachKeyOnce('del'));
+      const { answered, missing } = await this.#runUnmeasured('deleting keys', eachKeyOnce('del'));
       deleted = answered - missing;
       absent = missing;
       const client = clientOf(this.#context, this.#url);
@@ -250,7 +250,7 @@ class BenchRun {
     return { deleted, absent, failed: keys + replica.length - deleted - absent };
   }
 
-  #runAside(label: string, workload: Workload, signal?: AbortSignal): Promise<LoadFigures> {
+  #runUnmeasured(label: string, workload: Workload, signal?: AbortSignal): Promise<LoadFigures> {
     const { connections, keys } = this.#options;
     return this.#generate(
       label,

@@ -47,17 +47,17 @@ export interface ClusterCommandOptions {
  */
 const KILL_AFTER_MS = LIMITS.cleanStopMs + 2_000;
 const PORT_CHECK_TIMEOUT_MS = 1_000;
-const PATIENCE_MS = 3_000;
+const SLOW_START_NOTICE_MS = 3_000;
 /**
  * The start waits this long for a primary, which is enough to finish a promotion that the last stop
  * interrupted.
  */
-const PRIMARY_PATIENCE_MS = 3_000;
+const PRIMARY_TIMEOUT_MS = 3_000;
 /**
  * The start waits this long for new replicas to get in step with the primary, which is enough on a busy
  * machine.
  */
-const STEP_PATIENCE_MS = 10_000;
+const STEP_TIMEOUT_MS = 10_000;
 const PRIMARY_INTERVAL_MS = 100;
 
 export function addClusterCommand(
@@ -167,7 +167,7 @@ class LocalCluster {
    * buried under errors from the replicas.
    */
   async #start({ first, others }: StartOrder): Promise<readonly (StatusDocument | undefined)[]> {
-    const impatience = this.#environment.clock.setTimer(PATIENCE_MS, () => {
+    const slowStartNotice = this.#environment.clock.setTimer(SLOW_START_NOTICE_MS, () => {
       this.#context.terminal.note(`still starting; ${first.logFile} and the logs beside it say more`);
     });
     try {
@@ -175,7 +175,7 @@ class LocalCluster {
       await Promise.all(others.map((plan) => this.#startNode(plan)));
       return await this.#statuses();
     } finally {
-      impatience.cancel();
+      slowStartNotice.cancel();
     }
   }
 
@@ -189,7 +189,7 @@ class LocalCluster {
       client: new ShiplogClient({ transport, clock, url: plan.url, timeoutMs: PORT_CHECK_TIMEOUT_MS }),
       command: [...this.#options.self, 'serve', ...serveFlags(plan)],
       variables: serveVariables(this.#context.variables),
-      onTrouble: (line) => {
+      onWarning: (line) => {
         // Hide warnings during the stop, when every node reports the loss of the others.
         if (!this.#isStopping()) terminal.note(`${terminal.colors.yellow(plan.name)}  ${printable(line)}`);
       },
@@ -236,7 +236,7 @@ class LocalCluster {
       const statuses = await Promise.all(nodes.map(async (node) => node?.status()));
       const hasPrimary = statuses.some((status) => status !== undefined && takesWrites(status));
       if (hasPrimary && !isFallingIntoStep(statuses)) return statuses;
-      const timeoutMs = hasPrimary ? STEP_PATIENCE_MS : PRIMARY_PATIENCE_MS;
+      const timeoutMs = hasPrimary ? STEP_TIMEOUT_MS : PRIMARY_TIMEOUT_MS;
       if (clock.monotonicMs() - beganMs >= timeoutMs) return statuses;
       if (this.#isStopping() || this.#nodes.some((node) => node.hasExited)) return statuses;
       await sleep(clock, PRIMARY_INTERVAL_MS);
@@ -355,11 +355,11 @@ async function findOrder(
 async function findData({ disk }: Environment, directory: string): Promise<FoundData> {
   const current = await readCurrent(disk, directory);
   const identity = await readIdentity(disk, directory);
-  const { numberMax: promisedNumberMax } = await VoteBook.load(disk, directory, identity?.nodeId ?? '');
-  if (current === undefined) return { role: 'none', promisedNumberMax };
-  if (identity?.role === 'replica') return { role: 'replica', promisedNumberMax };
+  const { numberMax: votedEpochMax } = await VoteBook.load(disk, directory, identity?.nodeId ?? '');
+  if (current === undefined) return { role: 'none', votedEpochMax };
+  if (identity?.role === 'replica') return { role: 'replica', votedEpochMax };
   // Data without a stored role is a restored snapshot. The first node that starts on it becomes the primary.
-  return { role: (identity?.fence ?? null) === null ? 'primary' : 'fenced', promisedNumberMax };
+  return { role: (identity?.fence ?? null) === null ? 'primary' : 'fenced', votedEpochMax };
 }
 
 /**

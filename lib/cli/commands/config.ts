@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { PASSED_OVER, loadConfig } from '../../server/config/load.ts';
+import { IGNORED_VARIABLES_MESSAGE, loadConfig } from '../../server/config/load.ts';
 import { OPTION_NAMES, isLive, urlOf } from '../../server/config/schema.ts';
 import { expiryOf, isForUrl, namesInCertificate, readTls } from '../../server/config/tls-files.ts';
 import { EXPIRY_NOTICE_DAYS, daysUntil } from '../../server/config/tls-reloader.ts';
@@ -39,7 +39,7 @@ Exit code 78: the configuration is wrong, or other nodes will refuse the certifi
         file === undefined ? options : { ...options, config: file },
         context.variables,
       );
-      const { values, sources, passedOver } = await loadConfig(context.environment.disk, input);
+      const { values, sources, ignoredVariables } = await loadConfig(context.environment.disk, input);
       const tokens =
         values.tokenFile === undefined
           ? undefined
@@ -76,7 +76,9 @@ Exit code 78: the configuration is wrong, or other nodes will refuse the certifi
         ]),
         ['changes take'],
       );
-      if (passedOver.length > 0) context.terminal.note(`${PASSED_OVER}: ${passedOver.join(', ')}`);
+      if (ignoredVariables.length > 0) {
+        context.terminal.note(`${IGNORED_VARIABLES_MESSAGE}: ${ignoredVariables.join(', ')}`);
+      }
       context.terminal.note(
         tokens === undefined
           ? 'Access tokens: none is asked for'

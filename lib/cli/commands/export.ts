@@ -80,10 +80,10 @@ Examples:
           `${file} exists already: name another file, or remove it first`,
         );
       }
-      const aside = await beginPartFile(context, file);
+      const partPath = await beginPartFile(context, file);
       const bar = terminal.progress('export', (keys) => counted(keys, 'key'));
       try {
-        const { count, position } = await writeToFile(disk, { file, aside }, download, () => {
+        const { count, position } = await writeToFile(disk, { file, partPath }, download, () => {
           const { keys, totalKeys } = download.progress;
           if (totalKeys !== undefined) bar.show(Math.min(keys, totalKeys), totalKeys);
         });
@@ -106,11 +106,11 @@ Examples:
  */
 async function writeToFile(
   disk: Disk,
-  { file, aside }: { readonly file: string; readonly aside: string },
+  { file, partPath }: { readonly file: string; readonly partPath: string },
   download: ExportDownload,
   onProgress: () => void,
 ): Promise<ExportFooter> {
-  const opened = await disk.open(aside, { mode: 'create' });
+  const opened = await disk.open(partPath, { mode: 'create' });
   try {
     await opened.truncate(0);
     const chunks = download.chunks();
@@ -120,7 +120,7 @@ async function writeToFile(
       if (done === true) {
         await opened.sync();
         await opened.close();
-        await disk.rename(aside, file);
+        await disk.rename(partPath, file);
         await disk.syncDirectory(dirname(file));
         return value;
       }
@@ -131,7 +131,7 @@ async function writeToFile(
   } catch (error) {
     // Remove the partial file. It can't be resumed, because the next export will be at another position.
     await opened.close().catch(() => {});
-    await disk.remove(aside).catch(() => {});
+    await disk.remove(partPath).catch(() => {});
     throw error;
   }
 }

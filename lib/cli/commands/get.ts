@@ -51,14 +51,14 @@ With --min, exit code 75: the node did not get there in time. 8: the position is
         else if (meta === true) {
           terminal.write(`position  ${about.position}\nexpires   ${about.expires ?? 'never'}\n`);
         } else {
-          terminal.write(terminal.isInteractive ? `${harmless(value)}\n` : value);
+          terminal.write(terminal.isInteractive ? `${escapeControls(value)}\n` : value);
         }
       },
     );
 }
 
 /** Escapes control characters, so that a value can't control the terminal. Newlines and tabs stay. */
-function harmless(value: string): string {
+function escapeControls(value: string): string {
   return value
     .split(/(\r?\n|\t)/)
     .map((part, index) => (index % 2 === 0 ? printable(part) : part))

@@ -159,7 +159,7 @@ class PromotionRun {
   }
 
   async run(): Promise<void> {
-    if (this.#flags.yes === true && this.#flags.dryRun !== true) return this.#carryOut(undefined);
+    if (this.#flags.yes === true && this.#flags.dryRun !== true) return this.#execute(undefined);
     const plan = await this.#askPlan();
     if (plan === undefined) return;
     if (plan.refusal !== null) return this.#refused(plan.refusal);
@@ -169,7 +169,7 @@ class PromotionRun {
       this.#context.exitWith('failed');
       return;
     }
-    await this.#carryOut(plan);
+    await this.#execute(plan);
   }
 
   /**
@@ -187,7 +187,7 @@ class PromotionRun {
   }
 
   /** Runs the promotion. `agreed` is the plan that the user confirmed, or undefined with `--yes`. */
-  async #carryOut(agreed: PromotionPlan | undefined): Promise<void> {
+  async #execute(agreed: PromotionPlan | undefined): Promise<void> {
     const leave = new AbortController();
     void this.#context.takeSignals().stop.then((signal) => leave.abort(new Error(`left by ${signal}`)));
     try {

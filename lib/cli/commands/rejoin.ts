@@ -14,8 +14,8 @@ import { canAsk, isConfirmed } from '../terminal/question.ts';
  * The command waits this long for the salvage file. If the node needs longer, `shiplog status` shows the file
  * later.
  */
-const SET_ASIDE_MS_MAX = 10_000;
-const LOOK_INTERVAL_MS = 200;
+const SALVAGE_TIMEOUT_MS = 10_000;
+const POLL_INTERVAL_MS = 200;
 
 export function addRejoinCommand(program: Command, context: CommandContext): void {
   const rejoin: Command = program.command('rejoin');
@@ -71,7 +71,7 @@ Examples:
         return;
       }
       await client.rejoin();
-      const file = isDamaged ? undefined : await untilSetAside(context, client, before);
+      const file = isDamaged ? undefined : await waitForSalvageFile(context, client, before);
       if (options.json === true) {
         terminal.json({ node: name, url, ...(file !== undefined && { salvageFile: file }) });
       } else {
@@ -87,17 +87,17 @@ Examples:
  * Waits for the node to write its salvage file, and returns the path on the node's machine. Returns undefined
  * after the timeout, or if no operation had to be saved.
  */
-async function untilSetAside(
+async function waitForSalvageFile(
   { environment: { clock } }: CommandContext,
   client: ShiplogClient,
   before: StatusDocument,
 ): Promise<string | undefined> {
-  const endMs = clock.monotonicMs() + SET_ASIDE_MS_MAX;
+  const endMs = clock.monotonicMs() + SALVAGE_TIMEOUT_MS;
   for (;;) {
     const { salvage, fence, dataDirectory } = await client.status();
     const name = salvage.find((each) => !before.salvage.includes(each));
     if (name !== undefined) return `${dataDirectory}/${SALVAGE_DIRECTORY}/${name}`;
     if (fence === null || clock.monotonicMs() > endMs) return undefined;
-    await sleep(clock, LOOK_INTERVAL_MS);
+    await sleep(clock, POLL_INTERVAL_MS);
   }
 }

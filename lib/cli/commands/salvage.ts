@@ -31,15 +31,15 @@ import {
 } from '../salvage/salvage-apply.ts';
 import { SalvageComparison } from '../salvage/salvage-comparison.ts';
 import {
-  type JudgedWrite,
+  type ClassifiedWrite,
   OPERATION_CLASSES,
   type OperationClass,
   noCounts,
-} from '../salvage/salvage-judgement.ts';
+} from '../salvage/salvage-classification.ts';
 import {
   type LocatedSalvage,
-  type SalvagePlaces,
-  addPlaceOptions,
+  type SalvageLocationOptions,
+  addLocationOptions,
   chooseSalvage,
   collect,
   locateSalvage,
@@ -66,7 +66,7 @@ function addList(salvage: Command, context: CommandContext): void {
     .summary('list the open salvage files')
     .description('Lists the salvage files that you have not yet written back or put away.')
     .option(...JSON_OPTION);
-  addPlaceOptions(list)
+  addLocationOptions(list)
     .addHelpText(
       'after',
       `
@@ -76,7 +76,7 @@ Examples:
 
 Exit code 5: a file is damaged.`,
     )
-    .action(async (options: SalvagePlaces & { json?: boolean }) => {
+    .action(async (options: SalvageLocationOptions & { json?: boolean }) => {
       const { terminal, exitWith } = context;
       const files = await locateSalvage(context, options);
       if (options.json === true) terminal.json(files.map(documentOf));
@@ -126,7 +126,7 @@ function documentOf(file: LocatedSalvage): unknown {
   };
 }
 
-interface ShowOptions extends SalvagePlaces, ClientFiles {
+interface ShowOptions extends SalvageLocationOptions, ClientFiles {
   readonly url?: string;
   readonly key?: readonly string[];
   readonly json?: boolean;
@@ -156,7 +156,7 @@ function addShow(salvage: Command, context: CommandContext): void {
     .option(...CA_OPTION)
     .option(...KEY_OPTION)
     .option('--json', 'print JSON, a document each: file, operation, summary');
-  addPlaceOptions(show)
+  addLocationOptions(show)
     .addHelpText(
       'after',
       `
@@ -201,13 +201,18 @@ async function showFile(context: CommandContext, file: LocatedSalvage, options: 
   if (json === true) {
     terminal.json({ type: 'file', ...(documentOf(file) as object), comparedWith: comparison.client.url });
   } else if (!terminal.isInteractive) writeLine(context, SHOW_HEADING);
-  for await (const portion of comparison.judged()) {
-    for (const judged of portion) {
-      counts[judged.class] += 1;
+  for await (const batch of comparison.classified()) {
+    for (const classified of batch) {
+      counts[classified.class] += 1;
       if (json === true) {
-        terminal.json({ type: 'operation', class: judged.class, ...judged.write, current: judged.current });
-      } else if (!terminal.isInteractive) writeLine(context, showRow(judged));
-      else if (tableRows.length < TABLE_ROWS_MAX) tableRows.push(showRow(judged));
+        terminal.json({
+          type: 'operation',
+          class: classified.class,
+          ...classified.write,
+          current: classified.current,
+        });
+      } else if (!terminal.isInteractive) writeLine(context, showRow(classified));
+      else if (tableRows.length < TABLE_ROWS_MAX) tableRows.push(showRow(classified));
     }
     if (isOutputGone) return;
   }
@@ -229,7 +234,7 @@ async function showFile(context: CommandContext, file: LocatedSalvage, options: 
   terminal.note(`${countsInWords(counts)}; \`${apply}\` writes back what is still newest${withAbsent}`);
 }
 
-function showRow({ class: operationClass, write }: JudgedWrite): readonly string[] {
+function showRow({ class: operationClass, write }: ClassifiedWrite): readonly string[] {
   return [
     CLASS_WORDS[operationClass],
     write.kind,
@@ -280,7 +285,7 @@ function addApply(salvage: Command, context: CommandContext): void {
     .option('--dry-run', 'say what would be written, and write nothing')
     .option('--yes', 'go on without asking')
     .option(...JSON_OPTION);
-  addPlaceOptions(apply)
+  addLocationOptions(apply)
     .addHelpText(
       'after',
       `
@@ -341,7 +346,7 @@ async function applyFile(
       : await executeApply(context, comparison, plan, rules);
   // An incomplete file stays open, because the operations that it lacks still need a decision.
   const isDone = isDecided(account) && comparison.reader.header.isComplete;
-  const donePath = isDone ? await putAway(environment.disk, file) : undefined;
+  const donePath = isDone ? await archiveFile(environment.disk, file) : undefined;
   report(context, file, comparison, account, donePath, options);
   if (account.unknown.length > 0) context.exitWith('outcomeUnknown');
   else if (account.stoppedBy !== undefined) context.exitWith(exitCodeOf(account.stoppedBy));
@@ -452,20 +457,20 @@ function addDone(salvage: Command, context: CommandContext): void {
     .description('Marks files as decided on, by moving them to salvage/done/. Nothing is deleted.')
     .argument('<names...>', 'the files, as `salvage list` names them')
     .option(...JSON_OPTION);
-  addPlaceOptions(done)
+  addLocationOptions(done)
     .addHelpText(
       'after',
       `
 Examples:
   $ shiplog salvage done 1.c04d-42 --data-dir /var/lib/shiplog/primary`,
     )
-    .action(async (names: readonly string[], options: SalvagePlaces & { json?: boolean }) => {
+    .action(async (names: readonly string[], options: SalvageLocationOptions & { json?: boolean }) => {
       const located = await locateSalvage(context, options);
       // Resolve all names before moving any file, so that a wrong name changes nothing.
       const files = [...new Set(names.map((name) => chooseSalvage(located, name)!))];
       const moved: { readonly name: string; readonly movedTo: string }[] = [];
       for (const file of files) {
-        moved.push({ name: file.name, movedTo: await putAway(context.environment.disk, file) });
+        moved.push({ name: file.name, movedTo: await archiveFile(context.environment.disk, file) });
       }
       if (options.json === true) context.terminal.json(moved);
       else for (const { name, movedTo } of moved) context.terminal.success(`${name} is ${movedTo} now`);
@@ -473,7 +478,7 @@ Examples:
 }
 
 /** Moves a salvage file to `salvage/done/` and returns its new path. */
-function putAway(disk: Disk, { dataDirectory, name, path }: LocatedSalvage): Promise<string> {
+function archiveFile(disk: Disk, { dataDirectory, name, path }: LocatedSalvage): Promise<string> {
   return withDirectoryOwner(dirname(path), () => markSalvageDone(disk, dataDirectory, name));
 }
 

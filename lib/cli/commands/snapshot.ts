@@ -71,7 +71,7 @@ Examples:
         partPath,
       });
       const bar = terminal.progress('snapshot');
-      const watch = setInterval(() => {
+      const progressTimer = setInterval(() => {
         const { doneBytes, totalBytes } = download.progress;
         if (totalBytes !== null) bar.show(doneBytes, totalBytes);
       }, PROGRESS_INTERVAL_MS);
@@ -82,7 +82,7 @@ Examples:
         if (options.json === true) terminal.json({ file, sizeBytes, sha256, position });
         else terminal.success(`${file}: ${readableBytes(sizeBytes)} at ${position}, SHA-256 ${sha256}`);
       } finally {
-        clearInterval(watch);
+        clearInterval(progressTimer);
         bar.stop();
       }
     });

@@ -21,7 +21,7 @@ export interface ClusterNodeOptions {
   readonly command: readonly [string, ...string[]];
   readonly variables: Readonly<Record<string, string | undefined>>;
   /** This callback receives the node's warnings and errors, and any output that is not a log line. */
-  readonly onTrouble: (line: string) => void;
+  readonly onWarning: (line: string) => void;
 }
 
 export interface NodeExit {
@@ -51,7 +51,7 @@ export class ClusterNode {
     this.plan = options.plan;
     this.#options = options;
     this.#child = child;
-    this.exited = this.#watch(log);
+    this.exited = this.#monitor(log);
   }
 
   static async start(options: ClusterNodeOptions): Promise<ClusterNode> {
@@ -101,7 +101,7 @@ export class ClusterNode {
     this.#child.kill('SIGKILL');
   }
 
-  async #watch(log: LogFile): Promise<NodeExit> {
+  async #monitor(log: LogFile): Promise<NodeExit> {
     const ended = new Promise<Omit<NodeExit, 'lastError'>>((resolve) => {
       this.#child.once('exit', (code, signal) => {
         this.#hasExited = true;
@@ -125,7 +125,7 @@ export class ClusterNode {
       await log.append(`${line}\n`).catch(() => {});
       const { level, text } = readLogLine(line);
       if (level === 'error') this.#lastError = text;
-      if (level !== 'info') this.#options.onTrouble(text);
+      if (level !== 'info') this.#options.onWarning(text);
     }
   }
 }
@@ -144,8 +144,8 @@ function readLogLine(line: string): { readonly level: 'info' | 'warn' | 'error';
       ...fields
     } = JSON.parse(line) as Record<string, unknown>;
     const ending = Object.entries(fields).map(([name, value]) => ` ${name}=${String(value)}`);
-    const isTrouble = level === 'warn' || level === 'error';
-    return { level: isTrouble ? level : 'info', text: `${String(message)}${ending.join('')}` };
+    const isWarningOrError = level === 'warn' || level === 'error';
+    return { level: isWarningOrError ? level : 'info', text: `${String(message)}${ending.join('')}` };
   } catch {
     return { level: 'error', text: line.replace(/^shiplog: /, '') };
   }

@@ -23,7 +23,7 @@ export interface FoundData {
    */
   readonly role: 'none' | 'primary' | 'fenced' | 'replica';
   /** The highest epoch number for which the node has voted. */
-  readonly promisedNumberMax: number;
+  readonly votedEpochMax: number;
 }
 
 export interface StartOrder {
@@ -94,7 +94,7 @@ export function orderStart(
 ): StartOrder {
   const claims = nodes.filter((node) => foundIn(node).role === 'primary');
   const primary = claims.toSorted(
-    (one, other) => foundIn(other).promisedNumberMax - foundIn(one).promisedNumberMax,
+    (one, other) => foundIn(other).votedEpochMax - foundIn(one).votedEpochMax,
   )[0];
   if (primary === undefined) {
     const holder = nodes.find((node) => foundIn(node).role !== 'none');

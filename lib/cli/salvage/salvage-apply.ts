@@ -8,7 +8,12 @@ import { ERROR_KINDS, type ShiplogError, isShiplogError, messageOf } from '../..
 import type { SalvagedWrite } from '../../cluster/salvage/salvage-file.ts';
 import type { CommandContext } from '../command-context.ts';
 import type { SalvageComparison } from './salvage-comparison.ts';
-import { type ClassCounts, type JudgedWrite, type OperationClass, noCounts } from './salvage-judgement.ts';
+import {
+  type ClassCounts,
+  type ClassifiedWrite,
+  type OperationClass,
+  noCounts,
+} from './salvage-classification.ts';
 
 export interface ApplyRules {
   readonly absent: boolean;
@@ -50,19 +55,19 @@ export async function planApply(comparison: SalvageComparison, rules: ApplyRules
   const counts = noCounts();
   const chosen = new Map<string, string | null>();
   let chosenPuts = 0;
-  for await (const portion of comparison.judged()) {
-    for (const judged of portion) {
-      counts[judged.class] += 1;
-      if (!isChosen(judged, rules)) continue;
-      chosen.set(judged.write.key, judged.current);
-      if (judged.write.kind === 'put') chosenPuts += 1;
+  for await (const batch of comparison.classified()) {
+    for (const classified of batch) {
+      counts[classified.class] += 1;
+      if (!isChosen(classified, rules)) continue;
+      chosen.set(classified.write.key, classified.current);
+      if (classified.write.kind === 'put') chosenPuts += 1;
     }
   }
   return { counts, chosen, chosenPuts, chosenDeletes: chosen.size - chosenPuts };
 }
 
-function isChosen(judged: JudgedWrite, { absent, overwrite }: ApplyRules): boolean {
-  switch (judged.class) {
+function isChosen(classified: ClassifiedWrite, { absent, overwrite }: ApplyRules): boolean {
+  switch (classified.class) {
     case 'still-newest':
       return true;
     case 'absent':
@@ -95,8 +100,8 @@ export async function executeApply(
   let tried = 0;
   const supersededMeanwhile: string[] = [];
   const unknown: string[] = [];
-  for await (const portion of comparison.portions('writing')) {
-    const chosen = portion.filter((write) => plan.chosen.has(write.key));
+  for await (const batch of comparison.batches('writing')) {
+    const chosen = batch.filter((write) => plan.chosen.has(write.key));
     const outcomes = await Promise.all(
       chosen.map((write) => writeBack(comparison, write, plan.chosen.get(write.key)!, rules.ack)),
     );
@@ -178,10 +183,10 @@ type WriteOutcome =
 async function writeBack(
   { client }: SalvageComparison,
   write: SalvagedWrite,
-  judgedPosition: string | null,
+  expectedPosition: string | null,
   ack: SyncedAck | undefined,
 ): Promise<WriteOutcome> {
-  const options = { ifPosition: judgedPosition, ...(ack !== undefined && { ack }) };
+  const options = { ifPosition: expectedPosition, ...(ack !== undefined && { ack }) };
   try {
     if (write.kind === 'put') {
       await client.set(write.key, write.value, {

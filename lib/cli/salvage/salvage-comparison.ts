@@ -5,7 +5,7 @@ import type { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import { SalvageReader } from '../../cluster/salvage/salvage-reader.ts';
 import type { CommandContext } from '../command-context.ts';
 import { clientOf } from '../connection/node-client.ts';
-import { type JudgedWrite, LastWrites, judgePortion } from './salvage-judgement.ts';
+import { type ClassifiedWrite, LastWrites, classifyBatch } from './salvage-classification.ts';
 import type { LocatedSalvage } from './salvage-location.ts';
 import { findPrimaryWithProgress } from '../status/slow-nodes.ts';
 
@@ -95,21 +95,21 @@ export class SalvageComparison {
   }
 
   /** Yields the classification of each key, in batches and in file order. */
-  async *judged(): AsyncGenerator<readonly JudgedWrite[], void> {
-    const givenUp = {
+  async *classified(): AsyncGenerator<readonly ClassifiedWrite[], void> {
+    const abandoned = {
       history: this.reader.history,
       forkLsn: parsePosition(this.reader.header.forkPosition)!.lsn,
     };
-    for await (const portion of this.portions('comparing')) {
-      yield await judgePortion(portion, this.client, givenUp);
+    for await (const batch of this.batches('comparing')) {
+      yield await classifyBatch(batch, this.client, abandoned);
     }
   }
 
   /** Yields the last write of each key, in batches and in file order, and shows a progress bar. */
-  async *portions(label: string): ReturnType<LastWrites['portions']> {
+  async *batches(label: string): ReturnType<LastWrites['batches']> {
     const bar = this.#context.terminal.progress(label);
     try {
-      yield* this.#lastWrites.portions(this.reader, this.#keys, (doneBytes) =>
+      yield* this.#lastWrites.batches(this.reader, this.#keys, (doneBytes) =>
         bar.show(doneBytes, this.reader.sizeBytes),
       );
     } finally {

@@ -6,14 +6,14 @@ import { type ListedSalvage, listSalvage } from '../../cluster/salvage/salvage-d
 import type { CommandContext } from '../command-context.ts';
 import { configInput } from '../arguments/config-flags.ts';
 
-export interface SalvagePlaces {
+export interface SalvageLocationOptions {
   readonly dataDir?: readonly string[];
   readonly config?: readonly string[];
 }
 
 export type LocatedSalvage = ListedSalvage & { readonly dataDirectory: string };
 
-export function addPlaceOptions(command: Command): Command {
+export function addLocationOptions(command: Command): Command {
   return command
     .option(
       '--data-dir <directory>',
@@ -39,11 +39,11 @@ export function collect(value: string, previous: readonly string[] | undefined):
  */
 export async function locateSalvage(
   context: CommandContext,
-  places: SalvagePlaces,
+  options: SalvageLocationOptions,
 ): Promise<readonly LocatedSalvage[]> {
   const { disk } = context.environment;
   const located: LocatedSalvage[] = [];
-  for (const dataDirectory of await dataDirectoriesOf(context, places)) {
+  for (const dataDirectory of await dataDirectoriesOf(context, options)) {
     if (!(await disk.exists(dataDirectory))) {
       throw new ShiplogError(
         'bad-request',
@@ -94,7 +94,7 @@ export function chooseSalvage(
 
 async function dataDirectoriesOf(
   { environment, variables }: CommandContext,
-  { dataDir, config }: SalvagePlaces,
+  { dataDir, config }: SalvageLocationOptions,
 ): Promise<readonly string[]> {
   const directories = new Set((dataDir ?? []).map(withoutSlash));
   const configFiles = config ?? (directories.size === 0 ? [undefined] : []);

@@ -33,7 +33,7 @@ export interface ConfigReloaderOptions {
 
 export class ConfigReloader {
   readonly #options: ConfigReloaderOptions;
-  readonly #watch: FileReloader;
+  readonly #reloader: FileReloader;
   #config: Config;
   #lastNeedsRestart: readonly OptionName[] = [];
 
@@ -41,7 +41,7 @@ export class ConfigReloader {
     const { clock, disk, input, config } = options;
     this.#options = options;
     this.#config = config;
-    this.#watch = new FileReloader({
+    this.#reloader = new FileReloader({
       clock,
       disk,
       file: input.file,
@@ -57,11 +57,11 @@ export class ConfigReloader {
   /** Reads the file now, and reports errors and pending restarts again even if they are unchanged. */
   reload(): void {
     this.#lastNeedsRestart = [];
-    this.#watch.reload();
+    this.#reloader.reload();
   }
 
   close(): Promise<void> {
-    return this.#watch.close();
+    return this.#reloader.close();
   }
 
   #take(reading: Reading): void {
@@ -84,9 +84,9 @@ export class ConfigReloader {
     const changed = OPTION_NAMES.filter(isChanged);
     const applied = changed.filter(isLive);
     const needsRestart = changed.filter((name) => !isLive(name));
-    const isNews = applied.length > 0 || !isDeepStrictEqual(needsRestart, this.#lastNeedsRestart);
+    const isReportable = applied.length > 0 || !isDeepStrictEqual(needsRestart, this.#lastNeedsRestart);
     this.#lastNeedsRestart = needsRestart;
-    if (!isNews) return;
+    if (!isReportable) return;
     this.#config = { ...this.#config, ...Object.fromEntries(applied.map((name) => [name, loaded[name]])) };
     onChange({ config: this.#config, applied, needsRestart });
   }

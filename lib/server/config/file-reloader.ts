@@ -30,7 +30,7 @@ export class FileReloader {
   readonly #options: FileReloaderOptions;
   readonly #watcher: FSWatcher;
   readonly #stopped = new AbortController();
-  #lastTold: Reading | undefined;
+  #lastReported: Reading | undefined;
   #reading: Promise<void> | undefined;
   #hintedMeanwhile = false;
   #timer: Timer | undefined;
@@ -56,12 +56,12 @@ export class FileReloader {
 
   /** Reads the file now, and reports its content even if it is unchanged. */
   reload(): void {
-    this.#lastTold = undefined;
+    this.#lastReported = undefined;
     this.#hint();
   }
 
   async close(): Promise<void> {
-    this.#stopped.abort(new Error('the watch was closed'));
+    this.#stopped.abort(new Error('the reloader was closed'));
     this.#timer?.cancel();
     await this.#watcher.close();
     await this.#reading;
@@ -74,7 +74,7 @@ export class FileReloader {
       return;
     }
     this.#timer?.cancel();
-    this.#reading = this.#look().finally(() => {
+    this.#reading = this.#check().finally(() => {
       this.#reading = undefined;
       if (this.#stopped.signal.aborted) return;
       if (this.#hintedMeanwhile) {
@@ -86,18 +86,18 @@ export class FileReloader {
     });
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     // A pipe can't be read again: the node consumed it at start-up.
     if (await this.#options.disk.isStream(this.#options.file)) return;
     const reading = await this.#settledReading();
     if (
       this.#stopped.signal.aborted ||
       reading === undefined ||
-      (this.#lastTold !== undefined && isSame(reading, this.#lastTold))
+      (this.#lastReported !== undefined && isSame(reading, this.#lastReported))
     ) {
       return;
     }
-    this.#lastTold = reading;
+    this.#lastReported = reading;
     this.#options.onReading(reading);
   }
 

@@ -38,11 +38,12 @@ export interface LoadedConfig {
    * The `SHIPLOG_*` variables that were ignored, because Kubernetes or Docker set them for a service named
    * shiplog.
    */
-  readonly passedOver: readonly string[];
+  readonly ignoredVariables: readonly string[];
 }
 
 /** The message that reports the ignored variables of Kubernetes or Docker. */
-export const PASSED_OVER = 'passed over variables that Kubernetes or Docker set for a service of this name';
+export const IGNORED_VARIABLES_MESSAGE =
+  'passed over variables that Kubernetes or Docker set for a service of this name';
 
 /** These variables have the prefix of options, but belong to the command line. */
 const OTHER_VARIABLES: readonly string[] = ['SHIPLOG_CONFIG', 'SHIPLOG_URL'];
@@ -64,12 +65,12 @@ export function composeConfig(input: ConfigInput, fileText: string | undefined):
   const variables = Object.entries(input.environment).filter(
     ([name]) => name.startsWith('SHIPLOG_') && !OTHER_VARIABLES.includes(name),
   );
-  const passedOver = variables
+  const ignoredVariables = variables
     .filter(([name, value]) => isServiceVariable(name, value ?? ''))
     .map(([name]) => name);
   const layers: readonly Layer[] = [
     flags,
-    readEnvironment(variables.filter(([name]) => !passedOver.includes(name))),
+    readEnvironment(variables.filter(([name]) => !ignoredVariables.includes(name))),
     fileText === undefined ? { source: 'file', values: {}, problems: [] } : readFile(fileName, fileText),
   ];
 
@@ -85,8 +86,8 @@ export function composeConfig(input: ConfigInput, fileText: string | undefined):
   const problems = layers.flatMap((layer) => layer.problems);
   // Check for contradictions between options only if every single value is valid.
   if (problems.length === 0) {
-    for (const [name, complaint] of contradictions(config)) {
-      problems.push(`${whereOf(name, sources[name]!, fileName)}: ${complaint}`);
+    for (const [name, message] of contradictions(config)) {
+      problems.push(`${whereOf(name, sources[name]!, fileName)}: ${message}`);
     }
   }
   if (problems.length > 0) {
@@ -95,7 +96,7 @@ export function composeConfig(input: ConfigInput, fileText: string | undefined):
       problems.join('\n'),
     );
   }
-  return { values: config, sources: sources as Record<OptionName, ConfigSource>, passedOver };
+  return { values: config, sources: sources as Record<OptionName, ConfigSource>, ignoredVariables };
 }
 
 interface Layer {

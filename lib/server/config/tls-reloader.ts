@@ -33,10 +33,10 @@ const PAIR_MS = 2_000;
 
 export class TlsReloader {
   readonly #options: TlsReloaderOptions;
-  readonly #watches: readonly FileReloader[];
+  readonly #reloaders: readonly FileReloader[];
   #credentials: TlsCredentials;
   #lastError = '';
-  #complaint: Timer | undefined;
+  #errorTimer: Timer | undefined;
   /**
    * The last stable content of each file. It is cached because a file that is being rewritten may be
    * incomplete, and a pipe can't be read again.
@@ -60,9 +60,9 @@ export class TlsReloader {
     }
     const take = (file: string, reading: Reading): void => {
       this.#readings.set(file, reading);
-      this.#judge();
+      this.#validate();
     };
-    this.#watches = [...new Set(namesOf(files))].map(
+    this.#reloaders = [...new Set(namesOf(files))].map(
       (file) => new FileReloader({ clock, disk, file, onReading: (reading) => take(file, reading) }),
     );
     this.#noticeExpiry();
@@ -71,18 +71,18 @@ export class TlsReloader {
   /** Reads the files now, and reports an error again even if it is unchanged. */
   reload(): void {
     this.#lastError = '';
-    for (const watch of this.#watches) watch.reload();
+    for (const reloader of this.#reloaders) reloader.reload();
   }
 
   async close(): Promise<void> {
     this.#timer?.cancel();
-    this.#complaint?.cancel();
-    await Promise.all(this.#watches.map((watch) => watch.close()));
+    this.#errorTimer?.cancel();
+    await Promise.all(this.#reloaders.map((reloader) => reloader.close()));
   }
 
-  #judge(): void {
+  #validate(): void {
     const { clock, files, onChange, onInvalid } = this.#options;
-    this.#complaint?.cancel();
+    this.#errorTimer?.cancel();
     let credentials: TlsCredentials;
     try {
       credentials = parseTls(files, (file) => {
@@ -94,7 +94,7 @@ export class TlsReloader {
       const { message } = error as Error;
       // Delay the error: a certificate and its key are replaced one after the other, so they briefly don't
       // match.
-      this.#complaint = clock.setTimer(PAIR_MS, () => {
+      this.#errorTimer = clock.setTimer(PAIR_MS, () => {
         if (message !== this.#lastError) onInvalid(error as Error);
         this.#lastError = message;
       });

@@ -8,7 +8,7 @@
  */
 import type { EventEmitter } from 'node:events';
 import type { Clock } from '../../env/time/clock.ts';
-import { StopWish, type StopSignals } from './stop-signals.ts';
+import { StopRequests, type StopSignals } from './stop-signals.ts';
 
 export interface NodeSignals extends StopSignals {
   /** Resolves with an error when a fatal signal arrives that is not a stop request, such as SIGXCPU. */
@@ -33,10 +33,10 @@ export function takeNodeSignals(
   process: Pick<EventEmitter, 'on'>,
   { clock, onReload, isTerminal }: NodeSignalsOptions,
 ): NodeSignals {
-  const wish = new StopWish(clock);
+  const requests = new StopRequests(clock);
   const killed = Promise.withResolvers<Error>();
   const terminals = [0, 1, 2].filter(isTerminal);
-  for (const name of STOPPING) process.on(name, () => wish.take(name));
+  for (const name of STOPPING) process.on(name, () => requests.take(name));
   for (const name of IGNORED) process.on(name, () => {});
   for (const name of KILLING) {
     process.on(name, () =>
@@ -45,7 +45,7 @@ export function takeNodeSignals(
   }
   process.on('SIGHUP', () => {
     if (terminals.every(isTerminal)) onReload();
-    else wish.take('SIGHUP');
+    else requests.take('SIGHUP');
   });
-  return { stop: wish.stop, stopNow: wish.stopNow, killed: killed.promise };
+  return { stop: requests.stop, stopNow: requests.stopNow, killed: killed.promise };
 }

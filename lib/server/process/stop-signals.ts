@@ -16,14 +16,14 @@ export interface StopSignals {
 const ECHO_MS = 1_000;
 
 export function takeStopSignals(process: Pick<EventEmitter, 'on'>, clock: Clock): StopSignals {
-  const wish = new StopWish(clock);
-  process.on('SIGINT', () => wish.take('SIGINT'));
-  process.on('SIGTERM', () => wish.take('SIGTERM'));
-  return wish;
+  const requests = new StopRequests(clock);
+  process.on('SIGINT', () => requests.take('SIGINT'));
+  process.on('SIGTERM', () => requests.take('SIGTERM'));
+  return requests;
 }
 
 /** Distinguishes the first stop signal, its echo, and a deliberate second signal. */
-export class StopWish implements StopSignals {
+export class StopRequests implements StopSignals {
   readonly #clock: Clock;
   readonly #stop = Promise.withResolvers<NodeJS.Signals>();
   readonly #stopNow = Promise.withResolvers<NodeJS.Signals>();

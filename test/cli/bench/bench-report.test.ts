@@ -92,7 +92,7 @@ describe('the report of a bench', () => {
     expect(figures.all.latencyMs!.max).to.equal(7_000);
   });
 
-  it('warns of everything that makes figures mean less', () => {
+  it('warns of everything that makes the figures unreliable', () => {
     const record = answered(1, 1);
     record.fail('status 503');
     record.neverSent('get', 1);

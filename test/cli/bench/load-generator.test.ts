@@ -143,7 +143,7 @@ describe('the load generator', () => {
     expect(figures.all.latencyMs!.max).to.be.within(0.9, 2);
   });
 
-  it('at a fixed rate, uses all connections in turn: a node ends those that say nothing', async () => {
+  it('at a fixed rate, uses all connections in turn, because a node closes idle ones', async () => {
     const node = fakeRawNode(clock);
     await load(node, { connections: 4, requestsPerS: 100, durationMs: 1_000 });
     expect([...node.counts.values()]).to.deep.equal([25, 25, 25, 25]);
@@ -187,7 +187,7 @@ describe('the load generator', () => {
     expect(clock.monotonicMs()).to.be.within(500, 502);
   });
 
-  it('at a fixed rate, sends what is due when it is told to end, and calls nothing late that had no chance', async () => {
+  it('at a fixed rate, sends the due requests when it is stopped, and counts none of them as unsent', async () => {
     const stop = new AbortController();
     clock.setTimer(500, () => stop.abort());
     const figures = await load(fakeRawNode(clock), { requestsPerS: 100, durationMs: 60_000 }, stop.signal);
@@ -195,7 +195,7 @@ describe('the load generator', () => {
     expect(figures.answered).to.be.within(50, 51);
   });
 
-  it('calls nothing late that became due while it ended', async () => {
+  it('does not count a request as unsent that became due while it stopped', async () => {
     const stop = new AbortController();
     clock.setTimer(500, () => {
       const monotonicMs = clock.monotonicMs.bind(clock);
@@ -252,7 +252,7 @@ describe('the load generator', () => {
     expect(figures.all.latencyMs!.max).to.be.within(90, 110);
   });
 
-  it('gives up where nobody is there any more, and where nobody ever was', async () => {
+  it('gives up if the node goes away, or was never reachable', async () => {
     const node = fakeRawNode(clock);
     clock.setTimer(500, () => {
       node.isGone = true;
@@ -269,7 +269,7 @@ describe('the load generator', () => {
     expect(clock.timerCount).to.equal(0);
   });
 
-  it('tells how far it is', async () => {
+  it('reports its progress', async () => {
     const generator = generatorFor(fakeRawNode(clock), { requestsMax: 1_000 });
     expect(generator.progress).to.deep.equal({ answered: 0, failed: 0, elapsedMs: 0, fraction: 0 });
     const run = generator.run();

@@ -269,7 +269,7 @@ describe('shiplog bench', () => {
     expect(stderr).to.contain('gave up: ').and.to.contain('5 keys could not be deleted');
   });
 
-  it('asks for the node by name where only SHIPLOG_URL names it, and exits with 4 where nobody is', async () => {
+  it('refuses a node that only SHIPLOG_URL names, and exits with 4 if the node is down', async () => {
     const before = await operationsWritten();
     const unnamed = await shiplog(['bench', '--requests', '5'], { variables: { SHIPLOG_URL: primary.url } });
     expect(unnamed.code).to.equal(78);

@@ -126,7 +126,7 @@ describe('shiplog', () => {
   });
 
   describe('get, set and del', () => {
-    it('keep the value apart from what is said about it', async () => {
+    it('keep the value separate from messages', async () => {
       const { url } = await start(tableRoute());
       expect(await shiplog(['set', 'greeting', 'hello', '--url', url])).to.deep.equal({
         code: 0,
@@ -143,7 +143,7 @@ describe('shiplog', () => {
       );
     });
 
-    it('speak JSON', async () => {
+    it('print JSON', async () => {
       const { url } = await start(tableRoute());
       expect(JSON.parse((await shiplog(['set', 'k', 'v', '--json', '--url', url])).stdout)).to.deep.equal({
         key: 'k',
@@ -320,7 +320,7 @@ describe('shiplog', () => {
       expect((await shiplog(['set', 'k', 'v', '--url', circle.url])).code).to.equal(1);
     });
 
-    it('exit with 6 where the node has the write and does not show it yet, or a proxy got no answer', async () => {
+    it('exit with 6 if the write is stored but not visible yet, or a proxy got no response', async () => {
       const late = await start((_request, response) => answerProblem(response, 504, 'not-shown-yet'));
       expect((await shiplog(['set', 'k', 'v', '--url', late.url])).code).to.equal(6);
       const proxy = await start((_request, response) =>
@@ -368,7 +368,7 @@ describe('shiplog', () => {
       expect(stderr).to.include('SHIPLOG_URL is "http://"');
     });
 
-    it('let nothing that a node says steer the terminal', async () => {
+    it('escape control characters in responses', async () => {
       const { url } = await start((_request, response) => response.writeHead(500).end('\u001b[2Jgone'));
       const { stderr } = await shiplog(['get', 'k', '--url', url]);
       expect(stderr).to.include('\\u001b[2Jgone').and.not.include('\u001b');
@@ -430,7 +430,7 @@ describe('shiplog', () => {
       expect(stderr).to.equal('✓ equal at 1.c04d-1\n');
     });
 
-    it('exits with 5 where a node has rows that it did not write so, though all are equal', async () => {
+    it('exits with 5 if a node has corrupted rows, even though all nodes are equal', async () => {
       const nodes = [
         await start(tableRoute({ name: 'a', isSound: true })),
         await start(tableRoute({ name: 'b', isSound: false })),
@@ -495,7 +495,7 @@ describe('shiplog', () => {
   });
 
   describe('access tokens', () => {
-    it('are shown from the file that the command line names, or the variable', async () => {
+    it('are read from the file that the flag or the variable names', async () => {
       const directory = await mkdtemp(join(tmpdir(), 'shiplog-token-'));
       const shown: (string | undefined)[] = [];
       const { url } = await start((request, response) => {
@@ -537,7 +537,7 @@ describe('shiplog', () => {
       expect(shown['host']).to.deep.equal({ value: '127.0.0.1', source: 'default' });
     });
 
-    it('says which scopes have access tokens, and repeats none', async () => {
+    it('lists the scopes that have access tokens, without printing a token', async () => {
       const directory = await mkdtemp(join(tmpdir(), 'shiplog-check-'));
       const tokenFile = join(directory, 'tokens');
       const made = (await shiplog(['token', 'new', 'client-read', 'admin', 'client-read'])).stdout;
@@ -561,7 +561,7 @@ describe('shiplog', () => {
       expect((await shiplog(flags)).code).to.equal(78);
     });
 
-    it('says for whom the certificate is, and warns when it is about to end (slow)', async function () {
+    it('lists the names of the certificate, and warns before it expires (slow)', async function () {
       requires(this, 'openssl');
       const directory = await mkdtemp(join(tmpdir(), 'shiplog-check-'));
       const ca = new TestCa(directory);

@@ -25,7 +25,7 @@ import { type TestContext, createTestContext, until } from '../test-context.ts';
 
 describe('cluster', () => {
   describe('plan', () => {
-    it('names nodes, ports and places', () => {
+    it('assigns names, ports and directories', () => {
       const nodes = planCluster({ replicas: 3, port: 4455, dataDirectory: '/d' });
       expect(nodes.map(({ name, port }) => [name, port])).to.deep.equal([
         ['primary', 4455],
@@ -48,7 +48,7 @@ describe('cluster', () => {
       expect(linesOf(2)).to.deep.equal(['127.0.0.1:4455', '127.0.0.1:4466', '127.0.0.1:4477']);
     });
 
-    it('hands settings for all nodes on, and keeps those that would make them one', () => {
+    it('passes on shared settings, but not those that identify one node', () => {
       const variables = {
         SHIPLOG_PORT: '1',
         SHIPLOG_CONFIG: 'x',
@@ -72,8 +72,8 @@ describe('cluster', () => {
     const nodes = planCluster({ replicas: 2, port: 4455, dataDirectory: '/d' });
     const order = (...found: readonly [FoundData['role'], number][]): readonly string[] => {
       const { first, others } = orderStart(nodes, (node) => {
-        const [role, promisedNumberMax] = found[nodes.indexOf(node)]!;
-        return { role, promisedNumberMax };
+        const [role, votedEpochMax] = found[nodes.indexOf(node)]!;
+        return { role, votedEpochMax };
       });
       return [first, ...others].map(
         ({ name, follow }) =>
@@ -105,7 +105,7 @@ describe('cluster', () => {
       ]);
     });
 
-    it('has a fenced node start by what it knows itself', () => {
+    it('starts a fenced node without --follow', () => {
       expect(order(['fenced', 7], ['primary', 2], ['replica', 2])).to.deep.equal([
         'replica-1',
         'primary',
@@ -113,7 +113,7 @@ describe('cluster', () => {
       ]);
     });
 
-    it('leaves all nodes what they know where none was the primary', () => {
+    it('passes no --follow if no directory holds a primary', () => {
       expect(order(['replica', 1], ['replica', 2], ['none', 0])).to.deep.equal([
         'primary',
         'replica-1',
@@ -227,7 +227,7 @@ describe('cluster', () => {
       expect(log).to.include(`"follow":"http://127.0.0.1:${port}"`).and.to.include('"message":"stopped"');
     });
 
-    it('waits until the primary hears of its replicas, and warns of no loss', async () => {
+    it('waits until the replicas have reached the primary, and warns of no loss', async () => {
       const running = run({ FAKE_ALONE: '3' });
       await until(areReady);
       context.signal();
@@ -245,7 +245,7 @@ describe('cluster', () => {
       await running;
     });
 
-    it('ends all nodes when one can not start, with its words and its exit code', async () => {
+    it('stops all nodes if one fails to start, and reports its message and exit code', async () => {
       await run({ FAKE_FAIL: 'replica-1' });
       expect(context.said.stderr).to.include(
         'shiplog: replica-1 ended (exit code 66): the log is damaged at byte 4096\n',
@@ -276,7 +276,7 @@ describe('cluster', () => {
       expect(await readdir(join(directory, 'data'))).to.deep.equal(['replica-2']);
     });
 
-    it('starts the node that was promoted first, and shows who is what', async () => {
+    it('starts the promoted node first, and shows the current roles', async () => {
       await writeData('primary', 'replica');
       await writeData('replica-1', 'primary');
       const running = run();

@@ -68,7 +68,7 @@ describe('shiplog edit', () => {
     expect(conditions).to.deep.equal([]);
   });
 
-  it('keeps the text where somebody else was faster, where the editor fails, and where it is no text', async () => {
+  it('keeps the text after a concurrent write, an editor failure, or invalid UTF-8', async () => {
     table.set('k', 'v');
     isTaken = true;
     for (const [script, message, kept] of [

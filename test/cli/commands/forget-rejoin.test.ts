@@ -36,7 +36,7 @@ describe('forget and rejoin', () => {
   };
 
   describe('forget', () => {
-    it('finds the primary and tells it', async () => {
+    it('sends the request to the primary', async () => {
       const primary = await start(ordered(yes, { name: 'p' }));
       const replica = await start(
         tableRoute({
@@ -54,7 +54,7 @@ describe('forget and rejoin', () => {
       expect(replica.requests).to.deep.equal(['GET /status']);
     });
 
-    it('exits with 3 for a member that nobody knows, and with 75 without a primary', async () => {
+    it('exits with 3 for an unknown member, and with 75 without a primary', async () => {
       const primary = await start(
         ordered((_request, response) => answerProblem(response, 404, 'not-found'), {}),
       );
@@ -103,7 +103,7 @@ describe('forget and rejoin', () => {
       expect(node.requests).to.deep.equal(['GET /status', 'POST /rejoin']);
     });
 
-    it('leaves a node alone that waits for nothing', async () => {
+    it('refuses a node that needs no rejoin', async () => {
       const node = await start(ordered(yes, { name: 'r', status: { role: 'replica', state: 'following' } }));
       const { code, stderr } = await shiplog(['rejoin', node.url, '--yes']);
       expect(code).to.equal(1);
@@ -122,7 +122,7 @@ describe('forget and rejoin', () => {
       expect(node.requests).to.deep.equal(['GET /status']);
     });
 
-    it('exits with 2 where nobody can be asked', async () => {
+    it('exits with 2 without a terminal to ask at', async () => {
       const node = await start(ordered(yes, { status: DIVERGED }));
       expect((await shiplog(['rejoin', node.url])).code).to.equal(2);
       expect(node.requests).to.deep.equal([]);

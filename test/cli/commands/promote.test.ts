@@ -102,7 +102,7 @@ describe('promote', () => {
       expect(context.said.stderr).to.equal('');
     });
 
-    it('passes on by how much it may be forced', async () => {
+    it('passes on the accepted loss', async () => {
       const asked: unknown[] = [];
       const url = await start(promotableRoute(EVENTS, {}, asked));
       await promote(url, '--yes', '--force', '--accept-loss', '12');
@@ -145,7 +145,7 @@ describe('promote', () => {
       );
     });
 
-    it('exits with 7 and says what goes on where it is refused', async () => {
+    it('exits with 7 and suggests the next command if it is refused', async () => {
       await promote(
         await start(promotableRoute([planOf({ refusal: REFUSAL }), { type: 'refused', ...REFUSAL }])),
         '--yes',
@@ -157,7 +157,7 @@ describe('promote', () => {
       );
     });
 
-    it('names what goes on as it was called: with the access token and the CA', async () => {
+    it('repeats the token and CA flags in the suggested command', async () => {
       await promote(
         await start(promotableRoute([planOf({ refusal: REFUSAL }), { type: 'refused', ...REFUSAL }])),
         '--yes',
@@ -171,7 +171,7 @@ describe('promote', () => {
       );
     });
 
-    it('lets nothing that a node says steer the terminal', async () => {
+    it('escapes control characters in responses', async () => {
       const refusal = { ...REFUSAL, message: '\u001b[2J', betterUrl: '\u001b[2J', command: '\u001b[2J' };
       await promote(
         await start(
@@ -227,7 +227,7 @@ describe('promote', () => {
       });
     }
 
-    it('says so when the plan has changed while somebody thought it over', async () => {
+    it('warns if the plan has changed since it was confirmed', async () => {
       let isFirst = true;
       const url = await start((request, response, body) => {
         const plan = isFirst ? PLAN : planOf({ kind: 'failover' });
@@ -369,7 +369,7 @@ describe('promote', () => {
   });
 
   describe('as a process', () => {
-    it('exits with 2 where nobody can be asked', async () => {
+    it('exits with 2 without a terminal to ask at', async () => {
       const url = await start(promotableRoute(EVENTS));
       const { code, stdout, stderr } = await shiplog(['promote', url]);
       expect({ code, stdout }).to.deep.equal({ code: 2, stdout: '' });

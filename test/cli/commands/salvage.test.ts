@@ -4,7 +4,7 @@ import { chown, readFile, readdir, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path';
 import { EpochHistory } from '../../../lib/protocol/epoch-history.ts';
 import { isShiplogError } from '../../../lib/base/errors.ts';
-import { judgeWrite } from '../../../lib/cli/salvage/salvage-judgement.ts';
+import { classifyWrite } from '../../../lib/cli/salvage/salvage-classification.ts';
 import { addSalvageCommand } from '../../../lib/cli/commands/salvage.ts';
 import { type FakeNode, answerProblem, startFakeNode } from '../../client/admin/fake-node.ts';
 import { makeTemporaryDirectory } from '../../env/temporary-directory.ts';
@@ -91,7 +91,7 @@ describe('shiplog salvage', () => {
   }
 
   describe('list', () => {
-    it('shows what waits', async () => {
+    it('lists the open files', async () => {
       const name = await writeSample(directory.path, { operations: OPERATIONS });
       await salvage('list');
       const [heading, row, ...others] = lines();
@@ -117,7 +117,7 @@ describe('shiplog salvage', () => {
       expect(context.exitCode).to.equal(undefined);
     });
 
-    it('says that nothing waits', async () => {
+    it('says that no file is open', async () => {
       await salvage('list');
       expect(context.said).to.deep.equal({ stdout: '', stderr: '✓ nothing waits\n' });
     });
@@ -153,7 +153,7 @@ describe('shiplog salvage', () => {
       ]);
     });
 
-    it('does not take a directory that is not there for one without files', async () => {
+    it('refuses a missing directory instead of listing no files', async () => {
       await rm(directory.path, { recursive: true });
       expect(await refusal('list'))
         .to.have.property('message')
@@ -192,7 +192,7 @@ describe('shiplog salvage', () => {
       expect(context.said.stderr).to.match(/^set aside because b holds epoch 2\n1 absent now;/);
     });
 
-    it('speaks JSON, with whole values', async () => {
+    it('prints JSON, with whole values', async () => {
       const value = `${'long '.repeat(100)}\n\0😀`;
       await writeSample(directory.path, { operations: [['put', 'k', value]] });
       await salvage('show', '1.c04d-11', '--json');
@@ -265,7 +265,7 @@ describe('shiplog salvage', () => {
       );
     });
 
-    it('wants a name where several files wait', async () => {
+    it('requires a name if several files are open', async () => {
       await writeSample(directory.path, { operations: OPERATIONS });
       await writeSample(directory.path, { operations: OPERATIONS.slice(0, 2) });
       expect((await refusal('show')).message).to.equal(
@@ -290,7 +290,7 @@ describe('shiplog salvage', () => {
       ]);
     });
 
-    it('writes back what is still newest, each under the condition that it was judged by', async () => {
+    it('writes back the still-newest keys, each on the condition that it is unchanged', async () => {
       const name = await writeSample(directory.path, { operations: OPERATIONS });
       await salvage('apply', '--yes');
       expect(live.writes).to.have.members([
@@ -355,7 +355,7 @@ describe('shiplog salvage', () => {
       expect(await files()).to.deep.equal([]);
     });
 
-    it('writes nothing over what is written between the judgement and the write, and says so', async () => {
+    it('keeps a write that happens after the classification, and reports it', async () => {
       await writeSample(directory.path, {
         operations: [
           ['put', 'untouched', 'own'],
@@ -373,7 +373,7 @@ describe('shiplog salvage', () => {
       expect(await files()).to.have.lengthOf(1);
     });
 
-    it('needs no delete of a key that somebody deletes meanwhile', async () => {
+    it('skips the delete of a key that another client has deleted meanwhile', async () => {
       await writeSample(directory.path, { operations: [['delete', 'doomed']] });
       live.beforeWrite = (_key, _request, response) => {
         answerProblem(response, 404, 'not-found');
@@ -487,7 +487,7 @@ describe('shiplog salvage', () => {
       expect(live.writes).to.have.lengthOf(2);
     });
 
-    it('wants --yes where nobody can be asked', async () => {
+    it('requires --yes without a terminal to ask at', async () => {
       await writeSample(directory.path, { operations: OPERATIONS });
       expect((await refusal('apply')).message).to.include('add --yes');
       expect(node.requests).to.deep.equal([]);
@@ -508,7 +508,7 @@ describe('shiplog salvage', () => {
       expect(live.writes).to.deep.equal([]);
     });
 
-    it('keeps a file that is not complete until somebody says that it is decided', async () => {
+    it('keeps an incomplete file open until it is marked as done', async () => {
       const name = await writeSample(directory.path, {
         operations: [['put', 'untouched', 'own']],
         header: { isComplete: false, completeAfterPosition: '1.c04d-11' },
@@ -664,44 +664,44 @@ describe('shiplog salvage', () => {
   });
 });
 
-describe('the judgement of a salvaged write', () => {
+describe('the classification of a salvaged write', () => {
   const history = new EpochHistory([
     { ...OWN_EPOCH, firstLsn: 1, lastLsn: 7, endChain: 1 },
     { number: 3, id: `beef${'0'.repeat(28)}`, firstLsn: 8, lastLsn: null, endChain: null },
   ]);
-  const givenUp = { history, forkLsn: FORK_LSN };
+  const abandoned = { history, forkLsn: FORK_LSN };
   const write = { kind: 'put', key: 'k', value: 'own', position: '3.beef-12', wallMs: null } as const;
-  const judged = (position: string, value = 'other'): string =>
-    judgeWrite(write, { value, position }, givenUp);
+  const classified = (position: string, value = 'other'): string =>
+    classifyWrite(write, { value, position }, abandoned);
 
-  it('takes a key for untouched up to the fork, in every epoch that both histories have', () => {
+  it('treats a key as still newest up to the fork, in every shared epoch', () => {
     for (const position of ['1.c04d-1', '1.c04d-7', '3.beef-8', `3.beef-${FORK_LSN}`]) {
-      expect(judged(position), position).to.equal('still-newest');
+      expect(classified(position), position).to.equal('still-newest');
     }
   });
 
-  it('takes a key for superseded after the fork, whatever its epoch', () => {
+  it('treats a key as superseded after the fork, whatever its epoch', () => {
     for (const position of [`3.beef-${FORK_LSN + 1}`, '4.aaaa-11', '4.aaaa-99']) {
-      expect(judged(position), position).to.equal('superseded');
+      expect(classified(position), position).to.equal('superseded');
     }
   });
 
-  it('is not deceived by an LSN before the fork that is of an epoch which ours does not have there', () => {
+  it('treats an LSN before the fork as superseded if its epoch is not in the abandoned history', () => {
     for (const position of ['2.aaaa-9', '1.c04d-8', '3.beef-7', '1.0000-5', '2.aaaa-5', 'odd']) {
-      expect(judged(position), position).to.equal('superseded');
+      expect(classified(position), position).to.equal('superseded');
     }
   });
 
-  it('wants nothing done where the cluster says the same', () => {
-    expect(judged('4.aaaa-99', 'own')).to.equal('in-place');
-    expect(judged('1.c04d-1', 'own')).to.equal('in-place');
+  it('treats a write as in place if the cluster has the same state', () => {
+    expect(classified('4.aaaa-99', 'own')).to.equal('in-place');
+    expect(classified('1.c04d-1', 'own')).to.equal('in-place');
     const deletion = { kind: 'delete', key: 'k', position: '3.beef-12', wallMs: null } as const;
-    expect(judgeWrite(deletion, undefined, givenUp)).to.equal('in-place');
-    expect(judgeWrite(deletion, { value: '', position: '1.c04d-7' }, givenUp)).to.equal('still-newest');
-    expect(judgeWrite(deletion, { value: '', position: '4.aaaa-11' }, givenUp)).to.equal('superseded');
+    expect(classifyWrite(deletion, undefined, abandoned)).to.equal('in-place');
+    expect(classifyWrite(deletion, { value: '', position: '1.c04d-7' }, abandoned)).to.equal('still-newest');
+    expect(classifyWrite(deletion, { value: '', position: '4.aaaa-11' }, abandoned)).to.equal('superseded');
   });
 
   it('can not tell a key that was deleted from one that never was', () => {
-    expect(judgeWrite(write, undefined, givenUp)).to.equal('absent');
+    expect(classifyWrite(write, undefined, abandoned)).to.equal('absent');
   });
 });

@@ -52,7 +52,7 @@ describe('shiplog snapshot save', () => {
     return node.url;
   }
 
-  it('brings the file and says its position on standard error; it replaces none', async () => {
+  it('saves the file, prints its position on standard error, and overwrites no file', async () => {
     const url = await start((response) => response.writeHead(200, HEADERS).end(CONTENT));
     const { code, stdout, stderr } = await shiplog(['snapshot', 'save', url, file]);
     expect({ code, stdout }).to.deep.equal({ code: 0, stdout: '' });
@@ -88,7 +88,7 @@ describe('shiplog snapshot save', () => {
     expect(await readdir(directory)).to.deep.equal([]);
   });
 
-  it('removes what processes have left that were killed, and nothing that somebody may be writing to', async () => {
+  it('removes part files of killed processes, but none that may be in use', async () => {
     const { pid: gone } = spawnSync('true');
     const part = async (name: string, ageMs: number): Promise<void> => {
       await writeFile(join(directory, name), 'half');
@@ -114,7 +114,7 @@ describe('shiplog snapshot save', () => {
     ]);
   });
 
-  it('twice into one file leaves a whole one', async () => {
+  it('leaves a complete file when two runs write to the same name', async () => {
     const answers: ServerResponse[] = [];
     const url = await start((response, isRange) => {
       // What breaks off gets no more.
@@ -140,7 +140,7 @@ describe('shiplog snapshot save', () => {
 });
 
 describe('shiplog snapshot restore', () => {
-  it('says what is wrong with a file that can not be read, and takes it for no broken disk', async () => {
+  it('explains an unreadable file, and does not report a broken disk', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'shiplog-restore-'));
     try {
       const ofDirectory = await shiplog(['snapshot', 'restore', directory, join(directory, 'restored')]);

@@ -109,7 +109,7 @@ describe('status', () => {
     expect(context.said.stderr).to.match(/^p hears of no other member: /);
   });
 
-  it('says what waits for somebody: diverged nodes, promises, salvage', async () => {
+  it('reports what needs an operator: diverged nodes, open votes, salvage files', async () => {
     const promise = {
       epoch: { number: 3, id: `beef${'0'.repeat(28)}` },
       targetNodeId: 't',
@@ -142,7 +142,7 @@ describe('status', () => {
     ]);
   });
 
-  it('says which members count for no ack yet, and who keeps them from it', async () => {
+  it('reports members that count for no ack yet, and the absent members that cause it', async () => {
     const member = (name: string, isSettled: boolean) => ({
       nodeId: name,
       name,
@@ -183,7 +183,7 @@ describe('status', () => {
       .and.not.match(/^c /m);
   });
 
-  it('says nothing of members who all count, nor what a replica believes of them', async () => {
+  it('does not warn of settled members, and ignores the view of a replica', async () => {
     const members = (isSettled: boolean) =>
       ['p', 'r'].map((name) => ({ nodeId: name, name, url: `http://${name}:1`, isSettled }));
     await run(
@@ -193,7 +193,7 @@ describe('status', () => {
     expect(context.said.stderr).to.equal('');
   });
 
-  it('says why a replica takes nothing of what its upstream sends', async () => {
+  it('reports why a replica stores nothing from its upstream', async () => {
     const primary = await start(tableRoute({ name: 'p', status: { url: 'http://p:1' } }));
     await run(
       primary,
@@ -207,7 +207,7 @@ describe('status', () => {
     expect(context.said.stderr).to.equal('r stores nothing from http://p:1: no space is left\n');
   });
 
-  it('says who follows a replica, and so is no member', async () => {
+  it('reports a node that follows a replica, and so is not a member', async () => {
     const members = [{ nodeId: 'm', name: 'm', url: 'http://m:1', isSettled: true }];
     const primary = await start(
       tableRoute({
@@ -263,7 +263,7 @@ describe('status', () => {
     expect(context.exitCode).to.equal(4);
   });
 
-  it('takes a node for silent only where it was asked: a token file that is missing is not its fault', async () => {
+  it('does not report a node as unreachable when the token file is missing', async () => {
     const { code, stderr } = await shiplog(['status', await start(tableRoute()), '--token-file', '/none']);
     expect(code).to.equal(78);
     expect(stderr).to.include('/none');
@@ -294,7 +294,7 @@ describe('status', () => {
     }
   });
 
-  it('advises nobody to rejoin who was told to follow another cluster', async () => {
+  it('does not suggest a rejoin for a node that follows another cluster', async () => {
     await run(
       await start(
         tableRoute({
@@ -443,7 +443,7 @@ describe('status', () => {
       expect(painted.split('\u001b[2J')).to.have.lengthOf(2);
     });
 
-    it('ends when nobody reads any more', async () => {
+    it('ends when its output is closed', async () => {
       const url = await start(tableRoute());
       const child = spawnShiplog(['status', url, '--watch', '0.1']);
       child.stdin.end();
@@ -501,7 +501,7 @@ describe('status', () => {
         .and.to.not.include('…');
     });
 
-    it('clears what the picture before left behind', () => {
+    it('clears the rest of the previous screen', () => {
       expect(paintedBy(24, 'long\nlonger', 'x').split('\u001b[H').at(-1)).to.equal('x\u001b[K\n\u001b[J');
     });
   });

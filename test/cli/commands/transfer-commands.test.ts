@@ -60,7 +60,7 @@ describe('shiplog export and import', () => {
       expect(await rowsOf(target)).to.deep.equal(await rowsOf(source));
     });
 
-    it('speak JSON', async () => {
+    it('print JSON', async () => {
       const file = path('json.ndjson');
       const written = JSON.parse(
         (await shiplog(['export', file, '--prefix', 'key49', '--json', '--url', source.url])).stdout,
@@ -75,7 +75,7 @@ describe('shiplog export and import', () => {
       expect(refused.code).to.equal(1);
     });
 
-    it('meet in a pipe, and take part in others', async () => {
+    it('work in a pipe with each other and with other programs', async () => {
       await target.request('POST', '/import', { body: '{"del":"key7"}\n{"del":"key8"}\n' });
       const child = spawn('sh', [
         '-c',
@@ -96,7 +96,7 @@ describe('shiplog export and import', () => {
       expect(await target.get('typed')).to.equal('1');
     });
 
-    it('write over no file, and leave none that is not complete', async () => {
+    it('never overwrite a file or leave an incomplete one', async () => {
       const file = path('mine.txt');
       await writeFile(file, 'mine');
       expect(await shiplog(['export', file, '--url', source.url])).to.include({
@@ -116,7 +116,7 @@ describe('shiplog export and import', () => {
       expect((await readdir(directory)).filter((name) => name.startsWith('lost'))).to.deep.equal([]);
     });
 
-    it('stop at a line that is wrong, and name the command that goes on, which does', async () => {
+    it('stop at an invalid line, and suggest a command that resumes the import', async () => {
       const file = path("it's mine.ndjson");
       const lines = Array.from({ length: 3_000 }, (_, index) =>
         JSON.stringify({ key: `line ${String(index).padStart(4, '0')}`, value: String(index) }),
@@ -150,7 +150,7 @@ describe('shiplog export and import', () => {
       expect(JSON.parse(json.stdout)).to.include({ lines: 1, line: 2, isExact: true, code: 'bad-json' });
     });
 
-    it('tell that an export which was cut has to be made again, also to who skips all that is there', async () => {
+    it('report a truncated export, even if --skip covers all its lines', async () => {
       const file = path('cut.ndjson');
       await writeFile(file, (await source.request('GET', '/export')).body.split('\n').slice(0, 3).join('\n'));
       for (const skipped of [[], ['--skip', '3']]) {
@@ -162,7 +162,7 @@ describe('shiplog export and import', () => {
       }
     });
 
-    it('ask for another first line where the file is none of theirs', async () => {
+    it('ask for a different first line if the format is not recognized', async () => {
       const { stderr } = await shiplog(['import', '--url', target.url], { stdin: 'oops\n' });
       expect(stderr).to.include(
         `\nshiplog: no line is in the cluster\nshiplog: correct line 1, then go on with: ` +
@@ -173,7 +173,7 @@ describe('shiplog export and import', () => {
       ).to.match(/^✓ 1 line is in the cluster/);
     });
 
-    it('take a table in records, store all before one that is wrong, and go on behind them', async () => {
+    it('import a table up to an invalid record, and resume after the imported ones', async () => {
       const file = path('sheet.csv');
       const rows = Array.from(
         { length: 3_000 },
@@ -236,7 +236,7 @@ describe('shiplog export and import', () => {
       expect((await target.status()).positions.visible).to.equal(before);
     });
 
-    it('know how many lines are there though the connection broke', async () => {
+    it('report the imported line count after a broken connection', async () => {
       const proxy = await TcpProxy.to(target.port);
       const child = spawnShiplog(['import', '--url', proxy.url]);
       child.stdin.on('error', () => {});
@@ -254,7 +254,7 @@ describe('shiplog export and import', () => {
       await proxy.close();
     });
 
-    it('say after a signal how many lines are there', async () => {
+    it('report the imported line count after a signal', async () => {
       const child = spawnShiplog(['import', '--url', target.url]);
       child.stdin.on('error', () => {});
       const exited = once(child, 'close') as Promise<[number | null]>;
@@ -268,7 +268,7 @@ describe('shiplog export and import', () => {
       );
     });
 
-    it('claim nothing of lines that a file does not have', async () => {
+    it('report no line count if --skip exceeds the file', async () => {
       const { code, stderr } = await shiplog(['import', '--skip', '50', '--url', target.url], {
         stdin: '{"key":"one","value":"1"}\n',
       });
@@ -283,7 +283,7 @@ describe('shiplog export and import', () => {
       expect(await text(child.stderr)).to.match(/is a pipe.*give `-`/);
     });
 
-    it('say what is certain where the node is gone, too (slow)', async () => {
+    it('report the confirmed lines even if the node is gone (slow)', async () => {
       const node = await cluster.start('mortal');
       const proxy = await TcpProxy.to(node.port);
       let told = '';
@@ -397,7 +397,7 @@ describe('shiplog export and import', () => {
       });
     });
 
-    it('import nothing where the node takes nothing, and do not read what is to be sent', async () => {
+    it('read no input if the node refuses the import', async () => {
       await withNode(
         (_request, response) => answerProblem(response, 503, 'no-primary'),
         async (url) => {
@@ -416,7 +416,7 @@ describe('shiplog export and import', () => {
       );
     });
 
-    it('say what may be there beyond what is certain', async () => {
+    it('report which lines may have been imported beyond the confirmed ones', async () => {
       const documents = [
         '{"type":"progress","lines":1000,"position":"1.c04d-1001"}',
         '{"type":"failed","lines":2000,"position":"1.c04d-2001","code":"ack-timeout","message":"late","uncertainThroughLine":3000}',

@@ -186,7 +186,7 @@ describe('shiplog wal', () => {
       expect(stderr).to.match(/^shiplog: the frame at LSN 2 does not follow/);
     });
 
-    it('ends when nobody reads its lines any more, though the stream goes on', async () => {
+    it('ends when its output is closed, though the stream continues', async () => {
       const child = spawnShiplog(['wal', 'dump', '-']);
       child.stdin.on('error', () => {});
       const heartbeat = encodeControl({ kind: 'heartbeat', lsn: 3, epoch: EPOCH, wallMs: 1, path: [] });
@@ -265,7 +265,7 @@ describe('shiplog wal', () => {
       );
     });
 
-    it('takes a torn end for what a killed node leaves', async () => {
+    it('accepts a torn end, which a killed node leaves', async () => {
       const { directory, files } = await copyGolden();
       const last = files.at(-1)!;
       const size = (await stat(last)).size;

@@ -17,7 +17,7 @@ describe('the access token of a command', () => {
   });
   afterEach(() => rm(directory, { recursive: true }));
 
-  it('is that in its file at the moment', async () => {
+  it('is the current content of its file', async () => {
     const token = new ClientToken({ SHIPLOG_TOKEN_FILE: file });
     for (const secret of [one, other]) {
       await writeFile(file, secret);

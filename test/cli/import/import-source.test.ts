@@ -165,7 +165,7 @@ describe('ImportSource', () => {
     ]);
   });
 
-  it('hands a line over before the next one is there', async () => {
+  it('yields a line without waiting for the next one', async () => {
     const more = Promise.withResolvers<void>();
     const source = new ImportSource({
       bytes: (async function* () {
@@ -181,7 +181,7 @@ describe('ImportSource', () => {
     more.resolve();
   });
 
-  it('holds little of a large array, object or table', async () => {
+  it('buffers little of a large array, object or table', async () => {
     const value = 'x'.repeat(1_000);
     for (const [head, row, tail] of [
       ['[', `{"key":"a","value":"${value}"},`, '{"key":"a","value":"1"}]'],

@@ -25,7 +25,7 @@ describe('shiplog verify DIRECTORY', () => {
     await room.remove();
   });
 
-  it('says that a sound directory is sound, and what that rests on', async () => {
+  it('reports a sound directory and what was checked', async () => {
     await node.stop();
     const before = await contentsOf(node.path);
     const { code, stdout, stderr } = await shiplog(['verify', node.path]);
@@ -48,7 +48,7 @@ describe('shiplog verify DIRECTORY', () => {
     expect(await stat(`${node.path}/lock`)).to.include({ uid: 12_345, gid: 12_346 });
   });
 
-  it('takes a node that was killed as it is', async () => {
+  it('accepts the directory of a killed node', async () => {
     const { code, stdout } = await shiplog(['verify', node.copyKilled(`${room.path}/killed`), '--json']);
     expect(code).to.equal(0);
     expect(JSON.parse(stdout)).to.deep.include({
@@ -99,7 +99,7 @@ describe('shiplog verify DIRECTORY', () => {
     ]);
   });
 
-  it('refuses what a start would refuse, besides log and table', async () => {
+  it('refuses other damaged files that would prevent a start', async () => {
     await node.stop();
     const said = async (): Promise<string> => {
       const { code, stderr } = await shiplog(['verify', node.path]);

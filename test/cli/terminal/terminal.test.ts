@@ -89,7 +89,7 @@ describe('Terminal', () => {
     expect(said.stderr).to.equal('');
   });
 
-  it('shows a bar with the size that it is told, on a terminal and after a second only', () => {
+  it('shows a bar with the given size, only on a terminal and only after a second', () => {
     let nowMs = 0;
     const said = { terminal: '', pipe: '' };
     const stream = (name: keyof typeof said) =>
@@ -138,7 +138,7 @@ describe('Terminal', () => {
 });
 
 describe('stop signals', () => {
-  it('take the echo of a signal for the same wish, and a later one for insistence', async () => {
+  it('ignore the echo of a signal, and stop at once at a later one', async () => {
     let nowMs = 0;
     const process = new EventEmitter();
     const signals = takeStopSignals(process, { monotonicMs: () => nowMs } as Clock);

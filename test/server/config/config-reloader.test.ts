@@ -28,7 +28,7 @@ describe('ConfigReloader', () => {
     await rm(directory, { recursive: true });
   });
 
-  it('takes over what is live and names what needs a restart', async () => {
+  it('applies live options and names those that need a restart', async () => {
     const changed = nextChange();
     await writeFile(file, '{"logLevel": "debug", "readyLagMs": "1s", "port": 4456}');
     const { applied, needsRestart, config } = await changed;
@@ -69,7 +69,7 @@ describe('ConfigReloader', () => {
     expect(log).to.deep.equal(['invalid', 'change']);
   });
 
-  it('says nothing when the file says the same in other words', async () => {
+  it('reports nothing if the file changes but its values do not', async () => {
     await writeFile(file, '{ "port": 4455, "logLevel": "info" }');
     const changed = nextChange();
     // Long enough for the first content to be read by itself.

@@ -145,7 +145,7 @@ describe('configuration', () => {
     });
   }
 
-  it('passes over what Kubernetes and Docker set for a service of this name, and says so', () => {
+  it('ignores and reports the variables that Kubernetes and Docker set for a service', () => {
     const environment = {
       SHIPLOG_SERVICE_HOST: '10.96.0.7',
       SHIPLOG_SERVICE_PORT: '4455',
@@ -161,12 +161,12 @@ describe('configuration', () => {
       SHIPLOG_PRIMARY_SERVICE_HOST: '10.96.0.8',
       SHIPLOG_PRIMARY_PORT: 'tcp://10.96.0.8:4455',
     };
-    const { values, passedOver } = composeConfig(
+    const { values, ignoredVariables } = composeConfig(
       { ...nothing, environment: { ...environment, SHIPLOG_LOG_LEVEL: 'debug' } },
       undefined,
     );
     expect(values).to.include({ port: 4455, name: undefined, logLevel: 'debug' });
-    expect(passedOver).to.deep.equal(Object.keys(environment));
+    expect(ignoredVariables).to.deep.equal(Object.keys(environment));
     for (const wrong of [
       { SHIPLOG_PORT: 'http' },
       { SHIPLOG_NAME: '/web' },
@@ -262,7 +262,7 @@ describe('configuration', () => {
     ).to.equal('10.0.0.1');
   });
 
-  it('takes certificates of clients for a guard, too', () => {
+  it('accepts client certificates as access control', () => {
     const flags = { host: '10.0.0.1', certFile: 'c', keyFile: 'k' };
     expect(complaintOf({ ...nothing, flags }, undefined)).to.match(/^--host: 10\.0\.0\.1 is not loopback/);
     expect(
@@ -304,7 +304,7 @@ describe('configuration', () => {
     });
   }
 
-  it('takes one file for all nodes, which tells the first of them to follow itself', () => {
+  it('accepts one file for all nodes, in which the first node follows itself', () => {
     const follow = 'http://127.0.0.1:4455';
     expect(composeConfig({ ...nothing, flags: { follow, newCluster: true } }, undefined).values).to.include({
       follow,
@@ -361,7 +361,7 @@ describe('configuration', () => {
       }
     });
 
-    it('is read from a pipe, which says it only once', async () => {
+    it('is read from a pipe, which can be read only once', async () => {
       const file = join(directory, 'pipe');
       execFileSync('mkfifo', [file]);
       const [loaded] = await Promise.all([

@@ -44,7 +44,7 @@ describe('the files of certificates', () => {
     return file;
   }
 
-  it('say for what names, and until when', async () => {
+  it('give the names and the expiry date', async () => {
     const { identity, serverCas, clientCas } = await readTls(disk, {
       ...issued,
       caFile: ca.certFile,
@@ -61,7 +61,7 @@ describe('the files of certificates', () => {
     ).to.be.lessThan(Date.now() + 4 * 86_400_000);
   });
 
-  it('are refused where they are missing, empty, damaged, or of two pairs, and what they hold is not repeated', async () => {
+  it('are refused if missing, empty, damaged or mismatched, without quoting their content', async () => {
     const other = ca.issue('other');
     const damaged = ca.certificate.replace(/\n[^\n]{64}\n/, '\nAAAA\n');
     const cases: readonly [TlsFiles, RegExp][] = [
@@ -84,7 +84,7 @@ describe('the files of certificates', () => {
     }
   });
 
-  it('are told of when they have changed as a whole, when they are wrong, and when they are about to end', async () => {
+  it('are reported when they change consistently, are invalid, or are about to expire', async () => {
     const live = ca.issue('live', { days: 40 });
     const files = { ...NO_FILES, ...live };
     const told: string[] = [];

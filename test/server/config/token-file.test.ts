@@ -84,7 +84,7 @@ describe('the file of access tokens', () => {
     });
   });
 
-  it('gives a client its token alone, its first, or that of an admin', () => {
+  it('gives a client the only token, the admin token, or else the first', () => {
     expect(parseClientToken('t', `${ONE}\n`)).to.equal(ONE);
     expect(parseClientToken('t', `client-write ${ONE}\nclient-read ${TWO}\n`)).to.equal(ONE);
     expect(parseClientToken('t', `client-write ${ONE}\nadmin ${TWO}\n`)).to.equal(TWO);
@@ -128,7 +128,7 @@ describe('the file of access tokens', () => {
       return ((await once(events, 'told')) as [unknown])[0];
     }
 
-    it('takes over what it says, also where it is replaced', async () => {
+    it('applies changes, also if the file is replaced', async () => {
       await writeFile(file, `admin ${ONE}\nadmin ${TWO}\n`);
       expect(await told()).to.deep.equal([
         { scope: 'admin', secret: ONE },

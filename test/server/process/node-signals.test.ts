@@ -53,7 +53,7 @@ describe('the signals of a node', () => {
     expect([await outcome(), reloads]).to.deep.equal(['nothing', 0]);
   });
 
-  it('name what ends it against the will of its operator', async () => {
+  it('report a fatal signal by name', async () => {
     process.emit('SIGXCPU');
     expect(await outcome()).to.match(/SIGXCPU$/);
   });

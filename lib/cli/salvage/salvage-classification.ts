@@ -19,7 +19,7 @@ export type OperationClass = (typeof OPERATION_CLASSES)[number];
 
 export type ClassCounts = Readonly<Record<OperationClass, number>>;
 
-export interface JudgedWrite {
+export interface ClassifiedWrite {
   readonly write: SalvagedWrite;
   readonly class: OperationClass;
   /** The position of the key's last write in the cluster, or null if the cluster has no such key. */
@@ -27,22 +27,22 @@ export interface JudgedWrite {
 }
 
 /** The history that a failover abandoned, and the LSN at which it forked from the surviving history. */
-export interface GivenUpHistory {
+export interface AbandonedHistory {
   readonly history: EpochHistory;
   readonly forkLsn: number;
 }
 
 /** Classifies a salvaged write. `current` is the key's present value in the cluster, if it has one. */
-export function judgeWrite(
+export function classifyWrite(
   write: SalvagedWrite,
   current: ReadValue | undefined,
-  givenUp: GivenUpHistory,
+  abandoned: AbandonedHistory,
 ): OperationClass {
   if (current === undefined) return write.kind === 'delete' ? 'in-place' : 'absent';
   if (write.kind === 'put' && current.value === write.value && current.expires === write.expires) {
     return 'in-place';
   }
-  return isBeforeFork(current.position, givenUp) ? 'still-newest' : 'superseded';
+  return isBeforeFork(current.position, abandoned) ? 'still-newest' : 'superseded';
 }
 
 /**
@@ -50,7 +50,7 @@ export function judgeWrite(
  * later failover may have forked below `forkLsn` and reused its LSNs. So the abandoned history must also
  * contain the position's epoch.
  */
-function isBeforeFork(text: string, { history, forkLsn }: GivenUpHistory): boolean {
+function isBeforeFork(text: string, { history, forkLsn }: AbandonedHistory): boolean {
   const position = parsePosition(text);
   return position !== undefined && position.lsn <= forkLsn && history.contains(position);
 }
@@ -81,12 +81,12 @@ export class LastWrites {
    * Reads the file again and yields each key's last write, in batches that are small enough to send
    * concurrently.
    */
-  async *portions(
+  async *batches(
     reader: SalvageReader,
     keys: ReadonlySet<string> | undefined,
     onProgress: (doneBytes: number) => void,
   ): AsyncGenerator<readonly SalvagedWrite[], void> {
-    let portion: SalvagedWrite[] = [];
+    let batch: SalvagedWrite[] = [];
     let length = 0;
     for await (const { operation, endOffset } of reader.operations()) {
       onProgress(endOffset);
@@ -97,34 +97,34 @@ export class LastWrites {
       ) {
         continue;
       }
-      portion.push(operation);
+      batch.push(operation);
       length += operation.kind === 'put' ? operation.value.length : 0;
-      if (portion.length < PORTION_COUNT_MAX && length < PORTION_LENGTH_MAX) continue;
-      yield portion;
-      portion = [];
+      if (batch.length < BATCH_COUNT_MAX && length < BATCH_LENGTH_MAX) continue;
+      yield batch;
+      batch = [];
       length = 0;
     }
-    if (portion.length > 0) yield portion;
+    if (batch.length > 0) yield batch;
   }
 }
 
-const PORTION_COUNT_MAX = 16;
+const BATCH_COUNT_MAX = 16;
 /** A batch ends once its values reach this total length. A single value may exceed it. */
-const PORTION_LENGTH_MAX = 4 * 1024 * 1024;
+const BATCH_LENGTH_MAX = 4 * 1024 * 1024;
 
 /**
  * Reads each key of the batch from the cluster and classifies its write.
  * @throws the errors of `ShiplogClient.get`.
  */
-export function judgePortion(
-  portion: readonly SalvagedWrite[],
+export function classifyBatch(
+  batch: readonly SalvagedWrite[],
   client: ShiplogClient,
-  givenUp: GivenUpHistory,
-): Promise<readonly JudgedWrite[]> {
+  abandoned: AbandonedHistory,
+): Promise<readonly ClassifiedWrite[]> {
   return Promise.all(
-    portion.map(async (write) => {
+    batch.map(async (write) => {
       const current = await client.get(write.key);
-      return { write, class: judgeWrite(write, current, givenUp), current: current?.position ?? null };
+      return { write, class: classifyWrite(write, current, abandoned), current: current?.position ?? null };
     }),
   );
 }
