@@ -69,7 +69,7 @@ export class OpenGeneration {
       logger,
       writableEpoch: () => (options.mayCommit() ? engine.history.current : undefined),
       queueBytesMax: options.queueBytesMax,
-      refusalOfPuts: () => engine.diskRoom.refusal(),
+      refusalOfPuts: () => engine.diskReserve.refusal(),
     });
     this.#expirer = new Expirer({
       table: engine.table,

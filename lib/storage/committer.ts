@@ -16,16 +16,19 @@ export interface CommitterOptions {
   readonly table: VisibleTable;
   readonly metrics: Metrics;
   /** Resolves when the amount of log after the last checkpoint is within its limit. */
-  readonly checkpointRoom: () => Promise<void>;
+  readonly waitForCheckpoint: () => Promise<void>;
   /** Called once, when the log has failed and must not take another write. */
   readonly onPoisoned: (error: ShiplogError) => void;
   /** Called whenever a commit fails because the disk is full. */
   readonly onDiskFull: () => void;
 }
 
+/** Receives a write group. The payloads are valid only during the call, so copy what you keep. */
+export type CommitListener = (batches: readonly Batch[]) => void;
+
 export class Committer {
-  onCommitted: (batches: readonly Batch[]) => void = () => {};
   readonly #options: CommitterOptions;
+  #listeners: readonly CommitListener[] = [];
   #isCommitting = false;
   #isWriting = false;
   #writtenCount = 0;
@@ -50,6 +53,17 @@ export class Committer {
   }
 
   /**
+   * Calls `listener` with each write group, synchronously after the group becomes visible.
+   * @returns a function that removes the listener.
+   */
+  onCommitted(listener: CommitListener): () => void {
+    this.#listeners = [...this.#listeners, listener];
+    return () => {
+      this.#listeners = this.#listeners.filter((each) => each !== listener);
+    };
+  }
+
+  /**
    * Appends one write group, syncs it and makes it visible. See `Wal.append` for the errors.
    * @returns the batches with their LSNs.
    */
@@ -59,14 +73,14 @@ export class Committer {
     this.#isCommitting = true;
     try {
       // Control records skip the backpressure, so that a promotion can succeed on a full disk.
-      if (sources.every(({ control }) => control === undefined)) await this.#room();
+      if (sources.every(({ control }) => control === undefined)) await this.#waitForCapacity();
       const batches = await this.#append(sources);
       table.show(batches);
       for (const batch of batches) {
         metrics.operationsCommitted.increment(dataOperationCount(batch));
         metrics.batchOperations.observe(operationCount(batch));
       }
-      this.onCommitted(batches);
+      for (const listener of this.#listeners) listener(batches);
       return batches;
     } catch (error) {
       if (isShiplogError(error, 'log-poisoned')) this.#options.onPoisoned(error);
@@ -77,9 +91,9 @@ export class Committer {
     }
   }
 
-  async #room(): Promise<void> {
-    await this.#options.table.room();
-    await this.#options.checkpointRoom();
+  async #waitForCapacity(): Promise<void> {
+    await this.#options.table.waitForCapacity();
+    await this.#options.waitForCheckpoint();
   }
 
   async #append(sources: readonly FrameSource[]): Promise<readonly Batch[]> {

@@ -9,7 +9,7 @@ import { ShiplogError, isDiskFull } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Timer } from '../env/time/clock.ts';
 import { Committer } from './committer.ts';
-import { DiskRoom } from './disk-room.ts';
+import { DiskReserve } from './disk-reserve.ts';
 import type { ClusterTime } from './table/cluster-time.ts';
 import { VisibleTable } from './table/visible-table.ts';
 import { LogOnce } from '../env/observe/log-once.ts';
@@ -18,14 +18,31 @@ import type { Store } from './table/store.ts';
 import { VacuumScheduler } from './table/vacuum-scheduler.ts';
 import { TableHealth } from './table/table-health.ts';
 import { Scrubber } from './wal/scrubber.ts';
-import type { LogNeeds } from './wal/retention.ts';
+import type { LogNeeds, RetentionRules } from './wal/retention.ts';
 import { Wal } from './wal/wal.ts';
 import type { Current } from './directory/data-directory.ts';
 import type { CachedRows, HotReads } from './hot-reads.ts';
-import type { NodeOptions } from '../node/node-options.ts';
+import type { StoreProvider } from './store-provider.ts';
+import type { Environment } from '../env/environment.ts';
+import type { Logger } from '../env/observe/logger.ts';
+import type { Metrics } from '../env/observe/metrics.ts';
+
+/** The part of a node's options that the engine needs. */
+export interface EngineSettings {
+  readonly environment: Pick<Environment, 'clock' | 'disk' | 'random'>;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+  readonly stores: Pick<StoreProvider, 'open'>;
+  readonly segmentBytes: number;
+  readonly cacheBytes: number;
+  readonly checkpointOperations: number;
+  readonly checkpointIntervalMs: number;
+  readonly scrubIntervalMs: number;
+  readonly retention: RetentionRules;
+}
 
 export interface EngineOptions {
-  readonly node: NodeOptions;
+  readonly node: EngineSettings;
   readonly current: Current;
   readonly time: ClusterTime;
   readonly logNeeds: () => LogNeeds;
@@ -58,13 +75,13 @@ export class Engine implements HotReads {
   readonly store: Store;
   readonly table: VisibleTable;
   readonly committer: Committer;
-  readonly diskRoom: DiskRoom;
+  readonly diskReserve: DiskReserve;
   readonly tableHealth: TableHealth;
   readonly #options: EngineOptions;
   readonly #checkpointer: Checkpointer;
-  readonly #renewer: VacuumScheduler;
+  readonly #vacuumScheduler: VacuumScheduler;
   readonly #scrubber: Scrubber;
-  readonly #roomTrouble: LogOnce;
+  readonly #freeBytesWarning: LogOnce;
   #retentionTimer: Timer | undefined;
   #retaining: Promise<void> | undefined;
   #isClosed = false;
@@ -72,7 +89,7 @@ export class Engine implements HotReads {
   private constructor(options: EngineOptions, store: Store, wal: Wal) {
     const { environment, logger, metrics, checkpointOperations, checkpointIntervalMs } = options.node;
     this.#options = options;
-    this.#roomTrouble = new LogOnce(logger, 'can not tell how much room the disk has');
+    this.#freeBytesWarning = new LogOnce(logger, 'can not tell how much room the disk has');
     this.clusterId = options.current.clusterId;
     this.store = store;
     this.wal = wal;
@@ -103,7 +120,7 @@ export class Engine implements HotReads {
       onCheckpointed: (point) => this.#checkpointed(point),
       onFailed: options.onFailed,
     });
-    this.#renewer = new VacuumScheduler({
+    this.#vacuumScheduler = new VacuumScheduler({
       store,
       clock: environment.clock,
       logger,
@@ -114,16 +131,16 @@ export class Engine implements HotReads {
       wal,
       table: this.table,
       metrics,
-      checkpointRoom: () => this.#checkpointer.room(),
+      waitForCheckpoint: () => this.#checkpointer.waitForCapacity(),
       onPoisoned: options.onFailed,
       // Deleting old log segments may free some space.
       onDiskFull: () => this.#retain(),
     });
-    this.diskRoom = new DiskRoom({
+    this.diskReserve = new DiskReserve({
       store,
       table: this.table,
       freeBytes: this.#freeBytes,
-      onShort: () => this.#retain(),
+      onRefused: () => this.#retain(),
     });
     const { scrubIntervalMs } = options.node;
     this.#scrubber = new Scrubber({
@@ -190,7 +207,7 @@ export class Engine implements HotReads {
   async #replay(): Promise<void> {
     const fromLsn = this.store.applied.lsn;
     for await (const batch of this.wal.readBatches(fromLsn)) {
-      await this.#roomToReplay();
+      await this.#waitToReplay();
       this.table.show([batch]);
     }
     // Apply the replayed records at once, so that a failing store shows during the start.
@@ -207,12 +224,12 @@ export class Engine implements HotReads {
    * Waits until the table can take another replayed batch. On a full disk this keeps retrying, because no
    * client is connected yet that could receive the error.
    */
-  #roomToReplay(): Promise<void> {
+  #waitToReplay(): Promise<void> {
     return retryWhileDiskFull({
       clock: this.#options.node.environment.clock,
       attempt: async () => {
         if (this.#options.isEnding()) throw new ShiplogError('stopping', 'this node is stopping');
-        await this.table.room(REPLAYED_BYTES_MAX);
+        await this.table.waitForCapacity(REPLAYED_BYTES_MAX);
       },
       // Log that is retained for replicas may be what has filled the disk.
       onDiskFull: () => this.#removeOldLog(),
@@ -244,10 +261,10 @@ export class Engine implements HotReads {
   readonly #freeBytes = async (): Promise<number> => {
     try {
       const freeBytes = await this.#options.freeBytes();
-      this.#roomTrouble.end();
+      this.#freeBytesWarning.end();
       return freeBytes;
     } catch (error) {
-      this.#roomTrouble.note(error);
+      this.#freeBytesWarning.note(error);
       return Infinity;
     }
   };
@@ -289,7 +306,7 @@ export class Engine implements HotReads {
     await endInTurn([
       () => this.#retaining,
       () => this.#scrubber.stop(),
-      () => this.#renewer.stop(),
+      () => this.#vacuumScheduler.stop(),
       () => this.tableHealth.stop(),
       () => this.table.stop(),
       () => this.table.applyRest(),

@@ -10,7 +10,7 @@ import type { Committer } from './committer.ts';
 import { type Clock, sleep } from '../env/time/clock.ts';
 import { type Disk, type DiskFile, writeFully } from '../env/disk/disk.ts';
 
-const LOOK_INTERVAL_MS = 100;
+const POLL_INTERVAL_MS = 100;
 const PROBE = Buffer.alloc(512, 'probe ');
 
 export interface WriteProbeOptions {
@@ -44,7 +44,7 @@ export class WriteProbe {
       return;
     }
     while (committer.isWriting && committer.writtenCount === writtenCount) {
-      await sleep(this.#options.clock, LOOK_INTERVAL_MS);
+      await sleep(this.#options.clock, POLL_INTERVAL_MS);
     }
     this.#seenCount = committer.writtenCount;
   }

@@ -443,7 +443,8 @@ export class GroupCommit {
       const { table } = this.#options;
       const { requestId, aliasId } = request;
       const first =
-        table.answerTo(requestId) ?? (aliasId === undefined ? undefined : table.answerTo(aliasId));
+        table.idempotencyRecordOf(requestId) ??
+        (aliasId === undefined ? undefined : table.idempotencyRecordOf(aliasId));
       if (first === undefined) return false;
       if (entry.kind === 'write') entry.resolve(replayedWrite(request, first));
       else entry.resolve(replayedBatch(request, first));

@@ -161,7 +161,7 @@ export class MemoryStore implements Store {
       .slice(0, countMax);
   }
 
-  answerTo(requestId: Buffer): IdempotencyRecord | undefined {
+  idempotencyRecordOf(requestId: Buffer): IdempotencyRecord | undefined {
     this.#assertOpen();
     return this.#newest.answers.get(requestId.toString('hex'));
   }
@@ -223,7 +223,7 @@ export class MemoryStore implements Store {
     return 0;
   }
 
-  renew(): Promise<boolean> {
+  vacuum(): Promise<boolean> {
     return Promise.resolve(false);
   }
 

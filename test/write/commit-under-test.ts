@@ -70,7 +70,7 @@ export class CommitUnderTest {
   epoch: EpochRef | undefined = EPOCH;
   queueBytesMax: number = LIMITS.queueBytesMax;
   refusalOfPuts: GroupCommitOptions['refusalOfPuts'];
-  checkpointRoom: () => Promise<void> = () => Promise.resolve();
+  waitForCheckpoint: () => Promise<void> = () => Promise.resolve();
 
   static async create(
     options: {
@@ -150,7 +150,7 @@ export class CommitUnderTest {
       wal,
       table: this.table,
       metrics,
-      checkpointRoom: () => this.checkpointRoom(),
+      waitForCheckpoint: () => this.waitForCheckpoint(),
       onPoisoned: (error) => this.poisons.push(error),
       onDiskFull: () => {},
     });

@@ -388,7 +388,7 @@ describe('group commit', () => {
 
   it('turns away, as not written, a group that waits for room when the table stops', async () => {
     const test = await CommitUnderTest.create();
-    test.checkpointRoom = () => Promise.reject(new ShiplogError('stopping', 'this node is stopping'));
+    test.waitForCheckpoint = () => Promise.reject(new ShiplogError('stopping', 'this node is stopping'));
     expect(await test.clock.until(rejectionOf(test.put('a', '1')))).to.include({ code: 'stopping' });
     expect(test.count('writeAt')).to.equal(0);
   });
@@ -414,7 +414,7 @@ describe('Committer', () => {
     const room = new Gate();
     const test = await CommitUnderTest.create();
     const writtenBefore = test.committer.writtenCount;
-    test.checkpointRoom = () => room.pass();
+    test.waitForCheckpoint = () => room.pass();
     const write = watch(test.put('a', '1'));
     await test.clock.settle();
     expect([room.arrivals, test.count('writeAt'), write.isSettled]).to.deep.equal([1, 0, false]);
@@ -427,7 +427,7 @@ describe('Committer', () => {
 
   it('lets a promotion through where writes have no room', async () => {
     const test = await CommitUnderTest.create();
-    test.checkpointRoom = () => Promise.reject(new ShiplogError('disk-full', 'no space for a checkpoint'));
+    test.waitForCheckpoint = () => Promise.reject(new ShiplogError('disk-full', 'no space for a checkpoint'));
     expect(await rejectionOf(test.clock.until(test.put('a', '1')))).to.include({ code: 'disk-full' });
     const epoch = { number: 2, id: '2e'.repeat(16) };
     await test.clock.until(test.committer.commit([nextEpoch(test.wal, epoch)]));

@@ -137,7 +137,7 @@ export class RoleChanges implements FailoverHost {
 
   hearTime(timeMs: number): void {
     const { time } = this.#core;
-    if (!time.isKnown) time.hear(timeMs);
+    if (!time.isKnown) time.syncTo(timeMs);
   }
 
   upstreamSilentMs(): number {

@@ -41,7 +41,7 @@ export class UpstreamEvents implements UpstreamListener {
     const { epoch, lsn, path } = heartbeat;
     this.#core.noteUpstream(heartbeat);
     // A replica that has heard nothing of a primary knows no time but its own.
-    if (path.length > 0) this.#core.time.hear(heartbeat.timeMs ?? heartbeat.wallMs);
+    if (path.length > 0) this.#core.time.syncTo(heartbeat.timeMs ?? heartbeat.wallMs);
     this.#notePromisesFulfilled();
     const { heard } = this.#core.book;
     const primaryNodeId = path[0];

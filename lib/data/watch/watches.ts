@@ -77,10 +77,10 @@ export class Watches {
       clock: this.#core.options.environment.clock,
       shownLsn: () => this.#shownLsn(engine),
     });
-    engine.committer.onCommitted = (committed) => {
+    engine.committer.onCommitted((committed) => {
       batches.keep(committed);
       feed.wake();
-    };
+    });
     this.#feeds.set(engine, feed);
     return feed;
   }

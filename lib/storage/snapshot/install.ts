@@ -8,7 +8,7 @@ import { assert, ShiplogError } from '../../base/errors.ts';
 import { isId } from '../../base/id.ts';
 import { MIB } from '../../base/limits.ts';
 import { type Disk, writeFully } from '../../env/disk/disk.ts';
-import { type AppliedRecord, stateOf } from '../sqlite/store-calls.ts';
+import { type AppliedRecord, stateOf } from '../sqlite/applied-record.ts';
 import { StoreThread } from '../sqlite/store-thread.ts';
 import type { AppliedState } from '../table/store.ts';
 

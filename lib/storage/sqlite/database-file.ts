@@ -6,7 +6,8 @@ import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { assertSchema, readAppliedRecord } from './schema.ts';
 import { keepFewPages, mapBeginning, openUnchecked } from './sqlite-connection.ts';
-import type { AppliedRecord, FileCheck } from './store-calls.ts';
+import type { AppliedRecord } from './applied-record.ts';
+import type { FileCheck } from './store-calls.ts';
 
 /** @throws ShiplogError `data-directory-invalid` if the file is foreign, of a newer format or damaged. */
 export function verifyDatabaseFile(path: string, depth: FileCheck): AppliedRecord {

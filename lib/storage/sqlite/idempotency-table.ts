@@ -5,7 +5,7 @@
 import type { Database, Statement } from 'better-sqlite3';
 import { LIMITS } from '../../base/limits.ts';
 import { FINGERPRINT_BYTES, type OperationCursor } from '../../protocol/operation-codec.ts';
-import { allowAnswers, hasAnswers } from './schema.ts';
+import { allowIdempotencyRecords, hasIdempotencyRecords } from './schema.ts';
 import type { ShortSleeps } from './short-sleeps.ts';
 
 export interface IdempotencyBounds {
@@ -18,18 +18,18 @@ export const DEFAULT_IDEMPOTENCY_BOUNDS: IdempotencyBounds = {
   countMax: LIMITS.idempotencyKeysMax,
 };
 
-export interface LoggedAnswer {
+export interface LoggedRecord {
   readonly lsn: number;
   readonly requestId: Buffer;
   readonly fingerprint: Buffer;
   readonly outcome: string;
 }
 
-export function loggedAnswer(
+export function loggedRecord(
   lsn: number,
   payload: Buffer,
   { keyStart, valueStart, end }: OperationCursor,
-): LoggedAnswer {
+): LoggedRecord {
   const outcomeStart = valueStart + FINGERPRINT_BYTES;
   return {
     lsn,
@@ -59,22 +59,22 @@ export class IdempotencyTable {
    * Inserts records and removes old ones. The caller must have a transaction open.
    * @param wallMs the timestamp of the transaction's last operation, by the primary's clock.
    */
-  write(answers: readonly LoggedAnswer[], wallMs: number, sleeps: Pick<ShortSleeps, 'count'>): void {
-    if (this.#statements === undefined && !hasAnswers(this.#database)) {
-      if (answers.length === 0) return;
-      allowAnswers(this.#database);
+  write(records: readonly LoggedRecord[], wallMs: number, sleeps: Pick<ShortSleeps, 'count'>): void {
+    if (this.#statements === undefined && !hasIdempotencyRecords(this.#database)) {
+      if (records.length === 0) return;
+      allowIdempotencyRecords(this.#database);
     }
     const { replace, insertMany, oldest, removeOld, removeFirst } = this.#statements ?? this.#open();
-    for (let at = 0; at < answers.length; at += ROWS_PER_STATEMENT) {
-      const some = answers.slice(at, at + ROWS_PER_STATEMENT);
+    for (let at = 0; at < records.length; at += ROWS_PER_STATEMENT) {
+      const some = records.slice(at, at + ROWS_PER_STATEMENT);
       const isDone =
         some.length === ROWS_PER_STATEMENT &&
         insertMany.run(...valuesOf(some, wallMs)).changes === some.length;
-      if (!isDone) for (const answer of some) replace.run(...valuesOf([answer], wallMs));
+      if (!isDone) for (const record of some) replace.run(...valuesOf([record], wallMs));
       sleeps.count(some.length);
     }
-    this.#count += answers.length;
-    const removedMax = 2 * answers.length + REMOVED_MORE;
+    this.#count += records.length;
+    const removedMax = 2 * records.length + REMOVED_MORE;
     const keptFromMs = wallMs - this.#bounds.keptMs;
     if ((oldest.get() ?? keptFromMs) < keptFromMs) {
       this.#count -= removeOld.run(removedMax, keptFromMs).changes;
@@ -112,9 +112,9 @@ function insertOf(onConflict: 'REPLACE' | 'IGNORE', rows: number): string {
   );
 }
 
-function valuesOf(answers: readonly LoggedAnswer[], wallMs: number): readonly unknown[] {
+function valuesOf(records: readonly LoggedRecord[], wallMs: number): readonly unknown[] {
   const values: unknown[] = [];
-  for (const { lsn, requestId, fingerprint, outcome } of answers) {
+  for (const { lsn, requestId, fingerprint, outcome } of records) {
     values.push(lsn, requestId, fingerprint, outcome, wallMs);
   }
   return values;

@@ -15,7 +15,7 @@ export type SentKeyPage = Omit<KeyPage, 'entries'> & { readonly entries: readonl
 
 export function readKeyPage(database: Database, request: KeyPageRequest): SentKeyPage {
   return inOneState(database, () => {
-    const page = new PageInMaking(database, request);
+    const page = new PageBuilder(database, request);
     page.fill();
     return { lsn: readAppliedState(database).lsn, entries: page.entries, isLast: page.isLast };
   });
@@ -60,7 +60,7 @@ const COLUMNS: Readonly<Record<KeyDetail, string>> = {
   value: 'key, lsn, expires_at_ms AS expiresAtMs, value',
 };
 
-class PageInMaking {
+class PageBuilder {
   entries: (ListedKey | string)[] = [];
   isLast = false;
   readonly #database: Database;

@@ -26,11 +26,11 @@ export class PointReader {
   readonly #select: Statement<[string], StoredRow & { readonly rowId: number }>;
   #selectDue: Statement<[number, number, string, number], DueKey> | undefined;
   /** This statement is prepared once the table of idempotency records exists. */
-  #selectAnswer: Statement<[Buffer], IdempotencyRecord> | undefined;
-  #answerFilter: IdempotencyFilter | undefined;
+  #selectRecord: Statement<[Buffer], IdempotencyRecord> | undefined;
+  #idempotencyFilter: IdempotencyFilter | undefined;
   /** True once the filter has caught up by a step in this read transaction. One step is the limit. */
   #hasFilterRead = false;
-  readonly #hasAnswers: Statement<[], number>;
+  readonly #hasIdempotencyRecords: Statement<[], number>;
   readonly #begin: Statement<[]>;
   readonly #commit: Statement<[]>;
   readonly #pageCount: Statement<[], number>;
@@ -43,7 +43,7 @@ export class PointReader {
     this.#database = database;
     this.#selectAt = database.prepare(`SELECT ${ROW_FIELDS} FROM kv WHERE rowid = ? AND key = ?`);
     this.#select = database.prepare(`SELECT rowid AS rowId, ${ROW_FIELDS} FROM kv WHERE key = ?`);
-    this.#hasAnswers = database
+    this.#hasIdempotencyRecords = database
       .prepare<[], number>("SELECT 1 FROM sqlite_schema WHERE name = 'answers'")
       .pluck();
     this.#begin = database.prepare('BEGIN');
@@ -76,23 +76,23 @@ export class PointReader {
     return this.#selectDue.all(untilMs, after?.expiresAtMs ?? -1, after?.key ?? '', countMax);
   }
 
-  answerTo(requestId: Buffer): IdempotencyRecord | undefined {
-    if (this.#answerFilter?.mayHave(requestId) === false) return undefined;
+  idempotencyRecordOf(requestId: Buffer): IdempotencyRecord | undefined {
+    if (this.#idempotencyFilter?.mayHave(requestId) === false) return undefined;
     this.#beginReads();
-    if (this.#selectAnswer === undefined) {
-      if (this.#hasAnswers.get() === undefined) return undefined;
-      this.#selectAnswer = this.#database.prepare(
+    if (this.#selectRecord === undefined) {
+      if (this.#hasIdempotencyRecords.get() === undefined) return undefined;
+      this.#selectRecord = this.#database.prepare(
         'SELECT lsn, lower(hex(fingerprint)) AS fingerprint, outcome FROM answers WHERE request_id = ?',
       );
     }
-    if (!this.#hasFilterRead) (this.#answerFilter ??= new IdempotencyFilter(this.#database)).catchUp();
+    if (!this.#hasFilterRead) (this.#idempotencyFilter ??= new IdempotencyFilter(this.#database)).catchUp();
     this.#hasFilterRead = true;
-    return this.#selectAnswer.get(requestId);
+    return this.#selectRecord.get(requestId);
   }
 
   /** Ends the read transaction, so that the next read sees what the writer has just applied. */
   noteApplied(): void {
-    this.#answerFilter?.noteApplied();
+    this.#idempotencyFilter?.noteApplied();
     this.#endReads();
   }
 

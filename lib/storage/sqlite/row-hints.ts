@@ -34,7 +34,7 @@ export class RowHints {
   }
 
   /** Grows the table to hold `rowCount` hints. Growing discards all existing hints. */
-  makeRoomFor(rowCount: number): void {
+  growTo(rowCount: number): void {
     const before = this.#bucketCount[0]!;
     let buckets = BUCKETS_MIN;
     while (buckets < BUCKETS_MAX && buckets * PLACES < rowCount * PLACES_PER_ROW) buckets *= 2;

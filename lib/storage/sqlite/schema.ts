@@ -21,7 +21,7 @@ import { ShiplogError } from '../../base/errors.ts';
 import { hex32 } from '../../base/integers.ts';
 import { FIRST_WRITE_LEVEL, WRITE_KINDS } from '../../protocol/write-level.ts';
 import type { AppliedState } from '../table/store.ts';
-import type { AppliedRecord } from './store-calls.ts';
+import type { AppliedRecord } from './applied-record.ts';
 
 /** "Ship" in ASCII: `file` and `sqlite3 .dbinfo` show it. */
 export const APPLICATION_ID = 0x53686970;
@@ -97,13 +97,13 @@ export function allowDeadlines(database: Database): void {
 }
 
 /** Upgrades the format; call it in the transaction that writes the first idempotency record. */
-export function allowAnswers(database: Database): void {
+export function allowIdempotencyRecords(database: Database): void {
   allowDeadlines(database);
   database.exec(ANSWERS);
   database.pragma(`user_version = ${FORMAT.withAnswers}`);
 }
 
-export function hasAnswers(database: Database): boolean {
+export function hasIdempotencyRecords(database: Database): boolean {
   return formatOf(database) >= FORMAT.withAnswers;
 }
 

@@ -51,16 +51,10 @@ import { removeCopy } from './snapshot-export.ts';
 import { assertSqliteVersion, openPointReader } from './sqlite-connection.ts';
 import { WAL_BYTES_MAX } from './sqlite-checkpointer.ts';
 import { sqliteCodeOf } from './sqlite-code.ts';
-import {
-  type ApplyRequest,
-  type KeyedRowsPage,
-  type OpenRequest,
-  type OpenedTable,
-  type RowsPage,
-  stateOf,
-} from './store-calls.ts';
+import { stateOf } from './applied-record.ts';
+import type { ApplyRequest, KeyedRowsPage, OpenRequest, OpenedTable, RowsPage } from './store-calls.ts';
 import { errorOf, StoreThread } from './store-thread.ts';
-import { removeRenewal } from './table-vacuum.ts';
+import { removeVacuumFile } from './table-vacuum.ts';
 
 /**
  * Creates an empty database for `clusterId`, complete and synced. The caller syncs the directory.
@@ -140,7 +134,7 @@ export class SqliteStore implements Store {
     const hints = new RowHints();
     let reader: PointReader | undefined;
     try {
-      removeRenewal(options.path);
+      removeVacuumFile(options.path);
       makeInPlaceFile(`${options.path}-shm`);
       // Open the writer first: only it can run SQLite's recovery and switch a snapshot to WAL mode.
       const opened = await writer.call('open', {
@@ -215,9 +209,9 @@ export class SqliteStore implements Store {
     }
   }
 
-  answerTo(requestId: Buffer): IdempotencyRecord | undefined {
+  idempotencyRecordOf(requestId: Buffer): IdempotencyRecord | undefined {
     try {
-      return this.#reader.answerTo(requestId);
+      return this.#reader.idempotencyRecordOf(requestId);
     } catch (error) {
       throw storeError(error, `can't read from ${this.#path}`);
     }
@@ -273,14 +267,14 @@ export class SqliteStore implements Store {
       const checkpointer = await this.#lastingThread('checkpointer').catch(() => undefined);
       // If no thread can start because file descriptors have run out, the writer makes the checkpoint.
       if (checkpointer === undefined) {
-        return await this.#writer.call('emptyWal', { keepsRoom: this.#freeBytes < WAL_KEPT_BELOW_BYTES });
+        return await this.#writer.call('emptyWal', { keepsSize: this.#freeBytes < WAL_KEPT_BELOW_BYTES });
       }
       const { point, walBytes } = await checkpointer.call('checkpoint', undefined);
       const isQuiet = point?.lsn === this.#applied.lsn;
       if (point === undefined || (walBytes < WAL_BYTES_MAX && !isQuiet)) return point;
       // Almost everything is copied, so the writer pauses briefly to copy the rest and empty the WAL.
       return (
-        (await this.#writer.call('emptyWal', { keepsRoom: this.#freeBytes < WAL_KEPT_BELOW_BYTES })) ?? point
+        (await this.#writer.call('emptyWal', { keepsSize: this.#freeBytes < WAL_KEPT_BELOW_BYTES })) ?? point
       );
     } catch (error) {
       throw storeError(error, `can't checkpoint ${this.#path}`);
@@ -318,9 +312,9 @@ export class SqliteStore implements Store {
     return this.#givesSpaceBack;
   }
 
-  async renew(): Promise<boolean> {
+  async vacuum(): Promise<boolean> {
     try {
-      if (await this.#writer.call('renew', undefined)) return true;
+      if (await this.#writer.call('vacuum', undefined)) return true;
       const exchange = this.#exchangeFile();
       this.#exchange = exchange.catch(() => {});
       return !(await exchange);
@@ -346,7 +340,7 @@ export class SqliteStore implements Store {
     }
     this.#lasting.clear();
     for (const thread of lasting) if (thread !== undefined) await this.#endTask(thread);
-    if (!(await this.#writer.call('finishRenewal', undefined))) return false;
+    if (!(await this.#writer.call('finishVacuum', undefined))) return false;
     try {
       // Reopen the reader in this turn, before the writer can report a transaction in the new file.
       this.#reader.close();
@@ -487,8 +481,8 @@ export class SqliteStore implements Store {
   }
 
   async #close(isProcessEnding: boolean): Promise<void> {
-    const givenUp = isProcessEnding ? [...this.#copies] : [];
-    for (const [thread] of givenUp) thread.giveUp();
+    const abandoned = isProcessEnding ? [...this.#copies] : [];
+    for (const [thread] of abandoned) thread.abandon();
     if (isProcessEnding) this.endDigests();
     await Promise.all([...this.#tasks].map((thread) => thread.close()));
     this.#reader.close();
@@ -496,7 +490,7 @@ export class SqliteStore implements Store {
     // thread.
     await this.#writer.close();
     // Abandoned threads may still write to these files. The space is freed when the process exits.
-    for (const [, path] of givenUp) removeCopy(path);
+    for (const [, path] of abandoned) removeCopy(path);
   }
 
   async #inTask<Result>(name: string, run: (thread: StoreThread) => Promise<Result>): Promise<Result> {

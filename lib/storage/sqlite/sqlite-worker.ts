@@ -57,7 +57,7 @@ class SqliteWorker {
   #writer: SqliteWriter | undefined;
   #hints: RowHints | undefined;
   #idempotencyBounds = DEFAULT_IDEMPOTENCY_BOUNDS;
-  #renewal: TableVacuum | undefined;
+  #vacuum: TableVacuum | undefined;
 
   readonly calls: {
     readonly [Name in StoreCallName]: (request: StoreCalls[Name]['request']) => StoreCalls[Name]['result'];
@@ -67,8 +67,8 @@ class SqliteWorker {
     checkRows: () => this.#writerOrThrow().checkRows(),
     emptyWal: (request) => this.#writerOrThrow().emptyWal(request),
     emptyWalOrSync: () => this.#writerOrThrow().emptyWalOrSync(),
-    renew: () => this.#renew(),
-    finishRenewal: () => this.#finishRenewal(),
+    vacuum: () => this.#stepVacuum(),
+    finishVacuum: () => this.#finishVacuum(),
     checkpoint: () => new SqliteCheckpointer(this.#databaseOrThrow()).checkpoint(),
     exportSnapshot: ({ path }) => exportSnapshot(this.#databaseOrThrow(), path),
     digestFile: ({ path }) => digestFile(path),
@@ -91,7 +91,7 @@ class SqliteWorker {
   }
 
   close(): void {
-    this.#renewal?.giveUp();
+    this.#vacuum?.abandon();
     this.#database?.close();
   }
 
@@ -113,25 +113,25 @@ class SqliteWorker {
 
   #apply(request: ApplyRequest): ApplyResult {
     const digest = this.#writerOrThrow().apply(request);
-    this.#renewal?.apply(request);
+    this.#vacuum?.apply(request);
     return { digest, freeBytes: freeBytesAfterCheckpoint(this.#databaseOrThrow()) };
   }
 
-  #renew(): boolean {
-    this.#renewal ??= new TableVacuum(this.#databaseOrThrow(), this.#hints!, this.#idempotencyBounds);
-    return this.#renewing((renewal) => renewal.step());
+  #stepVacuum(): boolean {
+    this.#vacuum ??= new TableVacuum(this.#databaseOrThrow(), this.#hints!, this.#idempotencyBounds);
+    return this.#inVacuum((vacuum) => vacuum.step());
   }
 
-  #finishRenewal(): boolean {
+  #finishVacuum(): boolean {
     const writer = this.#writerOrThrow();
     const old = this.#databaseOrThrow();
     if (writer.emptyWal() === undefined) return false;
-    this.#renewing((renewal) => renewal.seal());
+    this.#inVacuum((vacuum) => vacuum.seal());
     // The old file is about to be replaced. Drop its writer, so that nothing is written if a later step
     // fails.
     this.#writer = undefined;
-    this.#renewal!.takeName();
-    this.#renewal = undefined;
+    this.#vacuum!.replaceOldFile();
+    this.#vacuum = undefined;
     this.#database = openWriter(old.name);
     old.close();
     // Carry over the digest sum, so that the next scan verifies that the vacuum lost no row.
@@ -142,13 +142,13 @@ class SqliteWorker {
     return true;
   }
 
-  #renewing<Result>(run: (renewal: TableVacuum) => Result): Result {
-    assert(this.#renewal !== undefined, 'a renewal is under way');
+  #inVacuum<Result>(run: (vacuum: TableVacuum) => Result): Result {
+    assert(this.#vacuum !== undefined, 'a vacuum is under way');
     try {
-      return run(this.#renewal);
+      return run(this.#vacuum);
     } catch (error) {
-      this.#renewal.giveUp();
-      this.#renewal = undefined;
+      this.#vacuum.abandon();
+      this.#vacuum = undefined;
       throw error;
     }
   }
@@ -236,7 +236,7 @@ class SqliteWorker {
 }
 
 const worker = new SqliteWorker();
-if (!(workerData as StoreThreadData).isAwaited) stepBack();
+if (!(workerData as StoreThreadData).isAwaited) lowerPriority();
 
 port.on('message', (message: StoreCallMessage | typeof CLOSE_MESSAGE) => {
   if (message === CLOSE_MESSAGE) {
@@ -251,7 +251,7 @@ port.on('message', (message: StoreCallMessage | typeof CLOSE_MESSAGE) => {
  * Lowers this thread's priority. Durable writes are served from memory, so clients do not wait for the store,
  * but all of them wait for the main thread.
  */
-function stepBack(): void {
+function lowerPriority(): void {
   // On other systems the priority would apply to the whole process.
   if (process.platform !== 'linux') return;
   try {

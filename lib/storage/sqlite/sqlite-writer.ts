@@ -11,8 +11,8 @@ import type { RowsCheck } from '../table/store.ts';
 import {
   type IdempotencyBounds,
   IdempotencyTable,
-  type LoggedAnswer,
-  loggedAnswer,
+  type LoggedRecord,
+  loggedRecord,
 } from './idempotency-table.ts';
 import { LastWrites } from './last-writes.ts';
 import { ShortSleeps } from './short-sleeps.ts';
@@ -55,15 +55,15 @@ export class SqliteWriter {
   readonly #readAfter: Statement<[number], KeyedRow & { readonly rowId: number }>;
   readonly #digest: RollingDigest;
   readonly #hints: RowHints;
-  readonly #answers: IdempotencyTable;
+  readonly #records: IdempotencyTable;
   readonly #sleeps = new ShortSleeps();
-  #passedRows = 0;
+  #scannedRows = 0;
   /** True while the file still has free pages because a full disk prevented shrinking it. */
   #owesSpace: boolean;
 
   constructor(database: Database, hints: RowHints, { idempotencyBounds, digestSum }: SqliteWriterOptions) {
     this.#database = database;
-    this.#answers = new IdempotencyTable(database, idempotencyBounds);
+    this.#records = new IdempotencyTable(database, idempotencyBounds);
     this.#owesSpace = database.pragma('auto_vacuum', { simple: true }) === INCREMENTAL;
     this.#digest = new RollingDigest((rowId) => digestOfRow(this.#read.get(rowId)!), digestSum);
     this.#hints = hints;
@@ -91,7 +91,7 @@ export class SqliteWriter {
   apply(request: ApplyRequest): string | null {
     // If the disk has space again, this transaction also releases the pages that earlier ones have freed.
     if (this.#owesSpace) {
-      this.#owesSpace = !this.#hadRoomTo(() => this.#database.pragma('auto_vacuum = FULL'));
+      this.#owesSpace = !this.#hadSpaceTo(() => this.#database.pragma('auto_vacuum = FULL'));
     }
     try {
       return this.#applyAtOnce(request);
@@ -113,19 +113,19 @@ export class SqliteWriter {
    */
   #giveSpaceBackInSteps(): void {
     while (this.#database.pragma('freelist_count', { simple: true }) !== 0) {
-      const isShorter = this.#hadRoomTo(() =>
+      const isShorter = this.#hadSpaceTo(() =>
         this.#database.exec(`PRAGMA incremental_vacuum(${PAGES_PER_STEP})`),
       );
       // The WAL may hold pages that did not fit into the file before, but that the shorter table no longer
       // needs.
-      const isEmptied = this.#hadRoomTo(() => this.emptyWal({ keepsRoom: true }));
+      const isEmptied = this.#hadSpaceTo(() => this.emptyWal({ keepsSize: true }));
       // If neither step made progress, leave the rest to the next transaction.
       if (!isShorter && !isEmptied) return;
     }
-    this.#owesSpace = !this.#hadRoomTo(() => this.#database.pragma('auto_vacuum = FULL'));
+    this.#owesSpace = !this.#hadSpaceTo(() => this.#database.pragma('auto_vacuum = FULL'));
   }
 
-  #hadRoomTo(act: () => unknown): boolean {
+  #hadSpaceTo(act: () => unknown): boolean {
     try {
       act();
       return true;
@@ -149,7 +149,7 @@ export class SqliteWriter {
       this.#digest.settle();
     } catch (error) {
       this.#digest.forget();
-      this.#answers.noteRollback();
+      this.#records.noteRollback();
       // After some errors (a full disk is one) SQLite has rolled back by itself.
       if (this.#database.inTransaction) this.#database.exec('ROLLBACK');
       throw error;
@@ -163,22 +163,22 @@ export class SqliteWriter {
    * @returns the scan's result, or undefined if more rows remain.
    */
   checkRows(): RowsCheck | undefined {
-    if (this.#passedRows === 0) this.#hints.makeRoomFor(this.#lastRowId.get() ?? 0);
+    if (this.#scannedRows === 0) this.#hints.growTo(this.#lastRowId.get() ?? 0);
     let rows = 0;
     let length = 0;
-    for (const row of this.#readAfter.iterate(this.#digest.passedRowId)) {
-      this.#digest.pass(row.rowId, digestOfRow(row));
+    for (const row of this.#readAfter.iterate(this.#digest.scannedRowId)) {
+      this.#digest.scan(row.rowId, digestOfRow(row));
       this.#hints.set(row.key, row.rowId);
-      this.#passedRows += 1;
+      this.#scannedRows += 1;
       rows += 1;
       length += row.key.length + row.value.length;
       if (rows < SLICE_ROWS_MAX && length < SLICE_LENGTH_MAX) continue;
       this.#digest.settle();
       return undefined;
     }
-    const isSound = this.#digest.endPass();
-    const rowCount = this.#passedRows;
-    this.#passedRows = 0;
+    const isSound = this.#digest.endScan();
+    const rowCount = this.#scannedRows;
+    this.#scannedRows = 0;
     return { lsn: readAppliedState(this.#database).lsn, digest: this.#digest.text!, rowCount, isSound };
   }
 
@@ -187,12 +187,12 @@ export class SqliteWriter {
    * own thread, where nothing can be committed meanwhile.
    * @returns the position that is checkpointed now, or undefined if a reader blocked it.
    */
-  emptyWal({ keepsRoom }: EmptyWalRequest = { keepsRoom: false }): LogPoint | undefined {
+  emptyWal({ keepsSize }: EmptyWalRequest = { keepsSize: false }): LogPoint | undefined {
     const before = this.#database.pragma('busy_timeout', { simple: true }) as number;
     this.#database.pragma(`busy_timeout = ${EMPTYING_WAIT_MS}`);
     try {
       const { lsn, chain } = readAppliedState(this.#database);
-      const [result] = this.#database.pragma(`wal_checkpoint(${keepsRoom ? 'RESTART' : 'TRUNCATE'})`) as [
+      const [result] = this.#database.pragma(`wal_checkpoint(${keepsSize ? 'RESTART' : 'TRUNCATE'})`) as [
         { readonly busy: number },
       ];
       return result.busy === 0 ? { lsn, chain } : undefined;
@@ -233,15 +233,15 @@ export class SqliteWriter {
   #writeRows({ after, end, payload, wallMs }: ApplyRequest): void {
     const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length);
     const last = new LastWrites(bytes, end.lsn - after.lsn);
-    const answers: LoggedAnswer[] = [];
+    const records: LoggedRecord[] = [];
     const operation = new OperationCursor(bytes);
     for (let index = 0; operation.next(); index += 1) {
-      if (operation.isAnswer) answers.push(loggedAnswer(after.lsn + 1 + index, bytes, operation));
+      if (operation.isAnswer) records.push(loggedRecord(after.lsn + 1 + index, bytes, operation));
       if (!operation.isData) continue;
       this.#sleeps.count(1);
       last.note(operation, index);
     }
-    this.#answers.write(answers, wallMs, this.#sleeps);
+    this.#records.write(records, wallMs, this.#sleeps);
     const keys = Array.from({ length: last.count }, (_, place) => last.keyAt(place));
     const lastRowId = this.#lastRowId.get() ?? 0;
     // Keys without a row get this id, which sorts after all existing rows.
@@ -249,7 +249,7 @@ export class SqliteWriter {
     const rowIds = this.#rowIdsOf(keys, noRow);
     // New ids must lie above the scan's position. If the last rows were deleted, the scan may be beyond
     // `lastRowId`, and would miss rows that reuse their ids.
-    let newRowId = Math.max(lastRowId, this.#digest.passedRowId);
+    let newRowId = Math.max(lastRowId, this.#digest.scannedRowId);
     let rows: RowValues[number][] = [];
     let hasDeadline = false;
     for (const place of inOrderOf(rowIds, noRow)) {

@@ -2,9 +2,10 @@
  * What the main thread asks of the store's worker threads. One table for both sides: requests and
  * results cross between threads by structured clone, so they hold plain data only.
  */
-import { type Epoch, EpochHistory, type LogPoint } from '../../protocol/epoch-history.ts';
+import type { Epoch, LogPoint } from '../../protocol/epoch-history.ts';
 import type { KeyedRow } from '../../protocol/row.ts';
-import type { AppliedState, KeyPageRequest, ListedRange, RowsCheck } from '../table/store.ts';
+import type { KeyPageRequest, ListedRange, RowsCheck } from '../table/store.ts';
+import type { AppliedRecord } from './applied-record.ts';
 import type { SentKeyPage } from './key-pages.ts';
 import type { IdempotencyBounds } from './idempotency-table.ts';
 
@@ -20,12 +21,12 @@ export interface StoreCalls {
   /** Works like `emptyWal`, but on a full disk only syncs the WAL. */
   readonly emptyWalOrSync: { readonly request: undefined; readonly result: LogPoint | undefined };
   /** Starts or continues a vacuum in the writer thread. Returns whether more rows remain. */
-  readonly renew: { readonly request: undefined; readonly result: boolean };
+  readonly vacuum: { readonly request: undefined; readonly result: boolean };
   /**
    * Replaces the database file with the vacuumed one, in the writer thread. Returns false if a reader blocked
    * it.
    */
-  readonly finishRenewal: { readonly request: undefined; readonly result: boolean };
+  readonly finishVacuum: { readonly request: undefined; readonly result: boolean };
   /** Runs a passive checkpoint. Only the checkpointer thread takes this call. */
   readonly checkpoint: { readonly request: undefined; readonly result: CheckpointResult };
   readonly exportSnapshot: { readonly request: { readonly path: string }; readonly result: ExportResult };
@@ -77,21 +78,10 @@ export interface OpenRequest {
   readonly idempotencyBounds?: IdempotencyBounds;
 }
 
-/** An `AppliedState` as plain data that can cross between threads. */
-export interface AppliedRecord extends LogPoint {
-  readonly clusterId: string;
-  readonly epochs: readonly Epoch[];
-}
-
 export interface OpenedTable extends AppliedRecord {
   readonly writeLevel: number;
   readonly givesSpaceBack: boolean;
   readonly freeBytes: number;
-}
-
-/** Rebuilds an `AppliedState` from its plain form. */
-export function stateOf({ clusterId, lsn, chain, epochs }: AppliedRecord): AppliedState {
-  return { clusterId, lsn, chain, history: new EpochHistory(epochs) };
 }
 
 /** The batches of one transaction, joined in shared memory so that they reach the writer without a copy. */
@@ -112,7 +102,7 @@ export interface ApplyRequest {
 
 export interface EmptyWalRequest {
   /** If true, the WAL file keeps its size, because deletes need that space on a nearly full disk. */
-  readonly keepsRoom: boolean;
+  readonly keepsSize: boolean;
 }
 
 export interface ApplyResult {

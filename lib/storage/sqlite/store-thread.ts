@@ -77,7 +77,7 @@ export class StoreThread {
    * Rejects all calls and stops waiting for the thread, because the process is exiting. A running SQLite call
    * can't be interrupted, so the thread continues until it finishes or the process is gone.
    */
-  giveUp(): void {
+  abandon(): void {
     this.#end(new ShiplogError('stopping', 'this node is stopping; ask another one'));
     this.#exited = Promise.resolve();
     this.#worker.postMessage(CLOSE_MESSAGE);

@@ -16,11 +16,11 @@ import { makeInPlaceFile } from '../../env/disk/in-place-file.ts';
 import type { RowHints } from './row-hints.ts';
 import type { IdempotencyBounds } from './idempotency-table.ts';
 import {
-  allowAnswers,
+  allowIdempotencyRecords,
   allowDeadlines,
   createSchema,
   formatOf,
-  hasAnswers,
+  hasIdempotencyRecords,
   readAppliedState,
   replaceEpochs,
 } from './schema.ts';
@@ -39,10 +39,10 @@ export class TableVacuum {
   readonly #writer: SqliteWriter;
   /** The LSN at which the vacuum started. Rows written later reach the new file through `apply`. */
   readonly #beganLsn: number;
-  #passedRowId = 0;
-  readonly #answersAfter: Statement<[number, number, number], [lsn: number, ...unknown[]]> | undefined;
-  readonly #insertAnswer: Statement | undefined;
-  #passedAnswerLsn = 0;
+  #scannedRowId = 0;
+  readonly #recordsAfter: Statement<[number, number, number], [lsn: number, ...unknown[]]> | undefined;
+  readonly #insertRecord: Statement | undefined;
+  #copiedRecordLsn = 0;
   #failure: Error | undefined;
 
   constructor(old: Database, hints: RowHints, idempotencyBounds: IdempotencyBounds) {
@@ -52,26 +52,26 @@ export class TableVacuum {
     this.#readAfter = old.prepare(
       `SELECT rowid AS rowId, ${KEYED_ROW_FIELDS} FROM kv WHERE rowid > ? ORDER BY rowid`,
     );
-    removeRenewal(this.#path);
-    this.#new = new SqliteDatabase(renewalPath(this.#path));
+    removeVacuumFile(this.#path);
+    this.#new = new SqliteDatabase(vacuumPath(this.#path));
     // The new file need not survive a crash until it replaces the old one.
     this.#new.pragma('journal_mode = MEMORY');
     this.#new.pragma('synchronous = OFF');
     createSchema(this.#new, clusterId);
     if (formatOf(old) > formatOf(this.#new)) allowDeadlines(this.#new);
-    if (hasAnswers(old)) allowAnswers(this.#new);
+    if (hasIdempotencyRecords(old)) allowIdempotencyRecords(this.#new);
     this.#new.prepare('UPDATE applied SET lsn = ?, chain = ?').run(lsn, chain);
     replaceEpochs(this.#new, history.epochs);
     this.#insert = this.#new.prepare(
       `INSERT INTO kv(${ROW_COLUMNS.join(', ')}) VALUES (${ROW_COLUMNS.map(() => '?').join(', ')})`,
     );
-    if (hasAnswers(old)) {
-      this.#answersAfter = old
+    if (hasIdempotencyRecords(old)) {
+      this.#recordsAfter = old
         .prepare<[number, number, number], [lsn: number, ...unknown[]]>(
           'SELECT * FROM answers WHERE lsn > ? AND lsn <= ? ORDER BY lsn LIMIT ?',
         )
         .raw();
-      this.#insertAnswer = this.#new.prepare('INSERT OR IGNORE INTO answers VALUES (?, ?, ?, ?, ?)');
+      this.#insertRecord = this.#new.prepare('INSERT OR IGNORE INTO answers VALUES (?, ?, ?, ?, ?)');
     }
     this.#writer = new SqliteWriter(this.#new, hints, { idempotencyBounds });
   }
@@ -92,31 +92,31 @@ export class TableVacuum {
     let rows = 0;
     let length = 0;
     this.#new.exec('BEGIN');
-    for (const row of this.#readAfter.iterate(this.#passedRowId)) {
-      this.#passedRowId = row.rowId;
+    for (const row of this.#readAfter.iterate(this.#scannedRowId)) {
+      this.#scannedRowId = row.rowId;
       if (row.lsn <= this.#beganLsn) this.#insert.run(...columnsOf(row));
       rows += 1;
       length += row.key.length + row.value.length;
       if (rows === STEP_ROWS_MAX || length >= STEP_LENGTH_MAX) break;
     }
-    const hasMore = rows === STEP_ROWS_MAX || length >= STEP_LENGTH_MAX || this.#bringAnswers();
+    const hasMore = rows === STEP_ROWS_MAX || length >= STEP_LENGTH_MAX || this.#copyIdempotencyRecords();
     this.#new.exec('COMMIT');
     return hasMore;
   }
 
   /** Copies the next slice of idempotency records, and returns whether more may remain. */
-  #bringAnswers(): boolean {
-    const answers = this.#answersAfter?.all(this.#passedAnswerLsn, this.#beganLsn, STEP_ROWS_MAX) ?? [];
-    for (const answer of answers) this.#insertAnswer!.run(...answer);
-    this.#passedAnswerLsn = answers.at(-1)?.[0] ?? this.#beganLsn;
-    return answers.length === STEP_ROWS_MAX;
+  #copyIdempotencyRecords(): boolean {
+    const records = this.#recordsAfter?.all(this.#copiedRecordLsn, this.#beganLsn, STEP_ROWS_MAX) ?? [];
+    for (const record of records) this.#insertRecord!.run(...record);
+    this.#copiedRecordLsn = records.at(-1)?.[0] ?? this.#beganLsn;
+    return records.length === STEP_ROWS_MAX;
   }
 
   /** Closes and syncs the new file. Both files are equal now, and nothing more may be applied. */
   seal(): void {
     if (this.#failure !== undefined) throw this.#failure;
     this.#new.close();
-    sync(renewalPath(this.#path));
+    sync(vacuumPath(this.#path));
     // Sync the emptied WAL too. Otherwise a power cut could revive old frames over the new file.
     sync(`${this.#path}-wal`);
   }
@@ -125,25 +125,25 @@ export class TableVacuum {
    * Renames the new file over the old one. SQLite finds the `-wal` and `-shm` files by name, so the old WAL
    * must be empty, and only this thread and the point reader may have the old file open.
    */
-  takeName(): void {
-    renameSync(renewalPath(this.#path), this.#path);
+  replaceOldFile(): void {
+    renameSync(vacuumPath(this.#path), this.#path);
     for (const suffix of ['-wal', '-shm']) rmSync(this.#path + suffix, { force: true });
     makeInPlaceFile(`${this.#path}-shm`);
     sync(dirname(this.#path));
   }
 
-  giveUp(): void {
+  abandon(): void {
     this.#new.close();
-    removeRenewal(this.#path);
+    removeVacuumFile(this.#path);
   }
 }
 
 /** Removes the partial file that an interrupted vacuum may have left. */
-export function removeRenewal(path: string): void {
-  rmSync(renewalPath(path), { force: true });
+export function removeVacuumFile(path: string): void {
+  rmSync(vacuumPath(path), { force: true });
 }
 
-function renewalPath(path: string): string {
+function vacuumPath(path: string): string {
   return `${path}-next`;
 }
 

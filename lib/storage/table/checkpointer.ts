@@ -4,6 +4,7 @@
  */
 import type { LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError, isDiskFull } from '../../base/errors.ts';
+import { Broadcast } from '../../base/async/broadcast.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import type { Logger } from '../../env/observe/logger.ts';
@@ -40,17 +41,20 @@ export class Checkpointer {
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
   #isStopped = false;
-  readonly #trouble: LogOnce;
+  readonly #diskFullWarning: LogOnce;
   /**
    * True if a table copy blocked the last checkpoint and the disk has space to spare. The log may then grow
    * to a higher limit.
    */
   #isHeldUp = false;
-  #roomWaiters: PromiseWithResolvers<void>[] = [];
+  /** Fires when commits that wait for capacity should check again. */
+  readonly #progress = new Broadcast();
+  /** The error for the commits that were waiting when a checkpoint last found the disk full. */
+  #lastRefusal: ShiplogError | undefined;
 
   constructor(options: CheckpointerOptions) {
     this.#options = options;
-    this.#trouble = new LogOnce(options.logger, 'no disk space for a checkpoint; trying again');
+    this.#diskFullWarning = new LogOnce(options.logger, 'no disk space for a checkpoint; trying again');
     this.#checkpointedLsn = options.checkpointedLsn;
     this.#schedule(options.intervalMs);
   }
@@ -73,17 +77,17 @@ export class Checkpointer {
    * must replay.
    * @throws ShiplogError `disk-full` if a checkpoint finds no space, `stopping`.
    */
-  async room(): Promise<void> {
-    while (!this.#hasRoom()) {
+  async waitForCapacity(): Promise<void> {
+    while (!this.#hasCapacity()) {
       if (this.#isStopped) throw new ShiplogError('stopping', 'this node is stopping; ask another one');
       this.request();
-      const waiter = Promise.withResolvers<void>();
-      this.#roomWaiters.push(waiter);
-      await waiter.promise;
+      const earlierRefusal = this.#lastRefusal;
+      await this.#progress.next();
+      if (this.#lastRefusal !== undefined && this.#lastRefusal !== earlierRefusal) throw this.#lastRefusal;
     }
   }
 
-  #hasRoom(): boolean {
+  #hasCapacity(): boolean {
     return (
       this.#options.uncheckpointedBytes() <=
       (this.#isHeldUp ? LIMITS.uncheckpointedBytesDuringCopyMax : LIMITS.uncheckpointedBytesMax)
@@ -115,7 +119,7 @@ export class Checkpointer {
     }
     // A woken commit that still lacks capacity requests another checkpoint at once. Wake it only after
     // progress, or the two would spin.
-    if (isFurther || this.#hasRoom()) for (const waiter of this.#roomWaiters.splice(0)) waiter.resolve();
+    if (isFurther || this.#hasCapacity()) this.#progress.fire();
     this.#schedule(point === undefined ? RETRY_MS : this.#options.intervalMs);
   }
 
@@ -124,7 +128,7 @@ export class Checkpointer {
     const { store, uncheckpointedBytes, freeBytes } = this.#options;
     try {
       const point = await store.checkpoint();
-      this.#trouble.end();
+      this.#diskFullWarning.end();
       // SQLite's WAL grows along with the log. Neither may use up the space that the table copy needs.
       this.#isHeldUp = point === undefined && (await freeBytes()) >= LIMITS.diskFreeBytesMin;
       // Cancel running digests, which can be repeated. On a large table they would block writes for minutes.
@@ -134,15 +138,15 @@ export class Checkpointer {
       return point;
     } catch (error) {
       if (!isDiskFull(error)) throw error;
-      this.#trouble.note(error);
+      this.#diskFullWarning.note(error);
       // Return to the lower limit: the log must not use up the space that a checkpoint needs.
       this.#isHeldUp = false;
-      const refusal = new ShiplogError(
+      this.#lastRefusal = new ShiplogError(
         'disk-full',
         `the log can not grow before there is space for a checkpoint: ${error.message}`,
         { cause: error, retryAfterS: 5 },
       );
-      for (const waiter of this.#roomWaiters.splice(0)) waiter.reject(refusal);
+      this.#progress.fire();
       return undefined;
     }
   }
@@ -160,7 +164,7 @@ export class Checkpointer {
   beginStop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();
-    for (const waiter of this.#roomWaiters.splice(0)) waiter.resolve();
+    this.#progress.fire();
   }
 
   /** Waits for a running checkpoint. */

@@ -66,7 +66,7 @@ export class ClusterTime {
   }
 
   /** Adjusts this clock to the cluster time that another node has just sent. */
-  hear(primaryMs: number): void {
+  syncTo(primaryMs: number): void {
     this.#advance();
     const isOwnGuess = !this.#isKnown;
     // A heartbeat that waited in a socket during a suspend would bring expired keys back.
@@ -82,7 +82,7 @@ export class ClusterTime {
   }
 
   /** Moves cluster time forward to a timestamp from the log, if that is later. */
-  hasBeen(ms: number): void {
+  advanceTo(ms: number): void {
     this.#advance();
     this.#ms = Math.max(this.#ms, ms);
   }
@@ -96,20 +96,20 @@ export class ClusterTime {
       this.#ms += suspendedMs;
       this.#wakingUntilMs = atMs + LATE_MS_MAX;
     }
-    const passedMs = atMs - this.#atMs;
-    if (passedMs <= 0) return;
+    const elapsedMs = atMs - this.#atMs;
+    if (elapsedMs <= 0) return;
     this.#atMs = atMs;
-    this.#ms += passedMs;
+    this.#ms += elapsedMs;
     if (leads()) {
       this.#isKnown = true;
       this.#aheadMs = 0;
       const missingMs = wallMs - this.#ms;
       // The wall clock has a resolution of one millisecond, so ignore smaller differences.
       if (Math.abs(missingMs) > 1) {
-        this.#ms += Math.sign(missingMs) * Math.min(Math.abs(missingMs), PRIMARY_SHARE * passedMs);
+        this.#ms += Math.sign(missingMs) * Math.min(Math.abs(missingMs), PRIMARY_SHARE * elapsedMs);
       }
     } else if (this.#aheadMs > 0) {
-      const givenBackMs = Math.min(this.#aheadMs, REPLICA_SHARE * passedMs);
+      const givenBackMs = Math.min(this.#aheadMs, REPLICA_SHARE * elapsedMs);
       this.#aheadMs -= givenBackMs;
       this.#ms -= givenBackMs;
     }

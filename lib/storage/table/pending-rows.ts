@@ -83,7 +83,7 @@ export class PendingRows {
     { payload, firstLsn, lastLsn, epochNumber, wallMs, chain }: Batch,
     onOperation: (bytes: Buffer, operation: OperationCursor, hash: number, lsn: number) => void,
   ): void {
-    this.#makeRoom(payload.length);
+    this.#allocate(payload.length);
     const start = this.#length;
     this.#length += payload.copy(this.#bytes, start);
     this.#batches.push({
@@ -127,7 +127,7 @@ export class PendingRows {
    * Returns the pending idempotency record of a request, if there is one.
    * @param requestId 16 bytes.
    */
-  answerTo(requestId: Buffer): IdempotencyRecord | undefined {
+  idempotencyRecordOf(requestId: Buffer): IdempotencyRecord | undefined {
     if (this.#usedSlots === 0) return undefined;
     const slot = this.#slotOf(
       requestId,
@@ -155,7 +155,7 @@ export class PendingRows {
     return this.#batches[0]!.batch.firstLsn;
   }
 
-  #makeRoom(bytes: number): void {
+  #allocate(bytes: number): void {
     const needed = this.#length + bytes;
     if (needed <= this.#bytes.length) return;
     const larger = Buffer.allocUnsafeSlow(Math.max(needed, 2 * this.#bytes.length));
@@ -180,7 +180,7 @@ export class PendingRows {
    * slot where it belongs.
    * @param isRequestId true to look for an idempotency record instead of a row.
    */
-  #slotOf(source: Uint8Array, start: number, end: number, hash: number, isAnswer: boolean): number {
+  #slotOf(source: Uint8Array, start: number, end: number, hash: number, isRequestId: boolean): number {
     const slots = this.#slots;
     const found = this.#found;
     let slot = this.#firstSlotOf(hash);
@@ -190,7 +190,7 @@ export class PendingRows {
       if (slots[slot + HASH] === hash) {
         found.goTo(reference - 1);
         if (
-          found.isAnswer === isAnswer &&
+          found.isAnswer === isRequestId &&
           found.valueStart - found.keyStart === end - start &&
           isSameKey(this.#bytes, found.keyStart, source, start, end)
         ) {

@@ -36,7 +36,7 @@ export function formatDigest(sum: number): string {
 export interface DigestSums {
   /** The sum of all rows. Undefined until the first scan has finished. */
   readonly all: number | undefined;
-  readonly passed: number;
+  readonly scanned: number;
 }
 
 export class RollingDigest {
@@ -44,9 +44,9 @@ export class RollingDigest {
   readonly #remembered = new RememberedRows();
   #sums: DigestSums;
   #allChange = 0;
-  #passedChange = 0;
+  #scannedChange = 0;
   /** The current scan has read the rows up to this id. */
-  #passedRowId = 0;
+  #scannedRowId = 0;
 
   /**
    * @param readRow returns the digest of a row as the table currently stores it.
@@ -54,7 +54,7 @@ export class RollingDigest {
    */
   constructor(readRow: (rowId: number) => number, sum?: number) {
     this.#readRow = readRow;
-    this.#sums = { all: sum, passed: 0 };
+    this.#sums = { all: sum, scanned: 0 };
   }
 
   /** The sum of all rows as of the last `settle`. Undefined until the first scan has finished. */
@@ -62,8 +62,8 @@ export class RollingDigest {
     return this.#sums.all;
   }
 
-  get passedRowId(): number {
-    return this.#passedRowId;
+  get scannedRowId(): number {
+    return this.#scannedRowId;
   }
 
   /** The sum in hexadecimal as of the last `settle`. Null until the first scan has finished. */
@@ -73,50 +73,50 @@ export class RollingDigest {
 
   /** Records a change of a row; call it before writing the row. For a delete, `digest` is 0. */
   note(rowId: number, digest: number, isNew: boolean): void {
-    const isPassed = rowId <= this.#passedRowId;
+    const isScanned = rowId <= this.#scannedRowId;
     // The first scan has not reached this row yet, and will read its new content.
-    if (this.#sums.all === undefined && !isPassed) return;
+    if (this.#sums.all === undefined && !isScanned) return;
     const change = digest - (isNew ? 0 : this.#remembered.get(rowId) || this.#readRow(rowId));
     this.#allChange += change;
-    if (isPassed) this.#passedChange += change;
+    if (isScanned) this.#scannedChange += change;
     this.#remembered.set(rowId, digest);
   }
 
   /** Adds the recorded changes to the sums, after their transaction has committed. */
   settle(): void {
-    const { all, passed } = this.#sums;
+    const { all, scanned } = this.#sums;
     this.#sums = {
       all: all === undefined ? undefined : addDigests(all, this.#allChange),
-      passed: addDigests(passed, this.#passedChange),
+      scanned: addDigests(scanned, this.#scannedChange),
     };
     this.#allChange = 0;
-    this.#passedChange = 0;
+    this.#scannedChange = 0;
   }
 
   /** Discards the recorded changes, after their transaction was rolled back. */
   forget(): void {
     this.#allChange = 0;
-    this.#passedChange = 0;
+    this.#scannedChange = 0;
     this.#remembered.clear();
   }
 
   /** Adds the next row that the scan has read. */
-  pass(rowId: number, digest: number): void {
+  scan(rowId: number, digest: number): void {
     if (this.#sums.all === undefined) this.#remembered.set(rowId, digest);
-    this.#passedChange += digest;
-    this.#passedRowId = rowId;
+    this.#scannedChange += digest;
+    this.#scannedRowId = rowId;
   }
 
   /**
    * Ends the current scan.
    * @returns whether its sum equals the sum that writes have maintained; null after the first scan.
    */
-  endPass(): boolean | null {
+  endScan(): boolean | null {
     this.settle();
-    const { all, passed } = this.#sums;
-    this.#sums = { all: all ?? passed, passed: 0 };
-    this.#passedRowId = 0;
-    return all === undefined ? null : all === passed;
+    const { all, scanned } = this.#sums;
+    this.#sums = { all: all ?? scanned, scanned: 0 };
+    this.#scannedRowId = 0;
+    return all === undefined ? null : all === scanned;
   }
 }
 

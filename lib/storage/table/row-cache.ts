@@ -207,7 +207,7 @@ export class RowCache {
   }
 
   /** Applies a put or delete to the cached entry of its key. An uncached key stays uncached. */
-  renew(
+  update(
     source: Buffer,
     { isPut, keyStart, valueStart, end, expiresAtMs }: OperationCursor,
     hash: number,
@@ -241,7 +241,7 @@ export class RowCache {
     const keyBytes = end - start;
     const size = entrySize(keyBytes, valueBytes);
     if (size > this.#entryWordsMax) return undefined;
-    const place = this.#makeRoom(size);
+    const place = this.#allocate(size);
     this.#words[place + HASH] = hash;
     this.#words[place + SIZES] = valueBytes * KEY_SIZE_FACTOR + keyBytes;
     this.#setNumbers(place, numbers);
@@ -333,14 +333,14 @@ export class RowCache {
     const size = this.#entrySizeAt(place);
     this.#clearSlot(place);
     // The new place may overlap the old one. That is safe: allocating writes nothing to the ring.
-    const newPlace = this.#makeRoom(size);
+    const newPlace = this.#allocate(size);
     this.#words.copyWithin(newPlace, place, place + size);
     this.#setSlot(hash, newPlace);
     return newPlace;
   }
 
   /** Allocates `size` words at the head, evicting the oldest entries, and returns their place. */
-  #makeRoom(size: number): number {
+  #allocate(size: number): number {
     if (this.#head + size > this.#words.length) {
       // An entry is never split.
       this.#forgetBefore(this.#lapEnd);

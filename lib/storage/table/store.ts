@@ -120,7 +120,7 @@ export interface Store {
    * Returns the applied idempotency record of a request, if there is one.
    * @param requestId 16 bytes.
    */
-  answerTo(requestId: Buffer): IdempotencyRecord | undefined;
+  idempotencyRecordOf(requestId: Buffer): IdempotencyRecord | undefined;
 
   /**
    * Returns up to `countMax` keys whose deadline is at or before `untilMs`, starting after `after`. They are
@@ -188,7 +188,7 @@ export interface Store {
    * @returns whether more steps are needed.
    * @throws ShiplogError `store-failed` or `disk-full`; the next call starts over.
    */
-  renew(): Promise<boolean>;
+  vacuum(): Promise<boolean>;
 
   /** Number of rows, by a full count: for humans, not for hot paths. */
   countRows(): Promise<number>;

@@ -8,12 +8,12 @@ import type { EpochHistory } from '../../protocol/epoch-history.ts';
 
 const POINTS_MAX = 32;
 /** The number of digests in a heartbeat. It exceeds the number of transactions in a second. */
-const TOLD_POINTS_MAX = 4;
+const SENT_POINTS_MAX = 4;
 
 export class TableAgreement {
   readonly #history: () => EpochHistory;
   #own: readonly DigestPoint[] = [];
-  #primarys: readonly (DigestPoint & { readonly epochId: string })[] = [];
+  #primaryPoints: readonly (DigestPoint & { readonly epochId: string })[] = [];
   #comparedLsn = 0;
   #finding: TableFinding | undefined;
 
@@ -28,13 +28,13 @@ export class TableAgreement {
 
   /** Drops the former primary's digests and the result: its table may have been the wrong one. */
   forgetPrimary(): void {
-    this.#primarys = [];
+    this.#primaryPoints = [];
     this.#finding = undefined;
   }
 
   /** This node's latest digests, which it sends to its replicas. */
   get newest(): readonly DigestPoint[] {
-    return this.#own.slice(-TOLD_POINTS_MAX);
+    return this.#own.slice(-SENT_POINTS_MAX);
   }
 
   noteOwn(point: DigestPoint): void {
@@ -45,15 +45,15 @@ export class TableAgreement {
   /** Records digests that the primary of the epoch `epochId` has sent. */
   notePrimary(points: readonly DigestPoint[], epochId: string): void {
     // A new primary may start at a lower LSN than the previous one reported.
-    const before = this.#primarys.at(-1)?.epochId === epochId ? this.#primarys : [];
-    const news = points.filter(({ lsn }) => lsn > (before.at(-1)?.lsn ?? 0));
-    if (news.length === 0) return;
-    this.#primarys = [...before, ...news.map((point) => ({ ...point, epochId }))].slice(-POINTS_MAX);
+    const before = this.#primaryPoints.at(-1)?.epochId === epochId ? this.#primaryPoints : [];
+    const added = points.filter(({ lsn }) => lsn > (before.at(-1)?.lsn ?? 0));
+    if (added.length === 0) return;
+    this.#primaryPoints = [...before, ...added.map((point) => ({ ...point, epochId }))].slice(-POINTS_MAX);
     this.#compare();
   }
 
   #compare(): void {
-    for (const { lsn, digest, epochId } of this.#primarys) {
+    for (const { lsn, digest, epochId } of this.#primaryPoints) {
       const own = lsn <= this.#comparedLsn ? undefined : this.#own.find((point) => point.lsn === lsn);
       if (own === undefined || !this.#isShared(lsn, epochId)) continue;
       this.#comparedLsn = lsn;

@@ -10,7 +10,6 @@ import { formatPosition } from '../../protocol/position.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import { TableAgreement } from './table-agreement.ts';
-import type { HeartbeatFrame } from '../../cluster/replication/stream-protocol.ts';
 import { TableScrubber } from './table-scrubber.ts';
 import type { RowsCheck, Store } from './store.ts';
 
@@ -20,6 +19,12 @@ export interface TableHealthOptions {
   readonly logger: Logger;
   readonly scrubIntervalMs: number;
   readonly history: () => EpochHistory;
+}
+
+/** The part of a primary's heartbeat that describes its table. */
+export interface PrimaryDigests {
+  readonly digests?: readonly DigestPoint[];
+  readonly epoch: { readonly id: string };
 }
 
 const WHAT_TO_DO =
@@ -71,7 +76,7 @@ export class TableHealth {
     this.#report();
   }
 
-  notePrimary({ digests, epoch }: HeartbeatFrame): void {
+  notePrimary({ digests, epoch }: PrimaryDigests): void {
     if (digests === undefined) return;
     this.#agreement.notePrimary(digests, epoch.id);
     this.#report();

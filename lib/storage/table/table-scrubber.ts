@@ -26,11 +26,11 @@ export class TableScrubber {
   readonly #stopping = new AbortController();
   readonly #running: Promise<void>;
   /** The running scan, or the last one. */
-  #pass: Promise<unknown> = Promise.resolve();
+  #scan: Promise<unknown> = Promise.resolve();
   /** The scan that is queued to start when the running one ends. */
-  #nextPass: Promise<RowsCheck> | undefined;
+  #nextScan: Promise<RowsCheck> | undefined;
   /** The number of callers that wait in `check`. While there are any, scans do not pause. */
-  #askedCount = 0;
+  #waiterCount = 0;
 
   constructor(options: TableScrubberOptions) {
     this.#options = options;
@@ -43,13 +43,13 @@ export class TableScrubber {
    * @throws ShiplogError `store-failed`.
    */
   async check(): Promise<RowsCheck> {
-    this.#askedCount += 1;
+    this.#waiterCount += 1;
     try {
-      const check = await this.#newPass();
+      const check = await this.#queueScan();
       // The very first scan only sets the baseline, so scan again.
-      return check.isSound === null ? await this.#newPass() : check;
+      return check.isSound === null ? await this.#queueScan() : check;
     } finally {
-      this.#askedCount -= 1;
+      this.#waiterCount -= 1;
     }
   }
 
@@ -57,19 +57,19 @@ export class TableScrubber {
     const { clock, intervalMs } = this.#options;
     for (let delayMs = FIRST_DELAY_MS; ; delayMs = intervalMs) {
       await sleep(clock, delayMs, this.#stopping.signal);
-      await this.#newPass().catch(() => {});
+      await this.#queueScan().catch(() => {});
     }
   }
 
-  #newPass(): Promise<RowsCheck> {
-    this.#nextPass ??= this.#pass
+  #queueScan(): Promise<RowsCheck> {
+    this.#nextScan ??= this.#scan
       .catch(() => {})
       .then(() => {
-        this.#pass = this.#nextPass!;
-        this.#nextPass = undefined;
+        this.#scan = this.#nextScan!;
+        this.#nextScan = undefined;
         return this.#readAll();
       });
-    return this.#nextPass;
+    return this.#nextScan;
   }
 
   async #readAll(): Promise<RowsCheck> {
@@ -83,7 +83,7 @@ export class TableScrubber {
           onChecked(check);
           return check;
         }
-        if (this.#askedCount === 0) await sleep(clock, PAUSE_MS, signal);
+        if (this.#waiterCount === 0) await sleep(clock, PAUSE_MS, signal);
       }
     } catch (error) {
       if (!signal.aborted) onUnreadable(error);
@@ -94,6 +94,6 @@ export class TableScrubber {
   async stop(): Promise<void> {
     this.#stopping.abort(new Error('the scrubber was stopped'));
     await this.#running;
-    await this.#pass.catch(() => {});
+    await this.#scan.catch(() => {});
   }
 }

@@ -10,7 +10,7 @@ import type { Logger } from '../../env/observe/logger.ts';
 import type { Store } from './store.ts';
 
 export interface VacuumSchedulerOptions {
-  readonly store: Pick<Store, 'givesSpaceBack' | 'sizeBytes' | 'unusedBytes' | 'renew'>;
+  readonly store: Pick<Store, 'givesSpaceBack' | 'sizeBytes' | 'unusedBytes' | 'vacuum'>;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Returns the free disk space. */
@@ -46,7 +46,7 @@ export class VacuumScheduler {
       delayMs = CHECK_INTERVAL_MS;
       if (!(await this.#isWorthwhile())) continue;
       try {
-        await this.#renew();
+        await this.#vacuum();
       } catch (error) {
         signal.throwIfAborted();
         logger.warn('the table could not move into a file that gives space back; trying again', {
@@ -67,21 +67,21 @@ export class VacuumScheduler {
     );
   }
 
-  async #renew(): Promise<void> {
+  async #vacuum(): Promise<void> {
     const { store, clock, logger, onMoved } = this.#options;
     const unusedBytes = store.unusedBytes();
     logger.info('the table moves into a file that gives the space of deleted rows back', {
       sizeBytes: store.sizeBytes(),
       unusedBytes,
     });
-    while (await store.renew()) await sleep(clock, PAUSE_MS, this.#stopping.signal);
+    while (await store.vacuum()) await sleep(clock, PAUSE_MS, this.#stopping.signal);
     await onMoved();
     logger.info('the table has moved', { sizeBytes: store.sizeBytes(), freedBytes: unusedBytes });
   }
 
   /** Waits for a step that is under way. */
   async stop(): Promise<void> {
-    this.#stopping.abort(new Error('the renewer was stopped'));
+    this.#stopping.abort(new Error('the vacuum scheduler was stopped'));
     await this.#running;
   }
 }

@@ -13,6 +13,7 @@ import { LIMITS, MIB } from '../../base/limits.ts';
 import type { Batch } from '../../protocol/operation.ts';
 import type { OperationCursor } from '../../protocol/operation-codec.ts';
 import type { StoredRow } from '../../protocol/row.ts';
+import { Broadcast } from '../../base/async/broadcast.ts';
 import { Watermark } from '../../base/async/watermark.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import type { Logger } from '../../env/observe/logger.ts';
@@ -30,7 +31,7 @@ export interface VisibleTableOptions {
   /** How long operations may accumulate before they are applied. Default: `LIMITS.applyDelayMs`. */
   readonly applyDelayMs?: number;
   readonly clock: Clock;
-  readonly time: Pick<ClusterTime, 'nowMs' | 'hasBeen'>;
+  readonly time: Pick<ClusterTime, 'nowMs' | 'advanceTo'>;
   readonly logger: Logger;
   readonly metrics: Metrics;
   /** Called after each transaction of the store. */
@@ -89,8 +90,10 @@ export class VisibleTable {
   #failure: Error | undefined;
   /** The error of the last transaction, while the store is out of disk space. */
   #fullDisk: ShiplogError | undefined;
-  #idleWaiters: (() => void)[] = [];
-  #roomWaiters: (() => void)[] = [];
+  /** Fires when the running series of transactions ends. */
+  readonly #idle = new Broadcast();
+  /** Fires after each attempt at a transaction and on a stop, so that waiting callers check again. */
+  readonly #progress = new Broadcast();
 
   constructor(options: VisibleTableOptions) {
     this.#options = options;
@@ -169,14 +172,14 @@ export class VisibleTable {
    * Returns the idempotency record of a request, if the request has been executed before.
    * @param requestId 32 hex digits.
    */
-  answerTo(requestId: string): IdempotencyRecord | undefined {
+  idempotencyRecordOf(requestId: string): IdempotencyRecord | undefined {
     const id = this.#idBytes;
     id.write(requestId, 'hex');
     for (let index = this.#pending.length - 1; index >= 0; index -= 1) {
-      const answer = this.#pending[index]!.answerTo(id);
-      if (answer !== undefined) return answer;
+      const record = this.#pending[index]!.idempotencyRecordOf(id);
+      if (record !== undefined) return record;
     }
-    return this.#options.store.answerTo(id);
+    return this.#options.store.idempotencyRecordOf(id);
   }
 
   /**
@@ -229,7 +232,7 @@ export class VisibleTable {
       this.#newestWallMs = batch.wallMs;
       this.#unappliedBytes += batch.payload.length;
     }
-    this.#options.time.hasBeen(this.#newestWallMs);
+    this.#options.time.advanceTo(this.#newestWallMs);
     this.visible.advance(batches.at(-1)!.lastLsn);
     this.#startApplying();
   }
@@ -259,19 +262,19 @@ export class VisibleTable {
     if (operation.flags !== 0 || operation.isAnswer) {
       this.#writeLevel = Math.max(this.#writeLevel, operation.writeLevel);
     }
-    if (operation.isData) this.#cache.renew(bytes, operation, hash, lsn);
+    if (operation.isData) this.#cache.update(bytes, operation, hash, lsn);
   };
 
   /**
    * Applies backpressure: resolves when at most `bytesMax` of payload are waiting for the store.
    * @throws ShiplogError `disk-full`, `stopping`, or the error with which the store has failed.
    */
-  async room(bytesMax: number = LIMITS.unappliedBytesMax): Promise<void> {
+  async waitForCapacity(bytesMax: number = LIMITS.unappliedBytesMax): Promise<void> {
     while (this.#unappliedBytes > bytesMax) {
       if (this.#failure !== undefined) throw this.#failure;
       if (this.#isStopped) throw new ShiplogError('stopping', 'this node is stopping; ask another one');
       this.#throwIfFull();
-      await new Promise<void>((resolve) => this.#roomWaiters.push(resolve));
+      await this.#progress.next();
     }
   }
 
@@ -287,16 +290,16 @@ export class VisibleTable {
    * @throws ShiplogError `disk-full`.
    */
   async appliedOrFull(lsn: number, signal: AbortSignal): Promise<void> {
-    const givenUp = new AbortController();
-    const reached = this.appliedThrough(lsn, AbortSignal.any([signal, givenUp.signal]));
+    const abandoned = new AbortController();
+    const reached = this.appliedThrough(lsn, AbortSignal.any([signal, abandoned.signal]));
     reached.catch(() => {});
     try {
       while (this.applied.lsn < lsn) {
         this.#throwIfFull();
-        await Promise.race([reached, new Promise<void>((resolve) => this.#roomWaiters.push(resolve))]);
+        await Promise.race([reached, this.#progress.next()]);
       }
     } finally {
-      givenUp.abort();
+      abandoned.abort();
     }
   }
 
@@ -345,13 +348,13 @@ export class VisibleTable {
     this.#isStopped = true;
     this.#delay?.cancel();
     this.#stopping.abort(new Error('the table is stopping'));
-    this.#wakeRoomWaiters();
+    this.#progress.fire();
   }
 
   /** Lets the transaction that is under way finish and begins no other. */
   async stop(): Promise<void> {
     this.beginStop();
-    if (this.#isApplying) await new Promise<void>((resolve) => this.#idleWaiters.push(resolve));
+    if (this.#isApplying) await this.#idle.next();
   }
 
   /**
@@ -417,17 +420,13 @@ export class VisibleTable {
   #fail(error: unknown): void {
     this.#failure = error instanceof Error ? error : new Error(messageOf(error));
     this.#becomeIdle();
-    this.#wakeRoomWaiters();
+    this.#progress.fire();
     this.#options.onFailed(error);
   }
 
   #becomeIdle(): void {
     this.#isApplying = false;
-    for (const resolve of this.#idleWaiters.splice(0)) resolve();
-  }
-
-  #wakeRoomWaiters(): void {
-    for (const resolve of this.#roomWaiters.splice(0)) resolve();
+    this.#idle.fire();
   }
 
   async #applyAll(): Promise<void> {
@@ -440,7 +439,7 @@ export class VisibleTable {
       if (!(await this.#apply(batches))) break;
       for (const { payload } of batches) this.#unappliedBytes -= payload.length;
       if (rows.noteApplied(batches.length)) this.#forgetOldest();
-      this.#wakeRoomWaiters();
+      this.#progress.fire();
       this.applied.advance(batches.at(-1)!.lastLsn);
       this.#options.onApplied();
       await this.#beginDigests();
@@ -495,7 +494,7 @@ export class VisibleTable {
           logger.warn('the store has no disk space; trying again', { retryMs: LIMITS.diskFullRetryMs });
         }
         this.#fullDisk = error;
-        this.#wakeRoomWaiters();
+        this.#progress.fire();
       },
     });
   }

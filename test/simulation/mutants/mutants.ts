@@ -857,7 +857,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'storage/table/cluster-time.ts',
-        from: 'Math.min(Math.abs(missingMs), PRIMARY_SHARE * passedMs)',
+        from: 'Math.min(Math.abs(missingMs), PRIMARY_SHARE * elapsedMs)',
         to: 'Math.max(Math.abs(missingMs), PRIMARY_SHARE * 0)',
       },
     ],
@@ -922,7 +922,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'storage/table/visible-table.ts',
-        from: '    return this.#options.store.answerTo(id);\n',
+        from: '    return this.#options.store.idempotencyRecordOf(id);\n',
         to: '    return undefined;\n',
       },
     ],

@@ -17,7 +17,7 @@ describe('RowHints', () => {
   });
 
   function giveAll(keyCount: number): void {
-    hints.makeRoomFor(keyCount);
+    hints.growTo(keyCount);
     for (let rowId = 1; rowId <= keyCount; rowId += 1) hints.set(`key:${rowId}`, rowId);
   }
 
@@ -43,7 +43,7 @@ describe('RowHints', () => {
 
   it('keeps as many as it has room for, and makes no less room', () => {
     giveAll(KEY_COUNT);
-    hints.makeRoomFor(10);
+    hints.growTo(10);
     expect(hintedShare(hints, KEY_COUNT)).to.be.above(0.9);
     const small = new RowHints();
     for (let rowId = 1; rowId <= KEY_COUNT; rowId += 1) small.set(`key:${rowId}`, rowId);

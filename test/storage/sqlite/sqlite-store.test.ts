@@ -394,7 +394,7 @@ describe('SqliteStore', () => {
       return answersOf(batch);
     };
     const isKept = (lsn: number): boolean =>
-      store.answerTo(Buffer.from(lsn.toString(16).padStart(32, '0'), 'hex')) !== undefined;
+      store.idempotencyRecordOf(Buffer.from(lsn.toString(16).padStart(32, '0'), 'hex')) !== undefined;
     let store = await SqliteStore.open({ path, idempotencyBounds: { keptMs: 1_000, countMax: 500 } });
     await store.apply([log.beginEpoch(1)]);
     const first = await apply(300, 10_000);

@@ -80,8 +80,8 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
     });
 
     it('keeps the first answers to requests, in copies too, and none of them is a row', async () => {
-      const ask = (from: Store, id: string): ReturnType<Store['answerTo']> =>
-        from.answerTo(Buffer.from(id.repeat(32), 'hex'));
+      const ask = (from: Store, id: string): ReturnType<Store['idempotencyRecordOf']> =>
+        from.idempotencyRecordOf(Buffer.from(id.repeat(32), 'hex'));
       await store.apply([log.beginEpoch(1), log.write(put('a', '1'))]);
       expect(ask(store, 'a')).to.equal(undefined);
       await store.apply([

@@ -83,7 +83,7 @@ describe('a table that an earlier release made', () => {
     const [sizeBefore, unusedBytes] = [statSync(path).size, store.unusedBytes()];
     expect([store.givesSpaceBack, unusedBytes > sizeBefore / 3]).to.deep.equal([false, true]);
     let rounds = 0;
-    for (; await store.renew(); rounds += 1) {
+    for (; await store.vacuum(); rounds += 1) {
       // Rows that were moved, that were not yet, and new ones.
       await write([0, KEYS - 10, KEYS / 2 + rounds, KEYS + 1], `round ${rounds}`);
       await remove([KEYS / 2 + 100 + rounds, KEYS - 21 - rounds, KEYS + 1]);
@@ -116,11 +116,11 @@ describe('a table that an earlier release made', () => {
       store.apply([log.write(...some.map((requestId) => ({ ...answer('a'), requestId })))]);
     await write(ids.slice(0, 2_900));
     const firstLsn = log.lsn - 2_900 + 1;
-    await store.renew();
+    await store.vacuum();
     await write(ids.slice(2_900));
-    while (await store.renew());
+    while (await store.vacuum());
     expect(store.givesSpaceBack).to.equal(true);
-    expect(ids.map((id) => store.answerTo(Buffer.from(id, 'hex'))?.lsn)).to.deep.equal(
+    expect(ids.map((id) => store.idempotencyRecordOf(Buffer.from(id, 'hex'))?.lsn)).to.deep.equal(
       ids.map((_, index) => firstLsn + index),
     );
     await expectAllRows();
@@ -128,23 +128,23 @@ describe('a table that an earlier release made', () => {
 
   it('waits in the old file while a copy of it is being read', async () => {
     const copy = await store.copyTable(join(directory, 'copy.sqlite'));
-    for (let step = 0; step < 10; step += 1) expect(await store.renew()).to.equal(true);
+    for (let step = 0; step < 10; step += 1) expect(await store.vacuum()).to.equal(true);
     await copy.close();
-    while (await store.renew());
+    while (await store.vacuum());
     await expectAllRows();
   });
 
   it('stays as it is where the new file can not be written, and moves later', async () => {
     mkdirSync(`${path}-next`);
-    expect(await rejectionOf(store.renew())).to.include({ code: 'store-failed' });
+    expect(await rejectionOf(store.vacuum())).to.include({ code: 'store-failed' });
     await write([1], 'later');
     rmdirSync(`${path}-next`);
-    while (await store.renew());
+    while (await store.vacuum());
     await expectAllRows();
   });
 
   it('removes what a crash has left of the new file', async () => {
-    await store.renew();
+    await store.vacuum();
     const part = readFileSync(`${path}-next`);
     await store.close();
     expect(readdirSync(directory)).to.deep.equal(['table.sqlite']);

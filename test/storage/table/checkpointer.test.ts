@@ -98,10 +98,10 @@ describe('Checkpointer', () => {
     );
     state.uncheckpointedBytes = LIMITS.uncheckpointedBytesMax + 1;
     await apply(100);
-    await clock.until(checkpointer.room());
+    await clock.until(checkpointer.waitForCapacity());
     state.uncheckpointedBytes = LIMITS.uncheckpointedBytesDuringCopyMax + 1;
     let hasRoom = false;
-    const room = checkpointer.room().then(() => (hasRoom = true));
+    const room = checkpointer.waitForCapacity().then(() => (hasRoom = true));
     const { calls } = state;
     await clock.advance(10_000);
     expect(hasRoom).to.equal(false);
@@ -117,7 +117,7 @@ describe('Checkpointer', () => {
     state.freeBytes = LIMITS.diskFreeBytesMin - 1;
     await apply(100);
     let hasRoom = false;
-    const room = checkpointer.room().then(() => (hasRoom = true));
+    const room = checkpointer.waitForCapacity().then(() => (hasRoom = true));
     await clock.advance(10_000);
     expect(hasRoom).to.equal(false);
     state.freeBytes += 1;
@@ -132,10 +132,10 @@ describe('Checkpointer', () => {
     });
     state.uncheckpointedBytes = LIMITS.uncheckpointedBytesMax + 1;
     await apply(100);
-    await clock.until(checkpointer.room());
+    await clock.until(checkpointer.waitForCapacity());
     isCopying = false;
     await clock.advance(1_000);
-    expect(await rejectionOf(checkpointer.room())).to.include({ code: 'disk-full' });
+    expect(await rejectionOf(checkpointer.waitForCapacity())).to.include({ code: 'disk-full' });
   });
 
   it('says once that the disk is full, however often it tries, and again when it is so again', async () => {
@@ -184,12 +184,12 @@ describe('Checkpointer', () => {
       checkpointedLsn: 0,
       uncheckpointedBytes: LIMITS.uncheckpointedBytesMax + 1,
     });
-    expect(await rejectionOf(checkpointer.room())).to.include({ code: 'disk-full', status: 507 });
+    expect(await rejectionOf(checkpointer.waitForCapacity())).to.include({ code: 'disk-full', status: 507 });
     isFull = false;
-    await clock.until(checkpointer.room());
+    await clock.until(checkpointer.waitForCapacity());
     expect(points).to.deep.equal([500]);
     state.uncheckpointedBytes = LIMITS.uncheckpointedBytesMax + 1;
-    const waiting = rejectionOf(checkpointer.room());
+    const waiting = rejectionOf(checkpointer.waitForCapacity());
     checkpointer.beginStop();
     expect(await waiting).to.include({ code: 'stopping' });
   });
@@ -197,7 +197,7 @@ describe('Checkpointer', () => {
   it('begins at once where somebody waits for room and something was applied', async () => {
     const { checkpointer, clock, apply, points, state } = checkpointerUnderTest();
     state.uncheckpointedBytes = LIMITS.uncheckpointedBytesMax + 1;
-    const room = checkpointer.room();
+    const room = checkpointer.waitForCapacity();
     await apply(1);
     await clock.until(room);
     expect(points).to.deep.equal([1]);

@@ -34,7 +34,7 @@ describe('the time of the cluster', () => {
     for (const byMs of [HOUR_MS, -HOUR_MS]) {
       const { clock, time } = timeOf('replica');
       const primaryMs = clock.wallMs() + byMs;
-      time.hear(primaryMs);
+      time.syncTo(primaryMs);
       expect(time.nowMs()).to.equal(primaryMs);
       clock.jumpWall(-7 * byMs);
       await clock.advance(HOUR_MS);
@@ -45,21 +45,21 @@ describe('the time of the cluster', () => {
   it('is not put back by a heartbeat that was long on its way', async () => {
     const { clock, time } = timeOf('replica');
     const beganMs = clock.wallMs();
-    time.hear(beganMs);
+    time.syncTo(beganMs);
     await clock.advance(5_000);
-    time.hear(beganMs + 1_000);
+    time.syncTo(beganMs + 1_000);
     expect(time.nowMs()).to.equal(beganMs + 5_000);
     await clock.advance(1_000);
-    time.hear(beganMs + 6_000);
+    time.syncTo(beganMs + 6_000);
     expect(time.nowMs(), 'the next one puts it right').to.equal(beganMs + 6_000);
   });
 
   it('is put right at once where this node was wrong by more than any message can be late', () => {
     const { clock, state, time } = timeOf('primary');
     const beganMs = time.nowMs();
-    time.hasBeen(beganMs + HOUR_MS);
+    time.advanceTo(beganMs + HOUR_MS);
     state.leads = false;
-    time.hear(clock.wallMs());
+    time.syncTo(clock.wallMs());
     expect(time.nowMs()).to.equal(beganMs);
   });
 
@@ -67,7 +67,7 @@ describe('the time of the cluster', () => {
     for (const byMs of [HOUR_MS, -HOUR_MS]) {
       const { clock, state, time } = timeOf('replica');
       const beganMs = clock.wallMs() + byMs;
-      time.hear(beganMs);
+      time.syncTo(beganMs);
       state.leads = true;
       await clock.advance(10_000);
       expect(time.nowMs() - beganMs).to.be.closeTo(10_000, 101);
@@ -77,7 +77,7 @@ describe('the time of the cluster', () => {
   for (const role of ['primary', 'replica'] as const) {
     it(`counts a suspend of a ${role} at once, and only once`, async () => {
       const { clock, time } = timeOf(role);
-      time.hear(clock.wallMs());
+      time.syncTo(clock.wallMs());
       clock.suspend(8 * HOUR_MS);
       expect(time.nowMs()).to.equal(clock.wallMs());
       await clock.advance(1_000);
@@ -99,9 +99,9 @@ describe('the time of the cluster', () => {
   it('is not put back by a heartbeat from before a suspend', async () => {
     const { clock, time } = timeOf('replica');
     const beganMs = clock.wallMs();
-    time.hear(beganMs);
+    time.syncTo(beganMs);
     clock.suspend(8 * HOUR_MS);
-    time.hear(beganMs);
+    time.syncTo(beganMs);
     await clock.advance(HOUR_MS);
     expect(time.nowMs()).to.equal(clock.wallMs());
   });
@@ -109,19 +109,19 @@ describe('the time of the cluster', () => {
   it('returns to the time of a primary that has not counted the suspend', async () => {
     const { clock, time } = timeOf('replica');
     const beganMs = clock.wallMs();
-    time.hear(beganMs);
+    time.syncTo(beganMs);
     clock.suspend(8 * HOUR_MS);
-    time.hear(beganMs);
+    time.syncTo(beganMs);
     await clock.advance(20_000);
-    time.hear(beganMs + 20_000);
+    time.syncTo(beganMs + 20_000);
     expect(time.nowMs()).to.equal(beganMs + 20_000);
   });
 
   it('is never before what is in the log', () => {
     const { clock, time } = timeOf('primary');
-    time.hasBeen(clock.wallMs() + 5_000);
+    time.advanceTo(clock.wallMs() + 5_000);
     expect(time.nowMs()).to.equal(clock.wallMs() + 5_000);
-    time.hasBeen(clock.wallMs());
+    time.advanceTo(clock.wallMs());
     expect(time.nowMs()).to.equal(clock.wallMs() + 5_000);
   });
 
@@ -135,7 +135,7 @@ describe('the time of the cluster', () => {
     await fc.assert(
       fc.asyncProperty(fc.array(step, { maxLength: 40 }), async (steps) => {
         const { clock, state, time } = timeOf('replica');
-        time.hear(clock.wallMs());
+        time.syncTo(clock.wallMs());
         let lastMs = time.nowMs();
         for (const { passMs, jumpMs, delayMs, leads } of steps) {
           state.leads = leads;
@@ -143,7 +143,7 @@ describe('the time of the cluster', () => {
           await clock.advance(passMs);
           const nowMs = time.nowMs();
           expect(nowMs - lastMs).to.be.within(Math.floor(passMs * 0.95) - 1, Math.ceil(passMs * 1.01) + 1);
-          if (!leads) time.hear(nowMs - delayMs);
+          if (!leads) time.syncTo(nowMs - delayMs);
           expect(time.nowMs()).to.be.at.least(nowMs);
           lastMs = time.nowMs();
         }

@@ -40,15 +40,15 @@ describe('PendingRows', () => {
       log.write(put(key, '1'), { ...answer('a', '{"absent":true}'), requestId }, put('b', '2')),
       ignore,
     );
-    expect(rows.answerTo(Buffer.from(key))).to.deep.equal({
+    expect(rows.idempotencyRecordOf(Buffer.from(key))).to.deep.equal({
       lsn: 2,
       fingerprint: '0'.repeat(16),
       outcome: '{"absent":true}',
     });
     expect(find(rows, key)).to.deep.equal(row('1', 1));
-    expect(rows.answerTo(Buffer.from('0'.repeat(16)))).to.equal(undefined);
+    expect(rows.idempotencyRecordOf(Buffer.from('0'.repeat(16)))).to.equal(undefined);
     rows.add(log.write(del(key)), ignore);
-    expect([find(rows, key), rows.answerTo(Buffer.from(key))?.lsn]).to.deep.equal([null, 2]);
+    expect([find(rows, key), rows.idempotencyRecordOf(Buffer.from(key))?.lsn]).to.deep.equal([null, 2]);
   });
 
   it('gives back its batches as they were, and says of each row where it stands', () => {

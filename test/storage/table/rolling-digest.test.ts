@@ -27,7 +27,7 @@ describe('RollingDigest', () => {
       digest.note(rowId, next, !rows.has(rowId));
       rows.set(rowId, next);
     };
-    expect(digest.endPass()).to.equal(null);
+    expect(digest.endScan()).to.equal(null);
     // Each on a page of its own, and there are more pages than it keeps.
     const rowIds = Array.from({ length: 5000 }, (_, index) => 1 + index * 4096);
     for (const rowId of rowIds) write(rowId, 'before');
@@ -35,7 +35,7 @@ describe('RollingDigest', () => {
     for (const rowId of rowIds) write(rowId, 'after');
     digest.settle();
     expect(readCount).to.be.within(904, 5000);
-    for (const rowId of rowIds) digest.pass(rowId, rows.get(rowId)!);
-    expect(digest.endPass()).to.equal(true);
+    for (const rowId of rowIds) digest.scan(rowId, rows.get(rowId)!);
+    expect(digest.endScan()).to.equal(true);
   });
 });

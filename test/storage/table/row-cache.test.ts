@@ -45,7 +45,7 @@ class TextCache {
         };
   }
 
-  renew(key: string, { value, lsn, expiresAtMs }: StoredRow): void {
+  update(key: string, { value, lsn, expiresAtMs }: StoredRow): void {
     this.#note({ kind: 'put', key, value, ...(expiresAtMs !== null && { expiresAtMs }) }, lsn);
   }
 
@@ -57,7 +57,7 @@ class TextCache {
     const bytes = Buffer.concat([Buffer.from('before'), encodeOperations([operation])]);
     const cursor = new OperationCursor(bytes, 6);
     cursor.next();
-    this.#cache.renew(bytes, cursor, hashOfKey(bytes, cursor.keyStart, cursor.valueStart), lsn);
+    this.#cache.update(bytes, cursor, hashOfKey(bytes, cursor.keyStart, cursor.valueStart), lsn);
   }
 }
 
@@ -67,8 +67,8 @@ describe('RowCache', () => {
     cache.keep('a');
     cache.keep('b');
     expect(cache.get('a')).to.equal(null);
-    cache.renew('a', row('', 7));
-    cache.renew('b', row('1', 8));
+    cache.update('a', row('', 7));
+    cache.update('b', row('1', 8));
     expect([cache.get('a'), cache.get('b')]).to.deep.equal([row('', 7), row('1', 8)]);
   });
 
@@ -106,7 +106,7 @@ describe('RowCache', () => {
     );
     const step = fc.record({
       key,
-      does: fc.constantFrom('keep', 'keep', 'keep', 'renew', 'renew', 'drop', 'get', 'find'),
+      does: fc.constantFrom('keep', 'keep', 'keep', 'update', 'update', 'drop', 'get', 'find'),
       value: fc.oneof(fc.string({ unit: 'grapheme', maxLength: 40 }), fc.constant('x'.repeat(900))),
       lsn: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
       expiresAtMs: fc.option(fc.maxSafeNat()),
@@ -124,8 +124,8 @@ describe('RowCache', () => {
             if (does === 'keep') {
               cache.keep(key, { value, lsn, expiresAtMs });
               truth.set(key, { value, lsn, expiresAtMs });
-            } else if (does === 'renew') {
-              cache.renew(key, { value, lsn, expiresAtMs });
+            } else if (does === 'update') {
+              cache.update(key, { value, lsn, expiresAtMs });
               truth.set(key, { value, lsn, expiresAtMs });
             } else if (does === 'drop') {
               cache.drop(key);
@@ -197,12 +197,12 @@ describe('RowCache', () => {
 
   it('renews what it has, whatever the size, and nothing else', () => {
     const cache = new TextCache(10_000);
-    cache.renew('a', row('1'));
+    cache.update('a', row('1'));
     expect(cache.get('a')).to.equal(undefined);
     cache.keep('a', row('1'));
-    for (const renewed of [row('2', 2), row('longer', 3), row('', 2 ** 40)]) {
-      cache.renew('a', renewed);
-      expect(cache.get('a')).to.deep.equal(renewed);
+    for (const updated of [row('2', 2), row('longer', 3), row('', 2 ** 40)]) {
+      cache.update('a', updated);
+      expect(cache.get('a')).to.deep.equal(updated);
     }
   });
 

@@ -22,14 +22,14 @@ function renewerUnderTest({
     moves: 0,
     failure: undefined as Error | undefined,
   };
-  const renewer = new VacuumScheduler({
+  const vacuumScheduler = new VacuumScheduler({
     store: {
       get givesSpaceBack() {
         return state.givesSpaceBack;
       },
       sizeBytes: () => state.usedBytes,
       unusedBytes: () => state.unusedBytes,
-      renew: () => {
+      vacuum: () => {
         if (state.failure !== undefined) return Promise.reject(state.failure);
         state.steps += 1;
         state.givesSpaceBack = state.steps === 3;
@@ -44,53 +44,53 @@ function renewerUnderTest({
       return Promise.resolve();
     },
   });
-  return { clock, state, warnings, renewer };
+  return { clock, state, warnings, vacuumScheduler };
 }
 
 describe('VacuumScheduler', () => {
   it('moves a table of which a tenth is unused, and then has nothing left to do', async () => {
-    const { clock, state, renewer } = renewerUnderTest({ unusedBytes: 100 * MIB });
+    const { clock, state, vacuumScheduler } = renewerUnderTest({ unusedBytes: 100 * MIB });
     await clock.advance(60_000);
     expect(state.steps).to.equal(0);
     state.unusedBytes = 200 * MIB;
     await clock.advance(60_000);
     expect(state.steps).to.equal(3);
     expect(state.moves, 'times that somebody was told').to.equal(1);
-    await renewer.stop();
+    await vacuumScheduler.stop();
   });
 
   it('waits until the disk has room for what is used', async () => {
-    const { clock, state, renewer } = renewerUnderTest({ freeBytes: GIB });
+    const { clock, state, vacuumScheduler } = renewerUnderTest({ freeBytes: GIB });
     await clock.advance(60_000);
     expect(state.steps).to.equal(0);
     state.freeBytes = 2 * GIB;
     await clock.advance(60_000);
     expect(state.steps).to.equal(3);
-    await renewer.stop();
+    await vacuumScheduler.stop();
   });
 
   it('says when a table can not move, and tries again later', async () => {
-    const { clock, state, warnings, renewer } = renewerUnderTest();
+    const { clock, state, warnings, vacuumScheduler } = renewerUnderTest();
     state.failure = new Error('no room');
     await clock.advance(60_000);
     expect(warnings).to.have.length(1);
     state.failure = undefined;
     await clock.advance(10 * 60_000);
     expect(state.steps).to.equal(3);
-    await renewer.stop();
+    await vacuumScheduler.stop();
   });
 
   it('leaves a table alone that gives space back by itself', async () => {
-    const { clock, state, renewer } = renewerUnderTest({ givesSpaceBack: true });
+    const { clock, state, vacuumScheduler } = renewerUnderTest({ givesSpaceBack: true });
     await clock.advance(60_000);
     expect(state.steps).to.equal(0);
-    await renewer.stop();
+    await vacuumScheduler.stop();
   });
 
   it('stops in the middle', async () => {
-    const { clock, state, warnings, renewer } = renewerUnderTest();
+    const { clock, state, warnings, vacuumScheduler } = renewerUnderTest();
     await clock.advance(5_001);
-    await renewer.stop();
+    await vacuumScheduler.stop();
     await clock.advance(60_000);
     expect([state.steps, warnings]).to.deep.equal([1, []]);
   });

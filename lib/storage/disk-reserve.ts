@@ -8,13 +8,13 @@ import { MIB } from '../base/limits.ts';
 import type { Store } from './table/store.ts';
 import type { VisibleTable } from './table/visible-table.ts';
 
-export interface DiskRoomOptions {
+export interface DiskReserveOptions {
   readonly store: Pick<Store, 'freeBytes' | 'sizeBytes' | 'growthBytes'>;
   readonly table: Pick<VisibleTable, 'unappliedBytes'>;
   /** Asks the file system how many bytes are free now. */
   readonly freeBytes: () => Promise<number>;
   /** Called whenever writes are refused. */
-  readonly onShort: () => void;
+  readonly onRefused: () => void;
 }
 
 const DELETES_BYTES = 16 * MIB;
@@ -24,10 +24,10 @@ const DELETES_BYTES = 16 * MIB;
  */
 const COPIES = 3;
 
-export class DiskRoom {
-  readonly #options: DiskRoomOptions;
+export class DiskReserve {
+  readonly #options: DiskReserveOptions;
 
-  constructor(options: DiskRoomOptions) {
+  constructor(options: DiskReserveOptions) {
     this.#options = options;
   }
 
@@ -36,18 +36,18 @@ export class DiskRoom {
    * usual case that plenty of space is free.
    */
   refusal(): Promise<ShiplogError | undefined> | undefined {
-    return this.#leftOf(this.#options.store.freeBytes) >= DELETES_BYTES ? undefined : this.#look();
+    return this.#leftOf(this.#options.store.freeBytes) >= DELETES_BYTES ? undefined : this.#measure();
   }
 
-  async #look(): Promise<ShiplogError | undefined> {
-    const { store, freeBytes, onShort } = this.#options;
+  async #measure(): Promise<ShiplogError | undefined> {
+    const { store, freeBytes, onRefused } = this.#options;
     // A table that is smaller than the reserve needs only its own size to be deleted.
     const keptBytes = Math.min(DELETES_BYTES, store.sizeBytes());
     // The next checkpoint's growth is reserved too: without a checkpoint, neither the log nor SQLite's WAL
     // can shrink.
     const growthBytes = store.growthBytes();
     if (this.#leftOf((await freeBytes()) - growthBytes) >= keptBytes) return undefined;
-    onShort();
+    onRefused();
     return new ShiplogError(
       'disk-full',
       `the last ${Math.ceil(keptBytes / MIB)} MiB of the disk are left for deletes, which free it`,

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { GIB, MIB } from '../../lib/base/limits.ts';
-import { DiskRoom } from '../../lib/storage/disk-room.ts';
+import { DiskReserve } from '../../lib/storage/disk-reserve.ts';
 
 function roomUnderTest(state: {
   freeBytes: number;
@@ -17,19 +17,19 @@ function roomUnderTest(state: {
     growthBytes = 0,
   } = state;
   const asked = { disk: 0, log: 0 };
-  const room = new DiskRoom({
+  const room = new DiskReserve({
     store: { freeBytes, sizeBytes: () => tableBytes, growthBytes: () => growthBytes },
     table: { unappliedBytes },
     freeBytes: () => {
       asked.disk += 1;
       return Promise.resolve(freeNowBytes);
     },
-    onShort: () => void (asked.log += 1),
+    onRefused: () => void (asked.log += 1),
   });
   return { room, asked };
 }
 
-describe('DiskRoom', () => {
+describe('DiskReserve', () => {
   it('refuses nothing while there is plenty, and does not ask the disk', () => {
     const { room, asked } = roomUnderTest({ freeBytes: GIB });
     expect([room.refusal(), asked.disk]).to.deep.equal([undefined, 0]);
