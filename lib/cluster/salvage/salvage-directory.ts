@@ -1,4 +1,4 @@
-/** The salvage files of a data directory: those that wait for somebody, and those that are decided. */
+/** Lists the pending salvage files of a data directory, and moves those that an operator has dealt with. */
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import { DONE_DIRECTORY, SALVAGE_DIRECTORY, type SalvageHeader, isSalvageName } from './salvage-file.ts';
@@ -20,8 +20,8 @@ export async function salvageNames(disk: Disk, dataDirectory: string): Promise<r
 }
 
 /**
- * The files that wait, by header and footer: whether the lines between are whole, only SalvageReader tells.
- * A damaged one is listed as that.
+ * Lists the pending salvage files, including damaged ones. Only header and footer are checked;
+ * `SalvageReader` verifies the lines in between.
  */
 export async function listSalvage(disk: Disk, dataDirectory: string): Promise<readonly ListedSalvage[]> {
   const listed: ListedSalvage[] = [];
@@ -43,8 +43,8 @@ export function salvagePath(dataDirectory: string, name: string): string {
 }
 
 /**
- * Moves a file to those that are decided.
- * @returns its new path.
+ * Moves a salvage file into the `done` directory.
+ * @returns the file's new path.
  * @throws ShiplogError `not-found`.
  */
 export async function markSalvageDone(disk: Disk, dataDirectory: string, name: string): Promise<string> {
@@ -57,7 +57,7 @@ export async function markSalvageDone(disk: Disk, dataDirectory: string, name: s
   await disk.makeDirectory(done);
   await disk.syncDirectory(directory);
   await disk.rename(from, `${done}/${name}`);
-  // The new name first: a crash may leave the file under both, never under none.
+  // Sync the new name first, so that a crash can leave the file under both names but never under neither.
   await disk.syncDirectory(done);
   await disk.syncDirectory(directory);
   return `${done}/${name}`;

@@ -1,17 +1,17 @@
 /**
- * The format of a salvage file: operations that are in no surviving history, for people and programs to read.
+ * The format of a salvage file, which preserves operations that are in no surviving history.
  *
- *   salvage/<position of the last operation>.ndjson     waits for somebody to decide
- *   salvage/done/<the same name>                        somebody has decided
+ *   salvage/<position of the last operation>.ndjson     waits for an operator's decision
+ *   salvage/done/<the same name>                        an operator has dealt with it
  *
  *   {"format":1,"forkPosition":"1.c04d-42",…}                              header
  *   {"position":"1.c04d-43","wallMs":…,"kind":"put","key":…,"value":…}     a line for each operation
  *   {"position":"1.c04d-44",…,"kind":"put","key":…,"value":…,"expires":…}  a put with a deadline, ISO 8601
- *   {"footer":true,"operations":1,"crc32":"0a1b2c3d"}                      checksum of all bytes before this line
+ *   {"footer":true,"operations":1,"crc32":"0a1b2c3d"}                      checksum of all earlier bytes
  *
- * A file that was cut anywhere lacks its footer. Where the log no longer reached back to the fork, rows of
- * the table stand for the operations up to `completeAfterPosition`: these come first, in no order and without
- * a time, and neither what was overwritten later nor what was deleted is among them.
+ * A truncated file is recognized by its missing footer. If the log no longer reached back to the fork, table
+ * rows replace the operations up to `completeAfterPosition`. These rows come first, unordered and without a
+ * time, and they include neither overwritten values nor deletes.
  */
 import * as v from 'valibot';
 import { type Epoch, EpochHistory, type EpochRef } from '../../protocol/epoch-history.ts';
@@ -21,9 +21,9 @@ import { type Position, formatPosition, parsePosition } from '../../protocol/pos
 import { type RowDocument, documentOf } from '../../protocol/row.ts';
 
 export const SALVAGE_FORMAT = 1;
-/** Within a data directory. */
+/** The subdirectory of a data directory that holds the salvage files. */
 export const SALVAGE_DIRECTORY = 'salvage';
-/** Within the directory of salvage files. */
+/** The subdirectory of `SALVAGE_DIRECTORY` for files that an operator has dealt with. */
 export const DONE_DIRECTORY = 'done';
 
 const NAME_ENDING = '.ndjson';
@@ -33,25 +33,23 @@ export interface SalvageHeader {
   readonly clusterId: string;
   /** The node that held the operations. */
   readonly nodeId: string;
-  /** The last operation that both histories share. */
+  /** The position of the last operation that the abandoned and the surviving history share. */
   readonly forkPosition: string;
-  /** The last operation of the history that was given up. */
+  /** The position of the last operation of the abandoned history. */
   readonly throughPosition: string;
-  /** History that was given up, from its beginning: it tells whether a position lies before the fork. */
+  /** All epochs of the abandoned history. They show whether a given position lies before the fork. */
   readonly epochs: readonly Epoch[];
-  /** The epoch that was opened at the fork and survives, where it is known. */
+  /** The surviving epoch that began at the fork, or null if it is unknown. */
   readonly openedEpoch: EpochRef | null;
-  /** Lines between header and footer; null where it was not known when the file was begun. */
+  /** The number of operation lines, or null if it was unknown when the header was written. */
   readonly operations: number | null;
-  /** False where rows of the table had to stand for a part of the log. */
+  /** False if table rows replace a part of the log that was no longer readable. */
   readonly isComplete: boolean;
-  /** All operations after this one are here, each as the log had it. */
+  /** The file contains every operation after this position exactly as it was logged. */
   readonly completeAfterPosition: string;
-  /** Why they were set aside, for people. */
+  /** A human-readable reason why the operations were salvaged. */
   readonly reason: string | null;
-  /**
-   * Name of the directory, beside the one of salvage files, in which the node's data of that time is kept.
-   */
+  /** The name of the generation directory in which the node keeps its data from before the rejoin. */
   readonly generation: string;
   readonly writtenAtMs: number;
 }
@@ -64,24 +62,24 @@ export type SalvagedOperation =
       readonly wallMs: number | null;
       readonly key: string;
     }
-  /** Control records are only named. */
+  /** Idempotency records and epoch records are listed by kind, without their content. */
   | {
       readonly kind: 'answer' | 'epoch-begin' | 'epoch-end';
       readonly position: string;
       readonly wallMs: number | null;
     };
 
-/** What a client once asked for. */
+/** A salvaged put or delete, as opposed to a control record. */
 export type SalvagedWrite = Extract<SalvagedOperation, { readonly key: string }>;
 
 export interface SalvageFooter {
   readonly footer: true;
   readonly operations: number;
-  /** Of all bytes before the footer's line: 8 hex digits. */
+  /** The CRC-32 of all bytes before the footer line, as 8 hex digits. */
   readonly crc32: string;
 }
 
-/** What a line after the header may be. */
+/** A parsed line after the header: an operation or the footer. */
 export type SalvageLine =
   | { readonly type: 'operation'; readonly operation: SalvagedOperation }
   | { readonly type: 'footer'; readonly footer: SalvageFooter };
@@ -130,7 +128,7 @@ export function salvageNameOf(throughPosition: Position): string {
   return `${formatPosition(throughPosition)}${NAME_ENDING}`;
 }
 
-/** False for what is not, or not yet, a salvage file. */
+/** Returns true for the name of a finished salvage file, and false for temporary or unrelated files. */
 export function isSalvageName(name: string): boolean {
   return name.endsWith(NAME_ENDING) && parsePosition(name.slice(0, -NAME_ENDING.length)) !== undefined;
 }
@@ -182,8 +180,8 @@ export function parseSalvageHeader(path: string, line: string): SalvageHeader {
 }
 
 /**
- * The history that was given up.
- * @throws ShiplogError `data-directory-invalid` where it is none.
+ * Returns the abandoned epoch history in a header.
+ * @throws ShiplogError `data-directory-invalid` if the epochs do not form a valid history.
  */
 export function salvageHistoryOf(path: string, header: SalvageHeader): EpochHistory {
   try {

@@ -1,6 +1,6 @@
 /**
- * Reads a salvage file that may be larger than memory. `open` reads all of it once: nobody acts on an
- * operation before the file is known to be whole. What was read then is read again by `operations`.
+ * Reads a salvage file that may be larger than memory. `open` verifies the whole file first, so that no
+ * caller acts on an operation of a damaged file. `operations` then reads the file a second time.
  */
 import { crc32 } from 'node:zlib';
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
@@ -19,26 +19,28 @@ import {
 } from './salvage-file.ts';
 
 const CHUNK_BYTES = 256 * KIB;
-/** JSON writes one byte as up to six. A header holds an epoch in about 150. */
+/**
+ * The longest valid line. JSON escapes one byte as up to six, and a header needs about 150 bytes per epoch.
+ */
 const LINE_BYTES_MAX = 6 * (LIMITS.valueBytesMax + LIMITS.keyBytesMax) + 16 * MIB;
 
 export interface ReadOperation {
   readonly operation: SalvagedOperation;
-  /** Bytes of the file up to and with this operation: for progress. */
+  /** The file offset after this operation's line, for progress reports. */
   readonly endOffset: number;
 }
 
 export interface SalvageReaderOptions {
-  /** While the file is verified. */
+  /** Reports progress while `open` verifies the file. */
   readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
-  /** Called for each operation of a file that is not known to be whole yet. */
+  /** Is called for each operation during verification, when the file may still turn out to be damaged. */
   readonly onOperation?: (operation: SalvagedOperation) => void;
 }
 
 export class SalvageReader {
   readonly path: string;
   readonly header: SalvageHeader;
-  /** History that was given up. */
+  /** The abandoned epoch history that the operations belong to. */
   readonly history: EpochHistory;
   readonly sizeBytes: number;
   readonly operationCount: number;
@@ -59,7 +61,9 @@ export class SalvageReader {
     this.operationCount = operationCount;
   }
 
-  /** @throws ShiplogError `data-directory-invalid`, naming the file, where it is cut or damaged anywhere. */
+  /**
+   * @throws ShiplogError `data-directory-invalid`, naming the file, if it is truncated or damaged anywhere.
+   */
   static async open(disk: Disk, path: string, options: SalvageReaderOptions = {}): Promise<SalvageReader> {
     let header: SalvageHeader | undefined;
     let footer: SalvageFooter | undefined;
@@ -105,7 +109,7 @@ export class SalvageReader {
     return new SalvageReader(disk, path, header, sizeBytes, operationCount);
   }
 
-  /** The operations in the order of the file. */
+  /** Yields the operations in file order. */
   async *operations(): AsyncGenerator<ReadOperation, void> {
     let lineNumber = 0;
     for await (const { bytes, endOffset } of linesOf(this.#disk, this.path)) {
@@ -118,8 +122,8 @@ export class SalvageReader {
 }
 
 /**
- * Header and footer alone, however large the file is: enough for a list.
- * @throws ShiplogError `data-directory-invalid`, naming the file, where one of them is missing or damaged.
+ * Reads only the header and the footer of a salvage file, which is enough to list it.
+ * @throws ShiplogError `data-directory-invalid`, naming the file, if either is missing or damaged.
  */
 export async function readSalvageEnds(
   disk: Disk,
@@ -159,7 +163,7 @@ interface Line {
   /** The line without its newline. The bytes are valid until the next line is read. */
   readonly bytes: Buffer;
   readonly endOffset: number;
-  /** Size of the whole file. */
+  /** The size of the whole file. */
   readonly fileBytes: number;
 }
 

@@ -1,10 +1,10 @@
 /**
- * Sets operations aside that are in no surviving history, before the data that holds them is replaced:
- * salvage-file.ts says how the file looks. Made aside, synced, renamed, directory synced; written again after
- * a crash, it has the same name and replaces itself. Memory is bounded by one batch, whatever the count.
+ * Saves the operations that are in no surviving history to a salvage file (see salvage-file.ts), before the
+ * node replaces its data. The file is created atomically, and a repeat after a crash replaces it under the
+ * same name. Memory use is bounded by one batch.
  *
- * The log is what counts. Where it no longer reaches back to the fork, because segments are gone or damaged,
- * the table tells what is left of the operations before, and the header says that they are not all.
+ * The operations come from the log. If missing or damaged segments keep the log from reaching back to the
+ * fork, table rows replace the earlier operations, and the header marks the file as incomplete.
  */
 import { crc32 } from 'node:zlib';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
@@ -31,19 +31,19 @@ export interface SalvageInput {
   readonly disk: Disk;
   /** The node's data directory. */
   readonly dataDirectory: string;
-  /** Nothing may be appended meanwhile. */
+  /** The log to salvage from. Nothing may be appended to it while the file is written. */
   readonly wal: Wal;
-  /** The table of the same generation. */
+  /** The table of the same generation as the log. */
   readonly store: Store;
   readonly clusterId: string;
   readonly nodeId: string;
-  /** Last LSN that both histories share. */
+  /** The last LSN that the abandoned and the surviving history share. */
   readonly forkLsn: number;
-  /** The epoch that was opened at the fork and survives, where it is known. */
+  /** The surviving epoch that began at the fork, if it is known. */
   readonly openedEpoch?: EpochRef;
-  /** Why, for people. */
+  /** A human-readable reason why the operations are salvaged. */
   readonly reason?: string;
-  /** Name of the generation that is kept beside the file. */
+  /** The name of the generation that the node keeps along with the salvage file. */
   readonly generation: string;
   readonly writtenAtMs: number;
 }
@@ -51,10 +51,10 @@ export interface SalvageInput {
 const CHUNK_BYTES = 256 * KIB;
 
 /**
- * Writes all operations after `forkLsn`.
+ * Writes all operations after `forkLsn` to a salvage file.
  * @returns the file's name.
- * @throws ShiplogError `position-gone`, `log-damaged` where neither log nor table has the operations; the
- * disk's errors. Nothing may be removed then: the operations are nowhere else.
+ * @throws ShiplogError `position-gone` or `log-damaged` if neither log nor table has the operations, or a
+ * disk error. The caller must then keep the node's data, which is the only copy of the operations.
  */
 export async function writeSalvage(input: SalvageInput): Promise<string> {
   const { disk, wal, dataDirectory, forkLsn } = input;
@@ -68,11 +68,11 @@ export async function writeSalvage(input: SalvageInput): Promise<string> {
     for (;;) {
       const readableAfterLsn = await writeTemporary(input, temporary, logAfterLsn);
       if (readableAfterLsn === undefined) break;
-      // Above what was tried before, so this ends.
+      // Each retry starts at a higher LSN, so the loop ends.
       logAfterLsn = readableAfterLsn;
     }
   } catch (error) {
-    // Half a file is of no use, and may hold the last space of a full disk.
+    // Remove the partial file, which is useless and may occupy the last space on a full disk.
     await disk.remove(temporary).catch(() => {});
     throw error;
   }
@@ -82,7 +82,8 @@ export async function writeSalvage(input: SalvageInput): Promise<string> {
 }
 
 /**
- * @returns undefined once it is written; where a segment is damaged, the LSN after which the log can be read.
+ * Writes and syncs the temporary file.
+ * @returns undefined on success. If a segment is damaged, returns the LSN after which the log is readable.
  */
 async function writeTemporary(
   input: SalvageInput,
@@ -113,14 +114,14 @@ async function writeTemporary(
   }
 }
 
-/** Rows stand for the operations that the log lacks: each key's last one, unless it was a delete. */
+/** Adds table rows in place of the operations that the log lacks. A row shows only its key's last put. */
 async function addRows(
   { store, wal, forkLsn }: SalvageInput,
   lines: SalvageLines,
   throughLsn: number,
 ): Promise<void> {
   for await (const row of store.rowsAfter(forkLsn)) {
-    // What was written after that, the log tells.
+    // Skip newer rows, because their operations are copied from the log.
     if (row.lsn > throughLsn) continue;
     await lines.addOperation({
       position: formatPosition(wal.history.positionOf(row.lsn)),
@@ -132,8 +133,9 @@ async function addRows(
 }
 
 /**
- * @returns undefined at the log's end; before damage, the LSN after which the log can be read, if the table
- * has what is before.
+ * Adds the log's operations after `afterLsn`.
+ * @returns undefined at the end of the log. At a damaged segment, returns the LSN after which the log is
+ * readable again, provided that the table has applied everything up to that LSN.
  */
 async function addLog(
   wal: Wal,
@@ -188,7 +190,7 @@ function headerOf(
   };
 }
 
-/** Lines on their way into a file: gathered, counted and summed up. */
+/** Buffers the lines of a salvage file, and keeps the operation count and the checksum for the footer. */
 class SalvageLines {
   readonly #file: DiskFile;
   #offset = 0;
@@ -213,7 +215,7 @@ class SalvageLines {
     if (this.#gatheredLength >= CHUNK_BYTES) await this.#write();
   }
 
-  /** The footer is the last line: a file without one was cut. */
+  /** Writes the footer as the last line. A reader recognizes a truncated file by its missing footer. */
   async end(): Promise<void> {
     await this.#write();
     await this.add({ footer: true, operations: this.#operations, crc32: hex32(this.#checksum) });

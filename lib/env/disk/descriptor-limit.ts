@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 
 /**
- * How many files and connections this process may have open. Undefined where the system doesn't say: only
- * Linux has this file.
+ * Returns how many files and connections this process may have open, or undefined on systems other than
+ * Linux.
  */
 export function readDescriptorLimit(): number | undefined {
   try {

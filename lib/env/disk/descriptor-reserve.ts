@@ -1,10 +1,13 @@
 /**
- * File descriptors that are held back for files. Connections and files share one limit, and clients can use
- * all of it: the log could then not begin its next segment, which would be the end of the node.
+ * A reserve of file descriptors for disk files. Connections and files share one limit, which clients can
+ * exhaust. Without the reserve, the log could then not create its next segment, and the node would fail.
  */
 import { closeSync, openSync } from 'node:fs';
 
-/** A new segment and its directory, the same for a small file that is replaced, and some for readers. */
+/**
+ * The reserve covers a new segment and its directory, a replaced JSON file and its directory, and some
+ * readers.
+ */
 const RESERVED = 8;
 
 class DescriptorReserve {
@@ -18,12 +21,13 @@ class DescriptorReserve {
     try {
       while (!this.isFull) this.#held.push(openSync('/dev/null', 'r'));
     } catch {
-      // As soon as others leave room.
+      // No descriptor is free now. A later call fills the reserve.
     }
   }
 
   /**
-   * Opens a file in the place of one that is held back: in the same turn, or a connection would take it.
+   * Frees a reserved descriptor and opens a file with it. Both steps are synchronous, so that no connection
+   * can take the descriptor in between.
    * @throws the system's error.
    */
   open(path: string, flags: number, mode: number): number {
@@ -32,14 +36,14 @@ class DescriptorReserve {
     return openSync(path, flags, mode);
   }
 
-  /** Closes a file, and holds its place back, if others were given up for such as it. */
+  /** Closes a file and refills the reserve at once, before a connection can take the freed descriptor. */
   close(descriptor: number): void {
     closeSync(descriptor);
     this.fill();
   }
 }
 
-/** One for the process, as the limit is. */
+/** The process has a single reserve, because the descriptor limit applies to the whole process. */
 export const descriptorReserve = new DescriptorReserve();
 
 export function isOutOfDescriptors({ code }: NodeJS.ErrnoException): boolean {

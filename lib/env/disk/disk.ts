@@ -1,57 +1,59 @@
 /**
- * Files, as the rest of the program may see them.
+ * The file system interface that the rest of the program uses.
  *
- * The contract that recovery is built on: bytes survive a crash only after `sync`, names only after
- * `syncDirectory`. Of unsynced bytes any subset may survive, in any order, zero-filled or not.
+ * Recovery relies on this contract: bytes are guaranteed to survive a crash only after `sync`, and names only
+ * after `syncDirectory`. Any subset of the unsynced bytes may survive, in any order, zero-filled or not.
  */
 import { DiskFullError } from '../../base/errors.ts';
 
 export interface Disk {
   open(path: string, options: OpenOptions): Promise<DiskFile>;
-  /** Names in a directory, sorted; an empty list where the directory does not exist. */
+  /** Returns the sorted names in a directory, or an empty list if the directory does not exist. */
   list(directory: string): Promise<string[]>;
   exists(path: string): Promise<boolean>;
   /**
-   * Whether this is a pipe, a socket or a terminal: it can be read once only, from its beginning. False where
-   * nothing is there.
+   * Returns true if the path is a pipe, socket or terminal, which can be read only once. A missing path is
+   * false.
    */
   isStream(path: string): Promise<boolean>;
   /**
-   * All that a file holds, or a stream says until it ends; at most `bytesMax` bytes and the first one beyond.
-   * Asks for no size: a stream has none.
+   * Reads a file or stream to its end, without asking for its size. Returns at most `bytesMax` + 1 bytes, so
+   * that the caller can detect an input that is too large.
    */
   readAll(path: string, bytesMax: number): Promise<Buffer>;
   /** Creates a directory and its parents; the caller syncs the parent. */
   makeDirectory(path: string): Promise<void>;
-  /** Removes a file, or a directory with all that is in it. Quiet where it does not exist. */
+  /** Removes a file, or a directory with its contents. A missing path is not an error. */
   remove(path: string): Promise<void>;
-  /** Replaces `to` where it exists. Durable after `syncDirectory` of the parent. */
+  /**
+   * Renames a file, replacing `to` if it exists. The rename is durable after `syncDirectory` of the parent.
+   */
   rename(from: string, to: string): Promise<void>;
   syncDirectory(path: string): Promise<void>;
-  /** Bytes that an unprivileged writer can still use on the file system of `path`. */
+  /** Returns the bytes that an unprivileged process can still write to the file system of `path`. */
   freeBytes(path: string): Promise<number>;
   /**
-   * Takes a lock that dies with the process, or with `release`.
-   * @throws ShiplogError `data-directory-in-use` where another holder lives.
+   * Takes an exclusive lock that lasts until `release` or the end of the process.
+   * @throws ShiplogError `data-directory-in-use` if the lock is already held.
    */
   lock(path: string): Promise<DiskLock>;
 }
 
 export interface OpenOptions {
   /**
-   * `read` opens what exists; `write` opens what exists for both; `create` makes it, empty, where it is
-   * missing.
+   * `read` opens an existing file for reading, and `write` for reading and writing. `create` is like `write`,
+   * but creates the file if it is missing.
    */
   readonly mode: 'read' | 'write' | 'create';
-  /** Every write is on the device before it returns (O_DSYNC). */
+  /** If true, every write is durable before it returns (O_DSYNC). */
   readonly dataSync?: boolean;
 }
 
 export interface DiskFile {
   /**
-   * Writes the buffers one after another at `offset`. May write less than asked: the caller loops.
-   * @returns bytes written.
-   * @throws DiskFullError, or the system's error.
+   * Writes the buffers consecutively at `offset`. The write may be short; `writeFully` handles that.
+   * @returns the number of bytes written.
+   * @throws DiskFullError, or another system error.
    */
   writeAt(offset: number, buffers: readonly Uint8Array[]): Promise<number>;
   /**
@@ -61,40 +63,40 @@ export interface DiskFile {
   readAt(offset: number, into: Uint8Array): Promise<number>;
   size(): Promise<number>;
   truncate(sizeBytes: number): Promise<void>;
-  /** Data and as much metadata as is needed to read it back (fdatasync). */
+  /** Flushes the file's data and the metadata needed to read it back (fdatasync). */
   sync(): Promise<void>;
   close(): Promise<void>;
 }
 
 export interface DiskLock {
   /**
-   * Tells the locked file from its copies, which have other marks. A rename or a restart of the machine
-   * changes nothing.
+   * A fingerprint of the locked file. A copy of the file has a different one, but a rename or a reboot does
+   * not change it.
    */
   readonly fileMark: string;
   /**
-   * False once the locked file is not at its path any more: it, or a directory above it, was removed,
-   * renamed, unmounted or replaced.
+   * Returns false if the locked file, or a directory above it, was removed, renamed, unmounted or replaced.
    */
   isInPlace(): Promise<boolean>;
   release(): Promise<void>;
 }
 
 /**
- * EIO, EBADMSG, EUCLEAN: Node has no names for the last two, with which file systems report a wrong checksum.
+ * The errno values of EIO, EBADMSG and EUCLEAN. File systems report checksum failures with the last two, for
+ * which Node has no names.
  */
 const UNREADABLE: readonly unknown[] = [-5, -74, -117];
 
 /**
- * Whether this is the answer of a disk that has lost what is asked of it, rather than of a process that has
- * too many files open.
+ * Returns true if the error means that the disk has lost the data, as opposed to a temporary failure such as
+ * too many open files.
  */
 export function isUnreadable(error: unknown): boolean {
   const { code, errno } = error as NodeJS.ErrnoException;
   return code === 'EIO' || UNREADABLE.includes(errno);
 }
 
-/** Writes all of it, one buffer behind the other, looping over short writes. */
+/** Writes all buffers consecutively at `offset`, continuing after short writes. */
 export async function writeFully(
   file: DiskFile,
   offset: number,
@@ -104,7 +106,7 @@ export async function writeFully(
   let rest = buffers.filter(({ length }) => length > 0);
   while (rest.length > 0) {
     const count = await file.writeAt(at, rest);
-    // A regular file that takes nothing without an error would loop for ever.
+    // Treat a write of zero bytes as a full disk. Otherwise this loop would never end.
     if (count === 0) throw new DiskFullError('the file takes no more bytes');
     at += count;
     rest = withoutFirst(rest, count);

@@ -1,6 +1,6 @@
 /**
- * Small files that are replaced as a whole: made aside, synced, renamed, directory synced.
- * The last line is a checksum, so a damaged file is refused instead of believed. Each says its format.
+ * Small JSON files that are replaced atomically: write a temporary file, sync it, rename it, and sync the
+ * directory. Each file has a format number, and ends with a checksum line so that damage is detected.
  */
 import { crc32 } from 'node:zlib';
 import { ShiplogError, isDiskFull } from '../../base/errors.ts';
@@ -10,14 +10,14 @@ import { type Disk, readWhole, writeFully } from './disk.ts';
 
 const FORMAT = 1;
 
-/** One such file of a running node. */
+/** A durable JSON file that a running node rewrites. This class serializes the writes. */
 export class DurableJsonFile {
   readonly #disk: Disk;
   readonly #directory: string;
   readonly #name: string;
   /**
-   * Told first where a write fails for more than a lack of space or descriptors: the disk can't be trusted
-   * any more, whatever its caller makes of it.
+   * Is called before `write` rejects, unless the cause is a lack of disk space or file descriptors. After any
+   * other failure the disk can not be trusted, however the caller of `write` handles the error.
    */
   onDiskFailed: (error: unknown) => void = () => {};
   #writing: Promise<void> = Promise.resolve();
@@ -30,16 +30,16 @@ export class DurableJsonFile {
   }
 
   /**
-   * One write after another: two renames of one file must not overtake each other. `content` is asked when
-   * its turn has come (undefined: nothing to write), and `onDurable` told before the next one's.
-   * @throws DiskFullError, other errors of the disk; ShiplogError `stopping` after `close`.
+   * Queues a write, so that two renames of the file can not overtake each other. `content` is called when the
+   * write's turn comes, and returns undefined to skip it. `onDurable` is called before the next write starts.
+   * @throws DiskFullError or another disk error; ShiplogError `stopping` after `close`.
    */
   write<Content extends object>(
     content: () => Content | undefined,
     onDurable: (content: Content) => void,
   ): Promise<void> {
     const writing = this.#writing.then(async () => {
-      // Asked in any case: who is asked takes note of its turn.
+      // Call `content` even after `close`, because callers use that call to track their queued write.
       const value = content();
       if (value === undefined) return;
       if (this.#isClosed) {
@@ -59,7 +59,9 @@ export class DurableJsonFile {
     return writing;
   }
 
-  /** Resolves when nothing is being written any more. The directory may be another process's then. */
+  /**
+   * Refuses further writes and waits for the current one. Another process may then take over the directory.
+   */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#writing;
@@ -88,8 +90,8 @@ export async function writeDurableJson(
 }
 
 /**
- * Returns undefined where there is no such file.
- * @throws ShiplogError `data-directory-invalid` where it is damaged, or of a newer format.
+ * Reads a durable JSON file, or returns undefined if it does not exist.
+ * @throws ShiplogError `data-directory-invalid` if the file is damaged or has a newer format.
  */
 export async function readDurableJson(disk: Disk, directory: string, name: string): Promise<unknown> {
   const path = `${directory}/${name}`;
@@ -104,7 +106,7 @@ export async function readDurableJson(disk: Disk, directory: string, name: strin
     );
   }
   const value = JSON.parse(match[1]!) as { readonly format?: unknown };
-  // Lists of members and promises did not say it up to 0.2.
+  // Releases up to 0.2 wrote members.json and promises.json without a format number.
   const { format = FORMAT } = value;
   if (format !== FORMAT) {
     throw new ShiplogError(

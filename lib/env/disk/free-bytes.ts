@@ -2,8 +2,8 @@ import { statSync, type StatsFs, statfsSync } from 'node:fs';
 import { dirname } from 'node:path';
 
 /**
- * That an unprivileged writer can use. Counted in blocks of `frsize`; `bsize` is what the file system likes
- * to be read in. Older Node.js tells only the latter.
+ * Returns the free bytes that an unprivileged process can use. Blocks are counted in units of `frsize`. Older
+ * Node.js versions report only `bsize`, the preferred I/O size, which then serves as a fallback.
  */
 export function freeBytesOf({
   bavail,
@@ -13,12 +13,18 @@ export function freeBytesOf({
   return bavail * (frsize ?? bsize);
 }
 
-/** On the disk of a file. For threads: the main one would wait for a disk that hangs. */
+/**
+ * Returns the free bytes on a file's disk. The call blocks if the disk hangs, so only worker threads may use
+ * it.
+ */
 export function freeBytesBeside(path: string): number {
   return freeBytesOf(statfsSync(dirname(path)));
 }
 
-/** What a file lacks of `sizeBytes`; 0 where that can't be told. It is not opened, so it keeps its locks. */
+/**
+ * Returns how many bytes a file must grow to reach `sizeBytes`, or 0 if its size is unknown. The file is not
+ * opened, because closing it would drop its POSIX locks.
+ */
 export function bytesLacking(path: string, sizeBytes: number): number {
   try {
     return Math.max(0, sizeBytes - statSync(path).size);

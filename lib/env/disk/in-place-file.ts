@@ -1,7 +1,7 @@
 /**
- * btrfs brings every change to new blocks. So where the disk is full, a change to a file that is mapped into
- * memory ends the process with SIGBUS; unless the file is marked to be overwritten in place, and Linux is
- * 6.17 or newer.
+ * btrfs writes every change to new blocks (copy-on-write). On a full disk, a change to a memory-mapped file
+ * therefore kills the process with SIGBUS, unless copy-on-write is off for the file and Linux is 6.17 or
+ * newer.
  */
 import { spawnSync } from 'node:child_process';
 import { closeSync, openSync, rmSync, statfsSync } from 'node:fs';
@@ -10,13 +10,13 @@ import { dirname } from 'node:path';
 const BTRFS = 0x9123683e;
 
 /**
- * Makes the file anew on btrfs, and elsewhere does nothing: who maps it makes it there. Without `chattr`, it
- * is a file as any other.
+ * On btrfs, recreates the file empty with copy-on-write turned off, provided that `chattr` is installed. On
+ * other file systems this does nothing, and the code that maps the file creates it.
  */
 export function makeInPlaceFile(path: string): void {
   if (process.platform !== 'linux' || statfsSync(dirname(path)).type !== BTRFS) return;
   rmSync(path, { force: true });
   closeSync(openSync(path, 'wx', 0o600));
-  // Only an empty file can be marked.
+  // btrfs honours the no-copy-on-write attribute only if it is set while the file is empty.
   spawnSync('chattr', ['+C', path], { stdio: 'ignore' });
 }

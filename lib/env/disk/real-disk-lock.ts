@@ -1,10 +1,9 @@
 /**
- * A lock that dies with its process, however that process dies. Node has no flock, so a small SQLite
- * file is held in an exclusive transaction: SQLite takes a lock of the system on it, and the system
- * gives it back. (The one place outside store/ that uses better-sqlite3; nothing is ever stored.)
+ * A file lock that is released when its process ends, even by a crash. Node has no flock, so this class holds
+ * an exclusive transaction on an empty SQLite file, for which SQLite takes a POSIX lock.
  *
- * The system drops such a lock when the process closes *any* descriptor of the file: nothing else in
- * this process may open it, not even to read.
+ * The system drops a POSIX lock when the process closes *any* descriptor of the file. Nothing else in this
+ * process may therefore open the file, not even for reading.
  */
 import Database from 'better-sqlite3';
 import { open, stat } from 'node:fs/promises';
@@ -12,13 +11,13 @@ import { messageOf, ShiplogError } from '../../base/errors.ts';
 import type { DiskLock } from './disk.ts';
 import { describeSystemError, isMissing } from '../system-error.ts';
 
-/** The timer only has to be there; it is never meant to do anything. */
+/** The interval of a timer that exists only to keep the lock's database from being garbage-collected. */
 const PIN_INTERVAL_MS = 24 * 3_600_000;
 
 export class RealDiskLock implements DiskLock {
   readonly #database: Database.Database;
   readonly #pin: NodeJS.Timeout;
-  /** Of the file that is held open: no other can have its number meanwhile. */
+  /** The device and inode of the locked file. No other file can reuse them while this one is open. */
   readonly #fileId: string;
   readonly fileMark: string;
 
@@ -26,18 +25,18 @@ export class RealDiskLock implements DiskLock {
     this.#database = database;
     this.#fileId = fileId;
     this.fileMark = fileMark;
-    // A database that nobody refers to any more is closed by the garbage collector, and the lock with
-    // it. Node itself refers to a timer until it is cleared, also to one that does not hold the process.
+    // The garbage collector closes an unreferenced database, which would release the lock. Node keeps a
+    // timer's callback alive until the timer is cleared, even if the timer is unref'd.
     this.#pin = setInterval(() => this.#database, PIN_INTERVAL_MS).unref();
   }
 
-  /** @throws ShiplogError `data-directory-in-use` where another holder lives, in this process or another. */
+  /** @throws ShiplogError `data-directory-in-use` if this or another process already holds the lock. */
   static async take(path: string): Promise<RealDiskLock> {
     await makeFile(path);
     let database: Database.Database | undefined;
     try {
       database = new Database(path, { fileMustExist: true, timeout: 0 });
-      // Nothing is written, so nothing needs a journal, and no journal file stays behind.
+      // The database is never written, so keep the journal in memory and leave no journal file behind.
       database.pragma('journal_mode = MEMORY');
       database.pragma('locking_mode = EXCLUSIVE');
       database.exec('BEGIN EXCLUSIVE');
@@ -58,17 +57,18 @@ export class RealDiskLock implements DiskLock {
     }
   }
 
-  /** The file stays: removing it could remove the lock of the next holder. */
+  /** Releases the lock but keeps the file, because removing it could remove the next holder's lock. */
   async release(): Promise<void> {
     clearInterval(this.#pin);
     this.#database.close();
   }
 }
 
-/** Made here and not by SQLite, which would let other users read it. */
+/** Creates the lock file with mode 0600. SQLite would create it readable for other users. */
 async function makeFile(path: string): Promise<void> {
   try {
-    // `wx` fails without opening where the file exists: opening and closing it would drop our own lock.
+    // `wx` fails on an existing file without opening it. Opening and closing it would drop this process's
+    // lock.
     await (await open(path, 'wx', 0o600)).close();
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') {
@@ -78,15 +78,15 @@ async function makeFile(path: string): Promise<void> {
 }
 
 interface FileNames {
-  /** Until the machine restarts: then a device may get another number. */
+  /** The device and inode. This id is stable only until a reboot, which may renumber the device. */
   readonly fileId: string;
   readonly fileMark: string;
 }
 
-/** Without opening it, which would drop the lock. */
+/** Identifies the lock file by `stat`, because opening and closing it would drop the lock. */
 async function namesOf(path: string): Promise<FileNames> {
   const { dev, ino, birthtimeNs } = await stat(path, { bigint: true });
-  // No program can give a copy the birth time of its original. Where the file system keeps none, it is 0.
+  // A copy can not have the birth time of its original. If the file system has no birth times, use the inode.
   return { fileId: `${dev}-${ino}`, fileMark: birthtimeNs > 0n ? `born-${birthtimeNs}` : `inode-${ino}` };
 }
 

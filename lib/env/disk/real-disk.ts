@@ -1,6 +1,6 @@
 /**
- * The disk of this machine. The log appends through it, so a file is a numeric descriptor and the
- * calls are Node's callback ones: a FileHandle costs more per call and says nothing more.
+ * The `Disk` of the local file system. It uses numeric descriptors and Node's callback API, because the log
+ * appends through it and a FileHandle costs more per call.
  */
 import fs from 'node:fs';
 import { mkdir, readdir, rename, rm, stat, statfs } from 'node:fs/promises';
@@ -14,7 +14,7 @@ import { describeSyncError, describeSystemError, isMissing } from '../system-err
 
 const { O_CREAT, O_DIRECTORY, O_DSYNC, O_RDONLY, O_RDWR } = fs.constants;
 
-/** Data is the owner's alone: values may be secrets, and no other user has business with the files. */
+/** Only the owner may access the files, because stored values may be secret. */
 const DIRECTORY_MODE = 0o700;
 const FILE_MODE = 0o600;
 const PIECE_BYTES = 64 * KIB;
@@ -48,7 +48,7 @@ export class RealDisk implements Disk {
       const stats = await stat(path);
       return !stats.isFile() && !stats.isDirectory();
     } catch {
-      // Whoever reads it hears why.
+      // Ignore the error here. The attempt to read the path reports it.
       return false;
     }
   }
@@ -77,7 +77,7 @@ export class RealDisk implements Disk {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || dirname(path) === path) {
         throw describeSystemError(error as Error, 'make the directory', path);
       }
-      // Not mkdir's own `recursive`: on a read-only file system it reports ENOENT.
+      // Create the parents one by one: mkdir's `recursive` option reports ENOENT on a read-only file system.
       await this.makeDirectory(dirname(path));
       await makeOneDirectory(path).catch((error: Error) => {
         throw describeSystemError(error, 'make the directory', path);
@@ -123,7 +123,7 @@ export class RealDisk implements Disk {
   }
 
   async lock(path: string): Promise<DiskLock> {
-    // Loads SQLite, which most commands do without.
+    // Import the lock lazily, because it loads SQLite, which most commands do not need.
     const { RealDiskLock } = await import('./real-disk-lock.ts');
     return RealDiskLock.take(path);
   }
@@ -161,7 +161,7 @@ class RealDiskFile implements DiskFile {
         fs.read(this.#descriptor, into, filled, into.length - filled, offset + filled, done);
       const done = (error: NodeJS.ErrnoException | null, readBytes: number): void => {
         filled += readBytes;
-        // The system may cut a read short anywhere; only zero bytes mean the end of the file.
+        // A read can be short at any offset. Only a read of zero bytes means the end of the file.
         if (error === null && readBytes > 0 && filled < into.length) {
           readOn();
           return;
@@ -207,15 +207,15 @@ class RealDiskFile implements DiskFile {
     });
   }
 
-  /** May be called again; every other call after it is a programmer's error. */
+  /** Closes the file. Closing twice is allowed, but any other call after `close` fails an assertion. */
   close(): Promise<void> {
     this.#closing ??= this.#closeWhenIdle();
     return this.#closing;
   }
 
   async #closeWhenIdle(): Promise<void> {
-    // The system gives the number of a closed descriptor to the next file: a write that still waits in
-    // the thread pool would go into that one.
+    // Wait for pending calls. The system reuses a closed descriptor's number, so a write that is still queued
+    // in the thread pool could go to another file.
     if (this.#callsUnderWay > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
     await closeDescriptor(this.#descriptor, this.#path);
   }
@@ -231,7 +231,7 @@ class RealDiskFile implements DiskFile {
   }
 }
 
-/** Quiet where the directory exists already. */
+/** Creates one directory. An existing directory is not an error. */
 async function makeOneDirectory(path: string): Promise<void> {
   try {
     await mkdir(path, { mode: DIRECTORY_MODE });
@@ -241,7 +241,7 @@ async function makeOneDirectory(path: string): Promise<void> {
   }
 }
 
-/** What failed, as in "can not … PATH". */
+/** The verb for each open mode in an error message of the form "can not … PATH". */
 const ACTIONS = { read: 'read', write: 'write', create: 'make' } as const;
 
 function flagsOf({ mode, dataSync = false }: OpenOptions): number {
@@ -264,7 +264,7 @@ function openDescriptor(path: string, flags: number, action: string): Promise<nu
   });
 }
 
-/** Reads on from where the last call ended: a pipe has no positions. */
+/** Reads from the descriptor's current position, because a pipe does not support offsets. */
 function readNext(descriptor: number, path: string, bytesMax: number): Promise<Buffer> {
   const into = Buffer.allocUnsafe(bytesMax);
   return new Promise((resolve, reject) => {

@@ -1,17 +1,17 @@
 /**
  * The data directory of one node.
  *
- *   node.json         who this node is and which role it has; wins over the configuration
+ *   node.json         the node's id and role, which override the configuration
  *   CURRENT           which generation holds the data, and where its log began
  *   members.json      the nodes of the cluster
  *   lock              held while a process uses the directory
  *   gen-000001/       one generation: a database and the log that continues it
  *     store.sqlite    (and SQLite's own -wal, -shm)
  *     wal/
- *   snapshots/        files being served
+ *   snapshots/        snapshot files that the node is serving
  *
- * A reseed builds the next generation aside and switches CURRENT by one rename: a database is never
- * replaced in place, because SQLite would replay the old -wal into the new file and call it fine.
+ * A reseed builds the next generation beside the current one, and switches CURRENT with one rename. A
+ * database is never replaced in place, because SQLite would silently replay the old -wal into the new file.
  */
 import { dirname } from 'node:path';
 import * as v from 'valibot';
@@ -29,56 +29,58 @@ const GENERATION_NAME = /^gen-\d{6}$/;
 
 export interface Identity {
   readonly nodeId: string;
-  /** Null until the first start has decided it. */
+  /** The node's role, or null until the first start has decided it. */
   readonly role: NodeRole | null;
-  /** A replica's upstream as it last was. */
+  /** The URL of the upstream that this replica last followed. */
   readonly upstreamUrl: string | null;
   /**
-   * What the configuration said of `follow` when the upstream was chosen: a later change counts, an old file
-   * does not.
+   * The configured `follow` value at the time the upstream was chosen. The configuration overrides the stored
+   * upstream only if `follow` has changed since.
    */
   readonly configuredFollow: string | null;
   /**
-   * Has this upstream been the primary while it was followed? Then it is left when it is not any more:
-   * who follows a primary is its member. False for a replica that was given, and in old files.
+   * True if the upstream was the primary while this node followed it. The node is then a cluster member, and
+   * leaves that upstream once it is no longer the primary. False if the node was told to follow a replica.
    */
   readonly followsPrimary: boolean;
-  /** Id of the last epoch in which this node was the primary: operations of it are its own to set aside. */
+  /**
+   * The id of the last epoch in which this node was the primary. The node may salvage that epoch's
+   * operations.
+   */
   readonly reignEpochId: string | null;
   /**
-   * Id of the epoch with which that reign began, where this node has opened others since without following
-   * anybody between.
+   * The id of the first epoch of this node's term as primary, if it has opened further epochs since without
+   * following another node in between.
    */
   readonly reignBeganIn?: string | undefined;
-  /** Why this node must not take part as it was, also after a restart. */
+  /** The reason why this node is fenced, or null. It is stored so that the fence survives a restart. */
   readonly fence: Fence | null;
   /**
-   * Id of the epoch to which this node was promised when its data was installed: what it holds beyond that
-   * may be set aside.
+   * The id of the epoch that this node had voted for when it installed its current snapshot. Operations that
+   * it holds beyond the start of that epoch may be salvaged.
    */
   readonly installedUnder?: string | undefined;
   /**
-   * Mark of the lock file beside this one: where another lies there, the directory is a copy. Absent in files
-   * of older versions.
+   * The fingerprint of this directory's lock file. If the actual lock file has another one, the directory is
+   * a copy. Files of older releases lack this field.
    */
   readonly lockMark?: string | undefined;
-  /** See `PeerState.copiedMs`. */
+  /** The wall-clock time at which this node became the primary on a copied directory, if it did. */
   readonly copiedMs?: number | undefined;
   /**
-   * So far is the clock of this machine ahead of the time of the cluster; absent where that has never
-   * mattered.
+   * How far this machine's clock is ahead of the cluster time. It is absent if no correction was ever needed.
    */
   readonly clockAheadMs?: number | undefined;
-  /** Mark of the table that a clean stop has left: see `StoreProvider.markOf`. */
+  /** The fingerprint of the database file after a clean stop (see `StoreProvider.markOf`). */
   readonly closedTable?: string | undefined;
   /**
-   * Mark of the table's file: where it is another one, it came from a backup. Absent in files of older
-   * versions.
+   * The fingerprint that identifies the database file. If the actual file has another one, it came from a
+   * backup. Files of older releases lack this field.
    */
   readonly tableFile?: string | undefined;
 }
 
-/** What a node starts with that has done nothing yet. */
+/** The identity of a new node, apart from its id. */
 const BLANK = {
   role: null,
   upstreamUrl: null,
@@ -95,9 +97,12 @@ const BLANK = {
 export interface Fence {
   readonly kind: 'superseded' | 'conflict' | 'lost-data' | 'diverged';
   readonly reason: string;
-  /** The content differs where the histories agree: following again would be refused again. */
+  /** True if the data differs although the histories agree. The upstream would refuse this node again. */
   readonly isDamage?: boolean;
-  /** The upstream belongs to another cluster, which says nothing about this node's own. */
+  /**
+   * True if the upstream belongs to another cluster. That says nothing about the state of this node's
+   * cluster.
+   */
   readonly isForeign?: boolean;
 }
 
@@ -111,23 +116,26 @@ export interface Generation {
 export interface Current {
   readonly generation: Generation;
   readonly clusterId: string;
-  /** Where the generation's log began: the position of its first database. */
+  /** The point at which the generation's log began, which is the position of its initial database. */
   readonly base: LogPoint;
   readonly history: EpochHistory;
-  /** Names of generations that a rejoin left beside the salvage file, until somebody removes them. */
+  /** The names of old generations that a rejoin has kept. They stay until an operator removes them. */
   readonly kept: readonly string[];
 }
 
 export class DataDirectory {
   readonly path: string;
-  /** As the last stop has left it: see `Identity`. */
+  /**
+   * The value of `Identity.closedTable` as the last stop left it. Opening the directory clears the stored
+   * one.
+   */
   readonly closedTable: string | undefined;
   readonly #disk: Disk;
   readonly #logger: Logger;
   readonly #lock: DiskLock;
   readonly #nodeFile: DurableJsonFile;
   #identity: Identity;
-  /** What the file holds. */
+  /** The identity that is durable in node.json. */
   #savedIdentity: Identity;
   #current: Current | undefined;
 
@@ -151,7 +159,7 @@ export class DataDirectory {
   }
 
   /**
-   * Takes the directory for this process and reads what it says; makes it where it is missing.
+   * Locks the directory for this process and reads its metadata. Creates the directory if it is missing.
    * @throws ShiplogError `data-directory-in-use`, `data-directory-invalid`.
    */
   static async open(options: {
@@ -179,12 +187,12 @@ export class DataDirectory {
         lockMark: stored?.lockMark ?? lock.fileMark,
       };
       const directory = new DataDirectory(disk, options.logger, path, lock, identity, current);
-      // Also shows that the directory can be written, before anything depends on it.
+      // This write also proves that the directory is writable, before anything depends on that.
       if (identity.role !== null) {
         await directory
           .setIdentity(directory.isCopy ? {} : { closedTable: undefined })
           .catch((error: unknown) => {
-            // What is there can still be read.
+            // A full disk does not prevent the start, because the node can still serve reads.
             if (!isDiskFull(error)) throw error;
             options.logger.warn('the disk is full: this node starts with what it has', {
               reason: error.message,
@@ -202,12 +210,12 @@ export class DataDirectory {
     return this.#identity;
   }
 
-  /** The files were copied from the directory of a node, or moved from another disk: that node may live. */
+  /** True if the directory was copied, or moved from another disk. The original node may still be running. */
   get isCopy(): boolean {
     return this.#identity.lockMark !== this.#lock.fileMark;
   }
 
-  /** The directory is this node's own from here on, and no copy any more. */
+  /** Adopts a copied directory as this node's own, so that `isCopy` is false from now on. */
   async own(nowMs: number): Promise<void> {
     if (!this.isCopy) return;
     const copiedMs = this.#identity.role === 'primary' ? nowMs : undefined;
@@ -215,8 +223,8 @@ export class DataDirectory {
   }
 
   /**
-   * The node that this is a copy of goes on elsewhere: here, a replica without a past begins, which has the
-   * data already.
+   * Gives a copied directory a new identity, because the original node runs elsewhere. This node becomes a
+   * new replica that already has the data.
    */
   async beginAs(nodeId: string): Promise<void> {
     await this.setIdentity({ ...BLANK, role: 'replica', nodeId });
@@ -234,22 +242,22 @@ export class DataDirectory {
     this.#nodeFile.onDiskFailed = listener;
   }
 
-  /** False while a change is on its way to the disk, and after one that found no room there. */
+  /** False while a change of the identity is being written, and after such a write found the disk full. */
   get isIdentitySaved(): boolean {
     return this.#identity === this.#savedIdentity;
   }
 
-  /** Does the file say so already? */
+  /** Returns true if node.json already holds these values durably. */
   hasSaved(part: Partial<Identity>): boolean {
     return Object.entries(part).every(
       ([name, value]) => this.#savedIdentity[name as keyof Identity] === value,
     );
   }
 
-  /** Makes a change of role durable. From here on it wins over the configuration. */
+  /** Changes the identity and writes it durably. A stored role overrides the configuration. */
   async setIdentity(change: Partial<Identity>): Promise<void> {
     this.#identity = { ...this.#identity, ...change };
-    // One after another: a fence doesn't wait for the change of role that it comes across.
+    // The file serializes writes, because fencing can call this while a role change is still being written.
     await this.#nodeFile.write(
       () => this.#identity,
       (identity) => {
@@ -258,11 +266,11 @@ export class DataDirectory {
     );
   }
 
-  /** An empty generation with a name that was never used. What an interrupted attempt left is removed. */
+  /** Creates an empty generation with an unused name, after removing the remains of interrupted attempts. */
   async newGeneration(): Promise<Generation> {
-    // A bootstrap that gets no snapshot comes by here every second.
+    // Log at debug level, because a bootstrap that gets no snapshot calls this every second.
     await this.#removeOtherGenerations('debug');
-    // Those that are kept hold their names too, also where CURRENT has moved on.
+    // Number the new generation above all existing ones, including the kept generations.
     const names = [
       ...(await this.#generationNames()),
       ...(this.#current === undefined ? [] : [this.#current.generation.name]),
@@ -276,8 +284,8 @@ export class DataDirectory {
   }
 
   /**
-   * The switch: after it, the generation is the data. Its files must be synced. Whoever calls this has to
-   * have ended before `close`.
+   * Atomically makes a generation the node's data. The caller must have synced the generation's files, and
+   * must let this call finish before `close`.
    */
   async setCurrent(current: Current): Promise<void> {
     await this.#disk.syncDirectory(current.generation.directory);
@@ -319,13 +327,14 @@ export class DataDirectory {
   }
 
   /**
-   * @returns the path at which something else is by now, or nothing: this directory's or its generation's.
+   * Returns the path of the data directory or its current generation if that was removed or replaced. Returns
+   * undefined if both are in place.
    */
   async findMissing(): Promise<string | undefined> {
     if (!(await this.#lock.isInPlace())) return this.path;
     const current = this.#current;
     if (current === undefined || (await this.#disk.exists(current.generation.walDirectory))) return undefined;
-    // Another generation may have taken its place meanwhile.
+    // The generation is not lost if a reseed has replaced it during this check.
     return this.#current === current ? current.generation.directory : undefined;
   }
 
@@ -336,8 +345,8 @@ export class DataDirectory {
 }
 
 /**
- * Its name, and those of parents that are missing too, are durable afterwards: what is acknowledged lies
- * below them.
+ * Creates a directory and its missing parents, and syncs their names: acknowledged writes are stored below
+ * them.
  */
 async function makeDurableDirectory(disk: Disk, path: string): Promise<void> {
   const parents: string[] = [];
@@ -354,7 +363,7 @@ export function generationNamed(path: string, name: string): Generation {
 }
 
 /**
- * What a start finds there, and refuses as a start does, without taking the directory.
+ * Reads and checks the directory's metadata as a start does, but without locking the directory.
  * @throws ShiplogError `data-directory-invalid`.
  */
 export async function readDataDirectory(
@@ -367,21 +376,21 @@ export async function readDataDirectory(
   return { identity, current };
 }
 
-/** Who a data directory belongs to, without taking it: for tools that only read. */
+/** Reads node.json without locking the directory, for read-only tools. */
 export async function readIdentity(disk: Disk, path: string): Promise<Identity | undefined> {
   return parseIdentity(path, await readDurableJson(disk, path, NODE_FILE));
 }
 
-/** What CURRENT says, without taking the directory: for tools that only read. */
+/** Reads the CURRENT file without locking the directory, for read-only tools. */
 export async function readCurrent(disk: Disk, path: string): Promise<Current | undefined> {
   return parseCurrent(path, await readDurableJson(disk, path, CURRENT_FILE));
 }
 
-/** What a data directory may hold; also what mkfs makes, and dot files. */
+/** Matches the names that a data directory may hold, including `lost+found` and dot files. */
 const OWN_NAME =
   /^(\..*|lost\+found|lock|snapshots|salvage|gen-\d{6}|(node\.json|CURRENT|members\.json|promises\.json)(\.tmp)?)$/;
 
-/** A slip in a path must not turn somebody's directory into a data directory. */
+/** Refuses a directory with unrelated files, so that a mistyped path does not become a data directory. */
 async function refuseForeignContent(disk: Disk, path: string): Promise<void> {
   const foreign = (await disk.list(path)).find((name) => !OWN_NAME.test(name));
   if (foreign === undefined || (await disk.exists(`${path}/${NODE_FILE}`))) return;
@@ -392,9 +401,10 @@ async function refuseForeignContent(disk: Disk, path: string): Promise<void> {
 }
 
 /**
- * Founding over data whose CURRENT was lost would wipe it, and data without node.json would take its
- * role from the configuration. A founding or restore that was interrupted leaves neither a role nor a
- * segment behind; a replica's data can be had again.
+ * Refuses a directory that has data but lacks CURRENT or node.json. Without CURRENT the node would found a
+ * cluster and wipe the data. Without node.json it would take its role from the configuration. Two cases are
+ * safe: an interrupted founding or restore, which leaves no role and no segment, and a replica without
+ * CURRENT, which can fetch its data again.
  */
 async function refuseLostFile(
   disk: Disk,

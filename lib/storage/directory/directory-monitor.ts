@@ -1,6 +1,6 @@
 /**
- * Notices that the data directory, or the generation in it, is gone: removed, renamed, unmounted or replaced.
- * A node has its files open and could go on writing to them, but the next start would find nothing of that.
+ * Detects that the data directory or its current generation was removed, renamed, unmounted or replaced. The
+ * node could keep writing to its open files, but the next start would not find those writes.
  */
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
@@ -10,16 +10,16 @@ import type { DataDirectory } from './data-directory.ts';
 import type { LossMark } from './loss-mark.ts';
 
 const CHECK_INTERVAL_MS = 1_000;
-/** For a look that has to be over before the process ends: a disk may hang. */
+/** The timeout of the last check before the process exits. Without it, a hung disk would block the exit. */
 const FINAL_CHECK_TIMEOUT_MS = 1_000;
 
 export interface DirectoryMonitorOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly directory: Pick<DataDirectory, 'findMissing'>;
-  /** For the next start. */
+  /** The marker file that tells the next start that the directory was lost. */
   readonly mark: Pick<LossMark, 'leave'>;
-  /** Called once: the node has to end. */
+  /** Is called once if the directory is gone. The node must then stop. */
   readonly onGone: (error: Error) => void;
 }
 
@@ -53,8 +53,8 @@ export class DirectoryMonitor {
   }
 
   /**
-   * Log or database may notice it first, and report a missing file.
-   * @returns the reason for `failure`, or `failure` itself.
+   * Checks whether a lost directory caused `failure`: the log or SQLite may report a missing file first.
+   * @returns the error that describes the lost directory, or `failure` if the directory is in place.
    */
   async reasonFor(failure: Error): Promise<Error> {
     const timeout = Promise.withResolvers<undefined>();
@@ -89,7 +89,7 @@ export class DirectoryMonitor {
           'put it back before you start the node again',
       );
     } catch (error) {
-      // Whether the disk still takes writes, the next write shows.
+      // A failed check does not stop the node. If the disk is broken, the next write detects that.
       this.#failureLog.note(error);
       return undefined;
     }

@@ -1,6 +1,7 @@
 /**
- * A file that a node leaves beside its data directory when that goes away under it. The next start finds an
- * empty place there, and must not found a cluster in it: the data may only be renamed or unmounted.
+ * A marker file that a running node leaves beside its data directory when that directory disappears. The next
+ * start finds no data, and the marker keeps it from founding a new cluster: the data may only have been
+ * renamed or unmounted.
  */
 import { basename, dirname, join, relative } from 'node:path';
 import { ShiplogError } from '../../base/errors.ts';
@@ -19,13 +20,13 @@ export class LossMark {
   async leave(): Promise<void> {
     for (const place of this.#places()) {
       const directory = dirname(place);
-      // What is gone with the data may come back with it, and then has to find its place free.
+      // Do not recreate a missing parent: the operator may want to move or mount it back to that path.
       if (!(await this.#disk.exists(directory))) continue;
       return writeDurableJson(this.#disk, directory, basename(place), { lostDataDirectory: this.#path });
     }
   }
 
-  /** @throws ShiplogError `data-directory-invalid` where there is a mark. */
+  /** @throws ShiplogError `data-directory-invalid` if a marker file exists. */
   async refuseEmptyPlace(): Promise<void> {
     const mark = await this.#find();
     if (mark === undefined) return;
@@ -48,7 +49,9 @@ export class LossMark {
     return undefined;
   }
 
-  /** Beside the directory, or beside the parent that is gone with it. */
+  /**
+   * Yields the possible paths of the marker file: beside the data directory, then beside each of its parents.
+   */
   *#places(): Generator<string> {
     for (let below = this.#path; dirname(below) !== below; below = dirname(below)) {
       const directory = dirname(below);

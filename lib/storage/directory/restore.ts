@@ -1,4 +1,4 @@
-/** Makes a data directory of a new cluster out of a snapshot file. */
+/** Restores a snapshot file as the data directory of a new cluster. */
 import { ShiplogError } from '../../base/errors.ts';
 import type { Environment } from '../../env/environment.ts';
 import { randomId } from '../../env/random.ts';
@@ -9,16 +9,15 @@ import { DataDirectory } from './data-directory.ts';
 
 export interface RestoredDirectory {
   readonly clusterId: string;
-  /** Position of the snapshot; the new cluster goes on after it, in an epoch of its own. */
+  /** The LSN of the snapshot. The new cluster continues after it in a new epoch. */
   readonly lsn: number;
 }
 
 /**
- * All rows and positions of the snapshot stay; the cluster id is new, so that no node of the old
- * cluster takes the new one for its own. The node that starts on the directory is a primary,
- * unless `follow` names another node that was restored from the same snapshot: see `RestoredPrimary`.
- * @throws ShiplogError `data-directory-invalid` where the directory holds data, or the file is no sound
- * snapshot.
+ * Restores a snapshot with all its rows and positions under a new cluster id, so that no node of the old
+ * cluster mistakes the new cluster for its own. The node that starts on the directory is a primary, unless
+ * `follow` names another node that was restored from the same snapshot (see `RestoredPrimary`).
+ * @throws ShiplogError `data-directory-invalid` if the directory holds data or the snapshot is invalid.
  */
 export async function restoreDirectory(
   snapshotPath: string,
@@ -48,9 +47,10 @@ export async function restoreDirectory(
       databasePath: generation.databasePath,
       clusterId,
     });
-    // CURRENT before the role: a role without data is refused, data without a role is a primary's.
+    // Write CURRENT before the role. After a crash in between, data without a role starts as a primary,
+    // whereas a role without data would be refused.
     await directory.setCurrent({ generation, clusterId, base: { lsn, chain }, history, kept: [] });
-    // It may be copied to another machine before it is first used.
+    // Record the table as cleanly closed, because the directory may be copied elsewhere before its first use.
     await directory.setIdentity({ role: 'primary', closedTable: markOfClosedTable(generation.databasePath) });
     return { clusterId, lsn };
   } finally {

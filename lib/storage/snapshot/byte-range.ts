@@ -1,13 +1,13 @@
-/** The Range header of RFC 9110, as far as a file needs it: one range, in bytes. */
+/** A parsed Range header (RFC 9110). Only a single byte range is supported. */
 export type RequestedRange =
   | { readonly kind: 'whole' }
-  /** Both ends inclusive. */
+  /** A range within the file. Both of its ends are inclusive. */
   | { readonly kind: 'part'; readonly fromByte: number; readonly throughByte: number }
   | { readonly kind: 'unsatisfiable' };
 
 /**
- * What is malformed, in other units, or several ranges at once is ignored, as the RFC allows: the answer is
- * the whole file.
+ * Parses a Range header. A malformed header, another unit or several ranges select the whole file, as the RFC
+ * allows.
  */
 export function parseByteRange(header: string | undefined, sizeBytes: number): RequestedRange {
   const match = /^\s*bytes\s*=\s*(\d{0,15})\s*-\s*(\d{0,15})\s*$/i.exec(header ?? '');

@@ -1,6 +1,6 @@
 /**
- * Between a file that says it is a snapshot and a database that a node opens: nothing is believed
- * that was not checked. The switch itself, by the CURRENT file, is the node's.
+ * Verifies a snapshot file before a node opens it as its database, and restores backups. The node itself then
+ * switches to the new database by writing the CURRENT file.
  */
 import { dirname } from 'node:path';
 import type { LogPoint } from '../../protocol/epoch-history.ts';
@@ -12,27 +12,26 @@ import { type AppliedRecord, stateOf } from '../sqlite/applied-record.ts';
 import { StoreThread } from '../sqlite/store-thread.ts';
 import type { AppliedState } from '../table/store.ts';
 
-/** What was announced with the file, as far as the caller knows it. */
+/** The position, cluster and epoch that the sender announced for a snapshot. */
 export interface ExpectedSnapshot extends LogPoint {
   readonly clusterId: string;
   readonly epoch: { readonly number: number; readonly id: string };
 }
 
 /**
- * Checks snapshots in a thread. It begins to start at once: who waits for a snapshot makes the verifier
- * before that is there.
+ * Verifies snapshots in a worker thread. The thread starts with the constructor, so a caller can create the
+ * verifier during the download to hide the start-up time.
  */
 export class SnapshotVerifier {
   readonly #thread = new StoreThread('install');
 
   /**
-   * Checks a snapshot from its first page to its last. One that was announced, whose SHA-256 the download has
-   * compared, is as the primary's VACUUM has just written it, rows and then the index made of them: there
-   * SQLite's quick_check is enough. Of a file of unknown origin integrity_check also asks whether the index
-   * agrees with the rows.
-   * @returns what the file holds.
-   * @throws ShiplogError `data-directory-invalid` where it is no
-   * Shiplog database, damaged, or not what was expected.
+   * Checks every page of a snapshot. If `expected` is given, the download has already compared the SHA-256,
+   * so the file is exactly what the sender's VACUUM wrote and SQLite's quick_check is enough. A file of
+   * unknown origin gets integrity_check, which also compares the index with the rows.
+   * @returns the applied state that the file holds.
+   * @throws ShiplogError `data-directory-invalid` if the file is not a Shiplog database, is damaged, or
+   * differs from `expected`.
    */
   async verify(path: string, expected?: ExpectedSnapshot): Promise<AppliedState> {
     const state = stateOf(
@@ -47,7 +46,7 @@ export class SnapshotVerifier {
   }
 }
 
-/** See SnapshotVerifier. */
+/** Verifies one snapshot in a temporary thread (see `SnapshotVerifier.verify`). */
 export async function verifySnapshot(path: string, expected?: ExpectedSnapshot): Promise<AppliedState> {
   const verifier = new SnapshotVerifier();
   try {
@@ -76,17 +75,17 @@ function assertExpected(path: string, state: AppliedState, expected: ExpectedSna
 export interface RestoreSnapshotOptions {
   readonly disk: Disk;
   readonly snapshotPath: string;
-  /** Where the new database ends up; nothing may be there. */
+  /** The path of the new database. No file may exist there yet. */
   readonly databasePath: string;
-  /** Id of the new cluster. */
+  /** The id of the new cluster. */
   readonly clusterId: string;
 }
 
 /**
- * Makes of a backup the database of a new cluster: all rows and positions stay, the cluster id
- * changes, so that no node of the old cluster ever takes it for one of its own. Its history ends
- * with the backup; the node opens a new epoch there when it first starts. The snapshot is not changed.
- * @throws ShiplogError `data-directory-invalid`, DiskFullError.
+ * Copies a backup into the database of a new cluster. Rows and positions stay, but the cluster id changes, so
+ * that no node of the old cluster mistakes the database for its own. The node opens a new epoch at the
+ * backup's position when it first starts. The backup file is not changed.
+ * @throws ShiplogError `data-directory-invalid`, `disk-full`.
  */
 export async function restoreSnapshot(options: RestoreSnapshotOptions): Promise<AppliedState> {
   const { disk, snapshotPath, databasePath, clusterId } = options;
@@ -98,10 +97,10 @@ export async function restoreSnapshot(options: RestoreSnapshotOptions): Promise<
     );
   }
   const temporary = `${databasePath}.part`;
-  // A journal that is left of an earlier attempt would be replayed into the new copy.
+  // Remove the files of an earlier attempt: SQLite would replay a left-over journal into the new copy.
   for (const suffix of ['', '-journal', '-wal', '-shm']) await disk.remove(temporary + suffix);
   await copyFile(disk, snapshotPath, temporary);
-  // The table of a node that was killed has its last transactions there.
+  // If the backup is the database of a killed node, its last transactions are in the -wal file.
   if (await disk.exists(`${snapshotPath}-wal`)) {
     await copyFile(disk, `${snapshotPath}-wal`, `${temporary}-wal`);
   }

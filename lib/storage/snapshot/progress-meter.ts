@@ -1,15 +1,15 @@
-/** How far a transfer is, how fast, and how long it will take: for humans. */
+/** Measures the progress, rate and remaining time of a transfer, for display. */
 import type { Clock } from '../../env/time/clock.ts';
 
 export interface Progress {
   readonly doneBytes: number;
   readonly totalBytes: number | null;
   readonly bytesPerS: number;
-  /** Null while nothing moves, or where the total is not known. */
+  /** The estimated seconds left, or null if the transfer is stalled or its size is unknown. */
   readonly etaS: number | null;
 }
 
-/** The rate is that of the last few seconds: what counts is how it goes now. */
+/** The rate is averaged over this window, so that it shows the current speed. */
 const WINDOW_MS = 10_000;
 const SAMPLE_INTERVAL_MS = 500;
 
@@ -35,7 +35,7 @@ export class ProgressMeter {
     const atMs = this.#clock.monotonicMs();
     if (atMs - this.#samples.at(-1)!.atMs < SAMPLE_INTERVAL_MS) return;
     this.#samples.push({ atMs, doneBytes: this.#doneBytes });
-    // The newest of those that are too old stays: the window begins there.
+    // Keep the newest sample from before the window, because the rate is measured from that sample.
     while (this.#samples.length > 2 && this.#samples[1]!.atMs < atMs - WINDOW_MS) this.#samples.shift();
   }
 

@@ -1,6 +1,6 @@
 /**
- * A part of a file as the body of an answer: one piece is read when one is asked for, into the memory of the
- * one before. So a reader costs one piece, however slow it is, and a file of any size leaves no garbage.
+ * Streams a range of a file as a response body. Each chunk is read on demand into the same buffer, so a
+ * reader costs one chunk of memory however slow it is, and a transfer creates no garbage.
  */
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../env/time/clock.ts';
@@ -14,7 +14,7 @@ export interface SnapshotBodyOptions {
   readonly endByte: number;
   readonly clock: Clock;
   readonly signal: AbortSignal | undefined;
-  /** Called once, when the file is no longer needed. `complete` = every byte was read. */
+  /** Is called once, when the body no longer needs the file. `complete` is true if every byte was read. */
   readonly onReleased: (complete: boolean) => void;
 }
 
@@ -26,7 +26,7 @@ export class SnapshotBody implements AsyncIterableIterator<Uint8Array> {
   #lastPulledMs: number;
   #cut = false;
   #released = false;
-  /** Settles when no read is under way. */
+  /** Resolves when the read in progress, if any, has finished. */
   #reading: Promise<unknown> = Promise.resolve();
   readonly #onAbort = (): void => void this.#release();
 
@@ -56,7 +56,7 @@ export class SnapshotBody implements AsyncIterableIterator<Uint8Array> {
 
   async next(): Promise<IteratorResult<Uint8Array>> {
     this.#lastPulledMs = this.#options.clock.monotonicMs();
-    // Not an early end: the reader must not take what it has for the whole file.
+    // Throw instead of ending the body, so that the reader does not mistake a part for the whole file.
     if (this.#cut) throw new TransportError('the snapshot was removed', { mayHaveArrived: true });
     const count = Math.min(LIMITS.streamChunkBytes, this.#options.endByte - this.#offset);
     if (this.#released || count === 0) {
@@ -80,7 +80,7 @@ export class SnapshotBody implements AsyncIterableIterator<Uint8Array> {
     return { done: true, value: undefined };
   }
 
-  /** Ends the transfer with an error, for a reader that holds on to a file that has to go. */
+  /** Aborts the transfer with an error, because its file is about to be removed. */
   async cut(): Promise<void> {
     this.#cut = true;
     await this.#release();
@@ -90,7 +90,7 @@ export class SnapshotBody implements AsyncIterableIterator<Uint8Array> {
     if (this.#released) return;
     this.#released = true;
     this.#options.signal?.removeEventListener('abort', this.#onAbort);
-    // A descriptor that is closed under a read may be another file's by then.
+    // Let the read finish first: once closed, the descriptor could be reused for another file.
     await this.#reading;
     this.#options.onReleased(this.#offset === this.#options.endByte);
     await this.#options.file.close();

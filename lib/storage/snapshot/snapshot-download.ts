@@ -1,10 +1,9 @@
 /**
- * Fetches a snapshot from a peer and ends with a file that is whole, verified and durable.
+ * Downloads a snapshot from a peer into a complete, verified and durable file.
  *
- * A cut is nothing special: what is held stays, and the next request asks for the rest of that same
- * file. Where the peer no longer has it the answer is another file, at a later position; then
- * everything starts over, and so must whoever stores the stream that follows the snapshot: `onBegin`
- * is called again.
+ * After an interruption the download keeps its bytes and requests the rest of the same file. If the peer no
+ * longer has that file, it sends another one with a later position, and the download starts over. `onBegin`
+ * is then called again, so that the caller can also restart the log stream that follows the snapshot.
  */
 import { createHash, type Hash } from 'node:crypto';
 import { dirname } from 'node:path';
@@ -26,12 +25,14 @@ import {
   type SnapshotDescription,
 } from './snapshot-headers.ts';
 
-/** How long the peer may wait with its answer while it makes the file; well below the bound on silence. */
+/** The peer may delay its response this long during an export. This is well below `LIMITS.peerSilentMs`. */
 const PREFERRED_WAIT_S = 5;
 const ATTEMPTS_WITHOUT_PROGRESS_MAX = 10;
 const BACKOFF_MS = 100;
 const BACKOFF_MS_MAX = 5_000;
-/** While so much is synced, as much again may arrive: 64 MiB at most are not on the disk yet. */
+/**
+ * A sync starts after this many bytes. As many can arrive during the sync, so at most 64 MiB are unsynced.
+ */
 const SYNC_BYTES = 32 * MIB;
 
 export interface SnapshotDownloadOptions {
@@ -42,48 +43,48 @@ export interface SnapshotDownloadOptions {
   readonly logger: Logger;
   readonly baseUrl: string;
   /**
-   * A position that the snapshot has to contain. Absent: whoever fetches it goes on with the log, and a
-   * recent one does.
+   * A position that the snapshot must contain. Omit it if the caller continues with the log, so that any
+   * recent snapshot is enough.
    */
   readonly min?: string;
-  /** Sent with every request, names in lower case. */
+  /** Extra headers for every request, with lower-case names. */
   readonly headers?: Readonly<Record<string, string>>;
-  /** Where the file ends up; a file that is there is replaced. */
+  /** The final path of the snapshot. An existing file is replaced. */
   readonly path: string;
-  /** Where it lies until it is whole: nobody else's. Default: `<path>.part`. */
+  /** The path of the incomplete file, which nothing else may use. The default is `<path>.part`. */
   readonly partPath?: string;
   /**
-   * Called before the first byte of a file is stored, and again for another file. What it throws ends the
-   * download.
+   * Is called before the first byte is stored, and again if the peer switches to another file. If it throws,
+   * the download fails.
    */
   readonly onBegin?: (description: SnapshotDescription) => void | Promise<void>;
-  /** Hears why an attempt has brought nothing, and undefined when the peer answers as it should. */
-  readonly onStalled?: (reason: string | undefined, refusal?: ShiplogError) => void;
-  /** Attempts in a row that may bring no byte before it gives up. */
-  readonly attemptsWithoutProgressMax?: number;
   /**
-   * Whenever so much has come, the disk begins to write it while the rest arrives: at the end little is left
-   * to wait for.
+   * Is called with the reason when an attempt made no progress, and with undefined when the peer responds
+   * normally.
    */
+  readonly onStalled?: (reason: string | undefined, refusal?: ShiplogError) => void;
+  /** The download fails after this many consecutive attempts that receive no bytes. */
+  readonly attemptsWithoutProgressMax?: number;
+  /** A background sync starts after every `syncBytes` received, which keeps the final sync short. */
   readonly syncBytes?: number;
   readonly signal?: AbortSignal;
 }
 
 export interface DownloadedSnapshot extends SnapshotDescription {
-  /** Of the file, hex. */
+  /** The SHA-256 of the file, in hex. */
   readonly sha256: string;
 }
 
-/** The file that is being fetched, and what is held of it. */
+/** The state of a partly downloaded snapshot. */
 interface PartialFile {
   readonly description: SnapshotDescription;
-  /** Interim until the peer has told the digest. */
+  /** The file's ETag. It is an interim one until the peer has reported the SHA-256. */
   etag: string;
   readonly file: DiskFile;
-  /** Over exactly the bytes that are held. */
+  /** The running SHA-256 of the bytes stored so far. */
   hash: Hash;
   heldBytes: number;
-  /** The last sync that was begun, and what was held then. */
+  /** The most recently started sync. `syncedBytes` is the size of the file when that sync started. */
   syncing: Promise<void>;
   syncedBytes: number;
   meter: ProgressMeter;
@@ -104,9 +105,9 @@ export class SnapshotDownload {
   }
 
   /**
-   * Resolves once the file is at `path`, synced, with the announced size and SHA-256.
-   * @throws ShiplogError: the peer's refusal; `peer-protocol` where bytes arrived damaged; `timeout`
-   * after too many attempts; `disk-full`. DiskFullError. Whatever `onBegin` or the signal throws.
+   * Resolves once the file is at `path`, is synced, and has the announced size and SHA-256.
+   * @throws ShiplogError `peer-protocol` if the bytes arrived damaged, `timeout` after too many attempts,
+   * `disk-full`, or the peer's refusal. Errors from `onBegin` and the signal's reason are passed on.
    */
   async run(): Promise<DownloadedSnapshot> {
     const { disk, path } = this.#options;
@@ -158,7 +159,7 @@ export class SnapshotDownload {
     }
   }
 
-  /** One request. What can be tried again is an outcome, everything else is thrown. */
+  /** Makes one attempt. Returns a retryable failure as an outcome, and throws any other failure. */
   async #attempt(): Promise<AttemptOutcome> {
     const { signal } = this.#options;
     const exchange = new AbortController();
@@ -172,7 +173,7 @@ export class SnapshotDownload {
       throw error;
     } finally {
       signal?.removeEventListener('abort', onAbort);
-      // A peer that was left in the middle must not go on sending.
+      // Abort the request, so that the peer stops sending a body that was only partly read.
       exchange.abort(new Error('the exchange is over'));
     }
   }
@@ -198,8 +199,8 @@ export class SnapshotDownload {
   }
 
   /**
-   * The first to ask for a file gets it while the peer makes its digest. Only that says whether what arrived
-   * is whole, and names the file in a range.
+   * Asks the peer for the file's SHA-256, which it computes while it already sends the file. The download
+   * needs the digest to verify the file, and to name it in a range request.
    */
   async #fetchDigest(partial: PartialFile, signal: AbortSignal): Promise<AttemptOutcome> {
     const response = await this.#request(
@@ -244,7 +245,8 @@ export class SnapshotDownload {
     const body = await this.#awaitPeer(readBody(response.body, LIMITS.controlPayloadBytesMax), signal);
     if (response.status === 202) return { kind: 'wait' };
     const error = errorFromProblem(response.status, body);
-    // A proxy's 502 is no problem document, but passes too. What needs other bytes doesn't.
+    // Retry temporary server errors, including a proxy's 502 without a problem document. Do not retry
+    // `disk-full`.
     const isTransient =
       response.status >= 500 && (error.code === 'peer-protocol' || ERROR_KINDS[error.code].retryable);
     if (isTransient && error.code !== 'disk-full') {
@@ -253,7 +255,7 @@ export class SnapshotDownload {
     throw error;
   }
 
-  /** Decides by the head of the answer whether it goes on with the file that is held, or begins one. */
+  /** Decides from the response headers whether to continue the partial file or to start a new one. */
   async #accept(response: TransportResponse): Promise<PartialFile> {
     const { fromByte, sizeBytes } = readSnapshotExtent(response.status, response.headers);
     const etag = readSnapshotEtag(response.headers);
@@ -322,30 +324,33 @@ export class SnapshotDownload {
         );
       }
       const written = writeFully(partial.file, partial.heldBytes, value);
-      // While the system writes. Where that fails so does the download, and nobody asks for the hash.
+      // Hash the chunk while it is being written. If the write fails, the download fails and the hash is
+      // unused.
       partial.hash.update(value);
       await written;
       partial.heldBytes += value.length;
       partial.meter.add(value.length);
       if (partial.heldBytes - partial.syncedBytes >= syncBytes) await this.#beginSync(partial);
     }
-    // All is here. Asked once more, a connection that ended well goes back to where it can be used again.
+    // The file is complete. Read to the end of the body, so that the connection can be reused.
     await this.#awaitPeer(chunks.next(), signal).catch(() => {});
   }
 
   /**
-   * Waits for the one before: a disk that is slower than the peer slows the peer down. And after a sync that
-   * failed the next one succeeds, though the bytes are not on the disk.
+   * Starts a background sync after awaiting the previous one. The wait lets a slow disk throttle the peer. It
+   * also surfaces a failed sync, whose lost bytes a later sync would not report.
    */
   async #beginSync(partial: PartialFile): Promise<void> {
     await partial.syncing;
     partial.syncedBytes = partial.heldBytes;
     partial.syncing = partial.file.sync();
-    // Whoever waits for it hears of a failure. Until then nobody does, and that must not end the process.
+    // The failure is thrown when the sync is awaited. Until then it must not be an unhandled rejection.
     partial.syncing.catch(() => {});
   }
 
-  /** Waits for something from the peer. Its silence and whatever breaks on the way are cuts. */
+  /**
+   * Awaits a response or chunk from the peer. A timeout or a transport error becomes `TransferInterrupted`.
+   */
   #awaitPeer<Value>(promise: Promise<Value>, signal: AbortSignal): Promise<Value> {
     return new Promise((resolve, reject) => {
       const onAbort = (): void => finish(() => reject(signal.reason as Error));
@@ -370,7 +375,7 @@ export class SnapshotDownload {
       await this.#partial?.file.close();
       await this.#options.disk.remove(this.#partPath);
     } catch (error) {
-      // The next run removes it. What led here is the error that matters.
+      // Only log this, so that the original error is thrown. The next download removes the file.
       this.#options.logger.warn('a partial snapshot could not be removed', { error: messageOf(error) });
     }
   }
@@ -382,7 +387,7 @@ type AttemptOutcome =
   | { readonly kind: 'wait' }
   | { readonly kind: 'cut'; readonly reason: string; readonly refusal?: ShiplogError };
 
-/** The exchange broke; what is held is good. */
+/** The transfer broke off. The bytes stored so far are valid, and the download can resume. */
 class TransferInterrupted extends Error {}
 
 function verify(partial: PartialFile, baseUrl: string): string {

@@ -1,6 +1,6 @@
 /**
- * What the headers of `GET /snapshot` say about the file: written by the service, read by the
- * download. `curl` users see the position; nodes need the rest.
+ * Writes and parses the response headers of `GET /snapshot`, which describe the file. Users of `curl` need
+ * only the position; nodes need the rest.
  */
 import { type LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError } from '../../base/errors.ts';
@@ -17,9 +17,9 @@ export interface SnapshotDescription extends LogPoint {
 export const SNAPSHOT_CONTENT_TYPE = 'application/vnd.sqlite3';
 
 /**
- * Of a request that takes a file before there is a digest of it. The file then has an interim ETag, by which
- * `HEAD /snapshot` with `If-Match` tells the digest. Only nodes ask so: for everybody else the ETag is the
- * SHA-256.
+ * The `Prefer` token with which a node accepts a file before its SHA-256 is computed. The file then has an
+ * interim ETag, and `HEAD /snapshot` with that ETag in `If-Match` returns the digest. For all other clients
+ * the ETag is always the SHA-256.
  */
 export const UNDIGESTED = 'undigested';
 
@@ -27,14 +27,14 @@ export function etagOf(sha256: string): string {
   return `"sha256-${sha256}"`;
 }
 
-/** SHA-256 of the file, hex. Undefined for an interim ETag. */
+/** Returns the hex SHA-256 in an ETag, or undefined for an interim ETag. */
 export function sha256Of(etag: string): string | undefined {
   return /^"sha256-([0-9a-f]{64})"$/.exec(etag)?.[1];
 }
 
 /**
- * Does the client have this file already? A proxy may have marked the ETag as weak, or added the name of a
- * compression to it.
+ * Returns true if `If-None-Match` shows that the client already has this file. The match is loose, because a
+ * proxy may mark the ETag as weak or append the name of a compression.
  */
 export function isHeldBy(headers: Readonly<Record<string, string>>, etag: string): boolean {
   const held = headers['if-none-match'];
@@ -43,12 +43,12 @@ export function isHeldBy(headers: Readonly<Record<string, string>>, etag: string
   return held.trim() === '*' || held.includes(`"sha256-${sha256}`);
 }
 
-/** @param name another one for each file of a process */
+/** Returns the ETag of a file whose SHA-256 is not known yet. `name` must be unique for each file. */
 export function interimEtagOf(name: string): string {
   return `"interim-${name}"`;
 }
 
-/** Without those that depend on the range. */
+/** Returns the headers that describe a snapshot, except those that depend on the requested range. */
 export function snapshotHeaders(description: SnapshotDescription, etag: string): Record<string, string> {
   const { clusterId, epoch, lsn, chain } = description;
   const position = formatPosition({ epochNumber: epoch.number, epochTag: epochTagOf(epoch.id), lsn });
@@ -65,14 +65,14 @@ export function snapshotHeaders(description: SnapshotDescription, etag: string):
   };
 }
 
-/** Of an answer without the file: what describes its bytes is left out. */
+/** Returns the headers for a 304 response, which omit those that describe the body. */
 export function unchangedHeaders(all: Readonly<Record<string, string>>): Record<string, string> {
   return Object.fromEntries(
     Object.entries(all).filter(([name]) => !name.startsWith('content-') && name !== 'accept-ranges'),
   );
 }
 
-/** @throws ShiplogError `peer-protocol` where there is none. */
+/** @throws ShiplogError `peer-protocol` if the ETag is missing or malformed. */
 export function readSnapshotEtag(headers: Readonly<Record<string, string>>): string {
   return match(headers, 'etag', /^"(?:sha256-[0-9a-f]{64}|interim-[\w-]{1,64})"$/)[0];
 }
@@ -95,7 +95,9 @@ export function readSnapshotHeaders(
   };
 }
 
-/** From `Content-Length` of a 200, or `Content-Range` of a 206. */
+/**
+ * Reads the start offset and file size from `Content-Length` (status 200) or `Content-Range` (status 206).
+ */
 export function readSnapshotExtent(
   status: number,
   headers: Readonly<Record<string, string>>,

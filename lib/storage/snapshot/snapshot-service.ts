@@ -1,9 +1,9 @@
 /**
- * `GET /snapshot`: the whole table at one position, as a plain SQLite file.
+ * Serves `GET /snapshot`: the whole table at one position, as a plain SQLite file.
  *
- * One file serves all who ask: who comes while one is being made waits for that one, who comes
- * right after gets the same. A transfer that was cut names the file it had by its ETag and gets the
- * rest of exactly that file, or a whole new one — never the rest of another.
+ * Requests share files. A request that arrives during an export or shortly after it gets that export's file.
+ * A client resumes an interrupted transfer by naming the file's ETag. It then gets the rest of exactly that
+ * file or a whole new one, never the rest of another file.
  */
 import { isShiplogError, messageOf, ShiplogError, isDiskFull } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
@@ -27,34 +27,36 @@ import {
   unchangedHeaders,
 } from './snapshot-headers.ts';
 
-/** One that a slow reader is still fetching, one that is new. */
+/** The service normally keeps two files: one that a slow reader is still fetching, and a new one. */
 const FILES_KEPT = 2;
-/** One more where both of those are being read, and too old for who needs one now … */
+/** A third file is allowed if both kept files are in use and too old for a new request. */
 const FILES_MAX = 3;
-/** … and one that no backup can take: without it a newcomer would have to wait until one is done. */
+/** Only a joining node may cause a fourth file, so that running backups can not make it wait. */
 const FILES_MAX_FOR_NODES = 4;
-/** A file this young is new enough for the next who asks. */
+/** A file up to this age is reused for a request that needs no particular position. */
 const FRESH_MS = 5_000;
-/** A cut transfer can be resumed this long. */
+/** An unused file is kept this long, so that a client can resume an interrupted transfer. */
 const IDLE_MS_MAX = 10 * 60_000;
-/** A node whose transfer was cut comes back sooner. */
+/**
+ * A node resumes an interrupted transfer within this time. A file unused for longer may be removed for space.
+ */
 const RESUMED_MS_MAX = 10_000;
-/** A reader that asked for nothing this long loses its file when the room is needed. */
+/** A reader that has read nothing for this long counts as stalled, and its file may be removed. */
 const STALLED_MS = 60_000;
-/** Left free beside a snapshot, for the log. */
+/** An export must leave this much disk space free for the log. */
 const FREE_BYTES_MARGIN = 64 * MIB;
 const WAIT_S_MAX = 60;
 
 export interface SnapshotServiceOptions {
-  /** The store of now, or undefined while there is no consistent state. */
+  /** Returns the current store, or undefined while the node has no consistent state. */
   readonly store: () => Store | undefined;
-  /** The LSN after which the log can be had. */
+  /** Returns the LSN after which this node can still serve its log. */
   readonly logStartLsn: () => number;
   /** Resolves once the store has everything through `lsn`. */
   readonly untilApplied: (lsn: number) => Promise<void>;
   readonly disk: Disk;
   readonly clock: Clock;
-  /** For the files; nothing else may be in it. */
+  /** The directory for snapshot files. The service deletes everything in it at start. */
   readonly directory: string;
   readonly logger: Logger;
   readonly metrics: Pick<Metrics, 'snapshotsServed'>;
@@ -66,29 +68,31 @@ export interface SnapshotTask extends Progress {
 
 interface ServedFile {
   readonly snapshot: SnapshotFile;
-  /** Interim until it is digested. */
+  /** The file's ETag: the interim one at first, and the SHA-256 once that is computed. */
   etag: string;
   readonly interimEtag: string;
-  /** Resolves to this file. */
+  /** Resolves to this file once its SHA-256 is computed. */
   readonly digested: Promise<ServedFile>;
-  /** What it was made of. A node that reseeded has another store, maybe of another history. */
+  /**
+   * The store that was exported. After a reseed the node has another store, possibly with another history.
+   */
   readonly store: Store;
   readonly madeAtMs: number;
   lastUsedMs: number;
   readonly readers: Set<SnapshotBody>;
-  /** Readers to be: the file must not go while it is being opened for them. */
+  /** The number of requests that are opening the file. The file must not be evicted meanwhile. */
   opening: number;
 }
 
 export class SnapshotService {
   readonly #options: SnapshotServiceOptions;
-  /** Oldest first. */
+  /** The files that can be served, oldest first. */
   #files: ServedFile[] = [];
   #exporting: { readonly file: Promise<ServedFile>; readonly meter: ProgressMeter } | undefined;
   #fileCount = 0;
   #sweepTimer: Timer | undefined;
   #closed = false;
-  /** Whoever needs a snapshot asks again in a second. */
+  /** Logs a failing export only once, because a node that needs a snapshot retries every second. */
   readonly #failureLog: LogOnce;
 
   constructor(options: SnapshotServiceOptions) {
@@ -104,11 +108,11 @@ export class SnapshotService {
   }
 
   /**
-   * Answers GET and HEAD. Waits while the file is being made, and its digest too, unless the request prefers
-   * to have it `undigested`; with `Prefer: wait=<seconds>` it waits no longer than that and then answers 202,
-   * so that a node can tell a long export from a dead peer.
-   * @param throughLsn what the file has to have. Undefined: whoever asks goes on with the log, so that a
-   * recent file does.
+   * Handles GET and HEAD. Waits for the export and for its SHA-256, unless the request has `Prefer:
+   * undigested`. With `Prefer: wait=<seconds>` it responds with 202 after that time, so that a node can
+   * distinguish a long export from a dead peer.
+   * @param throughLsn the LSN that the file must contain. Undefined means that the client continues with the
+   * log, so any recent file is enough.
    * @throws ShiplogError `not-ready`, `disk-full`, `overloaded`, `position-not-reached`,
    * `precondition-failed`, `stopping`, `store-failed`.
    */
@@ -122,7 +126,7 @@ export class SnapshotService {
     return await this.#respond(request, file);
   }
 
-  /** What is under way, for `/status`. */
+  /** The exports and transfers in progress, for `/status`. */
   get tasks(): readonly SnapshotTask[] {
     const making =
       this.#exporting === undefined ? [] : [{ name: 'make snapshot', ...this.#exporting.meter.progress }];
@@ -132,10 +136,7 @@ export class SnapshotService {
     return [...making, ...sending];
   }
 
-  /**
-   * Cuts those who are reading, and removes the files. An export that is under way is waited for, unless the
-   * store has given it up.
-   */
+  /** Aborts all transfers and removes the files. Waits first for a running export to finish or fail. */
   async close(): Promise<void> {
     this.#closed = true;
     this.#sweepTimer?.cancel();
@@ -143,7 +144,7 @@ export class SnapshotService {
     for (const file of [...this.#files]) await this.#remove(file);
   }
 
-  /** The file that the request says it wants a part of, where it is still there. */
+  /** Returns the file that the request names in `If-Match` or `If-Range`, if that file still exists. */
   #requestedFile({ headers }: TransportRequest): Promise<ServedFile> | undefined {
     const files = this.#files.filter((each) => each.store === this.#options.store());
     const ifMatch = headers['if-match'];
@@ -164,7 +165,9 @@ export class SnapshotService {
     return file === undefined ? undefined : Promise.resolve(file);
   }
 
-  /** See `serve`. */
+  /**
+   * Returns a file that contains `throughLsn`, or a recent file if that is undefined. Exports one if needed.
+   */
   async #fileWith(throughLsn: number | undefined): Promise<ServedFile> {
     await this.#options.untilApplied(Math.max(throughLsn ?? 0, this.#options.logStartLsn()));
     for (;;) {
@@ -180,14 +183,14 @@ export class SnapshotService {
         return await this.#exporting!.file;
       }
       const file = await this.#exporting.file;
-      // What was begun for somebody else may be older than what is wanted here.
+      // An export that another request started may be older than this request needs.
       if (throughLsn === undefined || file.snapshot.lsn >= throughLsn) return file;
     }
   }
 
   #isRecentEnough({ snapshot, store, madeAtMs }: ServedFile, throughLsn: number | undefined): boolean {
     const { clock, logStartLsn } = this.#options;
-    // Also a node that names what it needs goes on with the log.
+    // A file from before the start of the log is never enough, because a node must continue it with the log.
     if (snapshot.lsn < logStartLsn()) return false;
     if (throughLsn !== undefined) return snapshot.lsn >= throughLsn;
     return clock.monotonicMs() - madeAtMs <= FRESH_MS || isCurrent(snapshot, store);
@@ -199,7 +202,7 @@ export class SnapshotService {
       this.#exporting = undefined;
     });
     this.#exporting = { file, meter };
-    // All who wait may have gone by the time it fails.
+    // Log a failure here, because every waiting request may be gone by the time the export fails.
     file.then(
       () => this.#failureLog.end(),
       (error: unknown) => this.#failureLog.note(error),
@@ -243,7 +246,7 @@ export class SnapshotService {
       readers: new Set(),
       opening: 0,
     };
-    // Without a digest nobody can use it.
+    // Remove the file if its SHA-256 can not be computed, because no client could verify it.
     file.digested.catch((error: unknown) => {
       logger.warn('a snapshot could not be digested', { error: messageOf(error) });
       return this.#remove(file).catch(() => {});
@@ -254,9 +257,10 @@ export class SnapshotService {
   }
 
   /**
-   * Removes files that are too many. Where all are being read, the newest has to do for a node that can go on
-   * from it: it is returned.
-   * @throws ShiplogError `overloaded`.
+   * Removes surplus files before an export. If all files are in use, a joining node must share the newest
+   * one, provided that the log continues it.
+   * @returns that shared file, or undefined if the export may go ahead.
+   * @throws ShiplogError `overloaded` if no further file is allowed.
    */
   async #evictFiles(store: Store, throughLsn: number | undefined): Promise<ServedFile | undefined> {
     while (this.#files.length >= FILES_KEPT) {
@@ -277,8 +281,8 @@ export class SnapshotService {
   }
 
   /**
-   * Until so many bytes are free, files go that are only kept in case somebody comes back for the rest.
-   * @returns how many are free.
+   * Removes idle snapshot files until `neededBytes` are free or no idle file is left.
+   * @returns the number of free bytes afterwards.
    */
   async reclaimSpace(neededBytes: number): Promise<number> {
     const { disk, clock, directory } = this.#options;
@@ -292,7 +296,9 @@ export class SnapshotService {
     return freeBytes;
   }
 
-  /** One that is being digested has a node that waits for its digest, though it may have read all of it. */
+  /**
+   * A file also counts as in use while its SHA-256 is computed: a node that has read it still waits for that.
+   */
   #isInUse({ etag, interimEtag, opening, readers }: ServedFile): boolean {
     const stalledBeforeMs = this.#options.clock.monotonicMs() - STALLED_MS;
     return (
@@ -303,8 +309,8 @@ export class SnapshotService {
   }
 
   /**
-   * Undefined where it took longer than the request wanted to wait. It goes on when one of those who wait for
-   * it leaves.
+   * Waits for a file, and resolves to undefined when the request's `Prefer: wait` time is over. The export
+   * continues even if the request times out or is aborted.
    */
   #waitFor(file: Promise<ServedFile>, request: TransportRequest): Promise<ServedFile | undefined> {
     const { signal } = request;
@@ -341,8 +347,9 @@ export class SnapshotService {
         body: bodyOf(),
       };
     }
-    // A range that doesn't say of which file is answered with a whole file: `curl -C -` asks so, and
-    // would append the end of a new snapshot to the beginning of an old one. So it stops with an error.
+    // Ignore a range that does not name the file by ETag, and send the whole file. `curl -C -` sends such
+    // ranges, and would append the end of a new snapshot to the start of an old one. This way it fails
+    // instead.
     const isNamed = headers['if-range'] === file.etag || (headers['if-match'] ?? '').includes(file.etag);
     const range = parseByteRange(isNamed ? headers['range'] : undefined, snapshot.sizeBytes);
     if (range.kind === 'unsatisfiable') return unsatisfiable(snapshot.sizeBytes);
@@ -385,7 +392,7 @@ export class SnapshotService {
   }
 
   async #remove(file: ServedFile): Promise<void> {
-    // First out of the list: nobody may find it while it goes.
+    // Remove the file from the list first, so that no request finds it while it is being deleted.
     this.#files = this.#files.filter((each) => each !== file);
     for (const reader of file.readers) await reader.cut();
     await this.#options.disk.remove(file.snapshot.path);
@@ -422,8 +429,8 @@ function prefersUndigested({ headers }: TransportRequest): boolean {
 }
 
 /**
- * Nodes that join ask so: they go on with the log. And who asks again until the file is made can't be given
- * one of the moment of each asking, or would never get any.
+ * Returns true if a recent file is enough for this request. Joining nodes continue with the log anyway. A
+ * client that polls with `Prefer: wait` would never get a file if each poll required the newest position.
  */
 export function takesRecentFile(request: TransportRequest): boolean {
   return prefersUndigested(request) || preferredWaitS(request) !== undefined;

@@ -1,12 +1,11 @@
 /**
- * Verifies the data directory of a node that is stopped: the log by itself, the database by itself,
- * and then that they tell the same: applied position, chain and epoch history, and every row.
+ * Verifies the data directory of a stopped node. It checks the log and the database separately, and then that
+ * they agree on the applied position, the chain checksum, the epoch history and every row.
  *
- * The log and the database file are only read. A killed node leaves a part of its table in SQLite's
- * -wal; SQLite reads that too, also for a reader, by an index that it keeps in a -shm file. So the
- * files stay where they are (a copy without the -wal would be an older table), the directory must be
- * writable for that -shm, and the lock keeps nodes away meanwhile. A reader never brings the -wal into
- * the database file: a start after this finds the bytes that it would have found before.
+ * The log and the database are only read. A killed node leaves part of its table in SQLite's -wal file, which
+ * even a reader accesses through an index in a -shm file. The files are therefore verified in place (a copy
+ * without the -wal would be an older table), the directory must be writable, and the lock keeps nodes out. A
+ * reader never checkpoints the -wal, so the next start finds the same bytes as before.
  */
 import type { EpochHistory, LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError, messageOf } from '../../base/errors.ts';
@@ -18,20 +17,22 @@ import { type Finding, FindingList } from './finding.ts';
 import { type AppliedInLog, type LogVerification, verifyLog } from './log-verification.ts';
 import { type TableVerification, verifyTable } from './table-verification.ts';
 
-/** What the directory's CURRENT file says. */
+/** The generation to verify, as described by the CURRENT file. */
 export interface VerifiedGeneration {
   readonly databasePath: string;
   readonly walDirectory: string;
   readonly clusterId: string;
-  /** Where the log began. */
+  /** The point at which the generation's log began. */
   readonly base: LogPoint;
 }
 
 export interface VerificationOptions {
   readonly disk: Disk;
-  /** See `TableVerificationOptions`. Default: true. */
+  /**
+   * Whether to compare the rows' values with the log (see `TableVerificationOptions`). The default is true.
+   */
   readonly comparesValues?: boolean;
-  /** For tests: how many operations are held against the table at once. */
+  /** The number of operations to compare with the table in one pass. Only tests set this. */
   readonly operationsPerPassMax?: number;
   readonly onProgress?: (stage: 'log' | 'table', doneBytes: number, totalBytes: number) => void;
 }
@@ -39,25 +40,26 @@ export interface VerificationOptions {
 export interface DirectoryVerificationOptions extends VerificationOptions {
   /** The file that a node locks while it uses the directory. */
   readonly lockPath: string;
-  /** Asked once the directory is locked. */
+  /** Reads the CURRENT file. It is called after the directory is locked. */
   readonly readCurrent: () => Promise<VerifiedGeneration>;
 }
 
 export interface DirectoryVerification {
   readonly isSound: boolean;
   readonly log: LogVerification;
-  /** What the database says that it holds; undefined where it can't be read. */
+  /** The applied state stored in the database, or undefined if the database is unreadable. */
   readonly applied: AppliedState | undefined;
-  /** Undefined where log or database are too damaged to be compared. */
+  /** The result of comparing rows with the log, or undefined if log or database is too damaged for that. */
   readonly table: TableVerification | undefined;
-  /** The first of them; `findingCount` counts all. */
+  /** The first findings, up to a limit. `findingCount` counts all of them. */
   readonly findings: readonly Finding[];
   readonly findingCount: number;
 }
 
 /**
- * @throws ShiplogError `data-directory-in-use` while a node uses the directory; `data-directory-invalid`
- * where the database is of another format; `store-failed` where SQLite can't work there.
+ * Locks a data directory and verifies its current generation.
+ * @throws ShiplogError `data-directory-in-use` while a node uses the directory, `data-directory-invalid` if
+ * the database has another format, `store-failed` if SQLite can not open it.
  */
 export async function verifyDirectory(options: DirectoryVerificationOptions): Promise<DirectoryVerification> {
   const lock = await options.disk.lock(options.lockPath);
@@ -70,7 +72,7 @@ export async function verifyDirectory(options: DirectoryVerificationOptions): Pr
 
 type Database = ReturnType<typeof openReader>;
 
-/** Whoever calls it holds the directory's lock. */
+/** Verifies one generation. The caller must hold the directory's lock. */
 export async function verifyGeneration(
   options: VerificationOptions,
   generation: VerifiedGeneration,
@@ -120,8 +122,8 @@ export async function verifyGeneration(
 }
 
 /**
- * What a reader would leave beside a database that was closed cleanly. The lock is held, so nobody else's are
- * taken.
+ * Returns the files that opening a cleanly closed database creates, so that they can be removed afterwards.
+ * The directory is locked, so these files can not belong to another process.
  */
 async function filesOfReader(disk: Disk, databasePath: string): Promise<string[]> {
   if (await disk.exists(`${databasePath}-wal`)) return [];
@@ -136,7 +138,7 @@ async function openDatabase(disk: Disk, path: string, findings: FindingList): Pr
   return readOrReport(findings, path, () => {
     const database = openReader(path);
     try {
-      // Of all checks the one that also compares the table with the index that keys are looked up by.
+      // Unlike quick_check, integrity_check also compares the table with its key index.
       const results = database.prepare<[], string>('PRAGMA integrity_check').pluck().all();
       for (const result of results) {
         if (result !== 'ok') findings.add({ about: 'database', message: `${path}: ${result}` });
@@ -159,12 +161,12 @@ function readOrReport<Result>(findings: FindingList, path: string, read: () => R
 }
 
 /**
- * A damaged database is a finding, not a failure to look.
- * @throws whatever else went wrong.
+ * Turns an error that means database damage into a finding.
+ * @throws for any other error, because the verification itself has then failed.
  */
 function unreadableDatabase(error: unknown, path: string): Finding {
   const code = String((error as { readonly code?: unknown }).code);
-  // A history that is none is caught where every history is made.
+  // ERR_ASSERTION comes from the `EpochHistory` constructor, if the stored history is invalid.
   if (/^(SQLITE_CORRUPT|SQLITE_NOTADB|ERR_ASSERTION)/.test(code)) {
     return { about: 'database', message: `${path}: ${messageOf(error)}` };
   }
@@ -192,7 +194,7 @@ function checkApplied(
   }
   const { atApplied, endState } = log;
   if (atApplied === undefined) {
-    // In a damaged log the place may only be unreadable.
+    // In a damaged log the applied frame may just be unreadable, and that damage is already reported.
     if (endState.state !== 'damaged') {
       report(`the database has applied LSN ${applied.lsn}, which is not the end of a batch in the log`);
     }
@@ -208,7 +210,9 @@ function checkApplied(
   if (difference !== undefined) report(difference);
 }
 
-/** The log tells the last epochs; earlier ones stand in the database alone. */
+/**
+ * Compares the stored history with the epochs in the log. Epochs before the log's start can not be checked.
+ */
 function historyDifference(
   stored: EpochHistory,
   { history }: AppliedInLog,
@@ -221,7 +225,7 @@ function historyDifference(
   }
   for (const [index, epoch] of logged.entries()) {
     const own = stored.epochs[stored.epochs.length - logged.length + index];
-    // Where the log begins in the middle of an epoch, it doesn't tell where that one began.
+    // If the log begins in the middle of an epoch, it does not show that epoch's first LSN.
     const isBegunInLog = startLsn === 0 || index > 0;
     const isSame =
       own !== undefined &&
@@ -253,7 +257,7 @@ async function compareTable(
   found: FoundParts,
 ): Promise<TableVerification | undefined> {
   const { databasePath, database, applied, log, findings } = found;
-  // Against a log with a hole, rows would be called wrong that are right.
+  // Skip the comparison if the log is damaged, because a gap would make correct rows look wrong.
   if (
     database === undefined ||
     applied === undefined ||

@@ -1,17 +1,17 @@
-/** What a verification found wrong. Values are never told: they may be secrets. */
+/** A problem that a verification found. A finding never includes a stored value, which could be secret. */
 export type Finding =
   | { readonly about: 'log'; readonly path: string; readonly offset: number; readonly message: string }
   | { readonly about: 'database'; readonly message: string }
   | { readonly about: 'row'; readonly key: string; readonly message: string };
 
-/** Where everything is wrong, the first few say as much as a million. */
+/** Only this many findings are kept, because a badly damaged directory can produce millions. */
 const KEPT_MAX = 100;
 
 export class FindingList {
   readonly kept: Finding[] = [];
   #count = 0;
 
-  /** All that were found, also those not kept. */
+  /** The total number of findings, including those that were not kept. */
   get count(): number {
     return this.#count;
   }

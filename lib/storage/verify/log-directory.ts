@@ -1,8 +1,7 @@
 /**
- * The segments of a log directory, found by somebody who only looks. Recovery (wal-recovery.ts)
- * throws at the first thing that is wrong and repairs what may be repaired; here everything wrong is
- * named, and nothing is touched. Both follow FORMAT.md, and a test holds their verdicts against each
- * other.
+ * Finds the segments of a log directory for read-only verification. Recovery (wal-recovery.ts) repairs what
+ * it can and throws at the first damage, whereas this code changes nothing and reports all damage. Both
+ * follow FORMAT.md, and a test checks that they agree.
  */
 import { DAMAGE_REMEDY } from '../damage-remedy.ts';
 import { isShiplogError } from '../../base/errors.ts';
@@ -13,7 +12,7 @@ import { SEGMENT_HEADER_BYTES, decodeSegmentHeader, firstLsnOfFileName } from '.
 import { Segment } from '../wal/segment.ts';
 
 export interface LogDamage {
-  /** The file, or the directory where there is none. */
+  /** The damaged file, or the log directory if there is no segment. */
   readonly path: string;
   readonly offset: number;
   readonly reason: string;
@@ -23,7 +22,7 @@ export type FoundSegment =
   | { readonly state: 'readable'; readonly segment: Segment }
   | { readonly state: 'unreadable'; readonly damage: LogDamage };
 
-/** All files with the name of a segment, oldest first. Whatever else is there is not part of the log. */
+/** Returns all files that are named like segments, oldest first. Other files are not part of the log. */
 export async function findSegments(disk: Disk, directory: string): Promise<FoundSegment[]> {
   const found: FoundSegment[] = [];
   for (const name of await disk.list(directory)) {
@@ -50,7 +49,7 @@ async function openSegment(disk: Disk, directory: string, name: string): Promise
 
 /**
  * Reads the header of one segment.
- * @throws ShiplogError `log-damaged` where there is none.
+ * @throws ShiplogError `log-damaged` if the header is invalid.
  */
 export async function readSegment(disk: Disk, path: string): Promise<Segment> {
   const file = await disk.open(path, { mode: 'read' });
@@ -63,9 +62,7 @@ export async function readSegment(disk: Disk, path: string): Promise<Segment> {
   }
 }
 
-/**
- * The first valid mark at or behind `offset`, aligned to nothing, that says that more than `lsn` was durable.
- */
+/** Finds the first valid mark at or after `offset`, at any alignment, whose durable LSN is above `lsn`. */
 export async function findMarkAbove(
   file: DiskFile,
   segment: Segment,
@@ -73,7 +70,7 @@ export async function findMarkAbove(
   lsn: number,
 ): Promise<{ readonly offset: number; readonly durableLsn: number } | undefined> {
   const window = Buffer.alloc(1 * MIB);
-  // Windows overlap by a byte less than a mark, so that a mark across the border is seen whole.
+  // The read windows overlap by one byte less than a mark, so that a mark across a boundary is still found.
   for (let start = offset; start < segment.sizeBytes; start += window.length - MARK_BYTES + 1) {
     const count = await file.readAt(start, window);
     for (const { position, mark } of findMarks(window.subarray(0, count), start, segment.markSeed)) {
@@ -87,7 +84,10 @@ function unreadable(path: string, offset: number, reason: string): FoundSegment 
   return { state: 'unreadable', damage: { path, offset, reason } };
 }
 
-/** The finding names the file itself, and what to do about it depends on all that is found. */
+/**
+ * Strips the path and the remedy from a message. The finding has its own path, and the remedy depends on all
+ * findings together.
+ */
 function withoutPathAndHint(message: string, path: string): string {
   return message.replace(`${path}: `, '').replace(`; ${DAMAGE_REMEDY}`, '');
 }

@@ -1,11 +1,10 @@
 /**
- * Verifies a log as it lies on disk, from its first frame to its end, without changing a byte: every
- * header, seal, frame, chain and mark, and that each frame's epoch continues the one before it.
+ * Verifies a whole log on disk without changing it: every header, seal, frame, chain checksum and mark, and
+ * that each frame's epoch continues the previous one.
  *
- * What is found behind the last valid record is judged as recovery would judge it (FORMAT.md, "The
- * end of the log"): a torn tail is what a killed node leaves, and the next start cuts it off;
- * anything else is damage. Unlike recovery, this also reads what the store needs no more, and goes on
- * behind damage with the next segment, so that all of it is told at once.
+ * Bytes after the last valid record are classified as in recovery (FORMAT.md, "The end of the log"). They are
+ * either a torn tail, which the next start truncates, or damage. Unlike recovery, verification also reads
+ * segments that the store no longer needs, and continues after damage so that it reports everything.
  */
 import { EpochHistory, type EpochRef, type LogPoint } from '../../protocol/epoch-history.ts';
 import { isShiplogError } from '../../base/errors.ts';
@@ -22,41 +21,40 @@ import { type LogDamage, type FoundSegment, findMarkAbove, findSegments } from '
 export interface LogVerificationOptions {
   readonly disk: Disk;
   readonly directory: string;
-  /** Whose log it must be; where not given, all segments must agree. */
+  /** The cluster that the log must belong to. If omitted, all segments must name the same cluster. */
   readonly clusterId?: string;
-  /** Where the log of this data directory began. */
+  /** The point at which this generation's log began. */
   readonly base?: LogPoint;
-  /** What the table holds. Where not given, nothing is asked of the log on its behalf. */
+  /** The table's applied position. If omitted, the log is not checked against a table. */
   readonly applied?: LogPoint & { readonly history: EpochHistory };
   readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
 }
 
 export interface LogVerification {
   readonly clusterId: string | undefined;
-  /** Readable ones, oldest first, without left-overs. */
+  /** The readable segments, oldest first, without the left-over ones. */
   readonly segments: readonly Segment[];
   /**
-   * Segments that nothing joins to the rest and that the table needs no more: the next start removes them.
+   * The number of left-over segments: those before a gap that the table no longer needs. A start removes
+   * them.
    */
   readonly leftOverCount: number;
   readonly sizeBytes: number;
   readonly frameCount: number;
   readonly operationCount: number;
-  /** The log holds the operations after `start` … */
+  /** The point just before the log's first operation. */
   readonly start: LogPoint;
-  /** … through `end`. */
+  /** The point at the log's last valid operation. */
   readonly end: LogPoint;
   readonly endState: LogEndState;
-  /**
-   * What the log says of the applied position; undefined where that is not the end of a frame in this log.
-   */
+  /** The log's state at the table's applied LSN, or undefined if no frame ends at that LSN. */
   readonly atApplied: AppliedInLog | undefined;
 }
 
 export type LogEndState =
-  /** `isStopped`: the node had stopped cleanly, and had not been killed after a whole frame. */
+  /** The log ends with a complete record. `isStopped` is true if that record is a clean-stop mark. */
   | { readonly state: 'clean'; readonly isStopped: boolean }
-  /** The last write group, never acknowledged as a whole: what a killed node leaves. */
+  /** The log ends with an incomplete, unacknowledged write group, as is normal after a crash. */
   | {
       readonly state: 'torn';
       readonly path: string;
@@ -69,8 +67,8 @@ export type LogEndState =
 export interface AppliedInLog {
   readonly chain: number;
   /**
-   * Epochs as the log tells them. Where the log doesn't begin at LSN 1, its first epoch has a first
-   * LSN made up. Undefined where no frame tells anything.
+   * The epoch history derived from the log, or undefined if no frame reveals it. If the log does not begin at
+   * LSN 1, the `firstLsn` of the first epoch is a placeholder.
    */
   readonly history: EpochHistory | undefined;
 }
@@ -94,11 +92,13 @@ class LogVerifier {
   #doneBytes = 0;
   #totalBytes = 0;
   #start: LogPoint | undefined;
-  /** End of the last frame that was read. */
+  /** The log position at the end of the last frame read. */
   #end: LogPoint | undefined;
-  /** What the next frame must follow; undefined before the first segment and behind damage. */
+  /**
+   * The point that the next frame must continue. It is undefined before the first segment and after damage.
+   */
   #point: LogPoint | undefined;
-  /** At `#point`; undefined while no frame has told. */
+  /** The epoch history at `#point`, or undefined until a frame reveals it. */
   #history: EpochHistory | undefined;
   #atApplied: AppliedInLog | undefined;
 
@@ -141,7 +141,9 @@ class LogVerifier {
     };
   }
 
-  /** As recovery finds them: from the end on back, wholly below what the table holds, and not joined. */
+  /**
+   * Skips the segments that recovery would remove: those before a gap that the table has applied completely.
+   */
   async #withoutLeftOvers(files: readonly FoundSegment[]): Promise<readonly FoundSegment[]> {
     const { applied, disk } = this.#options;
     const segments = files.flatMap((file) => (file.state === 'readable' ? [file.segment] : []));
@@ -172,7 +174,9 @@ class LogVerifier {
     }
   }
 
-  /** Does the segment continue the one before it? Behind damage the next one is taken as it says. */
+  /**
+   * Checks that a segment continues the previous one. After damage, the segment's header is trusted instead.
+   */
   #checkHeader(segment: Segment): void {
     const { clusterId, before } = segment.header;
     const { path } = segment;
@@ -232,7 +236,10 @@ class LogVerifier {
     return { state: 'whole', lastMark };
   }
 
-  /** @returns why the frame, whose checksums are right, is not one that belongs here. */
+  /**
+   * Checks and counts a frame with valid checksums. Returns the reason if its operations or epoch are
+   * invalid.
+   */
   #takeFrame(segment: Segment, { header, end, payload }: FrameRecord): string | undefined {
     try {
       const control = checkOperations(payload, header.operationCount);
@@ -264,8 +271,8 @@ class LogVerifier {
     const { lsn } = reader.point;
     const reason = reader.badReason!;
     const mark = isLast ? await findMarkAbove(file, segment, offset, lsn) : undefined;
-    // A node that runs may have written these bytes since they were read. What a mark calls durable is whole
-    // by now, or damaged.
+    // A running node may have written these bytes since they were read, so read them again. A later mark
+    // declares them durable, so by now they are either complete or damaged.
     if (
       mark !== undefined &&
       (await new SegmentReader(file, segment, reader, sizeBytes).next()) !== undefined
@@ -288,7 +295,7 @@ class LogVerifier {
     return { state: 'whole', lastMark: undefined };
   }
 
-  /** Where the log begins and ends must fit what the directory and the table say. */
+  /** Checks that the log's start and end agree with the CURRENT file and the table's applied position. */
   #checkReach(start: LogPoint, end: LogPoint, fileCount: number): void {
     const { applied, base, directory } = this.#options;
     const [first, last] = [this.#segments[0], this.#segments.at(-1)];
@@ -347,9 +354,9 @@ class LogVerifier {
   }
 
   /**
-   * A history to go on from, where the log begins in the middle of one. The id of an epoch stands in
-   * its first record, and there is none here; a segment's header names the epoch that it was made
-   * for, which is another one if that group was never written.
+   * Builds an initial history for a log that begins in the middle of an epoch, whose epoch-begin record is
+   * gone. The epoch's id comes from the segment header if the epoch numbers match, and otherwise from the
+   * table. They differ if the group for which the segment was created was never written.
    */
   #seededHistory(
     segment: Segment,

@@ -1,16 +1,16 @@
 /**
- * Is the table what the log says? Of each key the log's last write is remembered (its LSN and a hash
- * of the value, nothing more), then every row is held against it:
+ * Verifies the table against the log. It records each key's last write in the log (LSN, deadline and a hash
+ * of the value), and then compares every row with that record:
  *
  *   a key whose last write in the log is …   its row must …
  *   a put                                    be there, with this LSN and this value
  *   a delete                                 not be there
- *   none, the log has other keys             be older than the log, or it comes from nowhere
+ *   none, the log has other keys             be older than the start of the log
  *
- * Rows older than the log are counted apart: nothing on this node can tell whether they are right.
+ * Rows older than the log are counted separately, because this node has nothing to compare them with.
  *
- * Memory is bounded by taking the keys in several passes over log and table when the log is long: a
- * key belongs to the pass that its checksum names.
+ * To bound memory, a long log is verified in several passes over log and table. A key's checksum selects its
+ * pass.
  */
 import { hash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
@@ -23,38 +23,38 @@ import { SegmentReader } from '../wal/segment-reader.ts';
 import type { Segment } from '../wal/segment.ts';
 import type { FindingList } from './finding.ts';
 
-/** About 300 MiB, if every operation has a key of its own. */
+/** A pass over this many operations needs about 300 MiB of memory if all keys are distinct. */
 const OPERATIONS_PER_PASS_MAX = 1_000_000;
-/** Of a SHA-256: enough that no row passes by accident, and a plain number. */
+/** Values are compared by this many bytes of their SHA-256, which fit a number and rarely collide. */
 const VALUE_HASH_BYTES = 6;
 
 export interface TableVerificationOptions {
   readonly disk: Disk;
   readonly database: ReturnType<typeof openReader>;
-  /** A log that was verified, from its start through the applied position at least. */
+  /** The segments of a log that is already verified from its start through at least the applied position. */
   readonly segments: readonly Segment[];
   readonly startLsn: number;
   readonly appliedLsn: number;
-  /** All that the log holds: an upper bound for the keys. */
+  /** The number of operations in the log, which is an upper bound for the number of keys. */
   readonly operationCount: number;
   readonly findings: FindingList;
   /**
-   * False where it is enough that each row has the LSN of its key's last write: a disk may have changed
-   * values, but no copy of files does.
+   * If false, values are not compared. That is enough to check a copied directory, because copying can leave
+   * rows of the wrong age but does not alter values as a faulty disk can.
    */
   readonly comparesValues: boolean;
   readonly operationsPerPassMax?: number;
   readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
 }
 
-/** Where nothing was found wrong, `rowCount` is `checkedCount` + `olderCount`. */
+/** The counts of a table verification. Without findings, `rowCount` equals `checkedCount` + `olderCount`. */
 export interface TableVerification {
   readonly rowCount: number;
-  /** Rows that are exactly the log's last write of their key. */
+  /** The number of rows that match the last write of their key in the log. */
   readonly checkedCount: number;
-  /** Rows last written before the log begins: could not be checked against it. */
+  /** The number of rows last written before the log begins. These could not be checked. */
   readonly olderCount: number;
-  /** Keys that the log deleted last, and that are not there. */
+  /** The number of keys whose last write is a delete and that correctly have no row. */
   readonly deletedCount: number;
 }
 
@@ -62,12 +62,12 @@ interface LastWrite {
   readonly lsn: number;
   readonly expiresAtMs: number | null;
   readonly isDelete: boolean;
-  /** Undefined for a delete, and where values are not compared. */
+  /** The hash of the written value. It is undefined for a delete, or if values are not compared. */
   readonly valueHash: number | undefined;
 }
 
 interface Row extends Omit<KeyedRow, 'value'> {
-  /** Null for rows that the log can't say anything about. */
+  /** The row's value, or null if the row is older than the log or values are not compared. */
   readonly value: string | null;
 }
 
@@ -166,7 +166,7 @@ function compareRows(
     else if (last === undefined) counts.olderCount += 1;
     else counts.checkedCount += 1;
   }
-  // What is left are the keys without a row.
+  // The keys that remain in `lastWrites` have no row in the table.
   for (const [key, { lsn, isDelete }] of lastWrites) {
     if (isDelete) {
       counts.deletedCount += 1;
@@ -180,7 +180,9 @@ function compareRows(
   }
 }
 
-/** What is wrong with a row whose key the log doesn't have. */
+/**
+ * Checks a row whose key is not in the log. Returns the problem, or undefined if the row predates the log.
+ */
 function whyUnwritten(row: Row, startLsn: number, appliedLsn: number): string | undefined {
   if (row.lsn > appliedLsn) {
     return `its row claims LSN ${row.lsn}, but the table has applied only ${appliedLsn}`;

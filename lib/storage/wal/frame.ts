@@ -1,4 +1,7 @@
-/** One batch as bytes: header, payload, and the chain that ties it to all before it. FORMAT.md draws it. */
+/**
+ * Encodes and decodes frames. A frame holds one batch, and a chain checksum that covers the frame and all
+ * frames before it. FORMAT.md shows the layout.
+ */
 import { crc32 } from 'node:zlib';
 import { assert } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -15,11 +18,11 @@ export interface FrameHeader {
   readonly operationCount: number;
   readonly epochNumber: number;
   readonly wallMs: number;
-  /** Chain at the end of this frame. */
+  /** The chain checksum of the log up to and including this frame. */
   readonly chain: number;
 }
 
-/** Checksum seed of a salt; computed once per segment or stream. */
+/** Returns the checksum seed for a salt. Callers compute it once per segment or stream. */
 export function saltSeed(salt: Uint8Array): number {
   return crc32(salt);
 }
@@ -33,7 +36,7 @@ export interface FrameContent {
   readonly epochNumber: number;
   readonly wallMs: number;
   readonly operationCount: number;
-  /** Its payload, in parts that follow one another. */
+  /** The frame's payload is the concatenation of these buffers. */
   readonly payloads: readonly Buffer[];
 }
 
@@ -67,12 +70,15 @@ export function encodeFrame(
   return { end, chain };
 }
 
-/** Sets the header's own checksum, the only bytes that differ between nodes. */
+/**
+ * Sets the header checksum. It depends on the segment's salt, and is the only field that differs between
+ * nodes.
+ */
 export function sealFrameHeader(target: Buffer, offset: number, seed: number): void {
   target.writeUInt32LE(crc32(target.subarray(offset, offset + CHECKED_BYTES), seed), offset + CHECKED_BYTES);
 }
 
-/** Reads the header at `offset`; undefined where there is none: wrong magic, checksum or bounds. */
+/** Decodes the frame header at `offset`. Returns undefined if its magic, checksum or bounds are wrong. */
 export function decodeFrameHeader(source: Buffer, offset: number, seed: number): FrameHeader | undefined {
   if (source.readUInt32LE(offset) !== FRAME_MAGIC) return undefined;
   const checksum = crc32(source.subarray(offset, offset + CHECKED_BYTES), seed);
@@ -100,12 +106,12 @@ export function decodeFrameHeader(source: Buffer, offset: number, seed: number):
   return isWithinBounds ? header : undefined;
 }
 
-/** Chain after a whole frame (header and payload). */
+/** Returns the chain checksum after a complete frame, given as header and payload in one buffer. */
 export function chainOfFrame(frame: Buffer, chainBefore: number): number {
   return crc32(frame.subarray(FRAME_HEADER_BYTES), chainOverHeader(frame, 0, chainBefore));
 }
 
-/** Chain of a frame's header; continue with `crc32(payload, …)`. */
+/** Returns the chain checksum after a frame's header. Continue it with `crc32(payload, …)`. */
 export function chainOverHeader(source: Buffer, offset: number, chainBefore: number): number {
   return crc32(source.subarray(offset, offset + CHAINED_BYTES), chainBefore);
 }

@@ -1,13 +1,13 @@
-/** Does this frame continue this history? Asked of every frame, from a file or from a peer. */
+/** Checks that a frame continues the epoch history. Frames from disk and frames from peers both pass here. */
 import type { EpochHistory, EpochRef, LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import type { ControlOperation, EpochEndOperation } from '../../protocol/operation.ts';
 
 /**
- * The history after a frame that follows it. An epoch-begin record has to name the end of its parent
- * as it is: the LSN before it and, where the caller knows it, the chain there.
- * @param control the record that the frame is, if it is one.
- * @throws ShiplogError `history-diverged` where the frame's epoch does not fit.
+ * Returns the epoch history after a frame. An epoch-begin record must name the actual end of its parent
+ * epoch: the preceding LSN and, if the caller knows it, the chain checksum there.
+ * @param control the control record in the frame, if any.
+ * @throws ShiplogError `history-diverged` if the frame's epoch does not continue the history.
  */
 export function historyAfter(
   history: EpochHistory,
@@ -44,10 +44,10 @@ export function historyAfter(
 }
 
 /**
- * The epoch-end record with which the log now ends, if it does. After one, the log takes nothing but
- * an epoch-begin record: neither from a restarted primary nor from a peer. Only a log that was handed
- * over can begin an epoch by switchover (which can't be said where what came before was not read).
- * @throws ShiplogError `history-diverged` where the frame does not fit.
+ * Returns the epoch-end record that the log ends with after this frame, if any. After such a record the log
+ * accepts only an epoch-begin record, whether from a restarted primary or from a peer. A switchover epoch
+ * must follow an epoch-end record; that check is skipped if the previous record is unknown.
+ * @throws ShiplogError `history-diverged` if the frame breaks one of these rules.
  */
 export function endAfter(
   ended: EpochEndOperation | undefined,

@@ -1,4 +1,7 @@
-/** Marks: local records that say what was durable when they were written. FORMAT.md draws them. */
+/**
+ * A mark is a local log record that states which LSN was durable when it was written. FORMAT.md shows the
+ * layout.
+ */
 import { crc32 } from 'node:zlib';
 import type { LogPoint } from '../../protocol/epoch-history.ts';
 import { isZero, readU64, writeU64 } from '../../base/integers.ts';
@@ -13,11 +16,14 @@ const KINDS: readonly (MarkKind | undefined)[] = [undefined, 'sync', 'clean-stop
 
 export interface Mark {
   readonly kind: MarkKind;
-  /** Everything up to here was synced before the mark was written. */
+  /** The log was synced up to this point before the mark was written. */
   readonly durable: LogPoint;
 }
 
-/** `position`: offset of the mark within its file, which can differ from its offset in the buffer. */
+/**
+ * Writes a mark at `offset` in `target`, and returns the offset after it.
+ * @param position the mark's offset in its segment file.
+ */
 export function encodeMark(
   mark: Mark,
   target: Buffer,
@@ -48,7 +54,7 @@ export function decodeMark(source: Buffer, offset: number, position: number, see
   return { kind, durable: { lsn, chain: source.readUInt32LE(offset + 16) } };
 }
 
-/** All valid marks in `source`, at any offset; `start` is the position of `source` in its file. */
+/** Yields every valid mark in `source`, at any alignment. `start` is the offset of `source` in its file. */
 export function* findMarks(
   source: Buffer,
   start: number,

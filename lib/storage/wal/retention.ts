@@ -1,11 +1,13 @@
-/** Which segments may go. Pure: the caller removes them, oldest first. */
+/**
+ * Decides which log segments may be removed. This module does no I/O: the caller removes them, oldest first.
+ */
 import { LIMITS } from '../../base/limits.ts';
 
 export interface RetainedSegment {
-  /** Last LSN of the segment. */
+  /** The LSN of the segment's last operation. */
   readonly lastLsn: number;
   readonly sizeBytes: number;
-  /** When the next one was begun, by the clock of `nowMs`. */
+  /** The time at which the next segment was created, on the same clock as `nowMs`. */
   readonly endedMs: number;
 }
 
@@ -16,31 +18,31 @@ export interface RetentionRules {
   readonly msMax: number;
 }
 
-/** Positions after which others need the log. */
+/** The positions after which followers and readers still need the log. */
 export interface LogNeeds {
-  /** The lowest that a known follower has confirmed, or a reader is at; null = nobody needs anything. */
+  /** The lowest LSN that a known follower has confirmed or a reader has reached; null if there is neither. */
   readonly neededAfterLsn: number | null;
   /**
-   * The lowest that somebody reads it from at the moment: who loses that has to begin again with a snapshot.
+   * The lowest LSN of an active reader, or null. A reader that loses its log must restart from a snapshot.
    */
   readonly readAfterLsn: number | null;
 }
 
 export interface RetentionState extends LogNeeds {
-  /** All segments but the one that is written to, oldest first. */
+  /** All segments except the active one, oldest first. */
   readonly closedSegments: readonly RetainedSegment[];
   readonly activeBytes: number;
-  /** Only what is wholly at or below this may ever go: SQLite has it without the log. */
+  /** The LSN up to which SQLite is durable. A segment that reaches above this LSN is never removed. */
   readonly checkpointedLsn: number;
-  /** Room that is left on the disk of the log. */
+  /** The free space on the log's disk. */
   readonly freeBytes: number;
   readonly nowMs: number;
 }
 
 /**
- * Number of segments, counted from the oldest, that may be removed: those beyond the window that
- * every node keeps (bytes and minutes), unless a follower still needs them, and then only up to the
- * caps and while the disk has room: a replica can't fill it.
+ * Returns how many segments, counted from the oldest, may be removed. Every node keeps a minimum window of
+ * bytes and time. Older segments stay only while a follower needs them, the maximum size and age are not
+ * exceeded, and the disk has enough free space. A lagging replica therefore can not fill the disk.
  */
 export function planRetention(state: RetentionState, rules: RetentionRules): number {
   let newerBytes =

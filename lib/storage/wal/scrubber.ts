@@ -1,6 +1,6 @@
 /**
- * Reads the whole log again, slowly, for as long as the node runs: damage in a part that nobody
- * reads is found while there are still replicas to reseed from.
+ * Periodically rereads and verifies the whole log at a low rate. Damage in a part that is never read is thus
+ * found while there are still replicas to reseed from.
  */
 import { messageOf } from '../../base/errors.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
@@ -16,13 +16,13 @@ export interface ScrubberOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** From the end of one pass to the beginning of the next; 0 = never. */
+  /** The pause between two passes over the log; 0 disables scrubbing. */
   readonly intervalMs: number;
-  /** It can't go on, and damage is not why. */
+  /** Is called if the scrubber stops because of an error other than log damage. */
   readonly onFailed: (error: unknown) => void;
 }
 
-/** About 10 MiB a second: a full log of 4 GiB takes seven minutes. */
+/** These pauses limit scrubbing to about 10 MiB a second, so a log of 4 GiB takes seven minutes. */
 const PAUSE_BYTES = 1024 * 1024;
 const PAUSE_MS = 100;
 
@@ -67,7 +67,7 @@ export class Scrubber {
       return reader.badReason === undefined;
     } catch (error) {
       if (this.#stopping.signal.aborted) throw error;
-      // Retention was faster.
+      // Retention has removed the segment meanwhile, so the error does not mean damage.
       if (!wal.segments.includes(segment)) return true;
       if (isUnreadable(error)) {
         wal.noteDamage(segment, damaged(segment.path, reader?.offset ?? 0, messageOf(error)));

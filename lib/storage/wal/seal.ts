@@ -4,7 +4,7 @@ import { MARK_BYTES, decodeMark } from './mark.ts';
 import { SEGMENT_HEADER_BYTES } from './segment-header.ts';
 import type { Segment } from './segment.ts';
 
-/** What the seal at the end of a segment names; undefined where it ends with something else. */
+/** Returns the log position in the seal mark that ends a segment, or undefined if there is no valid seal. */
 export async function readSeal(disk: Disk, segment: Segment): Promise<LogPoint | undefined> {
   const offset = segment.sizeBytes - MARK_BYTES;
   if (offset < SEGMENT_HEADER_BYTES) return undefined;

@@ -1,21 +1,21 @@
 /**
- * The file that the log appends to. It is open for data-synchronous writes: what is written is on the disk
- * when the write returns, and takes one way through the thread pool, where a write and a sync take two. Zeros
- * stand in it where the next groups will go: a sync that only has to bring data into blocks the file owns
- * already takes two thirds of the time of one that makes the file longer, for then the file system writes its
- * journal too. What it costs is that the bytes of the log are written twice. Zeros behind the last record are
- * the end of the log, as the end of the file is.
+ * The segment file that the log appends to. It is opened with O_DSYNC, so data is durable when a write
+ * returns. That takes one trip through the thread pool instead of two for a write and a sync.
+ *
+ * The file is preallocated with zeros. Overwriting blocks that the file already owns takes two thirds of the
+ * time of extending the file, which also writes the file system's journal. The cost is that every byte of the
+ * log is written twice. Readers treat zeros after the last record as the end of the log.
  */
 import { isDiskFull } from '../../base/errors.ts';
 import { KIB, MIB } from '../../base/limits.ts';
 import { type DiskFile, writeFully } from '../../env/disk/disk.ts';
 
 const ZEROS = Buffer.alloc(1 * MIB);
-/** Of a segment: small ones get fewer. */
+/** At most this share of a segment is preallocated at a time, so small segments get fewer zeros. */
 const ZEROS_SHARE = 1 / 16;
 /**
- * To write a larger group twice would take longer than the journal does. It gets few zeros: on a full disk
- * they are the room for deletes.
+ * Preallocation does not pay for groups above this size: writing them twice is slower than the journal. They
+ * get only `FEW_ZEROS_BYTES`, which leaves space for deletes when the disk is full.
  */
 const SMALL_GROUP_BYTES_MAX = 128 * KIB;
 const FEW_ZEROS_BYTES = 64 * KIB;
@@ -23,12 +23,12 @@ const FEW_ZEROS_BYTES = 64 * KIB;
 export class SegmentFile {
   readonly #file: DiskFile;
   #zeroBytes: number;
-  /** Zeros included. */
+  /** The size of the file, including the preallocated zeros. */
   #sizeBytes: number;
 
   /**
-   * @param sizeBytes of the file, where the log ends too.
-   * @param segmentBytes what the segment is going to have.
+   * @param sizeBytes the current size of the file, which must end with the log's last record.
+   * @param segmentBytes the size at which the log starts a new segment.
    */
   constructor(file: DiskFile, sizeBytes: number, segmentBytes: number) {
     this.#file = file;
@@ -37,8 +37,8 @@ export class SegmentFile {
   }
 
   /**
-   * Writes at the end of the log, and more zeros behind where there are none left.
-   * @throws DiskFullError: then `cut`.
+   * Writes at the end of the log, and preallocates more zeros if the write goes past the existing ones.
+   * @throws DiskFullError, after which the caller must call `cut`.
    */
   async append(offset: number, bytes: Uint8Array): Promise<void> {
     const end = offset + bytes.length;
@@ -56,7 +56,7 @@ export class SegmentFile {
       this.#sizeBytes = end + zeroBytes;
     } catch (error) {
       if (!isDiskFull(error)) throw error;
-      // The last space is not for zeros. This segment goes without.
+      // The disk is nearly full, so stop preallocating for the rest of this segment.
       this.#zeroBytes = 0;
       await writeFully(this.#file, offset, bytes);
       await this.#file.truncate(end);
@@ -65,8 +65,8 @@ export class SegmentFile {
   }
 
   /**
-   * Writes what the file ends with until something follows.
-   * @throws DiskFullError: then `cut`.
+   * Removes the preallocated zeros and writes `bytes` as the last bytes of the file.
+   * @throws DiskFullError, after which the caller must call `cut`.
    */
   async appendLast(offset: number, bytes: Uint8Array): Promise<void> {
     if (offset < this.#sizeBytes) await this.cut(offset);
@@ -74,7 +74,7 @@ export class SegmentFile {
     this.#sizeBytes = offset + bytes.length;
   }
 
-  /** Takes away what is behind `offset`. The next sync makes that durable, too. */
+  /** Truncates the file at `offset`. The truncation is durable after the next sync. */
   async cut(offset: number): Promise<void> {
     await this.#file.truncate(offset);
     this.#sizeBytes = offset;

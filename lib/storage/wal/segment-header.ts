@@ -1,4 +1,4 @@
-/** The first 128 bytes of a segment. FORMAT.md draws them. */
+/** Encodes and decodes the 128-byte header of a segment. FORMAT.md shows the layout. */
 import { crc32 } from 'node:zlib';
 import { DAMAGE_REMEDY } from '../damage-remedy.ts';
 import type { EpochRef, LogPoint } from '../../protocol/epoch-history.ts';
@@ -13,14 +13,16 @@ const CHECKED_BYTES = 124;
 
 export interface SegmentHeader {
   readonly clusterId: string;
-  /** Epoch of the segment's first operation. */
+  /** The epoch of the frame that was about to be written when the segment was created. */
   readonly epoch: EpochRef;
-  /** End of the log before this segment: its first LSN is `before.lsn + 1`. */
+  /** The end of the log before this segment, whose first LSN is therefore `before.lsn + 1`. */
   readonly before: LogPoint;
   readonly createdMs: number;
-  /** Seeds the frames' header checksums; the stream tells it. */
+  /** The salt of the frame header checksums. The replication stream sends it to followers. */
   readonly frameSalt: Buffer;
-  /** Seeds the marks' checksums; never leaves the node. */
+  /**
+   * The salt of the mark checksums. It never leaves the node, so a client can not forge a mark in a value.
+   */
   readonly markSalt: Buffer;
 }
 
@@ -28,7 +30,7 @@ export function segmentFileName(firstLsn: number): string {
   return `${String(firstLsn).padStart(20, '0')}.wal`;
 }
 
-/** Returns undefined for a name that is not a segment's. */
+/** Returns the first LSN in a segment's file name, or undefined if the name is not that of a segment. */
 export function firstLsnOfFileName(name: string): number | undefined {
   const match = /^(\d{20})\.wal$/.exec(name);
   return match === null ? undefined : Number(match[1]);
@@ -51,7 +53,7 @@ export function encodeSegmentHeader(header: SegmentHeader): Buffer {
   return bytes;
 }
 
-/** @throws ShiplogError `log-damaged` naming `path` and what does not fit. */
+/** @throws ShiplogError `log-damaged`, naming `path` and what is wrong with the header. */
 export function decodeSegmentHeader(bytes: Buffer, path: string): SegmentHeader {
   const damaged = (what: string): ShiplogError =>
     new ShiplogError('log-damaged', `${path}: ${what} in the segment header at offset 0; ${DAMAGE_REMEDY}`);

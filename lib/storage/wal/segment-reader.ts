@@ -1,7 +1,7 @@
 /**
- * Reads the records of one segment in order and verifies each: header checksum, LSN, chain. Stops
- * at the first bytes that are not the next valid record and says where and why; what that means is
- * for recovery to decide.
+ * Reads the records of one segment in order, and verifies each one's header checksum, LSN and chain checksum.
+ * The reader stops at the first bytes that are not the next valid record, and reports the offset and the
+ * reason. The caller decides whether those bytes are a torn tail or damage.
  */
 import { crc32 } from 'node:zlib';
 import type { LogPoint } from '../../protocol/epoch-history.ts';
@@ -29,7 +29,7 @@ export interface FrameRecord {
   readonly endOffset: number;
   readonly header: FrameHeader;
   readonly end: LogPoint;
-  /** Valid until the next call of `next`. */
+  /** The encoded operations. The buffer is valid until the next call of `next`. */
   readonly payload: Buffer;
 }
 
@@ -65,24 +65,27 @@ export class SegmentReader {
     this.#endOffset = endOffset;
   }
 
-  /** Offset of the next record; after the last one, of the first byte that is none. */
+  /**
+   * The offset of the next record. After the last valid record, it is the offset of the first byte that
+   * follows.
+   */
   get offset(): number {
     return this.#offset;
   }
 
-  /** End of the last frame read. */
+  /** The log position at the end of the last frame read. */
   get point(): LogPoint {
     return this.#before;
   }
 
-  /** Why reading stopped before the end; undefined where it did not. */
+  /** The reason why reading stopped before `endOffset`, or undefined if the reader met no invalid bytes. */
   get badReason(): string | undefined {
     return this.#badReason;
   }
 
   /**
-   * Where reading has stopped: whether nothing but zeros follows. At the end of a log they are space that
-   * was prepared for it; anywhere else they are as bad as other bytes.
+   * Returns true if only zeros follow the current offset. In the last segment such zeros are preallocated
+   * space. In any other segment they are damage.
    */
   async hasOnlyZerosLeft(): Promise<boolean> {
     const window = Buffer.allocUnsafe(Math.min(READ_BYTES, this.#endOffset - this.#offset));
@@ -98,7 +101,9 @@ export class SegmentReader {
     return true;
   }
 
-  /** Returns undefined at the end, and at the first bad bytes: `badReason` tells which. */
+  /**
+   * Returns the next record. Returns undefined at the end, or at invalid bytes, which also set `badReason`.
+   */
   async next(): Promise<SegmentRecord | undefined> {
     if (this.#badReason !== undefined || this.#offset === this.#endOffset) return undefined;
     await this.#fill(FRAME_HEADER_BYTES);
@@ -151,7 +156,7 @@ export class SegmentReader {
     return undefined;
   }
 
-  /** Makes the window hold `bytes` from the current offset on, or all there is. */
+  /** Fills the read window with at least `bytes` from the current offset, or with all that remain. */
   async #fill(bytes: number): Promise<void> {
     const start = this.#offset - this.#windowOffset;
     if (this.#window.length - start >= bytes) return;

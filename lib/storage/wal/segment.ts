@@ -1,10 +1,10 @@
-/** What is known of one segment file while the log is open. */
+/** The in-memory state of one segment file while the log is open. */
 import type { LogPoint } from '../../protocol/epoch-history.ts';
 import { MIB } from '../../base/limits.ts';
 import { saltSeed } from './frame.ts';
 import { type SegmentHeader, SEGMENT_HEADER_BYTES } from './segment-header.ts';
 
-/** A frame boundary whose place in the file is remembered. */
+/** An entry in a segment's sparse index: a frame boundary and its file offset. */
 export interface SegmentBoundary {
   readonly point: LogPoint;
   /** Offset of the first byte after the frame that ends at `point`. */
@@ -18,9 +18,9 @@ export class Segment {
   readonly header: SegmentHeader;
   readonly frameSeed: number;
   readonly markSeed: number;
-  /** Durable bytes, header and marks included. */
+  /** The durable size of the segment, including its header and marks. */
   sizeBytes: number;
-  /** When it was begun, by a clock that does not jump while the log is open: see `Wal`. */
+  /** The segment's creation time, on a clock that does not jump while the log is open (see `Wal`). */
   begunMs: number;
   #boundaries: SegmentBoundary[];
 
@@ -38,14 +38,14 @@ export class Segment {
     return this.header.before.lsn + 1;
   }
 
-  /** Remembers a boundary if the last one is far enough away: the index stays sparse. */
+  /** Adds a frame boundary to the sparse index, unless the previous entry is too close. */
   noteBoundary(point: LogPoint, offset: number): void {
     if (offset - this.#boundaries.at(-1)!.offset >= BOUNDARY_DISTANCE_BYTES) {
       this.#boundaries.push({ point, offset });
     }
   }
 
-  /** The last remembered boundary at or before `lsn`. */
+  /** Returns the last indexed frame boundary at or before `lsn`. */
   boundaryBefore(lsn: number): SegmentBoundary {
     let low = 0;
     let high = this.#boundaries.length - 1;

@@ -1,8 +1,8 @@
 /**
- * One reader's place in the log: yields the bytes of frames, marks cut out, from any frame boundary
- * on to the durable end and on as it grows. A place is a byte of a segment, so the newest bytes
- * come from memory and older ones from the file by the same path, and a reader that stalls holds
- * nothing but its place and at most one chunk.
+ * A reader's position in the log. The cursor yields the bytes of frames, without marks, from any frame
+ * boundary to the durable end, and continues as the log grows. The position is an offset in a segment, so the
+ * same code serves recent bytes from memory and older bytes from the file. A stalled reader holds only its
+ * position and at most one chunk.
  */
 import { crc32 } from 'node:zlib';
 import type { LogPoint } from '../../protocol/epoch-history.ts';
@@ -18,13 +18,13 @@ import { SegmentReader } from './segment-reader.ts';
 import type { Wal } from './wal.ts';
 
 export interface WalChunk {
-  /** At most LIMITS.streamChunkBytes. */
+  /** Frame bytes, at most `LIMITS.streamChunkBytes` of them. */
   readonly bytes: Buffer;
-  /** Frame salt of the segment that the bytes are from. */
+  /** The frame salt of the segment that the bytes come from. */
   readonly salt: Buffer;
-  /** True where the bytes end with a whole frame: something else may be said after them. */
+  /** True if the chunk ends at a frame boundary, so that the sender may put a control frame after it. */
   readonly endsFrame: boolean;
-  /** Last LSN of the last whole frame up to here. */
+  /** The last LSN of the last complete frame in this chunk or before it. */
   readonly throughLsn: number;
 }
 
@@ -32,12 +32,12 @@ export class WalCursor {
   readonly #wal: Wal;
   readonly #disk: Disk;
   readonly #chunkBytes: number;
-  /** Undefined only while the log has no segment at all. */
+  /** The segment being read. It is undefined only while the log has no segments. */
   #segment: Segment | undefined;
   #offset: number;
-  /** End of the last whole frame. */
+  /** The end of the last complete frame that the cursor has read. */
   #point: LogPoint;
-  /** The frame that is being read, where one is. */
+  /** The state of a partly read frame, or undefined at a frame boundary. */
   #frame: { remainingBytes: number; chain: number; readonly expected: LogPoint } | undefined;
   #file: DiskFile | undefined;
 
@@ -57,9 +57,9 @@ export class WalCursor {
   }
 
   /**
-   * A cursor after `lsn`, which must be the end of a frame.
-   * @throws ShiplogError `position-gone` where the log begins later.
-   * @throws ShiplogError `chain-mismatch` where `lsn` is above the durable end or inside a frame.
+   * Opens a cursor after `afterLsn`, which must be the last LSN of a frame.
+   * @throws ShiplogError `position-gone` if the log begins later.
+   * @throws ShiplogError `chain-mismatch` if `afterLsn` is above the durable end or inside a frame.
    */
   static async open(
     wal: Wal,
@@ -97,7 +97,7 @@ export class WalCursor {
     return cursor;
   }
 
-  /** End of the last whole frame that was yielded; at first, where the cursor was opened. */
+  /** The end of the last complete frame yielded so far, or the point at which the cursor was opened. */
   get point(): LogPoint {
     return this.#point;
   }
@@ -125,9 +125,10 @@ export class WalCursor {
   }
 
   /**
-   * The next bytes, or undefined at the durable end: wait for `wal.durable` to pass `point.lsn`.
-   * @throws ShiplogError `position-gone` where retention was faster, `log-damaged` where a frame does not
-   * verify.
+   * Returns the next chunk, or undefined at the durable end. The caller then waits for `wal.durable` to pass
+   * `point.lsn`.
+   * @throws ShiplogError `position-gone` if retention has removed the next segment, `log-damaged` if a frame
+   * fails verification.
    */
   async next(): Promise<WalChunk | undefined> {
     const parts: Buffer[] = [];
@@ -135,7 +136,7 @@ export class WalCursor {
     let size = 0;
     while (size < this.#chunkBytes) {
       if (this.#segment === undefined || this.#offset === this.#segment.sizeBytes) {
-        // A chunk never mixes segments: each has its own salt.
+        // A chunk never spans two segments, because each segment has its own salt.
         if (size > 0 || !(await this.#enterNextSegment())) break;
         continue;
       }
@@ -150,7 +151,7 @@ export class WalCursor {
     }
     if (size === 0) return undefined;
     return {
-      // From here on others get a turn, and memory may be overwritten.
+      // Copy bytes borrowed from the in-memory tail, which a later append may overwrite.
       bytes: isBorrowed ? Buffer.concat(parts) : joined(parts, this.#chunkBytes),
       salt: this.#segment!.header.frameSalt,
       endsFrame: this.#frame === undefined,
@@ -179,7 +180,7 @@ export class WalCursor {
 
   async #readFile(segment: Segment): Promise<Buffer> {
     this.#file ??= await this.#openFile(segment);
-    // Fresh for every read: whoever sends it may hold it until the socket has taken it.
+    // Allocate a new buffer for each read, because the sender holds it until the socket has taken it.
     const bytes = Buffer.allocUnsafeSlow(Math.min(this.#chunkBytes, segment.sizeBytes - this.#offset));
     const count = await this.#file
       .readAt(this.#offset, bytes)
@@ -204,8 +205,8 @@ export class WalCursor {
   }
 
   /**
-   * Moves over `available`, adding frames' bytes to `parts` and passing over marks.
-   * @returns bytes added.
+   * Advances over `available`, adds the bytes of frames to `parts`, and skips marks.
+   * @returns the number of bytes added.
    */
   #take(available: Buffer, bytesMax: number, segment: Segment, parts: Buffer[]): number {
     let at = 0;
@@ -232,7 +233,8 @@ export class WalCursor {
         partStart = at;
         continue;
       }
-      // A header that is cut by the window or by what is left of the chunk waits for the next one.
+      // Never split a frame header. If it does not fit the read window or the chunk, leave it for the next
+      // one.
       if (
         (left < FRAME_HEADER_BYTES && this.#offset + available.length < segment.sizeBytes) ||
         bytesMax - added < FRAME_HEADER_BYTES
@@ -278,7 +280,7 @@ export class WalCursor {
     throw isUnreadable(error) ? this.#damage(segment, offset, messageOf(error)) : error;
   }
 
-  /** The log forgets what can't be read, so that whoever asks for it again is told to take a snapshot. */
+  /** Marks the segment as damaged, so that later requests for it are told to take a snapshot. */
   #damage(segment: Segment, offset: number, what: string): Error {
     const error = damaged(segment.path, offset, what);
     this.#wal.noteDamage(segment, error);
@@ -292,8 +294,8 @@ export class WalCursor {
 }
 
 /**
- * One buffer that keeps alive no more than about its own size: a slice of a large group would keep
- * the whole group for as long as a stalled reader holds it.
+ * Joins the parts into a buffer that retains at most one chunk of memory. A slice of a large group would keep
+ * the whole group alive for as long as a stalled reader holds the slice.
  */
 function joined(parts: readonly Buffer[], chunkBytes: number): Buffer {
   const only = parts.length === 1 ? parts[0]! : undefined;

@@ -1,14 +1,14 @@
 /**
- * From a directory of segments to a log that may be appended to.
+ * Recovery turns a directory of segments into a log that can be appended to.
  *
- * 1. Remove what was made ahead and never got its name.
+ * 1. Remove the `*.spare` files: an unfinished segment and the disk space reserve.
  * 2. Verify every segment header, and that each segment continues the one before it (seals).
- * 3. Read and verify every frame from the segment on that holds the store's applied position.
- * 4. At the first bytes that are no record: zeros that were written ahead and a torn tail are cut off,
- *    damage is refused (FORMAT.md draws the line).
- * 5. Cut the file there in any case, write the last group again, same bytes, same place, and sync: if its
- *   sync failed just before the crash, Linux has marked the pages clean and would call a second sync a
- *   success.
+ * 3. Read and verify every frame, starting with the segment that holds the store's applied position.
+ * 4. Stop at the first bytes that are not a valid record. Accept preallocated zeros and a torn tail, but
+ *    refuse damage. FORMAT.md defines the difference.
+ * 5. Truncate the file there, rewrite the last group in place, and sync. The rewrite is needed: if the
+ *    group's sync failed just before the crash, Linux has marked the pages clean and would call a second
+ *    sync a success.
  */
 import type { EpochHistory, LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError, assert } from '../../base/errors.ts';
@@ -29,11 +29,11 @@ export interface RecoveryOptions {
   readonly disk: Disk;
   readonly directory: string;
   readonly clusterId: string;
-  /** Where the log of this data directory began; before its first segment exists, also its end. */
+  /** The point at which this generation's log began. It is also the log's end if there is no segment. */
   readonly base: LogPoint;
-  /** What the store holds, durably: frames up to here are not read again. */
+  /** The point up to which the store has durably applied the log. Earlier frames are not replayed. */
   readonly applied: LogPoint;
-  /** Epoch history at `applied`. */
+  /** The epoch history at the `applied` point. */
   readonly history: EpochHistory;
   readonly logger: Logger;
 }
@@ -42,9 +42,9 @@ export interface RecoveredLog {
   readonly segments: readonly Segment[];
   readonly end: LogPoint;
   readonly history: EpochHistory;
-  /** True where the crash came between the seal of the last segment and the name of the next one. */
+  /** True if the node crashed after sealing the last segment and before creating the next one. */
   readonly isSealed: boolean;
-  /** The epoch-end record with which the log ends, if it does. */
+  /** The epoch-end record at the end of the log, if any. */
   readonly ended: EpochEndOperation | undefined;
 }
 
@@ -112,7 +112,10 @@ async function openSegments(options: RecoveryOptions): Promise<Segment[]> {
   return segments;
 }
 
-/** The segments that continue one another up to the last. Removes left-overs wholly below `applied`. */
+/**
+ * Returns the gapless run of segments that ends with the newest. Removes the segments before a gap if the
+ * store has applied everything before that run, and reports any other gap as damage.
+ */
 async function joinedSegments(options: RecoveryOptions, segments: readonly Segment[]): Promise<Segment[]> {
   const { disk, directory, applied, logger } = options;
   for (let index = segments.length - 2; index >= 0; index -= 1) {
@@ -172,7 +175,7 @@ async function readToEnd(options: RecoveryOptions, segments: Segment[]): Promise
         }
         checkApplied(segment.path, record.offset, record.end, applied, record.header.firstLsn);
         const { firstLsn, operationCount } = record.header;
-        // A control record is alone in its frame, so most of what the store has need not be looked at.
+        // A control record is alone in its frame, so applied frames with several operations need no decoding.
         if (firstLsn > applied.lsn || operationCount === 1) {
           const control = controlOf(segment, record);
           const endedBefore = ended;
@@ -206,7 +209,7 @@ async function readToEnd(options: RecoveryOptions, segments: Segment[]): Promise
     );
   }
   await disk.syncDirectory(options.directory);
-  // A crash between the last two steps of a rotation: what the log ends with is in the segment before.
+  // After a crash during rotation the last segment has no frames, so the last record is in the previous one.
   if (!hasFrames && start > 0) ended = await endOfSegment(disk, segments[start - 1]!);
   return { segments, end, history, isSealed, ended };
 }
@@ -235,8 +238,8 @@ async function endOfSegment(disk: Disk, segment: Segment): Promise<EpochEndOpera
 }
 
 /**
- * The store's position must be the end of a frame with the same chain; else log and store don't belong
- * together.
+ * Checks that the store's applied position is the end of a frame with the same chain checksum. Otherwise the
+ * log and the store do not belong together.
  */
 function checkApplied(
   path: string,
@@ -257,12 +260,12 @@ function checkApplied(
   );
 }
 
-/** The record that a frame is, if it is one. */
+/** Validates a frame's operations and returns its control record, if it holds one. */
 function controlOf(segment: Segment, record: FrameRecord): ControlOperation | undefined {
   return checkFrame(segment, record, () => checkOperations(record.payload, record.header.operationCount));
 }
 
-/** What does not fit in a frame whose checksums do is damage: it names file and offset. */
+/** Runs a check on a frame with valid checksums, and reports a failure as damage with file and offset. */
 function checkFrame<Value>(segment: Segment, record: FrameRecord, check: () => Value): Value {
   try {
     return check();
@@ -281,11 +284,14 @@ interface BadBytes {
   readonly isLast: boolean;
 }
 
-/** Returns only where the bytes from the reader's offset on may be dropped: nothing claims them durable. */
+/**
+ * Throws `log-damaged` unless the bytes from the reader's offset on can be dropped safely. That is so if no
+ * later segment, no later mark and no applied position shows that they were durable.
+ */
 async function refuseUnlessTorn(options: RecoveryOptions, bad: BadBytes): Promise<void> {
   const { segment, reader } = bad;
   const { lsn } = reader.point;
-  // Space that was prepared for the next groups.
+  // Trailing zeros in the last segment are preallocated space, not a torn write.
   if (bad.isLast && (await reader.hasOnlyZerosLeft())) return;
   const refuse = (why: string): never => {
     throw damaged(segment.path, reader.offset, `${reader.badReason}, and ${why}`);
@@ -317,7 +323,7 @@ async function* marksFrom(
     const count = await file.readAt(position, window);
     if (count === 0) return;
     yield* findMarks(window.subarray(0, count), position, segment.markSeed);
-    // Windows overlap, so that a mark across the border is seen whole.
+    // The read windows overlap, so that a mark across a window boundary is still found.
     position += count <= MARK_BYTES ? count : count - MARK_BYTES + 1;
     if (count < window.length) return;
   }

@@ -1,9 +1,9 @@
 /**
- * The newest write groups in memory, as they stand in their segment: a cache of file bytes that
- * serves every follower at the tail without a read. Bounded in bytes, all followers together.
+ * An in-memory cache of the newest write groups, byte for byte as in their segment. It serves followers near
+ * the end of the log without a disk read. All followers share it, and its size is bounded.
  *
- * Groups are made in one ring that is used over and over. A buffer for each would be simpler, but V8
- * collects its whole heap for every ten megabytes of those: with large values, ten times a second.
+ * Groups are encoded in one reused ring buffer. A buffer per group would be simpler, but V8 runs a full
+ * garbage collection for every ten megabytes of such buffers: ten times a second with large values.
  */
 import { KIB } from '../../base/limits.ts';
 import type { Segment } from './segment.ts';
@@ -12,7 +12,10 @@ interface TailGroup {
   readonly segment: Segment;
   readonly offset: number;
   readonly sizeBytes: number;
-  /** Where it begins in the ring, counted in bytes since the first group ever. */
+  /**
+   * The group's start as a byte count that never wraps. Its ring index is `at` modulo the ring's maximum
+   * size.
+   */
   readonly at: number;
 }
 
@@ -20,11 +23,11 @@ const RING_BYTES_MIN = 64 * KIB;
 
 export class WalTail {
   readonly #bytesMax: number;
-  /** As large as the first round through it has needed so far. */
+  /** The ring buffer, which grows on demand up to `#bytesMax`. */
   #ring: Buffer = Buffer.alloc(0);
-  /** Where the next group begins; only rises. */
+  /** The start of the next group, as a byte count that never wraps. */
   #head = 0;
-  /** In log order; `#first` counts those that were let go, so that this stays a queue. */
+  /** A queue of the cached groups in log order. Entries before index `#first` have been evicted. */
   #groups: TailGroup[] = [];
   #first = 0;
   #totalBytes = 0;
@@ -37,11 +40,13 @@ export class WalTail {
     return this.#totalBytes;
   }
 
-  /** Memory in which to encode the next group; it is not cleared. Groups that stood there are dropped. */
+  /**
+   * Returns uninitialized memory in which to encode the next group, and evicts the groups that occupied it.
+   */
   allocate(sizeBytes: number): Buffer {
     if (sizeBytes > this.#bytesMax) return Buffer.allocUnsafe(sizeBytes);
     const bytesToEnd = this.#bytesMax - (this.#head % this.#bytesMax);
-    // A group is never split: where it doesn't fit before the end of the ring, it goes to the beginning.
+    // A group is never split. If it does not fit before the end of the ring, it starts at the beginning.
     if (sizeBytes > bytesToEnd) this.#head += bytesToEnd;
     this.#dropBefore(this.#head + sizeBytes - this.#bytesMax);
     const start = this.#head % this.#bytesMax;
@@ -49,9 +54,9 @@ export class WalTail {
     return this.#ring.subarray(start, start + sizeBytes);
   }
 
-  /** To be called when the bytes from the last `allocate` are durable: from then on `at` finds them. */
+  /** Makes the bytes from the last `allocate` visible to `at`. Call it once those bytes are durable. */
   add(segment: Segment, offset: number, sizeBytes: number): void {
-    // What came before it would serve nobody who has to pass it.
+    // This group is too large to cache. Evict the older ones too: their readers must go to the file anyway.
     if (sizeBytes > this.#bytesMax) return this.#dropBefore(Infinity);
     this.#groups.push({ segment, offset, sizeBytes, at: this.#head });
     this.#head += sizeBytes;
@@ -59,8 +64,9 @@ export class WalTail {
   }
 
   /**
-   * The group's bytes from `offset` of `segment` on, or undefined where memory doesn't reach back. They may
-   * be overwritten at the next `allocate`: whoever keeps them copies them before it waits for anything.
+   * Returns the cached bytes from `offset` in `segment` to the end of that group, or undefined if they are
+   * not cached. The next `allocate` may overwrite them, so the caller must copy them before it awaits
+   * anything.
    */
   at(segment: Segment, offset: number): Buffer | undefined {
     let low = this.#first;
@@ -83,7 +89,7 @@ export class WalTail {
     return undefined;
   }
 
-  /** A node that writes little needs little. */
+  /** Grows the ring on demand, so that a node with few writes uses little memory. */
   #grow(sizeBytes: number): void {
     if (sizeBytes <= this.#ring.length) return;
     const larger = Buffer.allocUnsafeSlow(

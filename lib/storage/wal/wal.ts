@@ -1,11 +1,12 @@
 /**
- * The write-ahead log of one node: segments of frames, one group at a time appended and synced.
- * Both roles append here, a primary operations, a replica the frames that it received.
+ * The write-ahead log of one node. It consists of segment files, to which it appends and syncs one group of
+ * frames at a time. A primary appends new operations, and a replica appends the frames that it receives.
  *
  *   append(group) ─▶ rotate? ─▶ encode in the tail ─▶ one write ─▶ one sync ─▶ durable rises ─▶ cursors
  *
- * The first failed sync poisons the log for good (fsyncgate: the next sync would report success
- * for data that is gone). A full disk does not: the file is cut back to its last durable byte.
+ * The first failed sync poisons the log: it refuses all further appends, because the next sync could report
+ * success for data that the kernel has dropped ("fsyncgate"). A full disk does not poison the log, which
+ * then truncates the file to its last durable byte.
  */
 import type { EpochHistory, EpochRef, LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError, assert, messageOf, isDiskFull } from '../../base/errors.ts';
@@ -39,28 +40,30 @@ import { type RecoveredLog, recoverLog } from './wal-recovery.ts';
 
 const SPARE_NAME = 'next.spare';
 const RESERVE_NAME = 'reserve.spare';
-/** Disk space held back, so that a control record can be written when the disk is full. */
+/** The log reserves this much disk space, so that it can write a control record when the disk is full. */
 const RESERVE_BYTES = 64 * KIB;
 
-/** One frame to be: operations of a primary's batch, or a frame as a peer sent it. */
+/** The input for one frame: the operations of a primary's batch, or a frame that a peer sent. */
 export type FrameSource =
   | {
       readonly type: 'operations';
       readonly operationCount: number;
-      /** The operations, encoded, in parts that follow one another. */
+      /** The encoded operations. The frame's payload is the concatenation of these buffers. */
       readonly payloads: readonly Buffer[];
-      /** The record that the frame is, if it is one. */
+      /** The control record (epoch-begin or epoch-end) in the frame, or undefined for a data frame. */
       readonly control: ControlOperation | undefined;
-      /** Epoch of the frame; with an epoch-begin record, the one that it opens. */
+      /** The epoch of the frame. For an epoch-begin record, this is the epoch that the record opens. */
       readonly epoch: EpochRef;
       readonly wallMs: number;
     }
   | {
       readonly type: 'frame';
       readonly header: FrameHeader;
-      /** Header and payload; its own header checksum is set anew with this log's salt. */
+      /** The frame's header and payload. The log recomputes the header checksum with its own salt. */
       readonly bytes: Buffer;
-      /** As above. Whoever received the frame has checked its operations. */
+      /**
+       * The control record in the frame, if any. The receiver has already validated the frame's operations.
+       */
       readonly control: ControlOperation | undefined;
     };
 
@@ -88,13 +91,16 @@ export interface WalOptions {
   readonly metrics: Metrics;
   readonly directory: string;
   readonly clusterId: string;
-  /** Where the log of this data directory began: what the CURRENT file says. */
+  /** The point at which this generation's log began, as recorded in the CURRENT file. */
   readonly base: LogPoint;
-  /** What the store holds without the log. */
+  /** The point up to which the store has applied the log, and the epoch history at that point. */
   readonly applied: LogPoint & { readonly history: EpochHistory };
-  /** What of it survives a crash; default: all. Nothing above may be removed from the log. */
+  /**
+   * The LSN up to which the store survives a crash; the default is `applied.lsn`. The log keeps everything
+   * above this LSN.
+   */
   readonly checkpointedLsn?: number;
-  /** A segment that has reached this is closed; groups are never split. */
+  /** The log starts a new segment once the active one has reached this size. It never splits a group. */
   readonly segmentBytes: number;
   readonly tailBytesMax?: number;
 }
@@ -105,8 +111,8 @@ export class Wal {
   readonly #options: WalOptions;
   readonly #tail: WalTail;
   /**
-   * Of the wall clock before the monotonic one when the log was opened: how old a segment is must not change
-   * when somebody sets the clock. The next start has to believe the wall clock again.
+   * The wall clock minus the monotonic clock when the log was opened. Segment ages use this fixed offset, so
+   * setting the system clock does not change them until the next start.
    */
   readonly #wallOffsetMs: number;
   #segments: Segment[];
@@ -116,11 +122,11 @@ export class Wal {
   #history: EpochHistory;
   #ended: EpochEndOperation | undefined;
   #checkpointedLsn: number;
-  /** Segments, counted from the oldest, up to the newest that was found damaged. */
+  /** The number of segments from the oldest through the newest damaged one; 0 if none is damaged. */
   #damagedCount = 0;
   #isActiveDamaged = false;
   #isAppending = false;
-  /** Settles, never rejects, with the last append. */
+  /** Resolves when the latest append has finished, even if that append failed. */
   #appending: Promise<unknown> = Promise.resolve();
   #isReserveHeld = false;
   #poison: ShiplogError | undefined;
@@ -136,7 +142,7 @@ export class Wal {
     this.#checkpointedLsn = options.checkpointedLsn ?? options.applied.lsn;
     this.durable = new Watermark('durable', recovered.end.lsn);
     this.#wallOffsetMs = options.clock.wallMs() - options.clock.monotonicMs();
-    // Nothing was begun after now, whatever the clock said then.
+    // Clamp creation times that lie in the future: the clock may have been set back since.
     for (const segment of recovered.segments) segment.begunMs = Math.min(segment.begunMs, this.#nowMs);
     this.#tail = new WalTail(options.tailBytesMax ?? LIMITS.tailBytesMax);
   }
@@ -165,17 +171,17 @@ export class Wal {
     return this.#end;
   }
 
-  /** Epoch history up to `end`. */
+  /** The epoch history up to the durable end of the log. */
   get history(): EpochHistory {
     return this.#history;
   }
 
-  /** The epoch-end record with which the log ends: until an epoch is opened it takes no write. */
+  /** The epoch-end record at the end of the log, if any. The log then accepts only an epoch-begin record. */
   get ended(): EpochEndOperation | undefined {
     return this.#ended;
   }
 
-  /** The end before the oldest frame that can be had from here: what is damaged is as good as gone. */
+  /** The point just before the oldest readable frame. Damaged segments and all older ones do not count. */
   get start(): LogPoint {
     return this.#segments[this.#damagedCount]?.header.before ?? this.#end;
   }
@@ -204,7 +210,7 @@ export class Wal {
     return this.#segments.reduce((sum, segment) => sum + segment.sizeBytes, 0);
   }
 
-  /** Bytes of log after `lsn`, within a MiB: for lag and bounds, not for addressing. */
+  /** Estimates the size of the log after `lsn`, to within about a MiB. Do not use it as a file offset. */
   bytesAfter(lsn: number): number {
     if (lsn >= this.#end.lsn) return 0;
     let bytes = 0;
@@ -219,13 +225,13 @@ export class Wal {
   }
 
   /**
-   * Appends one group of frames and syncs it; calls don't overlap. Resolves, with the batches as
-   * they stand in the log, once they would survive a power cut. Their payloads are valid until the next call.
-   * @throws ShiplogError `disk-full`: nothing was written, a later call may succeed.
-   * @throws ShiplogError `log-poisoned`: whether the group survives is not known, and nothing may be appended
-   * any more.
-   * @throws ShiplogError `peer-protocol`, `history-diverged`: a received frame does not follow; nothing was
-   * written.
+   * Appends one group of frames and syncs it. Calls must not overlap. Resolves with the logged batches once
+   * they would survive a power cut. Their payloads are valid until the next call.
+   * @throws ShiplogError `disk-full`: nothing was written, and a later call may succeed.
+   * @throws ShiplogError `log-poisoned`: the group may or may not survive, and the log accepts no more
+   * appends.
+   * @throws ShiplogError `peer-protocol`, `history-diverged`: a received frame does not continue the log, and
+   * nothing was written.
    */
   append(sources: readonly FrameSource[]): Promise<readonly Batch[]> {
     const appending = this.#append(sources);
@@ -241,7 +247,7 @@ export class Wal {
     try {
       return await this.#appendWithinSpace(sources);
     } catch (error) {
-      // Once more, in the space that was held back for this.
+      // If the disk is too full for a control record, release the reserved space and try once more.
       if (
         !isDiskFull(error) ||
         !sources.some(({ control }) => control !== undefined) ||
@@ -259,7 +265,7 @@ export class Wal {
     if (!this.#needsRotation()) return this.#appendGroup(sources);
     await this.#rotate(sources[0]!);
     const batches = await this.#appendGroup(sources);
-    // Not before the group: it may need this very space.
+    // Restore the reserve only after the group is written, because the group may need that space.
     await this.#keepReserve();
     return batches;
   }
@@ -311,7 +317,7 @@ export class Wal {
         source.bytes.copy(bytes, offset);
         sealFrameHeader(bytes, offset, segment.frameSeed);
       }
-      // A log that begins with a snapshot does not know how what came before it ended.
+      // A log that begins at a snapshot can not know whether the snapshot's last record ended an epoch.
       ended = endAfter(ended, firstLsn, source.control, end.lsn > this.start.lsn);
       history = historyAfter(history, { firstLsn, epochNumber, chainBefore: end.chain }, source.control);
       end = { lsn: firstLsn + operationCount - 1, chain: frame.chain };
@@ -329,7 +335,7 @@ export class Wal {
     return { bytes, end, history, ended, batches };
   }
 
-  /** Writes at the durable end; on a full disk, cuts back to where it was. */
+  /** Writes at the durable end of the log. If the disk is full, truncates the file to its previous end. */
   async #writeDurably(bytes: Buffer, { isLast = false }: { readonly isLast?: boolean } = {}): Promise<void> {
     const file = this.#activeFile!;
     const offset = this.#segments.at(-1)!.sizeBytes;
@@ -340,10 +346,10 @@ export class Wal {
       await file.cut(offset).catch((cause: unknown) => {
         throw this.#poisoned('cutting back after a full disk', cause);
       });
-      // What is refused must not come back: some of it may have got to the disk, and a power cut could undo
-      // the cut. If it was the write's own sync that found no room, the kernel has dropped nothing but this
-      // group: the cut writes the block that it shared with the group before once more, and this sync brings
-      // it to the disk, or poisons the log.
+      // A refused group must never reappear. Part of it may have reached the disk, and a power cut could undo
+      // an unsynced truncation, so sync now. If the write failed in its own O_DSYNC flush, the kernel has
+      // dropped only this group's pages. The truncation rewrites the block that this group shared with the
+      // previous one, and this sync either makes that block durable or poisons the log.
       await this.#sync(file);
       throw new ShiplogError('disk-full', `the log can not grow: ${messageOf(error)}`, {
         cause: error,
@@ -385,8 +391,8 @@ export class Wal {
   }
 
   /**
-   * Seals the active segment and begins the next: header synced before the name exists, directory synced
-   * before any frame.
+   * Seals the active segment and creates the next one. The header is synced before the file gets its name,
+   * and the directory is synced before any frame is written.
    */
   async #rotate(next: FrameSource): Promise<void> {
     const { disk, random, clock } = this.#options;
@@ -406,7 +412,7 @@ export class Wal {
       await disk.remove(sparePath);
       file = await disk.open(sparePath, { mode: 'create', dataSync: true });
       await writeFully(file, 0, encodeSegmentHeader(header));
-      // A directory that has to grow for the name finds no space either; then nothing has changed.
+      // The rename can also find the disk full, if the directory has to grow. Nothing has changed then.
       await disk.rename(sparePath, path);
     } catch (error) {
       await file?.close();
@@ -437,7 +443,10 @@ export class Wal {
     return epoch;
   }
 
-  /** The file ends with it. */
+  /**
+   * Writes a seal or clean-stop mark, and truncates the preallocated zeros so that the file ends with the
+   * mark.
+   */
   async #writeLastMark(kind: Exclude<MarkKind, 'sync'>): Promise<void> {
     const segment = this.#segments.at(-1)!;
     const bytes = this.#tail.allocate(MARK_BYTES);
@@ -448,7 +457,10 @@ export class Wal {
     this.#isActiveSealed = kind === 'seal';
   }
 
-  /** Holds disk space back. Where that fails the log does without: nothing acknowledged rests on it. */
+  /**
+   * Reserves disk space for control records. A failure is only logged: no acknowledged write depends on the
+   * reserve.
+   */
   async #keepReserve(): Promise<void> {
     if (this.#isReserveHeld) return;
     const { disk, logger } = this.#options;
@@ -463,7 +475,7 @@ export class Wal {
       this.#isReserveHeld = true;
     } catch (error) {
       logger.warn('no disk space is held back for control records', { path, reason: messageOf(error) });
-      // Half a reserve would take the last space from the log itself.
+      // Remove a partly written reserve, which would take the last free space from the log.
       await disk
         .remove(path)
         .catch((cause: unknown) =>
@@ -479,10 +491,10 @@ export class Wal {
     return true;
   }
 
-  /** All batches after `afterLsn` that are durable now, oldest first: what recovery replays. */
+  /** Yields the batches after `afterLsn` that are durable at the time of the call, oldest first. */
   async *readBatches(afterLsn: number): AsyncGenerator<Batch> {
     const throughLsn = this.#end.lsn;
-    // Not even looked for: what is there may be damaged.
+    // If there is nothing to yield, do not read the segments at all: older frames may be damaged.
     if (afterLsn >= throughLsn) return;
     for (const segment of [...this.#segments]) {
       const next = this.#segments[this.#segments.indexOf(segment) + 1];
@@ -512,22 +524,22 @@ export class Wal {
     }
   }
 
-  /** What SQLite now holds without the log. */
+  /** Records that SQLite is durable up to `point`, so that retention may remove the log up to there. */
   setCheckpointed(point: LogPoint): void {
     assert(point.lsn <= this.#end.lsn, `checkpointed LSN ${point.lsn} is above durable ${this.#end.lsn}`);
     this.#checkpointedLsn = Math.max(this.#checkpointedLsn, point.lsn);
   }
 
   /**
-   * A frame of `segment` does not verify. The node lives on: SQLite has what it says, or gets it with the
-   * next checkpoint, and would not if the node ended now. But followers that need it have to take a snapshot
-   * (410). If it is in the last segment and no write follows, the next start refuses the log: only that
-   * segment tells whether the last epoch was ended.
+   * Records that a frame of `segment` is damaged. The node keeps running: SQLite either has the frame's
+   * operations or gets them with the next checkpoint, and stopping now could lose them. Followers that need
+   * the segment get a 410 and take a snapshot. If the damage is in the last segment and no write follows, the
+   * next start refuses the log, because only that segment shows whether the last epoch was ended.
    */
   noteDamage(segment: Segment, error: Error): void {
     const index = this.#segments.indexOf(segment);
     if (index === -1) return;
-    // A start reads the last segment whole: what comes next goes into another one.
+    // Recovery reads the whole last segment, so the next group must go into a new, undamaged one.
     if (index === this.#segments.length - 1) this.#isActiveDamaged = true;
     this.#damagedCount = Math.max(this.#damagedCount, index + 1);
     this.#options.logger.error(
@@ -537,8 +549,8 @@ export class Wal {
   }
 
   /**
-   * Removes segments that nobody needs, or that there is no room for.
-   * @returns how many.
+   * Removes the oldest segments as far as the retention rules allow or the disk space requires.
+   * @returns the number of removed segments.
    */
   async removeOldSegments(
     rules: RetentionRules,
@@ -547,17 +559,17 @@ export class Wal {
   ): Promise<number> {
     const removableWith = (bytes: number): readonly Segment[] =>
       this.#segments.slice(0, planRetention(this.#retentionState(needs, bytes), rules));
-    // How much room there is matters only where log is kept for somebody.
+    // Ask the disk for its free space only if the result can change which segments are removed.
     const dependsOnFreeSpace = removableWith(0).length > removableWith(Infinity).length;
     const removable = removableWith(dependsOnFreeSpace ? await freeBytes() : Infinity);
     let removedCount = 0;
     for (const segment of removable) {
-      // Another removal went on meanwhile: what it took is gone, the rest is its to plan.
+      // A concurrent call has removed this segment. Leave the remaining segments to that call.
       if (this.#segments[0] !== segment) break;
       this.#segments.shift();
       this.#damagedCount = Math.max(0, this.#damagedCount - 1);
       await this.#options.disk.remove(segment.path);
-      // Each on its own: after a crash at most the newest removal is undone, never one in the middle.
+      // Sync after each removal, so that a crash can undo only the latest one and never leaves a gap.
       await this.#options.disk.syncDirectory(this.directory);
       const isNeeded =
         needs.neededAfterLsn !== null && this.#segments[0].header.before.lsn > needs.neededAfterLsn;
@@ -588,15 +600,15 @@ export class Wal {
     };
   }
 
-  /** Ends the log cleanly: the last group is then known to be durable after any restart. */
+  /** Closes the log with a clean-stop mark, which proves to recovery that the last group was durable. */
   async close(): Promise<void> {
-    // The last mark stands where this group does, if it were written now.
+    // Wait for the append in progress: the mark would otherwise be written at the same offset as its group.
     await this.#appending;
     if (this.#activeFile === undefined) return;
     try {
       if (this.#poison === undefined && !this.#isActiveSealed) await this.#writeLastMark('clean-stop');
     } catch (error) {
-      // Without the mark the next start reads as after a crash, which loses nothing.
+      // Without the mark, the next start recovers as after a crash, which loses nothing.
       if (!isDiskFull(error)) throw error;
     } finally {
       await this.#activeFile.close();
@@ -612,7 +624,7 @@ function frameSize(source: FrameSource): number {
   return size;
 }
 
-/** The chain after a received frame, which must follow `before` directly and exactly once. */
+/** Returns the chain checksum after a received frame. Throws unless the frame directly follows `before`. */
 function checkedChain(header: FrameHeader, bytes: Buffer, before: LogPoint): number {
   if (header.firstLsn !== before.lsn + 1) {
     throw new ShiplogError(
@@ -622,7 +634,7 @@ function checkedChain(header: FrameHeader, bytes: Buffer, before: LogPoint): num
   }
   const chain = chainOfFrame(bytes, before.chain);
   if (chain !== header.chain) {
-    // Not the verdict of a handshake: a bit that flipped on the way looks the same, and is sent again.
+    // Not reported as divergence: a bit flip in transit looks the same, and reconnecting repairs it.
     throw new ShiplogError(
       'peer-protocol',
       `the frame at LSN ${header.firstLsn} has chain ${header.chain}, ` +

@@ -85,7 +85,7 @@ describe('a salvage file', () => {
     }
   });
 
-  it('is refused where any byte is another one', async () => {
+  it('is refused if any byte is changed', async () => {
     await replace(
       disk,
       sealed(
@@ -171,14 +171,14 @@ describe('a salvage file', () => {
     expect(await listSalvage(disk, '/elsewhere')).to.deep.equal([]);
   });
 
-  it('is not what is half written, or bears another name', async () => {
+  it('is not listed if it is half written or has another name', async () => {
     for (const name of [`${NAME}.tmp`, 'notes.ndjson', 'README']) {
       await (await disk.open(`${DIRECTORY}/${name}`, { mode: 'create' })).close();
     }
     expect(await salvageNames(disk, DATA_DIRECTORY)).to.deep.equal([NAME]);
   });
 
-  it('moves to those that are decided, and is under one name at least after a power cut', async () => {
+  it('moves to the done directory, and keeps at least one name after a power cut', async () => {
     const calls = { count: 0, halted: 0 };
     const rehearsal = disk.kill({ intercept: () => void (calls.count += 1) });
     expect(await markSalvageDone(rehearsal, DATA_DIRECTORY, NAME)).to.equal(`${DIRECTORY}/done/${NAME}`);
@@ -202,7 +202,7 @@ describe('a salvage file', () => {
     }
   });
 
-  it('that is not there can not be put away', async () => {
+  it('can not be marked as done if it does not exist', async () => {
     for (const name of ['1.1e1e-9.ndjson', '../CURRENT', 'done']) {
       expect(await rejection(markSalvageDone(disk, DATA_DIRECTORY, name))).to.include(
         'there is no salvage file',

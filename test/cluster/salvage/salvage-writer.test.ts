@@ -174,7 +174,7 @@ describe('writeSalvage', () => {
       expect((await SalvageReader.open(disk, `${DIRECTORY}/${name}`)).operationCount).to.equal(lines.length);
     });
 
-    it('takes from the table what is left of the operations before, and says that they are not all', async () => {
+    it('takes earlier operations from the table, and marks the file as incomplete', async () => {
       const disk = new MemoryDisk({ seed: 1 });
       const test = await SalvageUnderTest.begin(
         disk,
@@ -223,7 +223,7 @@ describe('writeSalvage', () => {
       });
     }
 
-    it('refuses, and names file and offset, where what is damaged is nowhere else', async () => {
+    it('refuses, naming file and offset, if the table lacks the damaged operations', async () => {
       const disk = new MemoryDisk({ seed: 1 });
       const test = await SalvageUnderTest.begin(disk);
       await test.fill(40);

@@ -4,7 +4,7 @@ import { MemoryDisk } from '../../support/memory-disk.ts';
 import { rejectionOf } from '../rejection.ts';
 
 describe('a small durable file of a running node', () => {
-  it('is written in turn, each time as it is then, and not after its close', async () => {
+  it('serializes writes, takes the content when each write starts, and refuses writes after close', async () => {
     const disk = new MemoryDisk({ seed: 1 });
     await disk.makeDirectory('/node');
     const file = new DurableJsonFile(disk, '/node', 'count.json');

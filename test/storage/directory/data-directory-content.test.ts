@@ -33,7 +33,7 @@ describe('a data directory that is not what it should be', () => {
   });
   afterEach(() => rmSync(path, { recursive: true }));
 
-  it("is refused where it holds somebody else's files, and nothing is written to it", async () => {
+  it('is refused and left unchanged if it holds unrelated files', async () => {
     writeFileSync(join(path, 'report.pdf'), 'not ours');
     expect(await refusal())
       .to.contain('report.pdf')

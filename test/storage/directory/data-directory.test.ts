@@ -31,7 +31,7 @@ async function withData(disk = new MemoryDisk({ seed: 1 })): Promise<MemoryDisk>
 }
 
 describe('DataDirectory', () => {
-  it('remembers who it is, its role and its data, through a power cut', async () => {
+  it("keeps the node's id, role and data through a power cut", async () => {
     const disk = (await withData()).crash({ survives: 'nothing' });
     const directory = await open(disk);
     expect(directory.identity).to.deep.include({

@@ -65,7 +65,7 @@ describe('a node whose data directory goes away', () => {
     });
   }
 
-  it('founds one there where it is told to, or where the mark is deleted', async () => {
+  it('founds a new cluster there if told to, or if the marker file is deleted', async () => {
     for (const isTold of [true, false]) {
       await machine.disk.remove('/data/node');
       await cluster.clock.until(machine.node.failed);
@@ -76,7 +76,7 @@ describe('a node whose data directory goes away', () => {
     await machine.stop();
   });
 
-  it('names that as the reason also where the log is the first to miss a file', async () => {
+  it('reports the lost directory as the reason even if the log notices a missing file first', async () => {
     await machine.disk.remove('/data/node');
     // More than a segment takes.
     await machine.fill(50, 'key', 500).catch(() => {});
@@ -91,7 +91,7 @@ describe('DirectoryMonitor', () => {
   const failure = new Error('a sync failed');
   const mark = { leave: (): Promise<void> => Promise.resolve() };
 
-  it('goes on where the disk does not say whether the directory is there', async () => {
+  it('keeps running if the check of the directory fails', async () => {
     const clock = new FakeClock();
     const warnings: string[] = [];
     const gone: Error[] = [];

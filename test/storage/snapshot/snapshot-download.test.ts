@@ -154,7 +154,7 @@ describe('SnapshotDownload', () => {
     expect((await verifySnapshot(path, description)).lsn).to.equal(1011);
   });
 
-  it('starts over without a new beginning when a peer that knows no ranges sends the same file again', async () => {
+  it('starts over without calling onBegin again if a peer without range support resends the same file', async () => {
     const content = Buffer.from('the same again');
     const whole = peerOf(content);
     const transport = new FaultyTransport(
@@ -166,7 +166,7 @@ describe('SnapshotDownload', () => {
     expect(begun).to.have.length(1);
   });
 
-  it('takes ten silent seconds for a cut', async () => {
+  it('treats ten seconds of silence as an interruption', async () => {
     await makeFile();
     const transport = faulty((index) => (index === 0 ? { silentAfterBytes: 80_000 } : {}));
     const startedMs = fixture.clock.monotonicMs();
@@ -379,7 +379,7 @@ describe('SnapshotDownload', () => {
     expect(existsSync(`${path}.part`)).to.equal(false);
   });
 
-  it('hands a full disk on', async () => {
+  it('rejects with the error of a full disk', async () => {
     const disk = Object.setPrototypeOf(
       {
         open: async (...args: Parameters<typeof fixture.disk.open>) =>

@@ -139,7 +139,7 @@ describe('SnapshotService', () => {
     for (const { body } of [first, unchanged, second]) await readBody(body, BYTES_MAX);
   });
 
-  it('makes a new file for who needs what was written since, also after one that was begun for others', async () => {
+  it('makes a new file for a request that needs later writes, even after an export for other requests', async () => {
     const first = await get();
     await fixture.write(1);
     const recent = await get();
@@ -198,7 +198,7 @@ describe('SnapshotService', () => {
     for (const { body } of [second, third, fourth]) await readBody(body, BYTES_MAX);
   });
 
-  it('keeps a third where the log goes on from neither, and refuses more: slow readers must not fill the disk', async () => {
+  it('keeps a third file if the log continues neither, and refuses more so that slow readers do not fill the disk', async () => {
     const service = fixture.newService({
       logStartLsn: () => fixture.log.lsn + 1,
       directory: join(fixture.directory, 'others'),
@@ -227,7 +227,7 @@ describe('SnapshotService', () => {
     await service.close();
   });
 
-  it('cuts a reader that stalls when its room is needed', async () => {
+  it('aborts a stalled reader when its file has to be evicted', async () => {
     const stalled = await get();
     fixture.clock.advance(6_000);
     await fixture.write(1);
@@ -297,7 +297,7 @@ describe('SnapshotService', () => {
     });
   });
 
-  it('answers 304 to one who has the same table already, also after its file was removed', async () => {
+  it('answers 304 to a client that has the same table, even after its file was removed', async () => {
     const first = await get();
     await readBody(first.body, BYTES_MAX);
     const etag = first.headers['etag']!;
@@ -326,7 +326,7 @@ describe('SnapshotService', () => {
     expect(await readBody(response.body, BYTES_MAX)).to.have.length(0);
   });
 
-  it('answers 202 to one that does not want to wait longer, and goes on with the export', async () => {
+  it('answers 202 when the preferred wait is over, and continues the export', async () => {
     const waiting = get({ prefer: 'wait=5' });
     fixture.clock.advance(5_000);
     expect((await waiting).status).to.equal(202);
@@ -336,7 +336,7 @@ describe('SnapshotService', () => {
     await readBody(response.body, BYTES_MAX);
   });
 
-  it('lets one who waits leave without ending the export for the others', async () => {
+  it('continues the export for other requests when a waiting request is aborted', async () => {
     const leaving = new AbortController();
     const left = get({}, leaving.signal);
     const stayed = get();
@@ -370,7 +370,7 @@ describe('SnapshotService', () => {
     await readBody((await waiting).body, BYTES_MAX);
   });
 
-  it('removes files that nobody asked for in ten minutes', async () => {
+  it('removes files that were unused for ten minutes', async () => {
     await readBody((await get()).body, BYTES_MAX);
     fixture.clock.advance(9 * 60_000);
     expect(readdirSync(fixture.snapshotDirectory)).to.have.length(1);

@@ -145,7 +145,7 @@ describe('verifyDirectory', () => {
       .and.to.match(/the database's history says \{"number":1,/);
   });
 
-  it('takes rows older than the log as they are, says how many, and holds the others against it', async () => {
+  it('counts rows older than the log, and compares the other rows with the log', async () => {
     await takeStopped();
     const names = await segmentNames();
     const kept = names.findLastIndex((name) => Number.parseInt(name, 10) <= 12);

@@ -74,7 +74,7 @@ describe('verifyLog', () => {
     expect(found.frameCount).to.equal(batches.filter((batch) => batch.firstLsn > found.start.lsn).length);
   });
 
-  it('tells what the log has at an applied position, and that a place inside of a batch is none', async () => {
+  it('reports the state of the log at the applied position, and none for a position inside a batch', async () => {
     const { files, batches } = await story();
     for (const batch of batches) {
       const { lastLsn: lsn, chain, firstLsn } = batch;

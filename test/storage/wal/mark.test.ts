@@ -35,7 +35,7 @@ describe('a mark', () => {
     }
   });
 
-  it('is none at another place, or under another salt', () => {
+  it('is invalid at another offset or under another salt', () => {
     const bytes = encode(MARK, 1000);
     expect(decodeMark(bytes, 0, 1001, SEED)).to.be.undefined;
     expect(decodeMark(bytes, 0, 1000, saltSeed(Buffer.from('othersal')))).to.be.undefined;

@@ -87,7 +87,7 @@ describe('retention', () => {
     }
   });
 
-  it('keeps log that is being read while there is any room to speak of', () => {
+  it('keeps log that is being read until the disk is almost full', () => {
     const roomy = { ...RULES, msMin: 0, bytesMax: 10_000, msMax: 100_000 };
     const reader = { neededAfterLsn: 0, readAfterLsn: 30, freeBytes: LIMITS.diskFreeBytesForReaders };
     expect(planRetention(tenSegments(reader), roomy)).to.equal(3);

@@ -47,12 +47,12 @@ describe('Scrubber', () => {
 
   afterEach(() => scrubber.stop());
 
-  it('says so only where every frame is sound', async () => {
+  it('reports success only if every frame is sound', async () => {
     await clock.advance(PASS_MS + 1_000);
     expect(said).to.deep.equal(['scrubbed the log: every frame is sound']);
   });
 
-  it('takes what the disk can not read for damaged, and the node lives on: ended, it would lose what SQLite lacks', async () => {
+  it('treats an unreadable segment as damaged and keeps the node running, so that SQLite can catch up', async () => {
     fault = { path: wal.segments[1]!.path, fault: { kind: 'error', code: 'EIO' } };
     await clock.advance(PASS_MS + 1_000);
     expect(failures).to.deep.equal([]);
@@ -84,7 +84,7 @@ describe('Scrubber', () => {
 });
 
 describe('a log of which a segment was damaged', () => {
-  it('begins after it, and where retention took that, too, with all that is left', async () => {
+  it('begins after the damage, and at the oldest segment once retention has removed the damaged one', async () => {
     const disk = new MemoryDisk({ seed: 1 });
     await makeWalDirectory(disk);
     const wal = await openWal(disk, { segmentBytes: 1500 });

@@ -68,7 +68,7 @@ describe('a cursor of the log', () => {
     expect(bytesOf(fromFiles).equals(bytesOf(fromMemory))).to.be.true;
   });
 
-  it('gives up the processor whatever falls at the end of a chunk', async () => {
+  it('does not spin, whatever record falls at the end of a chunk', async () => {
     const random = new SeededRandom(5);
     for (let index = 0; index < 60; index += 1) {
       if (index === 0) {
@@ -101,7 +101,7 @@ describe('a cursor of the log', () => {
     }
   });
 
-  it('tells with every chunk the salt under which its frames verify', async () => {
+  it('returns with every chunk the salt under which its frames verify', async () => {
     await fill(wal, 40);
     const chunks = await drain(await WalCursor.open(wal, disk, 0, CHUNK_BYTES));
     let pending = Buffer.alloc(0);
@@ -240,7 +240,7 @@ describe('a cursor of the log', () => {
     }
   });
 
-  it('takes what the disk can not read for damaged, from wherever it is read: whoever needs it takes a snapshot', async () => {
+  it('treats an unreadable segment as damaged from any start position, so that followers take a snapshot', async () => {
     for (const [errno, afterLsn, name] of [
       [5, 0, 'readAt'],
       [5, 3, 'readAt'],

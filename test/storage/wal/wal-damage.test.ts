@@ -258,7 +258,7 @@ describe('damage to the log', () => {
     expect(error.message).to.contain(DIRECTORY);
   });
 
-  it('is what the segments of another cluster are', async () => {
+  it('is reported for segments of another cluster', async () => {
     const error = await rejectionOf(openWal(diskOf(running.files), { clusterId: 'ff'.repeat(16) }));
     expect(isShiplogError(error, 'log-damaged')).to.be.true;
     expect(error.message)
@@ -267,7 +267,7 @@ describe('damage to the log', () => {
       .and.contain('c1'.repeat(16));
   });
 
-  it('is what a store is told whose position is not in the log: another chain, or inside a batch', async () => {
+  it('is reported if the applied position has another chain or lies inside a batch', async () => {
     const applied = running.applied[1]!;
     const wrongChain = await rejectionOf(
       openWal(diskOf(running.files), { applied: { ...applied, chain: applied.chain ^ 1 } }),
@@ -284,7 +284,7 @@ describe('damage to the log', () => {
     }
   });
 
-  it('is not what left-overs below the applied position are: they are removed, oldest first, each for good', async () => {
+  it('is not reported for left-overs below the applied position, which are removed durably, oldest first', async () => {
     const [first, second, third] = running.names as [string, string, string];
     const applied = running.applied.find(
       (each) => each !== undefined && each.lsn >= Number.parseInt(third, 10),
@@ -323,7 +323,7 @@ describe('damage to the log', () => {
     expect(isShiplogError(error, 'log-damaged')).to.be.true;
   });
 
-  it('is not what an empty directory is, nor one with spares only', async () => {
+  it('is not reported for a directory that is empty or holds only spare files', async () => {
     const disk = diskOf(
       new Map([
         ['next.spare', Buffer.alloc(100)],

@@ -62,7 +62,7 @@ describe('a disk that fails under the log', () => {
       }
     });
 
-    it('poisons the log when a write fails, since nobody knows what it did', async () => {
+    it('poisons the log when a write fails, because its effect is unknown', async () => {
       fail = once('writeAt', EIO);
       expect(await rejectionOf(wal.append([frame([put('k', 'v')])]))).to.include({ code: 'log-poisoned' });
       expect(await rejectionOf(wal.append([frame([put('k', 'v')])]))).to.include({ code: 'log-poisoned' });
@@ -104,7 +104,7 @@ describe('a disk that fails under the log', () => {
   });
 
   describe('because it is full', () => {
-    it('keeps all that was acknowledged, and nothing else, where a write finds that out only in its sync', async () => {
+    it('keeps exactly the acknowledged groups if a write finds the disk full only in its sync', async () => {
       const outcomes = new Set<string>();
       for (let seed = 0; seed < 60; seed += 1) {
         const box = { armed: false };
@@ -272,7 +272,7 @@ describe('a disk that fails under the log', () => {
       }
     });
 
-    it('leaves what little there is to the log: a reserve that does not fit is given up', async () => {
+    it('gives up a reserve that does not fit, and leaves the space to the log', async () => {
       const copy = disk.kill();
       copy.place(`${DIRECTORY}/reserve.spare`, undefined);
       copy.setCapacity(usedBytes(copy) + 2000);
@@ -283,7 +283,7 @@ describe('a disk that fails under the log', () => {
       expect(copy.openFiles).to.have.length(1);
     });
 
-    it('holds space back again once there is some', async () => {
+    it('restores the reserve once there is free space', async () => {
       disk.setCapacity(usedBytes(disk));
       await wal.append([nextEpoch(wal, NEXT_EPOCH)]);
       expect(disk.contents(DIRECTORY).has('reserve.spare')).to.be.false;
@@ -292,7 +292,7 @@ describe('a disk that fails under the log', () => {
       expect(disk.contents(DIRECTORY).get('reserve.spare')!.length).to.be.above(1000);
     });
 
-    it('does not keep the log from stopping; only the note of it is missing', async () => {
+    it('lets the log stop, without the clean-stop mark', async () => {
       disk.setCapacity(usedBytes(disk));
       await wal.close();
       expect(disk.openFiles).to.deep.equal([]);

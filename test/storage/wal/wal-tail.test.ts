@@ -51,7 +51,7 @@ describe('WalTail', () => {
     expect(tail.at(one, 0)?.toString()).to.equal('group');
   });
 
-  it('holds nothing where it may hold nothing', () => {
+  it('caches nothing if its size limit is zero', () => {
     const tail = new WalTail(0);
     const one = segment(1);
     tail.allocate(1).write('x');

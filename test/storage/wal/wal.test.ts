@@ -221,7 +221,7 @@ describe('the log', () => {
     expect(calls.find((call) => call.name === 'rename')).to.include({ to: wal.segments[1]!.path });
   });
 
-  it('refuses frames that do not follow, and is as it was', async () => {
+  it('refuses frames that do not continue the log, and stays unchanged', async () => {
     const wal = await openWal(disk);
     await wal.append([FIRST_EPOCH]);
     const { bytes } = decodeFiles(disk.contents(DIRECTORY)).frames[0]!;
@@ -283,7 +283,7 @@ describe('the log', () => {
     expect(await rejectionOf(wal.append([]))).to.be.instanceOf(AssertionError);
   });
 
-  it('keeps only so many bytes in memory', async () => {
+  it('bounds the bytes that it keeps in memory', async () => {
     const wal = await openWal(disk, { tailBytesMax: 1000 });
     await wal.append([FIRST_EPOCH]);
     for (let group = 0; group < 3000; group += 1) {
@@ -378,7 +378,7 @@ describe('the log', () => {
       expect((await openWal(disk.crash({ survives: 'nothing' }))).end).to.deep.equal(wal.end);
     });
 
-    it('and a recovery cuts them off without a word of a torn tail', async () => {
+    it('and recovery truncates them without reporting a torn tail', async () => {
       const wal = await openWal(disk, { segmentBytes: 1 << 16 });
       await wal.append([FIRST_EPOCH]);
       await wal.append([frame([put('k', 'v')])]);
