@@ -3,14 +3,15 @@
  * history, serves them all.
  */
 import type { EpochHistory } from '../protocol/epoch-history.ts';
+import type { Broadcast } from '../base/async/broadcast.ts';
 import { ShiplogError } from '../base/errors.ts';
 import { type Position, formatPosition } from '../protocol/position.ts';
 import { servesReads } from '../cluster/role-machine.ts';
 import { judgePosition } from './judge-position.ts';
-import type { NodeCore } from '../node/node-core.ts';
+import type { EngineSource } from './engine-source.ts';
 
 /** One for all: an error costs more than all the rest. */
-const OVER = new Error('something has changed');
+const CHANGED = new Error('something has changed');
 
 export interface PositionWaiter {
   readonly awaited: Position;
@@ -19,22 +20,27 @@ export interface PositionWaiter {
   onNeverShown(error: Error): void;
 }
 
+export interface PositionsHost extends EngineSource {
+  /** Fires when the node's role or epoch history changes. */
+  readonly changes: Broadcast;
+}
+
 export class AwaitedPositions {
-  readonly #core: NodeCore;
+  readonly #host: PositionsHost;
   readonly #waiters = new Set<PositionWaiter>();
-  #isWatching = false;
+  #isRunning = false;
   /** By which all were judged. */
   #history: EpochHistory | undefined;
 
-  constructor(core: NodeCore) {
-    this.#core = core;
+  constructor(host: PositionsHost) {
+    this.#host = host;
   }
 
   /** Tells the waiter at once where there is nothing to wait for. */
   add(waiter: PositionWaiter): void {
     this.#waiters.add(waiter);
-    this.#judge(waiter);
-    if (this.#waiters.size > 0 && !this.#isWatching) void this.#watch();
+    this.#check(waiter);
+    if (this.#waiters.size > 0 && !this.#isRunning) void this.#run();
   }
 
   delete(waiter: PositionWaiter): void {
@@ -66,43 +72,43 @@ export class AwaitedPositions {
     });
   }
 
-  async #watch(): Promise<void> {
-    this.#isWatching = true;
+  async #run(): Promise<void> {
+    this.#isRunning = true;
     while (this.#waiters.size > 0) {
       await this.#untilChanged();
-      this.#look();
+      this.#checkWaiters();
     }
-    this.#isWatching = false;
+    this.#isRunning = false;
   }
 
   /**
    * There may be hundreds who wait for what is not visible yet: only another history or role says more about
    * that.
    */
-  #look(): void {
-    const engine = servesReads(this.#core.state) ? this.#core.engine : undefined;
-    const judgesAll = engine === undefined || engine.history !== this.#history;
+  #checkWaiters(): void {
+    const engine = servesReads(this.#host.state()) ? this.#host.engine() : undefined;
+    const checksAll = engine === undefined || engine.history !== this.#history;
     this.#history = engine?.history;
     for (const waiter of this.#waiters) {
-      if (judgesAll || waiter.awaited.lsn <= engine.table.visible.lsn) this.#judge(waiter);
+      if (checksAll || waiter.awaited.lsn <= engine.table.visible.lsn) this.#check(waiter);
     }
   }
 
   /** Resolves when more is visible, or history or role have changed. */
   async #untilChanged(): Promise<void> {
-    const over = new AbortController();
-    const ways = [this.#core.changes.next(over.signal)];
-    const visible = this.#core.engine?.table.visible;
-    if (visible !== undefined) ways.push(visible.reached(visible.lsn + 1, over.signal));
-    await Promise.race(ways);
-    for (const way of ways) way.catch(() => {});
-    over.abort(OVER);
+    const waiting = new AbortController();
+    const events = [this.#host.changes.next(waiting.signal)];
+    const visible = this.#host.engine()?.table.visible;
+    if (visible !== undefined) events.push(visible.reached(visible.lsn + 1, waiting.signal));
+    await Promise.race(events);
+    for (const event of events) event.catch(() => {});
+    waiting.abort(CHANGED);
   }
 
-  #judge(waiter: PositionWaiter): void {
+  #check(waiter: PositionWaiter): void {
     const { awaited } = waiter;
     try {
-      const { history, table } = this.#core.readableEngine();
+      const { history, table } = this.#host.readableEngine();
       const verdict = judgePosition(awaited, { history, visibleLsn: table.visible.lsn });
       if (verdict === 'possible') return;
       if (verdict === 'lost') {

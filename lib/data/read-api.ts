@@ -1,49 +1,101 @@
 /** The reads that a client can request, and their results. */
-import type { KeyDetail, PageRange } from '../protocol/key-range.ts';
+import type { KeyDetail, KeyRange, PageRange } from '../protocol/key-range.ts';
 import type { Position } from '../protocol/position.ts';
 import type { RowContent } from '../protocol/row.ts';
+import type { HotReads } from '../storage/hot-reads.ts';
+
+export interface Reads {
+  /** Returns the position of the newest operation that reads on this node show. */
+  visiblePosition(): Position;
+
+  /**
+   * Returns the row of a key, or undefined if the key does not exist.
+   * @throws ShiplogError `not-ready` while the node has no consistent state.
+   */
+  read(key: string): ReadResult | undefined;
+
+  /**
+   * Reads several keys at one position, and returns the rows in the order of the keys. `onValue` sees each
+   * value, and may throw to stop the read.
+   * @throws ShiplogError `not-ready` while the node has no consistent state.
+   */
+  readAll(
+    keys: readonly string[],
+    onValue?: (value: string, index: number) => void,
+  ): readonly (ReadResult | undefined)[];
+
+  /** Returns direct access to the row cache, or undefined while the node has no consistent state. */
+  hotReads(): HotReads | undefined;
+
+  /**
+   * Lists keys as of the visible position, or a later one. A page with large values may have fewer than
+   * `limit` entries.
+   * @throws ShiplogError `not-ready`, `disk-full`, or `position-not-reached` if SQLite lags far behind the
+   * log.
+   */
+  listKeys(request: KeyListRequest): Promise<KeyList>;
+
+  /**
+   * Counts the keys in a range, which takes time in proportion to their number.
+   * @throws ShiplogError with the same codes as `listKeys`.
+   */
+  countKeys(range: KeyRange): Promise<KeyCount>;
+
+  /**
+   * Opens a copy of the table as of the visible position, or a later one. Writes continue meanwhile.
+   * @throws ShiplogError `overloaded`, or the same codes as `listKeys`.
+   */
+  exportTable(): Promise<TableExport>;
+
+  /**
+   * Resolves once reads on this node show `position`, even if the epoch changes meanwhile.
+   * @throws ShiplogError `position-lost` if a failover discarded the position, `position-not-reached` after
+   * `waitMs`, `not-ready` while the node has no consistent state; the signal's reason if it aborts.
+   */
+  waitFor(position: Position, waitMs: number, signal?: AbortSignal): Promise<void>;
+}
 
 export interface ReadResult {
   readonly value: string;
-  /** Position of the key's last write. */
+  /** This is the position of the key's last write. */
   readonly position: Position;
-  /** The key's deadline in ms since 1970; null, or absent = it never expires. */
+  /** The key expires at this time, in ms since 1970. If null or absent, the key never expires. */
   readonly expiresAtMs?: number | null;
 }
 
-/** All keys at one position. */
+/** A copy of all keys at one position. */
 export interface TableExport {
   readonly clusterId: string;
   readonly position: Position;
   readonly rowCount: number;
-  /** Those that begin with `prefix`, in the order of their bytes. */
+  /** Yields the rows whose keys begin with `prefix`, in byte order. */
   rows(prefix: string): AsyncIterable<RowContent>;
-  /** Gives the room on the disk back: whoever opened it closes it. */
+  /** Removes the copy from the disk. The caller of `exportTable` must call this. */
   close(): Promise<void>;
 }
 
 export interface KeyListRequest extends PageRange {
-  /** Entries at most. */
+  /** The page has at most this many entries. */
   readonly limit: number;
   readonly detail: KeyDetail;
 }
 
 export interface ListedEntry {
   readonly key: string;
-  /** Of its last write. */
+  /** This is the position of the key's last write. */
   readonly position?: Position;
-  /** Null = never. */
+  /** If null, the key never expires. */
   readonly expiresAtMs?: number | null;
   readonly value?: string;
-  /** `key` is what several have in common, up to the delimiter. */
+  /** If set, `key` is not a key but a common prefix that ends with the delimiter. */
   readonly isFolded?: true;
 }
 
-/** A part of the keys, in the order of their bytes. */
+/** One page of keys, in byte order. */
 export interface KeyList {
   readonly position: Position;
   readonly entries: readonly ListedEntry[];
-  /** False where more follow after the last entry. */
+  /** This is false if more keys follow the last entry. */
   readonly isLast: boolean;
 }
 

@@ -1,10 +1,107 @@
 /** The writes that a client can request, and their results. */
 import type { AckLevel, ReachedAck } from '../protocol/ack-level.ts';
-import type { EpochHistory } from '../protocol/epoch-history.ts';
+import type { IdempotentRequest } from '../protocol/idempotency-record.ts';
+import type { KeyRange } from '../protocol/key-range.ts';
+import type { EncodedPuts } from '../protocol/operation-codec.ts';
 import type { Position } from '../protocol/position.ts';
 import type { RequestedOperation } from '../protocol/requested-operation.ts';
+import type { ForwardListener, ForwardedWrite, WriteRoute } from '../cluster/forwarding/forwarded-write.ts';
+import type { PlainSetCommit, ResultCallbacks, SyncListener } from '../write/commit-request.ts';
 
-/** A condition on the position of the key's last write. `*` = the key exists. */
+/** Executes writes on this node, which has to be the primary. */
+export interface Writes {
+  /**
+   * Commits a write, and reports its result once the write is as durable as requested. A refusal waits too,
+   * until the state that caused it is equally durable.
+   *
+   * This method does not throw. It passes a ShiplogError to `onFailed`:
+   * - `not-primary`, `overloaded`, `disk-full`, `stopping`, `too-few-members`, `too-few-replicas`,
+   *   `outdated-member`, `batch-too-large`: nothing was written.
+   * - `not-a-number`, `out-of-range`, `limit-reached`: an increment was refused, and nothing was written.
+   * - `idempotency-key-reused`: a different request has used the key, and nothing was written.
+   * - `ack-timeout`: the write is stored here, but too few replicas have confirmed it.
+   * - `outcome-unknown`: the write may or may not survive.
+   */
+  execute(write: WriteRequest): void;
+
+  /**
+   * Deletes the keys that are in the range now, in key order and in many batches. Keys that are written
+   * meanwhile stay. The iterator yields the progress after each batch. If the caller stops iterating, the
+   * deletion ends within a few batches.
+   * @throws ShiplogError with the codes of `execute` and `Reads.listKeys`. Earlier batches stay deleted.
+   */
+  deleteKeys(range: KeyRange, durability?: WriteDurability): AsyncIterable<KeyRemoval>;
+}
+
+/** Finds the node that has to execute a write, and forwards writes to it. */
+export interface WriteRouting {
+  /**
+   * Returns where a write has to go. While the primary is changing, it returns a promise that settles after
+   * the change.
+   * @throws ShiplogError `no-primary`, `read-only-replica`, `not-ready` or `stopping`.
+   */
+  writeRoute(): WriteRoute | Promise<WriteRoute>;
+
+  /**
+   * Forwards a client's write to the primary, and calls the listener once this node shows the write too. If
+   * the primary changes meanwhile, the write waits for the next primary. It is sent again only if it can't be
+   * executed twice. The caller must not change the body until the listener is called.
+   * @param durability extends the timeout by the time that replicas may take to confirm the write.
+   */
+  forward(
+    primaryUrl: string,
+    write: ForwardedWrite,
+    listener: ForwardListener,
+    durability?: WriteDurability,
+  ): void;
+}
+
+export type WriteRequest = PlainSet | SingleWrite | Batch;
+
+/**
+ * Stores one value without a condition or an idempotency key. The group commit takes this object as it is.
+ */
+export interface PlainSet extends PlainSetCommit {
+  readonly durability: WriteDurability;
+  readonly listener: PlainSetListener;
+}
+
+/** Receives the result of a plain set in exactly one call, which must not throw and must return quickly. */
+export interface PlainSetListener extends SyncListener {
+  /** Reports any success other than the usual one at `ack=local`, which goes to `onSynced`. */
+  onResult(result: WriteResult): void;
+}
+
+/** Writes one key with any operation, optionally with a condition. */
+export interface SingleWrite extends BatchWrite, WriteOptions, ResultCallbacks<WriteResult> {
+  readonly kind: 'single';
+}
+
+/**
+ * Writes all operations in their order, or none. They take one log frame, and become visible together on
+ * every node. A delete of a missing key does not fail the batch.
+ */
+export interface Batch extends WriteOptions, ResultCallbacks<BatchResult> {
+  readonly kind: 'batch';
+  /** A batch that has only unconditional puts may come as encoded bytes. */
+  readonly writes: readonly BatchWrite[] | EncodedPuts;
+  /** If true, the batch gets at least `ack=local`, even if the node's default is `memory`. */
+  readonly awaitsSync?: boolean | undefined;
+}
+
+interface WriteOptions {
+  readonly durability: WriteDurability;
+  /** Identifies a request with an idempotency key. It is executed once, and a retry gets the same result. */
+  readonly request?: IdempotentRequest | undefined;
+}
+
+export interface BatchWrite {
+  readonly operation: RequestedOperation;
+  /** In a batch, the primary checks every condition against the state before the batch. */
+  readonly condition: WriteCondition;
+}
+
+/** A condition on the position of the key's last write. `*` matches any key that exists. */
 export interface WriteCondition {
   /** The write happens only if the key's position is one of these. */
   readonly ifMatch?: '*' | readonly Position[];
@@ -12,32 +109,20 @@ export interface WriteCondition {
   readonly ifNoneMatch?: '*' | readonly Position[];
 }
 
-/** How durable a write has to be before it is answered. */
+/** Says how durable a write has to be before the client gets its response. */
 export interface WriteDurability {
-  /** Default and minimum are the node's own. */
+  /** The node's `ackDefault` applies if this is absent, and its `ackMinimum` applies in any case. */
   readonly ack?: AckLevel;
-  /** For replicas to confirm, after the sync. */
+  /** Replicas have this long to confirm the write, counted from the local sync. */
   readonly timeoutMs?: number;
 }
 
 /**
- * A refusal waits until the state that it rests on is acknowledged, and later writes may become visible
- * meanwhile.
+ * The result of a write of one key. `count` is the new value after an increment. `isReplayed` marks the
+ * stored result that a retry with an idempotency key gets.
  */
-interface Refused {
-  /**
-   * The position of the state that the refusal rests on. It is left out while that is still the visible
-   * position.
-   */
-  readonly decidedAt?: Position;
-  readonly isReplayed?: true;
-}
-
 export type WriteResult =
-  /**
-   * `position` is the write's own; null where it was answered before it had one. `count`: what an increment
-   * has made of the value.
-   */
+  /** `position` is null at `ack=memory`, because the write has no LSN yet. */
   | {
       readonly outcome: 'written';
       readonly position: Position | null;
@@ -45,39 +130,15 @@ export type WriteResult =
       readonly count?: string;
       readonly isReplayed?: true;
     }
-  /** A delete of a key that does not exist: nothing was written. */
+  /** Nothing was written, because the key to delete or touch does not exist. */
   | ({ readonly outcome: 'absent' } & Refused)
-  /** The condition did not hold; `current` is the key's position, or null where it does not exist. */
+  /** The condition did not hold. `current` is the key's position, or null if the key does not exist. */
   | ({ readonly outcome: 'precondition-failed'; readonly current: Position | null } & Refused);
-
-/** Who is told what became of a write. What they do then must not throw, and must not take long. */
-export interface WriteListener {
-  /** It is synced here, as LSN `lsn` of `history`. */
-  onWritten(lsn: number, history: EpochHistory): void;
-  /** As `write` would have answered or thrown: it is not that simple. */
-  onOther(result: WriteResult): void;
-  onFailed(error: unknown): void;
-}
-
-export type TellListener = Pick<WriteListener, 'onOther' | 'onFailed'>;
-
-/** One of several writes that happen together or not at all. */
-export interface BatchWrite {
-  readonly operation: RequestedOperation;
-  /** On the position of the key's last write before the batch. */
-  readonly condition: WriteCondition;
-}
-
-export type BatchWriteOutcome =
-  /** `position` is the operation's own; null where it was answered before it had one. `count` as above. */
-  | { readonly outcome: 'written'; readonly position: Position | null; readonly count?: string }
-  /** A delete of a key that does not exist. */
-  | { readonly outcome: 'absent' };
 
 export type BatchResult =
   /**
-   * `position` is that of the last operation, or what the answer rests on where nothing was written; null as
-   * above.
+   * `position` is that of the last operation, or of the state that was checked if nothing was written. It is
+   * null at `ack=memory`.
    */
   | {
       readonly outcome: 'written';
@@ -86,16 +147,47 @@ export type BatchResult =
       readonly results: readonly BatchWriteOutcome[];
       readonly isReplayed?: true;
     }
-  /** Nothing was written: the condition of the operation at `index` does not hold. */
+  /** Nothing was written, because the condition of the operation at `index` does not hold. */
   | ({
       readonly outcome: 'precondition-failed';
       readonly index: number;
       readonly current: Position | null;
     } & Refused);
 
+export type BatchWriteOutcome =
+  /** `position` is null at `ack=memory`. `count` is the new value after an increment. */
+  | { readonly outcome: 'written'; readonly position: Position | null; readonly count?: string }
+  /** The key to delete does not exist. */
+  | { readonly outcome: 'absent' };
+
+/**
+ * A refusal waits until the state that caused it is acknowledged. Later writes may become visible meanwhile.
+ */
+export interface Refused {
+  /**
+   * This is the position of the state that caused the refusal. It is absent if that is still the visible
+   * position.
+   */
+  readonly decidedAt?: Position;
+  readonly isReplayed?: true;
+}
+
+/** The progress of a range delete. */
 export interface KeyRemoval {
-  /** So far. */
+  /** This many keys have been deleted so far. */
   readonly deleted: number;
-  /** Of the last of them; null where there was none. */
+  /** This is the position of the last delete, or null if nothing was deleted. */
   readonly position: Position | null;
+}
+
+/** Wraps `Writes.execute` of a batch in a promise. */
+export function executeBatch(
+  writes: Pick<Writes, 'execute'>,
+  batch: Batch['writes'],
+  durability: WriteDurability = {},
+  options: Pick<Batch, 'awaitsSync' | 'request'> = {},
+): Promise<BatchResult> {
+  return new Promise((onResult, onFailed) =>
+    writes.execute({ kind: 'batch', writes: batch, durability, ...options, onResult, onFailed }),
+  );
 }

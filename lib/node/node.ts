@@ -4,17 +4,15 @@
  *   what it is          node-core: its role, whom it follows, and the generation that is open (open-generation)
  *   what changes that   recovery (a start), upstream-news (who is followed), role-changes (failover), data-replacement (a snapshot),
  *                       restored-primary (one backup on two machines)
- *   what clients ask    data-service: reads, writes, positions; watches
+ *   what clients ask    data-services: reads, writes, routing, watches, imports
  *   what nodes ask      the log's sender, snapshots, failover
  *   what it says        node-report: status, health, metrics
  *
  * Here is how it starts, what operators ask for, and how it stops.
  */
 import { endInTurn } from '../base/async/end-in-turn.ts';
-import type { KeyRange } from '../protocol/key-range.ts';
 import { LIMITS } from '../base/limits.ts';
 import { ShiplogError, assert } from '../base/errors.ts';
-import type { ByteRange } from '../protocol/operation-codec.ts';
 import type { Position } from '../protocol/position.ts';
 import { BearerTransport } from '../env/network/bearer-transport.ts';
 import { sleep } from '../env/time/clock.ts';
@@ -22,7 +20,6 @@ import { randomId } from '../env/random.ts';
 import { type TransportRequest, type TransportResponse, bodyOf } from '../env/network/transport.ts';
 import { Failover } from '../cluster/failover/failover.ts';
 import { findClone } from '../cluster/failover/find-clone.ts';
-import { Imports } from '../data/import/imports.ts';
 import { judgePeer } from '../cluster/failover/judge-peer.ts';
 import { VoteBook } from '../cluster/failover/vote-book.ts';
 import type { PromoteEvent, PromoteOptions } from '../protocol/promotion-document.ts';
@@ -33,27 +30,13 @@ import { type RoleEvent, commitsWrites, isEnding } from '../cluster/role-machine
 import { SnapshotService, takesRecentFile } from '../storage/snapshot/snapshot-service.ts';
 import { DataDirectory } from '../storage/directory/data-directory.ts';
 import { DataReplacement } from '../cluster/bootstrap/data-replacement.ts';
-import { DataService } from '../data/data-service.ts';
+import { type DataServices, createDataServices } from '../data/data-services.ts';
+import { dataHostOf } from './data-host.ts';
 import { serveDigest } from '../cluster/replication/digest-route.ts';
 import { DirectoryMonitor } from '../storage/directory/directory-monitor.ts';
-import type {
-  BatchResult,
-  KeyRemoval,
-  WriteDurability,
-  WriteListener,
-  WriteResult,
-} from '../data/write-api.ts';
-import type {
-  CarryOutWrite,
-  ForwardListener,
-  ForwardedWrite,
-  WriteRoute,
-} from '../cluster/forwarding/forwarded-write.ts';
-import type { HotReads } from '../storage/hot-reads.ts';
-import type { KeyCount, KeyList, KeyListRequest, ReadResult, TableExport } from '../data/read-api.ts';
-import type { NodeApi, Verdict } from './node-api.ts';
-import type { NodeRole, NodeStatus } from '../protocol/status-document.ts';
-import type { Watch, WatchRequest } from '../data/watch/watch-api.ts';
+import type { CarryOutWrite } from '../cluster/forwarding/forwarded-write.ts';
+import type { AdminApi, NodeApi, PeerApi } from './node-api.ts';
+import type { NodeRole } from '../protocol/status-document.ts';
 import { LossMark } from '../storage/directory/loss-mark.ts';
 import { NodeCore } from './node-core.ts';
 import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
@@ -63,17 +46,23 @@ import { RestoredPrimary } from './restored-primary.ts';
 import { RoleChanges } from '../cluster/failover/role-changes.ts';
 import { StepReads } from '../cluster/step/step-reads.ts';
 import { UpstreamEvents } from '../cluster/replication/upstream-events.ts';
-import { Watches } from '../data/watch/watches.ts';
 import { WriteProbe } from '../storage/write-probe.ts';
 
 /** After a restart, what speaks for a twin may only not have noticed yet that this node was away. */
 const CLONE_RETRY_MS = 200;
 
 export class Node implements NodeApi {
+  readonly reads: NodeApi['reads'];
   readonly step: StepReads;
+  readonly watches: NodeApi['watches'];
+  readonly writes: NodeApi['writes'];
+  readonly routing: NodeApi['routing'];
+  readonly imports: NodeApi['imports'];
+  readonly peers: PeerApi = this;
+  readonly admin: AdminApi = this;
+  readonly report: NodeReport;
   readonly #core: NodeCore;
-  readonly #data: DataService;
-  readonly #watches: Watches;
+  readonly #data: DataServices;
   readonly #snapshots: SnapshotService;
   readonly #replacement: DataReplacement;
   readonly #roleChanges: RoleChanges;
@@ -81,10 +70,8 @@ export class Node implements NodeApi {
   readonly #failover: Failover;
   readonly #restored: RestoredPrimary;
   readonly #news: UpstreamEvents;
-  readonly #report: NodeReport;
   readonly #writeProbe: WriteProbe;
   readonly #directoryMonitor: DirectoryMonitor;
-  readonly imports: Imports;
   /** Resolves, with the reason, when the node can't go on: the process has to end. */
   readonly failed: Promise<Error>;
   /** With what the node goes on once others can reach it. */
@@ -112,7 +99,7 @@ export class Node implements NodeApi {
     this.#snapshots = new SnapshotService({
       store: () => this.#core.engine?.store,
       logStartLsn: () => this.#core.engine?.wal.start.lsn ?? 0,
-      untilApplied: (lsn) => this.#data.untilApplied(lsn, LIMITS.requestWaitMsMax),
+      untilApplied: (lsn) => this.#data.reads.untilApplied(lsn, LIMITS.requestWaitMsMax),
       disk: environment.disk,
       clock: environment.clock,
       directory: directory.snapshotDirectory,
@@ -120,16 +107,23 @@ export class Node implements NodeApi {
       metrics,
     });
     this.step = new StepReads(this.#core);
-    this.#data = new DataService(this.#core, given.environment.transport);
-    this.#watches = new Watches(this.#core, this.#data);
-    this.imports = new Imports(this.#data, environment.clock);
+    // The snapshot service empties this directory at start, which also removes copies left by exports.
+    this.#data = createDataServices(dataHostOf(this.#core, given.environment.transport), {
+      disk: environment.disk,
+      directory: directory.snapshotDirectory,
+    });
+    this.reads = this.#data.reads;
+    this.watches = this.#data.watches;
+    this.writes = this.#data.writes;
+    this.routing = this.#data.routing;
+    this.imports = this.#data.imports;
     this.#replacement = new DataReplacement(this.#core);
     this.#roleChanges = new RoleChanges(this.#core, this.#replacement);
     this.#recovery = new Recovery(this.#core, this.#roleChanges);
     this.#failover = new Failover(this.#roleChanges, book);
     this.#restored = new RestoredPrimary(this.#core, this.#failover);
     this.#news = new UpstreamEvents(this.#core, this.#failover);
-    this.#report = new NodeReport(this.#core, this.step, this.#replacement, this.#failover, this.#snapshots);
+    this.report = new NodeReport(this.#core, this.step, this.#replacement, this.#failover, this.#snapshots);
     this.#writeProbe = new WriteProbe({
       disk: environment.disk,
       clock: environment.clock,
@@ -252,84 +246,6 @@ export class Node implements NodeApi {
     return this.#core.options.name;
   }
 
-  visiblePosition(): Position {
-    return this.#data.visiblePosition();
-  }
-
-  waitFor(position: Position, waitMs: number, signal?: AbortSignal): Promise<void> {
-    return this.#data.waitFor(position, waitMs, signal);
-  }
-
-  read(key: string): ReadResult | undefined {
-    return this.#data.read(key);
-  }
-
-  readAll(
-    keys: readonly string[],
-    onValue?: (value: string, index: number) => void,
-  ): readonly (ReadResult | undefined)[] {
-    return this.#data.readAll(keys, onValue);
-  }
-
-  hotReads(): HotReads | undefined {
-    return this.#data.hotReads();
-  }
-
-  listKeys(request: KeyListRequest): Promise<KeyList> {
-    return this.#data.listKeys(request);
-  }
-
-  countKeys(range: KeyRange): Promise<KeyCount> {
-    return this.#data.countKeys(range);
-  }
-
-  deleteKeys(range: KeyRange, durability?: WriteDurability): AsyncIterable<KeyRemoval> {
-    return this.#data.deleteKeys(range, durability);
-  }
-
-  watch(request: WatchRequest, signal: AbortSignal): Promise<Watch> {
-    return this.#watches.open(request, signal);
-  }
-
-  exportTable(): Promise<TableExport> {
-    return this.#data.exportTable();
-  }
-
-  writeRoute(): WriteRoute | Promise<WriteRoute> {
-    return this.#data.writeRoute();
-  }
-
-  forward(
-    primaryUrl: string,
-    write: ForwardedWrite,
-    listener: ForwardListener,
-    durability?: WriteDurability,
-  ): void {
-    this.#data.forward(primaryUrl, write, listener, durability);
-  }
-
-  write(...write: Parameters<NodeApi['write']>): Promise<WriteResult> {
-    return this.#data.write(...write);
-  }
-
-  put(
-    key: ByteRange,
-    value: ByteRange,
-    listener: WriteListener,
-    durability?: WriteDurability,
-    ttlMs?: number,
-  ): void {
-    this.#data.put(key, value, listener, durability, ttlMs);
-  }
-
-  tell(...write: Parameters<NodeApi['tell']>): void {
-    this.#data.tell(...write);
-  }
-
-  writeBatch(...batch: Parameters<NodeApi['writeBatch']>): Promise<BatchResult> {
-    return this.#data.writeBatch(...batch);
-  }
-
   // ——— what other nodes ask for ———
 
   async serveLog(request: TransportRequest): Promise<TransportResponse> {
@@ -347,7 +263,7 @@ export class Node implements NodeApi {
   }
 
   serveWrites(request: TransportRequest, carryOut: CarryOutWrite): TransportResponse {
-    return this.#data.serveWrites(request, carryOut);
+    return this.#data.routing.serveWrites(request, carryOut);
   }
 
   async servePeer(request: TransportRequest): Promise<TransportResponse> {
@@ -435,27 +351,7 @@ export class Node implements NodeApi {
   // ——— what it says ———
 
   get role(): NodeRole {
-    return this.#report.role;
-  }
-
-  status(): NodeStatus {
-    return this.#report.status();
-  }
-
-  freshStatus(): Promise<NodeStatus> {
-    return this.#report.freshStatus();
-  }
-
-  health(): Verdict {
-    return this.#report.health();
-  }
-
-  readiness(lagMsMax?: number): Verdict {
-    return this.#report.readiness(lagMsMax);
-  }
-
-  metricsText(): Promise<{ contentType: string; text: string }> {
-    return this.#report.metricsText();
+    return this.report.role;
   }
 
   /**
@@ -495,7 +391,7 @@ export class Node implements NodeApi {
       () => this.#failover.stop(),
       () => this.#replacement.stop(),
       () => this.#core.upstream.stop(),
-      () => this.#data.close(),
+      () => this.#data.routing.close(),
       // First the log: whoever stops a node may not have the patience for a large snapshot that is being
       // made.
       () => this.#core.closeGeneration('the node is stopping'),

@@ -9,6 +9,7 @@ import { counted } from '../base/counted.ts';
 import { ShiplogError } from '../base/errors.ts';
 import type { Clock } from '../env/time/clock.ts';
 import { SharedTimer } from '../env/time/shared-timer.ts';
+import type { AckPolicy, AckSettings, AcknowledgementWaiter, ReplicaLevel } from './ack-policy.ts';
 
 /** A member beside this node, and how much of this log it is known to have on its disk. */
 export interface ConfirmedMember {
@@ -25,27 +26,9 @@ export interface AcknowledgementsOptions {
   readonly minAppliedLsn: () => number;
 }
 
-/**
- * Who waits until enough replicas have a write. There may be tens of thousands a second, so it is told
- * instead of promised.
- */
-export interface AcknowledgementWaiter {
-  readonly lsn: number;
-  readonly deadlineMs: number;
-  /** @param replicas that hold everything up to `lsn`. */
-  onReached(replicas: number): void;
-  /** The deadline has passed. */
-  onLate(): void;
-  /** With what `release` was called with. */
-  onFailed(error: ShiplogError): void;
-}
-
-/** Replicas that a level asks for. */
-export type ReplicaLevel = Exclude<AckLevel, 'memory' | 'local'>;
-
 const IN_USE_MS = 10_000;
 
-export class Acknowledgements {
+export class Acknowledgements implements AckPolicy {
   readonly #options: AcknowledgementsOptions;
   /** By level, in the order of LSNs. */
   readonly #waiting = new Map<ReplicaLevel, AcknowledgementWaiter[]>();
@@ -80,10 +63,7 @@ export class Acknowledgements {
    * it, so that a primary which is cut off from its replicas collects nothing that they lack.
    * @throws ShiplogError `too-few-members` (asked for more than there are), `too-few-replicas`.
    */
-  admit(
-    asked: AckLevel | undefined,
-    server: { readonly ackDefault: AckLevel; readonly ackMinimum: AckLevel },
-  ): AckLevel {
+  admit(asked: AckLevel | undefined, server: AckSettings): AckLevel {
     const level = strongerAck(asked ?? server.ackDefault, server.ackMinimum);
     if (level === 'step' && !keepsStep(server)) {
       throw new ShiplogError(
@@ -118,18 +98,13 @@ export class Acknowledgements {
     return level;
   }
 
-  /**
-   * Resolves with the number of replicas that hold everything up to `lsn`, once there are as many as
-   * the level asks for.
-   * @throws `late()` after `timeoutMs`, or what `release` was called with.
-   */
-  reached(lsn: number, level: ReplicaLevel, timeoutMs: number, late: () => ShiplogError): Promise<number> {
+  reached(lsn: number, level: ReplicaLevel, timeoutMs: number, timeoutError: () => ShiplogError): Promise<number> {
     return new Promise((resolve, reject) => {
       this.add(level, {
         lsn,
         deadlineMs: this.#nowMs() + timeoutMs,
         onReached: resolve,
-        onLate: () => reject(late()),
+        onLate: () => reject(timeoutError()),
         onFailed: reject,
       });
     });
@@ -226,13 +201,7 @@ export class Acknowledgements {
 }
 
 /** Do replicas get leases, for which writes wait? */
-export function keepsStep({
-  ackDefault,
-  ackMinimum,
-}: {
-  readonly ackDefault: AckLevel;
-  readonly ackMinimum: AckLevel;
-}): boolean {
+export function keepsStep({ ackDefault, ackMinimum }: AckSettings): boolean {
   return ackDefault === 'step' || ackMinimum === 'step';
 }
 

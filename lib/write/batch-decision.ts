@@ -4,7 +4,7 @@ import type { CountRefusal } from '../protocol/increment.ts';
 import type { DataOperation } from '../protocol/operation.ts';
 import type { RowContent } from '../protocol/row.ts';
 import { derive, isDerived } from '../protocol/requested-operation.ts';
-import type { BatchedOperation, Counts } from './queued-writes.ts';
+import type { BatchedOperation, Counts } from './commit-request.ts';
 
 export interface DecidedOperations {
   readonly operations: readonly { readonly operation: DataOperation }[];

@@ -11,11 +11,12 @@ import type { Logger } from '../env/observe/logger.ts';
 import type { Counter } from '../env/observe/metrics.ts';
 import type { DueKey } from '../storage/table/store.ts';
 import type { VisibleTable } from '../storage/table/visible-table.ts';
+import type { Deletion } from './commit-request.ts';
 import type { GroupCommit } from './group-commit.ts';
 
 export interface ExpirerOptions {
   readonly table: Pick<VisibleTable, 'writeLevel' | 'unappliedBytes' | 'expiredKeys' | 'isExpired'>;
-  readonly groupCommit: Pick<GroupCommit, 'deleteFound'>;
+  readonly groupCommit: Pick<GroupCommit, 'execute'>;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly expired: Counter;
@@ -91,16 +92,19 @@ export class Expirer {
       if (due.length === 0) return;
       last = due.at(-1);
       // Where that fails, they are found again.
-      await groupCommit
-        .deleteFound(
-          due.map(({ key }) => key),
-          (key) => table.isExpired(key),
-          'expired',
-        )
-        .then(
-          ({ deletedCount }) => expired.increment(deletedCount),
-          () => {},
-        );
+      await new Promise<Deletion>((onResult, onFailed) =>
+        groupCommit.execute({
+          kind: 'deletes',
+          keys: due.map(({ key }) => key),
+          shouldDelete: (key) => table.isExpired(key),
+          cause: 'expired',
+          onResult,
+          onFailed,
+        }),
+      ).then(
+        ({ deletedCount }) => expired.increment(deletedCount),
+        () => {},
+      );
       // Half of the time is for others.
       await sleep(clock, clock.monotonicMs() - begunMs, signal);
     }

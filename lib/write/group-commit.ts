@@ -5,20 +5,15 @@
  * of several clients share frames; what one client wants to happen together is a frame of its own.
  */
 import type { EpochRef } from '../protocol/epoch-history.ts';
-import { ShiplogError, assert, isShiplogError, messageOf, unreachable, isDiskFull } from '../base/errors.ts';
+import { Broadcast } from '../base/async/broadcast.ts';
+import { ShiplogError, assert, isDiskFull, isShiplogError, messageOf, unreachable } from '../base/errors.ts';
 import { KIB, LIMITS } from '../base/limits.ts';
-import { type DataOperation, NO_REQUEST, type PutOperation } from '../protocol/operation.ts';
-import {
-  type ByteRange,
-  type EncodedPuts,
-  decodeOperations,
-  encodedPutSize,
-} from '../protocol/operation-codec.ts';
+import type { DataOperation, PutOperation } from '../protocol/operation.ts';
+import { decodeOperations, encodedPutSize } from '../protocol/operation-codec.ts';
 import { SpareMemory } from '../base/spare-memory.ts';
 import {
   type AliasedRequest,
   type DerivedOperation,
-  type RequestedOperation,
   derive,
   isDerived,
 } from '../protocol/requested-operation.ts';
@@ -28,20 +23,20 @@ import type { Metrics } from '../env/observe/metrics.ts';
 import type { VisibleTable } from '../storage/table/visible-table.ts';
 import type { FrameSource } from '../storage/wal/wal.ts';
 import { type PresentRow, decideBatch, writtenOutcome } from './batch-decision.ts';
+import type {
+  BatchCommit,
+  BatchedOperation,
+  CommitRequest,
+  NotWritten,
+  PlainSetCommit,
+} from './commit-request.ts';
 import type { Committer } from '../storage/committer.ts';
 import {
-  type BatchOutcome,
-  type BatchedOperation,
-  type CommitCondition,
-  type CommitOutcome,
   type Encoded,
   type Frame,
-  type NotWritten,
-  type PutListener,
   type QueueEntry,
   type QueuedBatch,
   type SharedWrites,
-  type Deletion,
   BatchFrame,
   FoundKeys,
   LoneAnswer,
@@ -65,13 +60,6 @@ export interface GroupCommitOptions {
   readonly queueBytesMax: () => number;
   /** Why nothing but deletes may be written. Undefined, also as the promise's result, where anything may. */
   readonly refusalOfPuts?: () => Promise<ShiplogError | undefined> | undefined;
-}
-
-interface SubmitOptions {
-  /** Default: true. */
-  readonly awaitsSync?: boolean;
-  /** Where it may come again: then it is answered as it was the first time. */
-  readonly request?: AliasedRequest | undefined;
 }
 
 /** Some tenths of a millisecond, where every turn is busy. */
@@ -156,7 +144,7 @@ export class GroupCommit {
   /** As of the last group. */
   #refusalOfPuts: ShiplogError | undefined;
   #nextWarningMs = Number.NEGATIVE_INFINITY;
-  #idleWaiters: (() => void)[] = [];
+  readonly #becameIdle = new Broadcast();
 
   constructor(options: GroupCommitOptions) {
     this.#options = options;
@@ -171,53 +159,38 @@ export class GroupCommit {
   }
 
   /**
-   * Resolves after the sync that covers the operation, or as soon as it is certain that nothing is
-   * written; without `awaitsSync` as soon as it is certain that it will be, if the disk takes it.
-   * @throws ShiplogError `overloaded`, `stopping`, `not-primary`, `disk-full` (not written) or
-   * `outcome-unknown`.
+   * Queues a write. Its result comes after the sync that covers it, or as soon as it is certain that nothing
+   * will be written. This method does not throw; it passes a ShiplogError to `onFailed`:
+   * - `overloaded`, `stopping`, `not-primary`, `disk-full`, `batch-too-large`: nothing was written.
+   * - `outcome-unknown`: the write may or may not survive.
    */
-  submit(
-    operation: RequestedOperation,
-    condition?: CommitCondition,
-    { awaitsSync = true, request }: SubmitOptions = {},
-  ): Promise<CommitOutcome> {
-    return new Promise((resolve, reject) =>
-      this.tell({ operation, condition, awaitsSync, request, resolve, reject }),
-    );
-  }
-
-  /** As `submit`, told instead of promised. */
-  tell(wanted: ConstructorParameters<typeof QueuedWrite>[0]): void {
-    const write = new QueuedWrite(wanted);
+  execute(write: CommitRequest): void {
     try {
-      this.#admit(write.queuedBytes, write.operationCount);
+      switch (write.kind) {
+        case 'plain-set':
+          return this.#queuePlainSet(write);
+        case 'single':
+          return this.#queueSingle(new QueuedWrite(write));
+        case 'batch':
+          return this.#queueBatch(write);
+        case 'plain-batch':
+          checkBatchSize(write.puts.operationCount, write.puts.payload.length);
+          return this.#queueEncoded(new QueuedPutBatch(write));
+        case 'deletes':
+          return this.#queueEncoded(new FoundKeys(write));
+        default:
+          return unreachable(write);
+      }
     } catch (error) {
-      write.reject(error);
-      return;
+      (write.kind === 'plain-set' ? write.listener : write).onFailed(error);
     }
-    if (
-      !write.awaitsSync &&
-      write.request === undefined &&
-      isUnconditional(write) &&
-      this.#refusalOfPuts === undefined
-    ) {
-      write.resolve({ outcome: 'taken' });
-    }
-    this.#enqueue(write);
   }
 
-  /**
-   * What `submit` does for a put without a condition, told instead of promised. Key and value are UTF-8;
-   * their bytes are copied.
-   */
-  put(key: ByteRange, value: ByteRange, expiresAtMs: number | undefined, listener: PutListener): void {
+  /** Appends the set to the buffer of the plain sets just before it in the queue, if it fits there. */
+  #queuePlainSet({ key, value, ttlMs, listener }: PlainSetCommit): void {
+    const expiresAtMs = ttlMs === undefined ? undefined : this.#options.table.nowMs() + ttlMs;
     const bytes = encodedPutSize(key, value, expiresAtMs);
-    try {
-      this.#admit(bytes, 1);
-    } catch (error) {
-      listener.onFailed(error);
-      return;
-    }
+    this.#admit(bytes, 1);
     let puts = this.#queue.at(-1);
     if (puts?.kind !== 'puts' || !puts.hasRoomFor(bytes)) {
       puts = new QueuedPuts(this.#options.committer, this.#spare);
@@ -226,63 +199,38 @@ export class GroupCommit {
     puts.add(key, value, expiresAtMs, bytes, listener);
   }
 
-  /**
-   * Operations that get one frame, and so consecutive LSNs, if all their conditions hold. A key may come more
-   * than once: the operations happen in their order. A delete of what does not exist is left out of the
-   * frame.
-   * @throws ShiplogError as `submit`; `batch-too-large` beyond the bounds of a frame.
-   */
-  submitBatch(
-    operations: readonly BatchedOperation[],
-    { awaitsSync = true, request }: SubmitOptions = {},
-  ): Promise<BatchOutcome> {
-    return new Promise((resolve, reject) => {
-      const operationCount = operations.length;
-      const payload = encodeWanted(operations, request);
-      checkBatchSize(operationCount, payload.length);
-      this.#admit(payload.length, operationCount);
-      this.#enqueue({
-        kind: 'batch',
-        request,
-        operations,
-        payload,
-        operationCount,
-        awaitsSync,
-        resolve,
-        reject,
-      });
+  #queueSingle(write: QueuedWrite): void {
+    this.#admit(write.queuedBytes, write.operationCount);
+    if (
+      !write.awaitsSync &&
+      write.request === undefined &&
+      isUnconditional(write) &&
+      this.#refusalOfPuts === undefined
+    ) {
+      write.resolve({ outcome: 'accepted' });
+    }
+    this.#enqueue(write);
+  }
+
+  #queueBatch({ operations, request, awaitsSync, onResult: resolve, onFailed: reject }: BatchCommit): void {
+    const operationCount = operations.length;
+    const payload = encodeWanted(operations, request);
+    checkBatchSize(operationCount, payload.length);
+    this.#queueEncoded({
+      kind: 'batch',
+      request,
+      operations,
+      payload,
+      operationCount,
+      awaitsSync,
+      resolve,
+      reject,
     });
   }
 
-  /** What `submitBatch` does for puts without conditions. */
-  submitPuts(puts: EncodedPuts, { awaitsSync = true, request }: SubmitOptions = {}): Promise<BatchOutcome> {
-    return new Promise((resolve, reject) => {
-      checkBatchSize(puts.operationCount, puts.payload.length);
-      this.#admit(puts.payload.length, puts.operationCount);
-      this.#enqueue(new QueuedPutBatch(puts, { request, awaitsSync, resolve, reject }));
-    });
-  }
-
-  /**
-   * Deletes those of some keys that were found in the table, and are still meant when their turn comes.
-   * @throws ShiplogError as `submit`.
-   */
-  deleteFound(
-    keys: readonly string[],
-    isMeant: (key: string) => boolean,
-    cause: 'request' | 'expired' = 'request',
-  ): Promise<Deletion> {
-    return new Promise((resolve, reject) => {
-      const found = new FoundKeys(
-        keys.map((key) =>
-          cause === 'expired' ? { kind: 'delete', key, requestId: NO_REQUEST } : { kind: 'delete', key },
-        ),
-        isMeant,
-        { resolve, reject },
-      );
-      this.#admit(found.payload.length, found.operationCount);
-      this.#enqueue(found);
-    });
+  #queueEncoded(entry: QueuedBatch | QueuedPutBatch | FoundKeys): void {
+    this.#admit(entry.payload.length, entry.operationCount);
+    this.#enqueue(entry);
   }
 
   /** Counts what is about to be queued. */
@@ -324,7 +272,7 @@ export class GroupCommit {
       await this.#gather();
     }
     this.#isRunning = false;
-    for (const resolve of this.#idleWaiters.splice(0)) resolve();
+    this.#becameIdle.fire();
   }
 
   /**
@@ -574,7 +522,7 @@ export class GroupCommit {
     const { isWritten, counts } = decided;
     if (request !== undefined) group.requestIds.add(request.requestId);
     if (!batch.awaitsSync) {
-      batch.resolve({ outcome: 'taken', isWritten, ...(counts !== undefined && { counts }) });
+      batch.resolve({ outcome: 'accepted', isWritten, ...(counts !== undefined && { counts }) });
     }
     if (isWritten.includes(true)) {
       const frame = new BatchFrame(batch, decided);
@@ -668,8 +616,7 @@ export class GroupCommit {
 
   /** Resolves when all that was taken is answered. */
   async idle(): Promise<void> {
-    if (!this.#isRunning) return;
-    await new Promise<void>((resolve) => this.#idleWaiters.push(resolve));
+    if (this.#isRunning) await this.#becameIdle.next();
   }
 }
 

@@ -1,7 +1,7 @@
 /** What a request is answered that has come before, from what the log said of it then. Pure. */
 import { expectedError } from '../base/errors.ts';
 import { type IdempotencyRecord, type IdempotentRequest, outcomeOf } from '../protocol/idempotency-record.ts';
-import type { BatchOutcome, CommitOutcome } from './queued-writes.ts';
+import type { BatchOutcome, CommitOutcome } from './commit-request.ts';
 
 /** @throws ShiplogError `idempotency-key-reused` where it was another request. */
 export function replayedWrite(request: IdempotentRequest, first: IdempotencyRecord): CommitOutcome {

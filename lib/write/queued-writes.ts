@@ -2,92 +2,31 @@
  * What waits in the queue of group commit, and the frames that become of it: encoded once, with whoever is to
  * hear how it went.
  */
-import type { EpochHistory } from '../protocol/epoch-history.ts';
-import type { CountRefusal } from '../protocol/increment.ts';
 import { KIB, LIMITS } from '../base/limits.ts';
 import { type AnswerOutcome, type IdempotentRequest, answerOf } from '../protocol/idempotency-record.ts';
-import type { DataOperation, DeleteOperation, Operation, PutOperation } from '../protocol/operation.ts';
 import {
-  type ByteRange,
-  type EncodedPuts,
-  encodeOperations,
-  encodedSize,
-  encodePut,
-} from '../protocol/operation-codec.ts';
+  type DataOperation,
+  type DeleteOperation,
+  NO_REQUEST,
+  type Operation,
+  type PutOperation,
+} from '../protocol/operation.ts';
+import { type ByteRange, encodeOperations, encodedSize, encodePut } from '../protocol/operation-codec.ts';
 import type { SpareMemory } from '../base/spare-memory.ts';
 import { type RequestedOperation, isDerived, standInFor } from '../protocol/requested-operation.ts';
 import { type DecidedOperations, writtenOutcome } from './batch-decision.ts';
+import type {
+  BatchOutcome,
+  BatchedOperation,
+  CommitCondition,
+  CommitOutcome,
+  DeletesCommit,
+  Deletion,
+  PlainBatchCommit,
+  SingleCommit,
+  SyncListener,
+} from './commit-request.ts';
 import type { Committer } from '../storage/committer.ts';
-
-/** Decides on the LSN of the key's last write (null = no such key) whether the operation may happen. */
-export type CommitCondition = (currentLsn: number | null) => boolean;
-
-/**
- * `count`: what an increment has made of the value. `isReplayed`: this is the first answer to a request that
- * has come again.
- */
-export type CommitOutcome =
-  | { readonly outcome: 'written'; readonly lsn: number; readonly count?: string; readonly isReplayed?: true }
-  /** Answered before the sync, which may still fail: there is no LSN yet. */
-  | { readonly outcome: 'taken'; readonly count?: string }
-  | NotWritten;
-
-/** Nothing is written. `restsOnLsn`: the state that says so ends there, at most. */
-export type NotWritten =
-  | { readonly outcome: 'absent'; readonly restsOnLsn: number; readonly isReplayed?: true }
-  | {
-      readonly outcome: 'precondition-failed';
-      readonly currentLsn: number | null;
-      readonly restsOnLsn: number;
-      readonly isReplayed?: true;
-    }
-  | { readonly outcome: 'not-counted'; readonly refusal: CountRefusal; readonly restsOnLsn: number };
-
-export interface PutListener {
-  /** It is durable and visible. */
-  onWritten(lsn: number, history: EpochHistory): void;
-  /** With what `submit` would throw. */
-  onFailed(error: unknown): void;
-}
-
-/** One of several operations that happen together or not at all. */
-export interface BatchedOperation {
-  readonly operation: RequestedOperation;
-  /** Judged against the state before the batch. */
-  readonly condition?: CommitCondition | undefined;
-}
-
-export type BatchOutcome =
-  /**
-   * LSN of each operation, null for a delete of what does not exist. The outcome is certain when `endLsn` is.
-   */
-  | {
-      readonly outcome: 'written';
-      readonly lsns: readonly (number | null)[];
-      readonly endLsn: number;
-      readonly counts?: Counts;
-      readonly isReplayed?: true;
-    }
-  /** Answered before the sync, which may still fail: there are no LSNs yet. */
-  | { readonly outcome: 'taken'; readonly isWritten: readonly boolean[]; readonly counts?: Counts }
-  /** Nothing is written: the condition of the operation at `index` does not hold. */
-  | {
-      readonly outcome: 'precondition-failed';
-      readonly index: number;
-      readonly currentLsn: number | null;
-      readonly restsOnLsn: number;
-      readonly isReplayed?: true;
-    }
-  /** Nothing is written: the increment at `index` can't be carried out. */
-  | {
-      readonly outcome: 'not-counted';
-      readonly index: number;
-      readonly refusal: CountRefusal;
-      readonly restsOnLsn: number;
-    };
-
-/** By the index of the increment, what it has made of the value. */
-export type Counts = ReadonlyMap<number, string>;
 
 /** Operations that are to happen in their place in the queue, encoded. */
 export interface Encoded {
@@ -117,9 +56,7 @@ export class QueuedWrite implements SharedWrites {
   readonly reject: (error: unknown) => void;
   #count: string | undefined;
 
-  constructor(
-    write: Pick<QueuedWrite, 'operation' | 'condition' | 'awaitsSync' | 'request' | 'resolve' | 'reject'>,
-  ) {
+  constructor(write: SingleCommit) {
     this.operation = write.operation;
     if (isDerived(write.operation)) {
       this.payload = NOT_ENCODED;
@@ -135,8 +72,8 @@ export class QueuedWrite implements SharedWrites {
     this.request = write.request;
     this.condition = write.condition;
     this.awaitsSync = write.awaitsSync;
-    this.resolve = write.resolve;
-    this.reject = write.reject;
+    this.resolve = write.onResult;
+    this.reject = write.onFailed;
   }
 
   /** What the log gets of an operation that had to be worked out. */
@@ -146,7 +83,7 @@ export class QueuedWrite implements SharedWrites {
   }
 
   onTaken(): void {
-    this.resolve({ outcome: 'taken', ...countOf(this.#count) });
+    this.resolve({ outcome: 'accepted', ...countOf(this.#count) });
   }
 
   onWritten(lsn: number): void {
@@ -217,7 +154,7 @@ export class LoneAnswer implements SharedWrites {
 export class QueuedPuts implements SharedWrites {
   readonly kind = 'puts';
   readonly #committer: Committer;
-  readonly #listeners: PutListener[] = [];
+  readonly #listeners: SyncListener[] = [];
   readonly #spare: SpareMemory;
   #bytes: Buffer;
   #length = 0;
@@ -245,7 +182,7 @@ export class QueuedPuts implements SharedWrites {
     value: ByteRange,
     expiresAtMs: number | undefined,
     bytes: number,
-    listener: PutListener,
+    listener: SyncListener,
   ): void {
     if (this.#length + bytes > this.#bytes.length) {
       const larger = this.#spare.take(
@@ -265,7 +202,7 @@ export class QueuedPuts implements SharedWrites {
     const { history } = this.#committer;
     let lsn = firstLsn;
     for (const listener of this.#listeners) {
-      listener.onWritten(lsn, history);
+      listener.onSynced(lsn, history);
       lsn += 1;
     }
   }
@@ -290,16 +227,14 @@ export class FoundKeys implements SharedWrites {
   deletes: readonly DeleteOperation[];
   payload: Buffer;
 
-  constructor(
-    deletes: readonly DeleteOperation[],
-    isMeant: (key: string) => boolean,
-    { resolve, reject }: Pick<PromiseWithResolvers<Deletion>, 'resolve' | 'reject'>,
-  ) {
-    this.deletes = deletes;
-    this.isMeant = isMeant;
+  constructor({ keys, shouldDelete, cause, onResult, onFailed }: DeletesCommit) {
+    this.deletes = keys.map((key) =>
+      cause === 'expired' ? { kind: 'delete', key, requestId: NO_REQUEST } : { kind: 'delete', key },
+    );
+    this.isMeant = shouldDelete;
     this.payload = encodeOperations(this.deletes);
-    this.#resolve = resolve;
-    this.reject = reject;
+    this.#resolve = onResult;
+    this.reject = onFailed;
   }
 
   /** @returns whether any are left. */
@@ -321,12 +256,6 @@ export class FoundKeys implements SharedWrites {
   onNothingLeft(): void {
     this.#resolve({ deletedCount: 0, endLsn: null });
   }
-}
-
-export interface Deletion {
-  readonly deletedCount: number;
-  /** Null where nothing was deleted. */
-  readonly endLsn: number | null;
 }
 
 export type QueueEntry = QueuedPuts | QueuedWrite | QueuedBatch | QueuedPutBatch | FoundKeys;
@@ -353,20 +282,12 @@ export class QueuedPutBatch implements Encoded {
   readonly reject: (error: unknown) => void;
   readonly #awaitsSync: boolean;
 
-  constructor(
-    { payload, operationCount }: EncodedPuts,
-    {
-      request,
-      awaitsSync,
-      resolve,
-      reject,
-    }: Pick<QueuedBatch, 'request' | 'awaitsSync' | 'resolve' | 'reject'>,
-  ) {
-    this.payload = payload;
-    this.operationCount = operationCount;
+  constructor({ puts, request, awaitsSync, onResult, onFailed }: PlainBatchCommit) {
+    this.payload = puts.payload;
+    this.operationCount = puts.operationCount;
     this.request = request;
-    this.resolve = resolve;
-    this.reject = reject;
+    this.resolve = onResult;
+    this.reject = onFailed;
     this.#awaitsSync = awaitsSync;
   }
 
@@ -374,7 +295,7 @@ export class QueuedPutBatch implements Encoded {
   take(): Frame {
     const { payload, operationCount, request, reject } = this;
     if (!this.#awaitsSync) {
-      this.resolve({ outcome: 'taken', isWritten: Array.from({ length: operationCount }, () => true) });
+      this.resolve({ outcome: 'accepted', isWritten: Array.from({ length: operationCount }, () => true) });
     }
     const resolve = (firstLsn: number): void => {
       const lsns: number[] = [];

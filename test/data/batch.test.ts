@@ -1,6 +1,11 @@
 import { expect } from 'chai';
 import { formatPosition } from '../../lib/protocol/position.ts';
-import type { BatchResult, BatchWrite, WriteDurability } from '../../lib/data/write-api.ts';
+import {
+  type BatchResult,
+  type BatchWrite,
+  type WriteDurability,
+  executeBatch,
+} from '../../lib/data/write-api.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 
@@ -19,7 +24,7 @@ function write(
   writes: readonly BatchWrite[],
   durability: WriteDurability = {},
 ): Promise<BatchResult> {
-  return machine.node.writeBatch(writes, durability);
+  return executeBatch(machine.node.writes, writes, durability);
 }
 
 /**
@@ -28,7 +33,7 @@ function write(
  */
 function seen(machine: Machine): string | undefined {
   const values = new Set(
-    machine.node
+    machine.node.reads
       .readAll(Array.from({ length: KEYS }, (_, index) => `k${index}`))
       .map((row) => row?.value.split(' ')[0]),
   );
@@ -40,7 +45,7 @@ describe('a batch', () => {
   it('is answered with the position of its last operation, at the level that was asked for', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair();
     await cluster.clock.untilTrue(() =>
-      primary.node.status().members.every((member) => member.isSettled === true),
+      primary.node.report.status().members.every((member) => member.isSettled === true),
     );
     const result = await cluster.clock.until(
       write(primary, [...round('1'), { operation: { kind: 'delete', key: 'none' }, condition: {} }], {
@@ -48,7 +53,7 @@ describe('a batch', () => {
       }),
     );
     if (result.outcome !== 'written') throw new Error(result.outcome);
-    expect([result.ack, result.position]).to.deep.equal([1, primary.node.visiblePosition()]);
+    expect([result.ack, result.position]).to.deep.equal([1, primary.node.reads.visiblePosition()]);
     expect(result.results.at(-1)).to.deep.equal({ outcome: 'absent' });
     const lsns = result.results.slice(0, -1).map((each) => each.outcome === 'written' && each.position!.lsn);
     expect(lsns).to.deep.equal(
@@ -74,7 +79,7 @@ describe('a batch', () => {
   it('that too few replicas confirm says that it is stored, and where', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair();
     await cluster.clock.untilTrue(() =>
-      primary.node.status().members.every((member) => member.isSettled === true),
+      primary.node.report.status().members.every((member) => member.isSettled === true),
     );
     cluster.network.partition(primary.url, replica.url);
     const error = await rejectionOf(
@@ -82,7 +87,7 @@ describe('a batch', () => {
     );
     expect(error).to.deep.include({
       code: 'ack-timeout',
-      extra: { position: formatPosition(primary.node.visiblePosition()), outcome: 'written' },
+      extra: { position: formatPosition(primary.node.reads.visiblePosition()), outcome: 'written' },
     });
     expect(seen(primary)).to.equal('1');
     await cluster.stopAll();
@@ -100,11 +105,13 @@ describe('a batch', () => {
       },
     });
     await machine.start();
-    expect(await cluster.clock.until(machine.node.writeBatch(round('1')))).to.include({
+    expect(await cluster.clock.until(executeBatch(machine.node.writes, round('1')))).to.include({
       ack: 'memory',
       position: null,
     });
-    const synced = await cluster.clock.until(machine.node.writeBatch(round('2'), {}, { awaitsSync: true }));
+    const synced = await cluster.clock.until(
+      executeBatch(machine.node.writes, round('2'), {}, { awaitsSync: true }),
+    );
     expect(synced).to.include({ ack: 'local' });
     machine.crash({ survives: 'nothing' });
     await machine.start();
@@ -129,7 +136,7 @@ describe('a batch', () => {
         await primary.start();
         const replica = cluster.machine('replica', { follow: primary.url }, isPrimary ? {} : { intercept });
         await replica.start();
-        await cluster.clock.untilTrue(() => replica.node.health().ok);
+        await cluster.clock.untilTrue(() => replica.node.report.health().ok);
         await cluster.clock.until(write(primary, round('0')));
         await cluster.clock.untilTrue(() => seen(replica) === '0');
 
@@ -152,7 +159,7 @@ describe('a batch', () => {
           outcomes[survived === Number(answered.at(-1)) ? 'old' : 'new'] += 1;
         }
         await cluster.clock.untilTrue(
-          () => replica.node.visiblePosition().lsn === primary.node.visiblePosition().lsn,
+          () => replica.node.reads.visiblePosition().lsn === primary.node.reads.visiblePosition().lsn,
         );
         expect(seen(replica)).to.equal(seen(primary));
         await cluster.stopAll();

@@ -1,10 +1,11 @@
 import { expect } from 'chai';
 import { MemoryCluster, type Machine } from '../support/memory-cluster.ts';
+import { executeSingle } from '../support/execute.ts';
 
 const HOUR_MS = 3_600_000;
 
 function setFor(machine: Machine, key: string, ttlMs: number, value = 'v'): Promise<unknown> {
-  return machine.node.write({ kind: 'timed-put', key, value, expiry: { ttlMs } }, {});
+  return executeSingle(machine.node.writes, { kind: 'timed-put', key, value, expiry: { ttlMs } }, {});
 }
 
 describe('a key that expires', () => {
@@ -27,20 +28,32 @@ describe('a key that expires', () => {
     const { cluster, primary } = await MemoryCluster.pair();
     const { clock } = cluster;
     await clock.until(setFor(primary, 'lock', 10, 'a'));
-    const other = primary.node.write({ kind: 'put', key: 'lock', value: 'b' }, { ifNoneMatch: '*' });
+    const other = executeSingle(
+      primary.node.writes,
+      { kind: 'put', key: 'lock', value: 'b' },
+      { ifNoneMatch: '*' },
+    );
     expect(await clock.until(other)).to.include({ outcome: 'precondition-failed' });
     await clock.advance(10);
-    expect(await clock.until(primary.node.write({ kind: 'delete', key: 'lock' }, {}))).to.deep.equal({
+    expect(
+      await clock.until(executeSingle(primary.node.writes, { kind: 'delete', key: 'lock' }, {})),
+    ).to.deep.equal({
       outcome: 'absent',
     });
     expect(
-      await clock.until(primary.node.write({ kind: 'touch', key: 'lock', expiry: { ttlMs: HOUR_MS } }, {})),
+      await clock.until(
+        executeSingle(primary.node.writes, { kind: 'touch', key: 'lock', expiry: { ttlMs: HOUR_MS } }, {}),
+      ),
     ).to.deep.equal({ outcome: 'absent' });
     expect(
-      await clock.until(primary.node.write({ kind: 'put', key: 'lock', value: 'c' }, { ifMatch: '*' })),
+      await clock.until(
+        executeSingle(primary.node.writes, { kind: 'put', key: 'lock', value: 'c' }, { ifMatch: '*' }),
+      ),
     ).to.include({ outcome: 'precondition-failed' });
     expect(
-      await clock.until(primary.node.write({ kind: 'put', key: 'lock', value: 'b' }, { ifNoneMatch: '*' })),
+      await clock.until(
+        executeSingle(primary.node.writes, { kind: 'put', key: 'lock', value: 'b' }, { ifNoneMatch: '*' }),
+      ),
     ).to.include({ outcome: 'written' });
     // What is written anew is not deleted with what had expired.
     await clock.advance(5_000);
@@ -65,7 +78,7 @@ describe('a key that expires', () => {
   it('lives no longer through lag or a change of the primary', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair();
     await cluster.clock.until(setFor(primary, 'session', 60_000));
-    const { expiresAtMs } = primary.node.read('session')!;
+    const { expiresAtMs } = primary.node.reads.read('session')!;
     await cluster.clock.advance(20_000);
     const events: string[] = [];
     await cluster.clock.until(
@@ -80,7 +93,7 @@ describe('a key that expires', () => {
       })(),
     );
     expect(events.at(-1)).to.equal('promoted');
-    expect(replica.node.read('session')).to.include({ expiresAtMs });
+    expect(replica.node.reads.read('session')).to.include({ expiresAtMs });
     await cluster.clock.advance(39_000);
     expect(replica.get('session')).to.equal('v');
     await cluster.clock.advance(1_100);
@@ -93,11 +106,13 @@ describe('a key that expires', () => {
     const { cluster, primary } = await MemoryCluster.pair();
     const { clock } = cluster;
     await clock.until(setFor(primary, 'k', HOUR_MS));
-    const { expiresAtMs } = primary.node.read('k')!;
-    await clock.until(primary.node.write({ kind: 'timed-put', key: 'k', value: '2', expiry: 'keep' }, {}));
-    expect(primary.node.read('k')).to.include({ value: '2', expiresAtMs });
+    const { expiresAtMs } = primary.node.reads.read('k')!;
+    await clock.until(
+      executeSingle(primary.node.writes, { kind: 'timed-put', key: 'k', value: '2', expiry: 'keep' }, {}),
+    );
+    expect(primary.node.reads.read('k')).to.include({ value: '2', expiresAtMs });
     await clock.until(primary.put('k', '3'));
-    expect(primary.node.read('k')).to.include({ value: '3', expiresAtMs: null });
+    expect(primary.node.reads.read('k')).to.include({ value: '3', expiresAtMs: null });
     await cluster.stopAll();
   });
 
@@ -155,7 +170,7 @@ describe('a key that expires', () => {
       await machine.start();
       expect(machine.get('session'), machine.name).to.equal(undefined);
       await clock.until(setFor(primary, 'new', HOUR_MS));
-      expect(primary.node.read('new')!.expiresAtMs).to.be.closeTo(clock.wallMs() + HOUR_MS, 1_000);
+      expect(primary.node.reads.read('new')!.expiresAtMs).to.be.closeTo(clock.wallMs() + HOUR_MS, 1_000);
     }
     await cluster.stopAll();
   });

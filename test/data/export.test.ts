@@ -6,6 +6,7 @@ import type { TableExport } from '../../lib/data/read-api.ts';
 import type { Store } from '../../lib/storage/table/store.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { MemoryCluster } from '../support/memory-cluster.ts';
+import { executeSingle } from '../support/execute.ts';
 
 async function rowsOf(table: TableExport): Promise<Map<string, string>> {
   const rows = new Map<string, string>();
@@ -16,12 +17,15 @@ async function rowsOf(table: TableExport): Promise<Map<string, string>> {
 describe('an export', () => {
   it('is the state at its position, on any node, while writes go on', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair();
-    const states = new Map<number, Map<string, string>>([[primary.node.visiblePosition().lsn, new Map()]]);
+    const states = new Map<number, Map<string, string>>([
+      [primary.node.reads.visiblePosition().lsn, new Map()],
+    ]);
     const state = new Map<string, string>();
     const writeOne = async (value: number): Promise<void> => {
       const key = `k${value % 7}`;
       const isDelete = value % 5 === 4 && state.has(key);
-      const result = await primary.node.write(
+      const result = await executeSingle(
+        primary.node.writes,
         isDelete ? { kind: 'delete', key } : { kind: 'put', key, value: String(value) },
         {},
       );
@@ -34,8 +38,8 @@ describe('an export', () => {
     for (let round = 0; round < 30; round += 1) {
       const machine = round % 2 === 0 ? primary : replica;
       await cluster.clock.until(writeOne(round * 3));
-      const atLeast = machine.node.visiblePosition().lsn;
-      const exporting = machine.node.exportTable();
+      const atLeast = machine.node.reads.visiblePosition().lsn;
+      const exporting = machine.node.reads.exportTable();
       await cluster.clock.until(writeOne(round * 3 + 1));
       const table = await cluster.clock.until(exporting);
       await cluster.clock.until(writeOne(round * 3 + 2));
@@ -52,13 +56,17 @@ describe('an export', () => {
   it('has the deadlines of rows, on a replica too', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair();
     await cluster.clock.until(
-      primary.node.write({ kind: 'put', key: 'session', value: 'ann', expiresAtMs: 1_800_000_000_000 }, {}),
+      executeSingle(
+        primary.node.writes,
+        { kind: 'put', key: 'session', value: 'ann', expiresAtMs: 1_800_000_000_000 },
+        {},
+      ),
     );
     await cluster.clock.until(
-      primary.node.write({ kind: 'put', key: 'user', value: 'ann' }, {}, { ack: 'all' }),
+      executeSingle(primary.node.writes, { kind: 'put', key: 'user', value: 'ann' }, {}, { ack: 'all' }),
     );
     for (const { node } of [primary, replica]) {
-      const table = await cluster.clock.until(node.exportTable());
+      const table = await cluster.clock.until(node.reads.exportTable());
       const documents: RowDocument[] = [];
       for await (const row of table.rows('')) documents.push(documentOf(row));
       expect(documents).to.deep.equal([
@@ -85,7 +93,7 @@ describe('an export', () => {
       });
     await machine.start();
     await cluster.clock.until(machine.put('k', 'v'));
-    const table = await cluster.clock.until(machine.node.exportTable());
+    const table = await cluster.clock.until(machine.node.reads.exportTable());
     expect(await cluster.clock.until(rowsOf(table))).to.deep.equal(new Map([['k', 'v']]));
     await cluster.clock.until(table.close());
     await machine.stop();
@@ -95,14 +103,14 @@ describe('an export', () => {
     const { cluster, primary } = await MemoryCluster.pair();
     await cluster.clock.until(primary.put('k', 'v'));
     const open = await cluster.clock.until(
-      Promise.all(Array.from({ length: LIMITS.exportsMax }, () => primary.node.exportTable())),
+      Promise.all(Array.from({ length: LIMITS.exportsMax }, () => primary.node.reads.exportTable())),
     );
-    expect(await rejectionOf(cluster.clock.until(primary.node.exportTable()))).to.include({
+    expect(await rejectionOf(cluster.clock.until(primary.node.reads.exportTable()))).to.include({
       code: 'overloaded',
     });
     await cluster.clock.until(Promise.all([open[0]!.close(), open[0]!.close()]));
-    const again = await cluster.clock.until(primary.node.exportTable());
-    expect(await rejectionOf(cluster.clock.until(primary.node.exportTable()))).to.include({
+    const again = await cluster.clock.until(primary.node.reads.exportTable());
+    expect(await rejectionOf(cluster.clock.until(primary.node.reads.exportTable()))).to.include({
       code: 'overloaded',
     });
     for (const table of [...open, again]) await cluster.clock.until(table.close());
@@ -112,7 +120,7 @@ describe('an export', () => {
   it('is refused where the disk has no room for it', async () => {
     const { cluster, primary } = await MemoryCluster.pair();
     primary.disk.setCapacity(1 << 20);
-    expect(await rejectionOf(cluster.clock.until(primary.node.exportTable()))).to.include({
+    expect(await rejectionOf(cluster.clock.until(primary.node.reads.exportTable()))).to.include({
       code: 'disk-full',
       status: 507,
     });

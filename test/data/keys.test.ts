@@ -3,9 +3,10 @@ import { spy } from 'sinon';
 import type { KeyListRequest } from '../../lib/data/read-api.ts';
 import type { KeyRemoval } from '../../lib/data/write-api.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
+import { executeSingle } from '../support/execute.ts';
 
 async function keysOf(machine: Machine, request: Partial<KeyListRequest> = {}): Promise<readonly string[]> {
-  return (await machine.node.listKeys({ limit: 10_000, detail: 'key', ...request })).entries.map(
+  return (await machine.node.reads.listKeys({ limit: 10_000, detail: 'key', ...request })).entries.map(
     ({ key }) => key,
   );
 }
@@ -16,11 +17,13 @@ describe('keys of a node', () => {
     for (let index = 0; index < 20; index += 1) {
       await cluster.clock.until(primary.put(`k${index}`, 'v'));
       expect(await cluster.clock.until(keysOf(primary))).to.have.length(index + 1);
-      const position = primary.node.visiblePosition();
-      await cluster.clock.until(replica.node.waitFor(position, 5_000));
-      const page = await cluster.clock.until(replica.node.listKeys({ limit: 1, detail: 'position' }));
+      const position = primary.node.reads.visiblePosition();
+      await cluster.clock.until(replica.node.reads.waitFor(position, 5_000));
+      const page = await cluster.clock.until(replica.node.reads.listKeys({ limit: 1, detail: 'position' }));
       expect(page).to.deep.include({ position, isLast: index === 0 });
-      expect((await cluster.clock.until(replica.node.countKeys({ prefix: 'k' }))).count).to.equal(index + 1);
+      expect((await cluster.clock.until(replica.node.reads.countKeys({ prefix: 'k' }))).count).to.equal(
+        index + 1,
+      );
     }
     await cluster.stopAll();
   });
@@ -38,7 +41,7 @@ describe('keys of a node', () => {
     ) {
       listed.push(...page);
       await cluster.clock.until(
-        Promise.all(page.map((key) => primary.node.write({ kind: 'delete', key }, {}))),
+        Promise.all(page.map((key) => executeSingle(primary.node.writes, { kind: 'delete', key }, {}))),
       );
     }
     expect(listed).to.have.length(100).and.deep.equal(all);
@@ -58,7 +61,7 @@ describe('keys of a node', () => {
     let deleted = 0;
     await cluster.clock.until(
       (async () => {
-        for await ({ deleted } of primary.node.deleteKeys({ prefix: 'key' }));
+        for await ({ deleted } of primary.node.writes.deleteKeys({ prefix: 'key' }));
       })(),
     );
     expect(deleted).to.equal(34_000);
@@ -72,13 +75,13 @@ describe('keys of a node', () => {
     await primary.fill(10, 'b');
     const removing = (async () => {
       let last: KeyRemoval | undefined;
-      for await (const progress of primary.node.deleteKeys({ prefix: 'a' })) {
+      for await (const progress of primary.node.writes.deleteKeys({ prefix: 'a' })) {
         expect(progress.deleted).to.be.greaterThan(last?.deleted ?? 0);
         // Behind the cursor, under it and before it; one that is new, and one that goes.
         if (last === undefined) {
           await Promise.all([
             ...['a0', 'a2500', 'a999', 'a4new'].map((key) => primary.put(key, 'new')),
-            primary.node.write({ kind: 'delete', key: 'a998' }, {}),
+            executeSingle(primary.node.writes, { kind: 'delete', key: 'a998' }, {}),
           ]);
         }
         last = progress;
@@ -93,14 +96,14 @@ describe('keys of a node', () => {
       'a4new',
       'a999',
     ]);
-    await cluster.clock.until(replica.node.waitFor(last!.position!, 5_000));
+    await cluster.clock.until(replica.node.reads.waitFor(last!.position!, 5_000));
     expect(await cluster.clock.until(keysOf(replica, { prefix: 'a' }))).to.deep.equal([
       'a0',
       'a2500',
       'a4new',
       'a999',
     ]);
-    expect((await cluster.clock.until(primary.node.countKeys({ prefix: 'b' }))).count).to.equal(10);
+    expect((await cluster.clock.until(primary.node.reads.countKeys({ prefix: 'b' }))).count).to.equal(10);
     await cluster.stopAll();
   });
 });

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import type { IdempotentRequest } from '../../lib/protocol/idempotency-record.ts';
 import type { WriteResult } from '../../lib/data/write-api.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
+import { executeSingle } from '../support/execute.ts';
 
 const request = (id: string): IdempotentRequest => ({
   requestId: id.repeat(32),
@@ -16,7 +17,9 @@ async function lastOf<Item>(items: AsyncIterable<Item>): Promise<Item | undefine
 
 describe('a request that comes again', () => {
   const count = (cluster: MemoryCluster, machine: Machine, id: string): Promise<WriteResult> =>
-    cluster.clock.until(machine.node.write({ kind: 'increment', key: 'n', by: 1n }, {}, {}, request(id)));
+    cluster.clock.until(
+      executeSingle(machine.node.writes, { kind: 'increment', key: 'n', by: 1n }, {}, {}, request(id)),
+    );
 
   it('finds its answer after a restart, and on a new primary that began with a snapshot', async () => {
     const cluster = new MemoryCluster();
@@ -30,7 +33,7 @@ describe('a request that comes again', () => {
     const b = cluster.machine('b', { follow: a.url });
     await b.start();
     await cluster.clock.untilTrue(
-      () => b.get('n') === '1' && a.node.status().members.every(({ isSettled }) => isSettled === true),
+      () => b.get('n') === '1' && a.node.report.status().members.every(({ isSettled }) => isSettled === true),
     );
     const second = await count(cluster, a, '2');
     await cluster.clock.untilTrue(() => b.get('n') === '2');

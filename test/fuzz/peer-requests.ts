@@ -26,7 +26,7 @@ export const peers: FuzzTarget = {
   cases: 3_750,
   open: async () => {
     let pair = await startPair();
-    const { clusterId, epoch } = pair.machines[0].node.status();
+    const { clusterId, epoch } = pair.machines[0].node.report.status();
     let count = 0;
     return {
       property: alwaysInTheEnd(
@@ -39,7 +39,7 @@ export const peers: FuzzTarget = {
           }
           const { cluster, machines } = pair;
           await cluster.clock.until(expectAnswer(machines[index]!, request));
-          expect(machines[index]!.node.status().state, 'it goes on').not.to.equal('failed');
+          expect(machines[index]!.node.report.status().state, 'it goes on').not.to.equal('failed');
         },
       ),
       close: () => pair.cluster.stopAll(),
@@ -70,7 +70,7 @@ async function expectAnswer({ node }: Machine, request: TransportRequest): Promi
 type Documents = Readonly<Record<'state' | 'promise' | 'withdraw' | 'handover' | 'confirm', Json>>;
 
 function documentsOf({ machines: [primary, replica] }: Pair): Documents {
-  const { nodeId, name, url, history, clusterId, epoch, members } = replica.node.status();
+  const { nodeId, name, url, history, clusterId, epoch, members } = replica.node.report.status();
   const state = {
     nodeId,
     name,
@@ -93,7 +93,13 @@ function documentsOf({ machines: [primary, replica] }: Pair): Documents {
     promise: { clusterId, promise, isForced: true },
     withdraw: { epoch: next, nodeId: OTHER_ID },
     handover: { clusterId, epoch: next, target: state },
-    confirm: { epoch: primary.node.status().epoch!.id, durable: 5, applied: 5, ready: true, members: 'x' },
+    confirm: {
+      epoch: primary.node.report.status().epoch!.id,
+      durable: 5,
+      applied: 5,
+      ready: true,
+      members: 'x',
+    },
   };
   return JSON.parse(JSON.stringify(documents)) as Documents;
 }

@@ -35,7 +35,7 @@ export const upstream: FuzzTarget = {
     return {
       property: alwaysInTheEnd(spoiledControl, async (record) => {
         count += 1;
-        if (count % CASES_PER_CLUSTER === 0 || followed.replica.node.status().state !== 'following') {
+        if (count % CASES_PER_CLUSTER === 0 || followed.replica.node.report.status().state !== 'following') {
           await followed.cluster.stopAll();
           followed = await begin();
         }
@@ -44,7 +44,7 @@ export const upstream: FuzzTarget = {
         cluster.network.cut(({ to }) => to === primary.url);
         await cluster.clock.untilTrue(() => insertion.record === undefined);
         await cluster.clock.advance(EFFECT_MS);
-        const { state, fence } = replica.node.status();
+        const { state, fence } = replica.node.report.status();
         if (state === 'following') expect(replica.get('key9')).to.match(/^9 /);
         else expect(fence, `the replica is ${state}, and does not say why`).not.to.equal(null);
       }),
@@ -61,7 +61,7 @@ async function begin(): Promise<Followed> {
   await primary.fill(10);
   const replica = cluster.machine('replica', { follow: primary.url });
   await replica.start();
-  await cluster.clock.untilTrue(() => replica.node.health().ok && replica.get('key9') !== undefined);
+  await cluster.clock.untilTrue(() => replica.node.report.health().ok && replica.get('key9') !== undefined);
   return { cluster, primary, replica, insertion };
 }
 

@@ -7,6 +7,7 @@ import { encodeControl } from '../../lib/cluster/replication/stream-protocol.ts'
 import { rejectionOf } from '../env/rejection.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 import { EVIL_ID, EVIL_URL } from './hostile-upstream.ts';
+import { executeSingle } from '../support/execute.ts';
 
 describe('a hostile follower', () => {
   let cluster: MemoryCluster;
@@ -16,7 +17,7 @@ describe('a hostile follower', () => {
   beforeEach(async () => {
     ({ cluster, primary, replica } = await MemoryCluster.pair());
     await cluster.clock.untilTrue(() =>
-      primary.node.status().members.every(({ isSettled }) => isSettled === true),
+      primary.node.report.status().members.every(({ isSettled }) => isSettled === true),
     );
   });
 
@@ -29,11 +30,11 @@ describe('a hostile follower', () => {
   }
 
   it('can not take the place of the primary, nor of a replica that is there', async () => {
-    const { members } = primary.node.status();
+    const { members } = primary.node.report.status();
     for (const { node } of [primary, replica]) {
       expect(await rejectionOf(follow({ node: node.nodeId }))).to.include({ code: 'duplicate-node' });
     }
-    expect(primary.node.status().members).to.deep.equal(members);
+    expect(primary.node.report.status().members).to.deep.equal(members);
   });
 
   it('confirms no write that it was not sent, whatever it says', async () => {
@@ -43,7 +44,7 @@ describe('a hostile follower', () => {
     const isConfirmed = Promise.withResolvers<void>();
     async function* confirmations(): AsyncGenerator<Uint8Array> {
       await isSent.promise;
-      const { epoch } = primary.node.status();
+      const { epoch } = primary.node.report.status();
       for (const lsn of [1e15, Number.MAX_SAFE_INTEGER]) {
         yield encodeConfirmation({
           epochId: epoch!.id,
@@ -61,23 +62,30 @@ describe('a hostile follower', () => {
       headers: {},
       body: confirmations(),
     });
-    await cluster.clock.untilTrue(() => replica.node.status().members.length === 3);
+    await cluster.clock.untilTrue(() => replica.node.report.status().members.length === 3);
     await chunks.next();
     isSent.resolve();
     await isConfirmed.promise;
     cluster.network.partition(primary.url, replica.url);
     const refused = await cluster.clock.until(
       rejectionOf(
-        primary.node.write({ kind: 'put', key: 'k', value: 'v' }, {}, { ack: 1, timeoutMs: 2_000 }),
+        executeSingle(
+          primary.node.writes,
+          { kind: 'put', key: 'k', value: 'v' },
+          {},
+          { ack: 1, timeoutMs: 2_000 },
+        ),
       ),
     );
     expect(refused).to.include({ code: 'ack-timeout' });
-    expect(primary.node.status().followers.find(({ nodeId }) => nodeId === EVIL_ID)!.durable).to.match(/-0$/);
+    expect(primary.node.report.status().followers.find(({ nodeId }) => nodeId === EVIL_ID)!.durable).to.match(
+      /-0$/,
+    );
   });
 
   it('can not say that it has a position without the chain that ends there', async () => {
     await primary.fill(10);
-    const { epoch } = primary.node.status();
+    const { epoch } = primary.node.report.status();
     expect(await rejectionOf(follow({ node: EVIL_ID, after: '11' }))).to.include({ code: 'bad-request' });
     expect(await rejectionOf(follow({ node: EVIL_ID, after: '11', epoch: epoch!.id }))).to.include({
       code: 'bad-request',

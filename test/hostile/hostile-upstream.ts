@@ -34,7 +34,7 @@ export class HostileUpstream {
     await primary.fill(10);
     cluster.network.listen(EVIL_URL, (request) => upstream.#serve(request));
     await replica.start();
-    await cluster.clock.untilTrue(() => replica.node.health().ok && replica.get('key9') !== undefined);
+    await cluster.clock.untilTrue(() => replica.node.report.health().ok && replica.get('key9') !== undefined);
     return upstream;
   }
 
@@ -83,20 +83,20 @@ export class HostileUpstream {
   }
 
   hello(more: Partial<Extract<ControlFrame, { kind: 'hello' }>> = {}): Buffer {
-    const clusterId = this.primary.node.status().clusterId!;
+    const clusterId = this.primary.node.report.status().clusterId!;
     return encodeControl({
       kind: 'hello',
       streamId: '5'.repeat(32),
       clusterId,
       nodeId: EVIL_ID,
       nodeName: 'evil',
-      members: this.primary.node.status().members,
+      members: this.primary.node.report.status().members,
       ...more,
     });
   }
 
   heartbeat(more: Partial<Extract<ControlFrame, { kind: 'heartbeat' }>> = {}): Buffer {
-    const { epoch } = this.primary.node.status();
+    const { epoch } = this.primary.node.report.status();
     return encodeControl({ kind: 'heartbeat', lsn: 11, epoch: epoch!, wallMs: 1, path: [EVIL_ID], ...more });
   }
 }

@@ -31,7 +31,7 @@ describe('a hostile peer', () => {
 
   /** What a node of this cluster could say. */
   function state(more: Readonly<Record<string, unknown>> = {}): Record<string, unknown> {
-    const { clusterId, history, members } = b.node.status();
+    const { clusterId, history, members } = b.node.report.status();
     return {
       nodeId: EVIL_ID,
       name: 'evil',
@@ -52,7 +52,7 @@ describe('a hostile peer', () => {
 
   function promise(number: number, id = EVIL_ID): Record<string, unknown> {
     return {
-      clusterId: b.node.status().clusterId,
+      clusterId: b.node.report.status().clusterId,
       promise: { kind: 'failover', epoch: { number, id }, targetNodeId: EVIL_ID, targetUrl: EVIL_URL },
       isForced: true,
     };
@@ -101,7 +101,7 @@ describe('a hostile peer', () => {
       headers: {},
       body: (async function* () {})(),
     });
-    await cluster.clock.untilTrue(() => b.node.status().members.length === 4);
+    await cluster.clock.untilTrue(() => b.node.report.status().members.length === 4);
     await stream.body[Symbol.asyncIterator]().return?.();
     expect(await promote(cluster, b, { isDryRun: true })).to.include({ type: 'plan' });
     expect(asked).to.be.at.most(2 * LIMITS.membersMax);
@@ -113,7 +113,7 @@ describe('a hostile peer', () => {
         code: 'promotion-refused',
       });
       const handover = {
-        clusterId: b.node.status().clusterId,
+        clusterId: b.node.report.status().clusterId,
         epoch: { number, id: EVIL_ID },
         target: state({ nodeId: b.node.nodeId, end: { lsn: 11, chain: 1 } }),
       };

@@ -56,7 +56,7 @@ describe('a hostile upstream', () => {
 
   it('can not have members remembered that are none, or larger than members are', async () => {
     const { replica } = upstream;
-    const known = replica.node.status().members;
+    const known = replica.node.report.status().members;
     const member = { nodeId: 'a'.repeat(32), name: 'a', url: 'http://a' };
     for (const wrong of [
       { name: 'n'.repeat(500_000) },
@@ -65,11 +65,11 @@ describe('a hostile upstream', () => {
       { nodeId: known[0]!.nodeId },
     ]) {
       await upstream.speak(() => [upstream.hello({ members: [...known, { ...member, ...wrong }] })]);
-      expect(replica.node.status().members).to.deep.equal(known);
+      expect(replica.node.report.status().members).to.deep.equal(known);
     }
     const padded = { ...member, padding: 'x'.repeat(500_000) };
     await upstream.speak(() => [upstream.hello({ members: [...known, padded] })]);
-    expect(replica.node.status().members).to.deep.equal([...known, member]);
+    expect(replica.node.report.status().members).to.deep.equal([...known, member]);
     await expectUnharmed();
   });
 
@@ -79,20 +79,20 @@ describe('a hostile upstream', () => {
       upstream.hello(),
       upstream.heartbeat({ epoch: { number: Number.MAX_SAFE_INTEGER, id: 'f'.repeat(32) } }),
     ]);
-    expect(replica.node.status().upstream!.lastError).to.contain('speaks of epoch');
+    expect(replica.node.report.status().upstream!.lastError).to.contain('speaks of epoch');
     await expectUnharmed();
   });
 
   it('of another cluster is not listened to, whether it says so or not', async () => {
     const { replica } = upstream;
-    const end = replica.node.status().positions.durable;
+    const end = replica.node.report.status().positions.durable;
     await upstream.speak(() => [
       salt(),
       frame({ kind: 'put', key: 'evil', value: 'x' }, 1, upstream.end).bytes,
       upstream.hello(),
     ]);
-    expect(replica.node.status().upstream!.lastError).to.contain('did not say hello first');
-    expect(replica.node.status().positions.durable).to.equal(end);
+    expect(replica.node.report.status().upstream!.lastError).to.contain('did not say hello first');
+    expect(replica.node.report.status().positions.durable).to.equal(end);
     await expectUnharmed();
   });
 
@@ -118,13 +118,13 @@ describe('a hostile upstream', () => {
   };
   for (const [where, record] of Object.entries(records)) {
     it(`can not take the log ${where}`, async () => {
-      const { epoch, positions } = upstream.replica.node.status();
+      const { epoch, positions } = upstream.replica.node.report.status();
       await upstream.speak(() => [
         upstream.hello(),
         salt(),
         frame(...record(upstream.end, epoch!), upstream.end).bytes,
       ]);
-      const after = upstream.replica.node.status();
+      const after = upstream.replica.node.report.status();
       expect([after.epoch, after.positions.durable]).to.deep.equal([epoch, positions.durable]);
       await expectUnharmed();
     });
@@ -132,7 +132,7 @@ describe('a hostile upstream', () => {
 
   it('of another cluster can not have its snapshot stored, however large it says that it is', async () => {
     const { cluster, replica } = upstream;
-    const { positions } = replica.node.status();
+    const { positions } = replica.node.report.status();
     const stranger = cluster.machine('stranger');
     await stranger.start();
     await stranger.fill(30);
@@ -144,10 +144,10 @@ describe('a hostile upstream', () => {
       return { ...head, body: counted(body, (bytes) => (takenBytes += bytes)) };
     };
     cluster.network.cut(({ from }) => from === replica.url);
-    await cluster.clock.untilTrue(() => replica.node.status().state === 'diverged');
-    expect(replica.node.status().fence!.reason).to.contain('belongs to another cluster');
+    await cluster.clock.untilTrue(() => replica.node.report.status().state === 'diverged');
+    expect(replica.node.report.status().fence!.reason).to.contain('belongs to another cluster');
     expect(takenBytes).to.equal(0);
-    expect(replica.node.status().positions.durable).to.equal(positions.durable);
+    expect(replica.node.report.status().positions.durable).to.equal(positions.durable);
   });
 
   it('that fills what it sends with nothing is not read on while the disk is full', async () => {

@@ -5,7 +5,7 @@ import type { IdempotentRequest } from '../../lib/protocol/idempotency-record.ts
 import { type KeyRange, boundsOf } from '../../lib/protocol/key-range.ts';
 import { LIMITS } from '../../lib/base/limits.ts';
 import type { DataOperation } from '../../lib/protocol/operation.ts';
-import { type ByteRange, decodeOperations, textOf } from '../../lib/protocol/operation-codec.ts';
+import { decodeOperations, textOf } from '../../lib/protocol/operation-codec.ts';
 import { type Position, formatPosition } from '../../lib/protocol/position.ts';
 import { derive, isDerived, type RequestedOperation } from '../../lib/protocol/requested-operation.ts';
 import type { PromoteEvent, PromoteOptions } from '../../lib/protocol/promotion-document.ts';
@@ -16,7 +16,9 @@ import type {
   BatchWriteOutcome,
   KeyRemoval,
   WriteCondition,
-  WriteListener,
+  WriteRequest,
+  Batch,
+  PlainSet,
   WriteDurability,
   WriteResult,
 } from '../../lib/data/write-api.ts';
@@ -43,7 +45,14 @@ export class FakeNode implements NodeApi {
   readonly clusterId = 'c'.repeat(32);
   readonly nodeName = 'fake';
   readonly rows = new Map<string, ReadResult>();
-  readonly imports = new Imports(this, new RunningClock());
+  readonly reads = this;
+  readonly writes = this;
+  readonly routing = this;
+  readonly peers = this;
+  readonly admin = this;
+  readonly report = this;
+  readonly watches: NodeApi['watches'] = { open: () => this.watch() };
+  readonly imports: Imports = new Imports(this, new RunningClock());
   readonly forwarded: {
     readonly primaryUrl: string;
     readonly write: ForwardedWrite;
@@ -113,23 +122,20 @@ export class FakeNode implements NodeApi {
   /** What the last write asked for. */
   askedDurability: WriteDurability = {};
 
-  tell(...[operation, condition, listener, durability, request]: Parameters<NodeApi['tell']>): void {
-    this.write(operation, condition, durability, request).then(
-      (result) => listener.onOther(result),
-      (error: unknown) => listener.onFailed(error),
-    );
+  execute(write: WriteRequest): void {
+    if (write.kind === 'plain-set') return this.put(write);
+    if (write.kind === 'single') {
+      const { operation, condition, durability, request } = write;
+      this.write(operation, condition, durability, request).then(write.onResult, write.onFailed);
+    } else {
+      this.writeBatch(write).then(write.onResult, write.onFailed);
+    }
   }
 
   /** By which deadlines are worked out. */
   nowMs = 1_700_000_000_000;
 
-  put(
-    key: ByteRange,
-    value: ByteRange,
-    listener: WriteListener,
-    durability?: WriteDurability,
-    ttlMs?: number,
-  ): void {
+  put({ key, value, listener, durability, ttlMs }: PlainSet): void {
     const content = { key: textOf(key), value: textOf(value) };
     this.write(
       ttlMs === undefined
@@ -138,7 +144,7 @@ export class FakeNode implements NodeApi {
       {},
       durability,
     ).then(
-      (result) => listener.onOther(result),
+      (result) => listener.onResult(result),
       (error: unknown) => listener.onFailed(error),
     );
   }
@@ -216,7 +222,7 @@ export class FakeNode implements NodeApi {
   /** Whether the last batch had to be synced. */
   askedSync = false;
 
-  writeBatch(...[writes, durability, options]: Parameters<NodeApi['writeBatch']>): Promise<BatchResult> {
+  writeBatch({ writes, durability, request, awaitsSync = false }: Batch): Promise<BatchResult> {
     const all =
       'payload' in writes
         ? decodeOperations(writes.payload, writes.operationCount).map((operation) => ({
@@ -224,7 +230,7 @@ export class FakeNode implements NodeApi {
             condition: {},
           }))
         : writes;
-    return this.#once(options?.request, () => this.#writeBatch(all, durability, options));
+    return this.#once(request, () => this.#writeBatch(all, durability, { awaitsSync }));
   }
 
   async #writeBatch(

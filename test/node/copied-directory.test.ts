@@ -96,7 +96,7 @@ describe('a copy of a data directory', () => {
     const copy = await copyOf(cluster, replica, { follow: primary.url });
     await replica.stop();
     await copy.start();
-    await cluster.clock.untilTrue(() => copy.node.status().upstream?.connected === true);
+    await cluster.clock.untilTrue(() => copy.node.report.status().upstream?.connected === true);
     await replica.start();
     await untilMembers(cluster, 3, primary, replica, copy);
     expect(replica.node.nodeId).to.not.equal(copy.node.nodeId);
@@ -121,7 +121,7 @@ describe('a copy of a data directory', () => {
       await copy.start({ follow: primary.url });
       expect(snapshots).to.be.greaterThan(0);
       snapshots = 0;
-      await cluster.clock.untilTrue(() => copy.node.health().ok && copy.get('key9') !== undefined);
+      await cluster.clock.untilTrue(() => copy.node.report.health().ok && copy.get('key9') !== undefined);
       expect([primary, replica].map(({ node }) => node.nodeId)).to.not.include(copy.node.nodeId);
       await copy.stop();
     }
@@ -138,7 +138,7 @@ describe('a copy of a data directory', () => {
     await copy.start().catch(() => {});
     await cluster.clock.advance(10_000);
     expect(copy.node.clusterId).to.equal(clusterId);
-    expect(copy.node.status().fence).to.include({ isForeign: true });
+    expect(copy.node.report.status().fence).to.include({ isForeign: true });
     await cluster.stopAll();
   });
 
@@ -150,7 +150,7 @@ describe('a copy of a data directory', () => {
   it('takes no writes while a replica follows the original, which it can not reach', async () => {
     const { cluster, primary, replica } = await pair();
     const copy = await copyOf(cluster, primary, {}, {});
-    await cluster.clock.untilTrue(() => replica.node.status().upstream?.connected === true);
+    await cluster.clock.untilTrue(() => replica.node.report.status().upstream?.connected === true);
     cluster.network.partition(copy.url, primary.url);
     const starting = copy.starting();
     await cluster.clock.advance(60_000);

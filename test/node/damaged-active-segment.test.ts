@@ -18,7 +18,7 @@ describe('a segment that is written to and can not be read', () => {
       await primary.start();
       const replica = cluster.machine('replica', { follow: primary.url });
       await replica.start();
-      await cluster.clock.untilTrue(() => replica.node.health().ok);
+      await cluster.clock.untilTrue(() => replica.node.report.health().ok);
       await replica.stop();
       await primary.fill(200);
       // From here on the newest groups are not in memory any more.
@@ -31,7 +31,7 @@ describe('a segment that is written to and can not be read', () => {
         if (isWriting) await primary.fill(1, `more${round}-`);
         await cluster.clock.advance(100);
       }
-      expect(primary.node.status().state).to.equal('primary');
+      expect(primary.node.report.status().state).to.equal('primary');
       expect(replica.get('key199')).to.equal(primary.get('key199'));
       await cluster.stopAll();
     });

@@ -5,6 +5,7 @@ import type { NodeOptions } from '../../lib/node/node-options.ts';
 import type { WriteDurability, WriteResult } from '../../lib/data/write-api.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
+import { executeSingle } from '../support/execute.ts';
 
 const LIVE = {
   readyLagMs: 5_000,
@@ -15,7 +16,7 @@ const LIVE = {
 } as const;
 
 function put(machine: Machine, key: string, durability: WriteDurability, value = 'v'): Promise<WriteResult> {
-  return machine.node.write({ kind: 'put', key, value }, {}, durability);
+  return executeSingle(machine.node.writes, { kind: 'put', key, value }, {}, durability);
 }
 
 /** Members that know each other; with `count` nodes, the first is the primary. */
@@ -36,9 +37,9 @@ async function clusterOf(
   await cluster.clock.untilTrue(() =>
     machines.every(
       (machine) =>
-        machine.node.health().ok &&
-        machine.node.status().members.filter((member) => count === 1 || member.isSettled === true).length ===
-          count,
+        machine.node.report.health().ok &&
+        machine.node.report.status().members.filter((member) => count === 1 || member.isSettled === true)
+          .length === count,
     ),
   );
   return { cluster, machines };
@@ -69,7 +70,7 @@ describe('a write', () => {
     const error = await rejectionOf(cluster.clock.until(put(a!, 'k', { ack: 'all', timeoutMs: 300 })));
     expect(error).to.include({ code: 'ack-timeout', status: 504 });
     const { position } = (error as unknown as { extra: { position: string } }).extra;
-    expect(position).to.equal(formatPosition(a!.node.visiblePosition()));
+    expect(position).to.equal(formatPosition(a!.node.reads.visiblePosition()));
     expect(a!.get('k')).to.equal('v');
     expect(await cluster.clock.until(put(a!, 'k', { ack: 1, timeoutMs: 300 }))).to.include({ ack: 1 });
     cluster.network.heal();
@@ -86,14 +87,23 @@ describe('a write', () => {
     cluster.network.partition(a!.url, b!.url);
     const told: string[] = [];
     const listenerOf = (key: string) => ({
-      onWritten: () => told.push(`${key} without replicas`),
-      onOther: (result: WriteResult) =>
+      onSynced: () => told.push(`${key} without replicas`),
+      onResult: (result: WriteResult) =>
         told.push(`${key} by ${result.outcome === 'written' ? result.ack : 'nobody'}`),
       onFailed: (error: unknown) => told.push(`${key}: ${String(error)}`),
     });
     const bytesOf = (text: string): ByteRange => ({ bytes: Buffer.from(text), start: 0, end: text.length });
+    const set = (key: string, durability: WriteDurability): void =>
+      a!.node.writes.execute({
+        kind: 'plain-set',
+        key: bytesOf(key),
+        value: bytesOf('v'),
+        ttlMs: undefined,
+        durability,
+        listener: listenerOf(key),
+      });
     for (const key of ['one', 'two', 'three']) {
-      a!.node.put(bytesOf(key), bytesOf('v'), listenerOf(key), { ack: 1 });
+      set(key, { ack: 1 });
       await cluster.clock.untilTrue(() => a!.get(key) === 'v');
     }
     expect(told).to.deep.equal([]);
@@ -101,7 +111,7 @@ describe('a write', () => {
     await cluster.clock.untilTrue(() => told.length === 3);
     expect(told).to.deep.equal(['one by 1', 'two by 1', 'three by 1']);
     cluster.network.partition(a!.url, b!.url);
-    a!.node.put(bytesOf('late'), bytesOf('v'), listenerOf('late'), { ack: 1, timeoutMs: 300 });
+    set('late', { ack: 1, timeoutMs: 300 });
     await cluster.clock.advance(400);
     expect(told.at(-1)).to.match(
       /^late: .*the write is stored at .* but ack=1 was not confirmed within 300 ms/,
@@ -116,22 +126,29 @@ describe('a write', () => {
     } = await clusterOf(2);
     await cluster.clock.until(a!.put('k', 'v'));
     cluster.network.partition(a!.url, b!.url);
-    await cluster.clock.until(a!.node.write({ kind: 'delete', key: 'k' }, {}));
+    await cluster.clock.until(executeSingle(a!.node.writes, { kind: 'delete', key: 'k' }, {}));
     const missing = await rejectionOf(
-      cluster.clock.until(a!.node.write({ kind: 'delete', key: 'k' }, {}, { ack: 1, timeoutMs: 100 })),
+      cluster.clock.until(
+        executeSingle(a!.node.writes, { kind: 'delete', key: 'k' }, {}, { ack: 1, timeoutMs: 100 }),
+      ),
     );
     expect(missing).to.deep.include({ code: 'ack-timeout' });
     expect((missing as unknown as { extra: { outcome: string } }).extra.outcome).to.equal('not-written');
     const failed = await rejectionOf(
       cluster.clock.until(
-        a!.node.write({ kind: 'put', key: 'k', value: 'x' }, { ifMatch: '*' }, { ack: 1, timeoutMs: 100 }),
+        executeSingle(
+          a!.node.writes,
+          { kind: 'put', key: 'k', value: 'x' },
+          { ifMatch: '*' },
+          { ack: 1, timeoutMs: 100 },
+        ),
       ),
     );
     expect(failed).to.include({ code: 'ack-timeout' });
     cluster.network.heal();
     expect(
       await cluster.clock.until(
-        a!.node.write({ kind: 'delete', key: 'k' }, {}, { ack: 1, timeoutMs: 20_000 }),
+        executeSingle(a!.node.writes, { kind: 'delete', key: 'k' }, {}, { ack: 1, timeoutMs: 20_000 }),
       ),
     ).to.deep.equal({ outcome: 'absent' });
     await cluster.stopAll();
@@ -180,7 +197,9 @@ describe('a write', () => {
     await cluster.clock.until(promoting);
     const outcomes = await cluster.clock.until(Promise.allSettled(writes));
     await cluster.clock.untilTrue(() =>
-      [a!, c!].every((machine) => machine.node.health().ok && machine.node.status().upstream?.url === b!.url),
+      [a!, c!].every(
+        (machine) => machine.node.report.health().ok && machine.node.report.status().upstream?.url === b!.url,
+      ),
     );
     const answered = outcomes.flatMap((outcome, index) => (outcome.status === 'fulfilled' ? [index] : []));
     expect(answered).to.have.length(50);
@@ -219,14 +238,16 @@ describe('a replica', () => {
     cluster.network.partition(a!.url, b!.url);
     const d = cluster.machine('d', { follow: a!.url });
     await d.start();
-    await cluster.clock.untilTrue(() => d.node.health().ok && d.node.status().members.length === 3);
+    await cluster.clock.untilTrue(
+      () => d.node.report.health().ok && d.node.report.status().members.length === 3,
+    );
     const early = await rejectionOf(cluster.clock.until(put(a!, 'early', { ack: 1, timeoutMs: 3_000 })));
     expect(early, 'b could be promoted without asking d').to.include({ code: 'ack-timeout' });
     cluster.network.heal();
     await cluster.clock.untilTrue(() =>
-      a!.node.status().members.every((member) => member.isSettled === true),
+      a!.node.report.status().members.every((member) => member.isSettled === true),
     );
-    expect(b!.node.status().members).to.have.length(3);
+    expect(b!.node.report.status().members).to.have.length(3);
     expect(await cluster.clock.until(put(a!, 'late', { ack: 2, timeoutMs: 10_000 }))).to.include({ ack: 2 });
     await cluster.stopAll();
   });
@@ -240,12 +261,14 @@ describe('a replica', () => {
     b!.disk.setCapacity(0);
     const d = cluster.machine('d', { follow: a!.url });
     await d.start();
-    await cluster.clock.untilTrue(() => d.node.health().ok && b!.node.status().members.length === 3);
+    await cluster.clock.untilTrue(
+      () => d.node.report.health().ok && b!.node.report.status().members.length === 3,
+    );
     await cluster.clock.advance(5_000);
     expect(b!.disk.contents('/data/node').get('members.json')).to.deep.equal(stored);
     b!.disk.setCapacity(1 << 30);
     await cluster.clock.untilTrue(() =>
-      a!.node.status().members.every((member) => member.isSettled === true),
+      a!.node.report.status().members.every((member) => member.isSettled === true),
     );
     expect(await cluster.clock.until(put(a!, 'late', { ack: 'all', timeoutMs: 3_000 }))).to.include({
       ack: 2,
@@ -261,12 +284,16 @@ describe('a replica', () => {
     cluster.network.faultOf = ({ from, target }) =>
       from === b.url && target.startsWith('/wal') ? { responseBody: { repeats: true } } : undefined;
     await b.start();
-    await cluster.clock.untilTrue(() => b.node.health().ok && a.node.status().members.length === 2);
+    await cluster.clock.untilTrue(
+      () => b.node.report.health().ok && a.node.report.status().members.length === 2,
+    );
     const c = cluster.machine('c', { follow: a.url });
     await c.start();
-    await cluster.clock.untilTrue(() => c.node.health().ok && a.node.status().members.length === 3);
+    await cluster.clock.untilTrue(
+      () => c.node.report.health().ok && a.node.report.status().members.length === 3,
+    );
     await cluster.clock.advance(60_000);
-    expect(a.node.status().members.map(({ name, isSettled }) => [name, isSettled])).to.deep.equal([
+    expect(a.node.report.status().members.map(({ name, isSettled }) => [name, isSettled])).to.deep.equal([
       ['a', true],
       ['b', true],
       ['c', true],
@@ -289,12 +316,12 @@ describe('a position that a client hands back', () => {
     } = await clusterOf(2);
     cluster.network.partition(a!.url, b!.url);
     const position = await written(cluster, a!, 'k');
-    expect(await rejectionOf(cluster.clock.until(b!.node.waitFor(position, 100)))).to.include({
+    expect(await rejectionOf(cluster.clock.until(b!.node.reads.waitFor(position, 100)))).to.include({
       code: 'position-not-reached',
       status: 503,
     });
     expect(b!.get('k')).to.equal(undefined);
-    const waiting = b!.node.waitFor(position, 60_000);
+    const waiting = b!.node.reads.waitFor(position, 60_000);
     cluster.network.heal();
     await cluster.clock.until(waiting);
     expect(b!.get('k')).to.equal('v');
@@ -317,7 +344,7 @@ describe('a position that a client hands back', () => {
     );
     const position = await written(cluster, b!, 'k');
     expect(position.epochNumber).to.equal(2);
-    const waiting = c!.node.waitFor(position, 60_000);
+    const waiting = c!.node.reads.waitFor(position, 60_000);
     cluster.network.heal();
     await cluster.clock.until(waiting);
     expect(c!.get('k')).to.equal('v');
@@ -333,7 +360,7 @@ describe('a position that a client hands back', () => {
     cluster.network.partition(a!.url, c!.url);
     await cluster.clock.advance(15_000);
     const position = await written(cluster, a!, 'alone');
-    const waiting = rejectionOf(c!.node.waitFor(position, 60_000));
+    const waiting = rejectionOf(c!.node.reads.waitFor(position, 60_000));
     await cluster.clock.until(
       (async () => {
         for await (const event of b!.node.promote({ force: false, acceptLoss: null, isDryRun: false })) {
@@ -342,10 +369,10 @@ describe('a position that a client hands back', () => {
       })(),
     );
     expect(await cluster.clock.until(waiting)).to.include({ code: 'position-lost', status: 410 });
-    expect(await rejectionOf(b!.node.waitFor(position, 1_000))).to.include({ code: 'position-lost' });
+    expect(await rejectionOf(b!.node.reads.waitFor(position, 1_000))).to.include({ code: 'position-lost' });
     cluster.network.heal();
-    await cluster.clock.untilTrue(() => a!.node.status().state === 'following');
-    expect(await rejectionOf(a!.node.waitFor(position, 1_000))).to.include({ code: 'position-lost' });
+    await cluster.clock.untilTrue(() => a!.node.report.status().state === 'following');
+    expect(await rejectionOf(a!.node.reads.waitFor(position, 1_000))).to.include({ code: 'position-lost' });
     await cluster.stopAll();
   });
 });

@@ -38,7 +38,7 @@ describe('a node that is told to follow itself', () => {
     expect(await refusalOf(cluster, a), 'c may know of a cluster').to.include({ code: 'no-primary' });
     await c.start();
     await a.start();
-    await cluster.clock.untilTrue(() => [a, b, c].every(({ node }) => node.readiness().ok));
+    await cluster.clock.untilTrue(() => [a, b, c].every(({ node }) => node.report.readiness().ok));
     const { clusterId } = a.node;
     await a.fill(3);
     await a.stop();
@@ -49,7 +49,7 @@ describe('a node that is told to follow itself', () => {
     a.mount(undefined);
     await a.start();
     expect(a.node.role).to.equal('replica');
-    await cluster.clock.untilTrue(() => a.node.health().ok);
+    await cluster.clock.untilTrue(() => a.node.report.health().ok);
     expect([a.node.clusterId, a.get('key2')]).to.deep.equal([clusterId, b.get('key2')]);
     await cluster.stopAll();
   });

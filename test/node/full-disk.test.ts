@@ -11,11 +11,12 @@ import {
   untilMembers,
 } from '../cluster/failover/three-nodes.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
+import { executeBatch } from '../../lib/data/write-api.ts';
 
 /** Clients whose batches share a group: a frame for each. */
 async function putTogether(cluster: MemoryCluster, machine: Machine, round: number): Promise<void> {
   const batches = Array.from({ length: 4 }, (_, index) =>
-    machine.node.writeBatch([
+    executeBatch(machine.node.writes, [
       { operation: { kind: 'put', key: `key${round}-${index}`, value: 'x'.repeat(900_000) }, condition: {} },
     ]),
   );
@@ -49,7 +50,7 @@ describe('a node whose table finds no disk space', () => {
       void outcomes.push(error instanceof ShiplogError ? error.code : error);
     const ask = (): void => {
       machine.node.serveSnapshot({ method: 'GET', target: '/snapshot', headers: {} }).then(note, note);
-      machine.node.exportTable().then(note, note);
+      machine.node.reads.exportTable().then(note, note);
     };
     await cluster.clock.until(machine.put('key', 'value'));
     ask();
@@ -59,7 +60,7 @@ describe('a node whose table finds no disk space', () => {
     expect(outcomes).to.deep.equal(Array.from({ length: 4 }, () => 'disk-full'));
     isFull = false;
     await cluster.clock.advance(5_000);
-    expect(await cluster.clock.until(machine.node.exportTable())).to.include({ rowCount: 1 });
+    expect(await cluster.clock.until(machine.node.reads.exportTable())).to.include({ rowCount: 1 });
     await machine.stop();
   });
 
@@ -89,13 +90,13 @@ describe('a node whose disk others have filled', () => {
     await machine.start();
     await machine.fill(200, 'key', 500);
     await cluster.clock.advance(5_000);
-    const { bytes } = machine.node.status().log;
+    const { bytes } = machine.node.report.status().log;
     machine.disk.setCapacity(machine.disk.usedBytes);
     expect(await rejectionOf(cluster.clock.until(machine.put('large', 'x'.repeat(50_000))))).to.include({
       code: 'disk-full',
     });
     await cluster.clock.advance(1_000);
-    expect(machine.node.status().log.bytes).to.be.below(bytes / 2);
+    expect(machine.node.report.status().log.bytes).to.be.below(bytes / 2);
     await cluster.clock.until(machine.put('large', 'x'.repeat(50_000)));
     await machine.stop();
   });
@@ -109,11 +110,11 @@ describe('a node that is asked how full its disk is', () => {
     await machine.fill(10, 'key', 1_000);
     await cluster.clock.advance(5_000);
     machine.disk.freeBytes = () => Promise.resolve(123_456);
-    const { disk, log } = await cluster.clock.until(machine.node.freshStatus());
+    const { disk, log } = await cluster.clock.until(machine.node.report.freshStatus());
     expect(disk.usedBytes).to.be.within(log.bytes + 10_000, log.bytes + 50_000);
     expect(disk.freeBytes).to.equal(123_456);
     machine.disk.freeBytes = () => new Promise(() => {});
-    expect((await cluster.clock.until(machine.node.freshStatus())).disk).to.deep.equal(disk);
+    expect((await cluster.clock.until(machine.node.report.freshStatus())).disk).to.deep.equal(disk);
     await machine.stop();
   });
 });
@@ -173,7 +174,7 @@ describe('a replica whose disk is full', () => {
 });
 
 describe('a replica whose disk is full, in its status', () => {
-  const troubleOf = (machine: Machine): string | null => machine.node.status().upstream!.lastError;
+  const troubleOf = (machine: Machine): string | null => machine.node.report.status().upstream!.lastError;
 
   it('says that it takes nothing, or does not follow the new primary, and why', async () => {
     const cluster = new MemoryCluster();
@@ -191,7 +192,7 @@ describe('a replica whose disk is full, in its status', () => {
     await a.fill(10);
     await cluster.clock.untilTrue(() => troubleOf(c) !== null);
     expect(troubleOf(c)).to.include('ENOSPC');
-    expect(c.node.status().upstream!.connected).to.equal(true);
+    expect(c.node.report.status().upstream!.connected).to.equal(true);
     expect(await promote(cluster, b)).to.include({ type: 'promoted' });
     await cluster.clock.advance(20_000);
     expect(troubleOf(c)).to.include('ENOSPC');
@@ -234,7 +235,9 @@ describe('a replica that fetches a snapshot while the primary changes', () => {
     const c = cluster.machine('c', { retention, follow: a.url }, file.disk);
     await c.start();
     await cluster.clock.untilTrue(() =>
-      [a, b, c].every((each) => each.node.status().members.length === 3 && each.node.health().ok),
+      [a, b, c].every(
+        (each) => each.node.report.status().members.length === 3 && each.node.report.health().ok,
+      ),
     );
     await a.fill(50);
     await untilEqual(cluster, a, b, c);
@@ -258,7 +261,7 @@ describe('a replica that fetches a snapshot while the primary changes', () => {
     file.failing = 'promises.json';
     isHeld = false;
     await cluster.clock.advance(60_000);
-    expect(c.node.status().state, 'while the disk is full').to.equal('promised');
+    expect(c.node.report.status().state, 'while the disk is full').to.equal('promised');
     expect(c.get('more9299')).to.match(/^299 /);
     file.failing = undefined;
     await cluster.clock.untilTrue(() => stateOf(c) === 'following');
@@ -285,7 +288,7 @@ describe('a replica that was killed while it was being promoted', () => {
     await b.start();
     await a.fill(50);
     await untilEqual(cluster, a, b);
-    await cluster.clock.untilTrue(() => b.node.status().members.length === 2);
+    await cluster.clock.untilTrue(() => b.node.report.status().members.length === 2);
     a.kill();
     await cluster.clock.advance(5_000);
     isSlow = true;

@@ -15,14 +15,16 @@ describe('the log that is kept', () => {
     };
     await fill('both');
     const firstLsns = (): readonly number[] =>
-      [primary, replica].map(({ node }) => node.status().log.firstLsn);
+      [primary, replica].map(({ node }) => node.report.status().log.firstLsn);
     expect(Math.min(...firstLsns()), 'nobody needs what both have').to.be.above(300);
 
     const other = cluster.machine('other', { follow: primary.url, retention });
     await other.start();
-    await cluster.clock.untilTrue(() => other.node.health().ok && replica.node.status().members.length === 3);
+    await cluster.clock.untilTrue(
+      () => other.node.report.health().ok && replica.node.report.status().members.length === 3,
+    );
     await other.stop();
-    const awayAfterLsn = primary.node.visiblePosition().lsn;
+    const awayAfterLsn = primary.node.reads.visiblePosition().lsn;
     await fill('away');
     expect(Math.max(...firstLsns()), 'also where the replica becomes the primary').to.be.at.most(
       awayAfterLsn + 1,
@@ -42,7 +44,7 @@ describe('the log that is kept', () => {
       await primary.fill(1_000, 'key', 500);
       await cluster.clock.advance(30_000);
     }
-    expect(primary.node.status().log.bytes).to.be.within(20_000, 30_000);
+    expect(primary.node.report.status().log.bytes).to.be.within(20_000, 30_000);
     // A snapshot needs more room than this test leaves to the log.
     primary.disk.setCapacity(1 << 30);
     await replica.start();
@@ -86,13 +88,13 @@ describe('the log that is kept', () => {
     await replica.stop();
     // As where somebody has removed the directory of snapshots, to make room.
     primary.disk.freeBytes = () => Promise.reject(new Error('no such file or directory'));
-    const { firstLsn } = primary.node.status().log;
+    const { firstLsn } = primary.node.report.status().log;
     for (let round = 0; round < 3; round += 1) {
       await primary.fill(500);
       await cluster.clock.advance(60_000);
     }
-    expect(primary.node.status()).to.include({ state: 'primary' });
-    expect(primary.node.status().log.firstLsn).to.equal(firstLsn);
+    expect(primary.node.report.status()).to.include({ state: 'primary' });
+    expect(primary.node.report.status().log.firstLsn).to.equal(firstLsn);
     await cluster.stopAll();
   });
 
@@ -108,9 +110,9 @@ describe('the log that is kept', () => {
       await b.fill(100, `r${round}-`);
       await cluster.clock.advance(30_000);
     }
-    const firstLsns = [a, b, c].map(({ node }) => node.status().log.firstLsn);
+    const firstLsns = [a, b, c].map(({ node }) => node.report.status().log.firstLsn);
     expect(Math.min(...firstLsns), firstLsns.join()).to.be.above(300);
-    expect(a.node.status().followers, 'who follows the new primary has no lag here').to.deep.equal([]);
+    expect(a.node.report.status().followers, 'who follows the new primary has no lag here').to.deep.equal([]);
     await cluster.stopAll();
   });
 
@@ -133,7 +135,7 @@ describe('the log that is kept', () => {
       await primary.fill(100, `r${round}-`);
       await cluster.clock.advance(30_000);
     }
-    expect(replica.node.status().log.firstLsn).to.be.above(300);
+    expect(replica.node.report.status().log.firstLsn).to.be.above(300);
     await cluster.stopAll();
   });
 
@@ -170,13 +172,13 @@ describe('the log that is kept', () => {
     });
     await primary.fill(100);
     await untilEqual(cluster, primary, replica);
-    const awayAfterLsn = primary.node.visiblePosition().lsn;
+    const awayAfterLsn = primary.node.reads.visiblePosition().lsn;
     await replica.stop();
     // More than the store may lack at once: the start waits for it, and it makes checkpoints meanwhile.
     await primary.fill(100, 'away', 1_000_000);
     primary.crash({}, {}, () => 0);
     await primary.start({ checkpointOperations: 5 });
-    expect(primary.node.status().log.firstLsn).to.be.at.most(awayAfterLsn + 1);
+    expect(primary.node.report.status().log.firstLsn).to.be.at.most(awayAfterLsn + 1);
     await cluster.stopAll();
   });
 
@@ -185,12 +187,12 @@ describe('the log that is kept', () => {
     const { cluster, primary, replica } = await MemoryCluster.pair({ retention });
     await primary.fill(100);
     await untilEqual(cluster, primary, replica);
-    const awayAfterLsn = primary.node.visiblePosition().lsn;
+    const awayAfterLsn = primary.node.reads.visiblePosition().lsn;
     await replica.stop();
     await primary.fill(500, 'away');
     cluster.clock.jumpWall(24 * 3_600_000);
     await cluster.clock.advance(60_000);
-    expect(primary.node.status().log.firstLsn).to.be.at.most(awayAfterLsn + 1);
+    expect(primary.node.report.status().log.firstLsn).to.be.at.most(awayAfterLsn + 1);
     await cluster.stopAll();
   });
 });

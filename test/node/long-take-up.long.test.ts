@@ -25,7 +25,7 @@ describe('a newcomer with more log beside its snapshot than its table may lack a
       }
       makeRoom();
       await cluster.clock.untilTrue(
-        () => newcomer.node.health().ok && newcomer.get('later9-99') !== undefined,
+        () => newcomer.node.report.health().ok && newcomer.get('later9-99') !== undefined,
       );
       expect(snapshots(), 'snapshots').to.equal(1);
       await cluster.stopAll();
@@ -70,6 +70,6 @@ async function waitingForRoom(upstream: 'primary' | 'replica'): Promise<{
   isHeld = false;
   cluster.network.cut(({ target, from }) => from === newcomer.url && target.startsWith('/snapshot'));
   await cluster.clock.advance(5_000);
-  expect(newcomer.node.status().state).to.equal('bootstrapping');
+  expect(newcomer.node.report.status().state).to.equal('bootstrapping');
   return { cluster, primary, newcomer, makeRoom: () => (isFull = false), snapshots: () => snapshots };
 }

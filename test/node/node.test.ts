@@ -10,6 +10,7 @@ import { forwardBy } from '../support/forward.ts';
 import { MemoryCluster } from '../support/memory-cluster.ts';
 import type { DiskCall } from '../support/memory-disk.ts';
 import { decodeFiles } from '../support/second-decoder.ts';
+import { executeSingle } from '../support/execute.ts';
 
 describe('Node', () => {
   it('founds a cluster, serves reads of its writes, and has them after a restart', async () => {
@@ -18,12 +19,12 @@ describe('Node', () => {
     await machine.start();
     await machine.fill(120);
     expect(machine.get('key119')).to.match(/^119 /);
-    const { clusterId } = machine.node.status();
+    const { clusterId } = machine.node.report.status();
     await machine.stop();
     await machine.start();
-    expect(machine.node.status().clusterId).to.equal(clusterId);
+    expect(machine.node.report.status().clusterId).to.equal(clusterId);
     expect(machine.get('key119')).to.match(/^119 /);
-    expect(machine.node.status().epoch?.number, 'a restart opens no epoch').to.equal(1);
+    expect(machine.node.report.status().epoch?.number, 'a restart opens no epoch').to.equal(1);
     await machine.stop();
   });
 
@@ -31,7 +32,7 @@ describe('Node', () => {
     const { cluster, primary, replica } = await MemoryCluster.pair();
     await primary.fill(200);
     await cluster.clock.untilTrue(() => replica.get('key199') !== undefined);
-    expect(replica.node.visiblePosition()).to.deep.equal(primary.node.visiblePosition());
+    expect(replica.node.reads.visiblePosition()).to.deep.equal(primary.node.reads.visiblePosition());
     await cluster.stopAll();
   });
 
@@ -63,7 +64,7 @@ describe('Node', () => {
       .serveSnapshot({ method: 'GET', target: '/snapshot', headers: {} })
       .catch((error: unknown) => error);
     await cluster.clock.settle();
-    expect(machine.node.status().tasks).to.have.length(1);
+    expect(machine.node.report.status().tasks).to.have.length(1);
     let isStopped = false;
     machine.node.beginStop();
     const stopping = machine.node.stop().then(() => (isStopped = true));
@@ -133,7 +134,7 @@ describe('Node', () => {
     await cluster.clock.untilTrue(() => isHalted);
     machine.crash({ survives: 'everything' }, { intercept: () => undefined });
     await machine.start();
-    expect(machine.node.status().epoch?.number).to.equal(1);
+    expect(machine.node.report.status().epoch?.number).to.equal(1);
     await cluster.clock.until(machine.put('key', 'value'));
     await machine.stop();
   });
@@ -163,7 +164,7 @@ describe('Node', () => {
         if (crashed === replica) await cluster.clock.until(Promise.allSettled(writes));
       }
       await cluster.clock.until(primary.put('last', 'write'));
-      await cluster.clock.untilTrue(() => replica.node.health().ok && replica.get('last') === 'write');
+      await cluster.clock.untilTrue(() => replica.node.report.health().ok && replica.get('last') === 'write');
       for (const key of acknowledged.keys()) {
         expect(replica.get(key), `seed ${seed}, ${key}`).to.equal(primary.get(key));
       }
@@ -180,7 +181,7 @@ describe('Node', () => {
           cluster.clock.until(
             machine.node.servePeer({
               method: 'GET',
-              target: `/peer/digest?at=${primary.node.visiblePosition().lsn}`,
+              target: `/peer/digest?at=${primary.node.reads.visiblePosition().lsn}`,
               headers: {},
             }),
           ),
@@ -213,7 +214,7 @@ describe('Node', () => {
     await machine.fill(10);
     const digestAt = (lsn: number): ReturnType<typeof machine.node.servePeer> =>
       machine.node.servePeer({ method: 'GET', target: `/peer/digest?at=${lsn}`, headers: {} });
-    const { status, body } = await cluster.clock.until(digestAt(machine.node.visiblePosition().lsn));
+    const { status, body } = await cluster.clock.until(digestAt(machine.node.reads.visiblePosition().lsn));
     expect(status).to.equal(200);
     expect((await readBody(body, 1_000)).toString()).to.contain('"rowCount":10,');
     const beforeMs = cluster.clock.monotonicMs();
@@ -288,7 +289,7 @@ describe('Node', () => {
       const { headers } = await cluster.clock.until(
         primary.node.serveSnapshot({ method: 'HEAD', target: '/snapshot', headers: {} }),
       );
-      expect(headers['shiplog-position']).to.equal(primary.node.status().positions.visible);
+      expect(headers['shiplog-position']).to.equal(primary.node.report.status().positions.visible);
       await primary.fill(1, `later${round}`);
       const again = await cluster.clock.until(
         primary.node.serveSnapshot({ method: 'HEAD', target: '/snapshot', headers: { prefer: 'wait=5' } }),
@@ -315,9 +316,9 @@ describe('Node', () => {
     file.failing = 'CURRENT';
     await replica.start();
     await cluster.clock.advance(10_000);
-    expect(replica.node.status().state).to.equal('bootstrapping');
+    expect(replica.node.report.status().state).to.equal('bootstrapping');
     file.failing = undefined;
-    await cluster.clock.untilTrue(() => replica.node.health().ok);
+    await cluster.clock.untilTrue(() => replica.node.report.health().ok);
     expect(replica.get('key9')).to.match(/^9 /);
     expect(fetched).to.have.lengthOf(1);
     await cluster.stopAll();
@@ -393,8 +394,8 @@ describe('Node', () => {
       code: 'outcome-unknown',
     });
     expect(await cluster.clock.until(node.failed)).to.include({ code: 'log-poisoned' });
-    expect(node.health().ok).to.be.false;
-    expect(() => node.read('key1'))
+    expect(node.report.health().ok).to.be.false;
+    expect(() => node.reads.read('key1'))
       .to.throw(ShiplogError)
       .with.property('code', 'not-ready');
     isFailing = false;
@@ -458,9 +459,9 @@ describe('Node', () => {
         });
       const node = await machine.start();
       isBroken = true;
-      expect(() => node.read('key')).to.throw('malformed');
+      expect(() => node.reads.read('key')).to.throw('malformed');
       expect(await cluster.clock.until(node.failed)).to.include({ code: 'store-failed' });
-      expect(node.health().ok).to.equal(false);
+      expect(node.report.health().ok).to.equal(false);
       await machine.stop();
     });
 
@@ -509,7 +510,7 @@ describe('Node', () => {
       target: `/wal?after=0&node=${'f'.repeat(32)}&name=passer-by&advertise=http://passer-by`,
       headers: {},
     });
-    const names = (): string[] => primary.node.status().followers.map(({ name }) => name);
+    const names = (): string[] => primary.node.report.status().followers.map(({ name }) => name);
     expect(await rejectionOf(primary.node.forget('passer-by'))).to.include({ code: 'bad-request' });
     await body[Symbol.asyncIterator]().return?.();
     expect(names()).to.deep.equal(['replica', 'passer-by']);
@@ -532,15 +533,15 @@ describe('Node', () => {
     const machine = cluster.machine('primary');
     await machine.start();
     await cluster.clock.until(machine.put('key', 'first'));
-    const { position } = machine.node.read('key')!;
+    const { position } = machine.node.reads.read('key')!;
     const both = ['a', 'b'].map((value) =>
-      machine.node.write({ kind: 'put', key: 'key', value }, { ifMatch: [position] }),
+      executeSingle(machine.node.writes, { kind: 'put', key: 'key', value }, { ifMatch: [position] }),
     );
     const outcomes = await cluster.clock.until(Promise.all(both));
     expect(outcomes.map(({ outcome }) => outcome)).to.deep.equal(['written', 'precondition-failed']);
     expect(machine.get('key')).to.equal('a');
     const created = await cluster.clock.until(
-      machine.node.write({ kind: 'put', key: 'key', value: 'c' }, { ifNoneMatch: '*' }),
+      executeSingle(machine.node.writes, { kind: 'put', key: 'key', value: 'c' }, { ifNoneMatch: '*' }),
     );
     expect(created).to.deep.include({ outcome: 'precondition-failed' });
     await machine.stop();
@@ -568,7 +569,7 @@ describe('a replica', () => {
     cluster.network.cut();
     await primary.fill(600);
     await cluster.clock.untilTrue(
-      () => replica.node.visiblePosition().lsn === primary.node.visiblePosition().lsn,
+      () => replica.node.reads.visiblePosition().lsn === primary.node.reads.visiblePosition().lsn,
       3_600_000,
     );
     expect(cuts).to.be.greaterThan(10);
@@ -593,7 +594,7 @@ describe('a replica', () => {
       await cluster.clock.advance(500);
     }
     await cluster.clock.untilTrue(
-      () => replica.node.visiblePosition().lsn === primary.node.visiblePosition().lsn,
+      () => replica.node.reads.visiblePosition().lsn === primary.node.reads.visiblePosition().lsn,
       3_600_000,
     );
     expect(flips).to.be.greaterThan(15);
@@ -602,7 +603,7 @@ describe('a replica', () => {
         expect(replica.get(`round${round}-${index}`)).to.equal(primary.get(`round${round}-${index}`));
       }
     }
-    expect(replica.node.status().state).to.equal('following');
+    expect(replica.node.report.status().state).to.equal('following');
     await cluster.stopAll();
   });
 
@@ -611,27 +612,27 @@ describe('a replica', () => {
     await primary.fill(10);
     cluster.network.partition(primary.url, replica.url);
     await cluster.clock.advance(12_000);
-    expect(replica.node.status().upstream?.connected).to.be.false;
-    expect(primary.node.status().followers[0]?.connected).to.be.false;
+    expect(replica.node.report.status().upstream?.connected).to.be.false;
+    expect(primary.node.report.status().followers[0]?.connected).to.be.false;
     await primary.fill(10, 'meanwhile');
     await cluster.clock.advance(30_000);
-    expect(primary.node.status().followers[0]).to.include({ lagOperations: 10 });
+    expect(primary.node.report.status().followers[0]).to.include({ lagOperations: 10 });
     expect(
-      primary.node.status().followers[0]!.lagMs,
+      primary.node.report.status().followers[0]!.lagMs,
       'a follower that went while it had everything',
     ).to.be.greaterThan(30_000);
-    expect(replica.node.readiness().ok).to.be.false;
+    expect(replica.node.report.readiness().ok).to.be.false;
     cluster.network.heal();
     await cluster.clock.untilTrue(() => replica.get('meanwhile9') !== undefined);
-    await cluster.clock.untilTrue(() => primary.node.status().followers[0]?.lagMs === 0);
-    expect(replica.node.readiness().ok).to.be.true;
+    await cluster.clock.untilTrue(() => primary.node.report.status().followers[0]?.lagMs === 0);
+    expect(replica.node.report.readiness().ok).to.be.true;
     await cluster.stopAll();
   });
 
   it('forwards a write and shows it before it answers', async () => {
     const { cluster, replica } = await MemoryCluster.pair();
     for (let index = 0; index < 20; index += 1) {
-      const route = replica.node.writeRoute();
+      const route = replica.node.routing.writeRoute();
       expect(route).to.deep.equal({ kind: 'forward', primaryUrl: 'http://primary' });
       const answer = await cluster.clock.until(
         forwardBy(replica.node, 'http://primary', {
@@ -713,15 +714,15 @@ describe('a replica', () => {
     };
     const replica = cluster.machine('replica', { follow: primary.url });
     await replica.start();
-    expect(replica.node.status().state).to.equal('bootstrapping');
-    expect(() => replica.node.read('before1'), 'never a 404 before there is a state')
+    expect(replica.node.report.status().state).to.equal('bootstrapping');
+    expect(() => replica.node.reads.read('before1'), 'never a 404 before there is a state')
       .to.throw(ShiplogError)
       .with.property('code', 'not-ready');
     for (let round = 0; round < 10; round += 1) {
       await primary.fill(20, `during${round}-`);
       await cluster.clock.advance(50);
     }
-    await cluster.clock.untilTrue(() => replica.node.health().ok);
+    await cluster.clock.untilTrue(() => replica.node.report.health().ok);
     await cluster.clock.untilTrue(() => replica.get('during9-19') !== undefined);
     expect(cuts).to.equal(5);
     for (const key of ['before0', 'before399', 'during0-0', 'during9-19']) {
@@ -742,15 +743,15 @@ describe('a replica', () => {
     };
     await replica.start();
     await cluster.clock.advance(120_000);
-    const { lastError } = replica.node.status().upstream!;
+    const { lastError } = replica.node.report.status().upstream!;
     expect(lastError).to.be.a('string');
-    expect(replica.node.readiness().reason).to.equal(
+    expect(replica.node.report.readiness().reason).to.equal(
       `this node is bootstrapping, and gets no snapshot from ${primary.url}: ${lastError}`,
     );
     expect(warnings).to.deep.equal([`can not fetch a snapshot; trying again: ${primary.url}: ${lastError}`]);
     await primary.start();
-    await cluster.clock.untilTrue(() => replica.node.health().ok);
-    expect(replica.node.status().upstream!.lastError).to.equal(null);
+    await cluster.clock.untilTrue(() => replica.node.report.health().ok);
+    expect(replica.node.report.status().upstream!.lastError).to.equal(null);
     await cluster.stopAll();
   });
 
@@ -780,12 +781,12 @@ describe('a replica', () => {
       return Promise.reject(new ShiplogError('not-ready', message, { extra: { waitingNodeIds } }));
     });
     await one.start();
-    for (const ids of [['ab'.repeat(16)], 'no list', [one.node.status().nodeId]]) {
-      expect(JSON.stringify(one.node.health())).to.not.include('waits for this one');
+    for (const ids of [['ab'.repeat(16)], 'no list', [one.node.report.status().nodeId]]) {
+      expect(JSON.stringify(one.node.report.health())).to.not.include('waits for this one');
       waitingNodeIds = ids;
       await cluster.clock.advance(60_000);
     }
-    expect(JSON.stringify(one.node.health())).to.include('waits for this one');
+    expect(JSON.stringify(one.node.report.health())).to.include('waits for this one');
     await cluster.stopAll();
   });
 
@@ -799,11 +800,12 @@ describe('a replica', () => {
       await primary.fill(100, `away${round}-`);
       await cluster.clock.advance(5_000);
     }
-    expect(primary.node.status().log.firstLsn).to.be.greaterThan(200);
+    expect(primary.node.report.status().log.firstLsn).to.be.greaterThan(200);
     await replica.start();
     await cluster.clock.untilTrue(
       () =>
-        replica.node.health().ok && replica.node.visiblePosition().lsn === primary.node.visiblePosition().lsn,
+        replica.node.report.health().ok &&
+        replica.node.reads.visiblePosition().lsn === primary.node.reads.visiblePosition().lsn,
     );
     expect(replica.get('early0')).to.equal(primary.get('early0'));
     expect(replica.get('away9-99')).to.equal(primary.get('away9-99'));
@@ -839,8 +841,8 @@ describe('a replica', () => {
       void reached.then(() => {
         isReached = true;
       });
-      await cluster.clock.untilTrue(() => isReached || node.health().ok);
-      isThrough = node.health().ok;
+      await cluster.clock.untilTrue(() => isReached || node.report.health().ok);
+      isThrough = node.report.health().ok;
       await replica.stop();
       const callsAtStop = replica.disk.callCount;
       await cluster.clock.advance(10_000);
@@ -849,7 +851,9 @@ describe('a replica', () => {
       );
       expect(replica.disk.openFiles).to.deep.equal([]);
       await replica.start();
-      await cluster.clock.untilTrue(() => replica.node.health().ok && replica.get('key29') !== undefined);
+      await cluster.clock.untilTrue(
+        () => replica.node.report.health().ok && replica.get('key29') !== undefined,
+      );
       await cluster.stopAll();
     }
   });
@@ -864,15 +868,15 @@ describe('a replica', () => {
     await stranger.fill(50);
     await replica.start({ follow: stranger.url });
     await cluster.clock.advance(2_000);
-    expect(replica.node.status().state).to.equal('diverged');
-    expect(replica.node.health().reason).to.contain(
+    expect(replica.node.report.status().state).to.equal('diverged');
+    expect(replica.node.report.health().reason).to.contain(
       `${stranger.url} belongs to another cluster than this node's data: ` +
         'where follow names the wrong node, correct it and restart',
     );
     await replica.stop();
     await stranger.stop();
     await replica.start({ follow: stranger.url });
-    expect(replica.node.status().state, 'another node may be there by now').to.equal('following');
+    expect(replica.node.report.status().state, 'another node may be there by now').to.equal('following');
     await replica.stop();
     await replica.start({ follow: primary.url });
     await cluster.clock.untilTrue(() => replica.get('key9') !== undefined);
@@ -893,10 +897,10 @@ describe('a replica', () => {
         await replica.start({ follow: primary.url });
       }
       await cluster.clock.advance(10_000);
-      expect(replica.node.status().state).to.equal('following');
-      expect(replica.node.status().upstream!.lastError).to.contain('another cluster');
+      expect(replica.node.report.status().state).to.equal('following');
+      expect(replica.node.report.status().upstream!.lastError).to.contain('another cluster');
       expect(replica.get('key9')).to.not.equal(undefined);
-      expect(() => replica.node.writeRoute())
+      expect(() => replica.node.routing.writeRoute())
         .to.throw('nothing was written')
         .with.property('code', 'no-primary');
     }
@@ -936,9 +940,9 @@ describe('a replica', () => {
       await replica.stop();
       await replica.start({ follow: clone.url });
       await cluster.clock.advance(1_000);
-      expect(replica.node.status()).to.include({ state: 'diverged' });
-      expect(replica.node.status().upstream?.lastError).to.contain('one of the logs is damaged');
-      expect(() => replica.node.read('true4'))
+      expect(replica.node.report.status()).to.include({ state: 'diverged' });
+      expect(replica.node.report.status().upstream?.lastError).to.contain('one of the logs is damaged');
+      expect(() => replica.node.reads.read('true4'))
         .to.throw(ShiplogError)
         .with.property('code', 'not-ready');
       await replica.stop();
@@ -955,13 +959,13 @@ describe('a replica', () => {
       await cluster.clock.untilTrue(() => replica.get('true4') !== undefined);
       await replica.stop();
       await replica.start({ follow: clone.url });
-      await cluster.clock.untilTrue(() => clone.node.status().state === 'fenced');
-      expect(clone.node.status().fence).to.include({ kind: 'lost-data' });
-      expect(() => clone.node.read('key1'))
+      await cluster.clock.untilTrue(() => clone.node.report.status().state === 'fenced');
+      expect(clone.node.report.status().fence).to.include({ kind: 'lost-data' });
+      expect(() => clone.node.reads.read('key1'))
         .to.throw(ShiplogError)
         .with.property('code', 'not-ready');
       expect(replica.get('true4')).to.not.equal(undefined);
-      expect(primary.node.status().state).to.equal('primary');
+      expect(primary.node.report.status().state).to.equal('primary');
       await cluster.stopAll();
     });
   });

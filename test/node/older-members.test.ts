@@ -3,6 +3,8 @@ import type { Node } from '../../lib/node/node.ts';
 import type { TransportHandler } from '../../lib/env/network/transport.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { MemoryCluster, handlerOf } from '../support/memory-cluster.ts';
+import { executeBatch } from '../../lib/data/write-api.ts';
+import { executeSingle } from '../support/execute.ts';
 
 /**
  * Followers whose names are in `older` ask for the log as commit 2aab2ed does: they don't say what they know.
@@ -27,13 +29,15 @@ describe('a cluster with members of earlier releases', () => {
     await a.start();
     const b = cluster.machine('b', { follow: a.url });
     await b.start();
-    await cluster.clock.untilTrue(() => a.node.status().members.length === 2);
-    expect(await rejectionOf(cluster.clock.until(a.node.write(EXPIRING, {})))).to.include({
+    await cluster.clock.untilTrue(() => a.node.report.status().members.length === 2);
+    expect(await rejectionOf(cluster.clock.until(executeSingle(a.node.writes, EXPIRING, {})))).to.include({
       code: 'outdated-member',
       message: 'the member b runs an earlier release, which does not know keys that expire: upgrade it first',
     });
     expect(
-      await rejectionOf(cluster.clock.until(a.node.writeBatch([{ operation: EXPIRING, condition: {} }]))),
+      await rejectionOf(
+        cluster.clock.until(executeBatch(a.node.writes, [{ operation: EXPIRING, condition: {} }])),
+      ),
     ).to.include({ code: 'outdated-member' });
     expect(a.get('session')).to.equal(undefined);
     await cluster.clock.until(a.put('plain', '1'));
@@ -42,9 +46,9 @@ describe('a cluster with members of earlier releases', () => {
     older.clear();
     await b.start();
     await cluster.clock.untilTrue(
-      () => b.node.health().ok && a.node.status().followers.some(({ connected }) => connected),
+      () => b.node.report.health().ok && a.node.report.status().followers.some(({ connected }) => connected),
     );
-    await cluster.clock.until(a.node.write(EXPIRING, {}));
+    await cluster.clock.until(executeSingle(a.node.writes, EXPIRING, {}));
     await cluster.clock.untilTrue(() => b.get('session') === 'ann');
     await cluster.stopAll();
   });
@@ -57,13 +61,13 @@ describe('a cluster with members of earlier releases', () => {
     await b.start();
     await cluster.clock.untilTrue(
       () =>
-        a.node.status().members.every(({ isSettled }) => isSettled === true) &&
-        a.node.status().members.length === 2,
+        a.node.report.status().members.every(({ isSettled }) => isSettled === true) &&
+        a.node.report.status().members.length === 2,
     );
     await b.stop();
     await a.stop();
     await a.start();
-    await cluster.clock.until(a.node.write(EXPIRING, {}));
+    await cluster.clock.until(executeSingle(a.node.writes, EXPIRING, {}));
     await cluster.stopAll();
   });
 
@@ -73,17 +77,17 @@ describe('a cluster with members of earlier releases', () => {
     await a.start();
     const b = cluster.machine('b', { follow: a.url });
     await b.start();
-    await cluster.clock.untilTrue(() => a.node.status().members.length === 2);
+    await cluster.clock.untilTrue(() => a.node.report.status().members.length === 2);
     // It follows the replica, so that the primary doesn't know of it.
     const old = cluster.machine('old', { follow: b.url });
     await old.start();
     await cluster.clock.until(a.put('plain', '1'));
     await cluster.clock.untilTrue(() => old.get('plain') === '1');
-    await cluster.clock.until(a.node.write(EXPIRING, {}));
+    await cluster.clock.until(executeSingle(a.node.writes, EXPIRING, {}));
     await cluster.clock.untilTrue(() => b.get('session') === 'ann');
     await cluster.clock.untilTrue(
       () =>
-        old.node
+        old.node.report
           .status()
           .upstream?.lastError?.includes(
             'this log has keys that expire, which your release does not know',

@@ -24,7 +24,7 @@ describe('a newcomer', () => {
       const three = cluster.machine('three', { follow: primary.url });
       await three.start();
       await write(5);
-      expect(three.node.health()).to.deep.equal({ ok: true, reason: 'following' });
+      expect(three.node.report.health()).to.deep.equal({ ok: true, reason: 'following' });
       await cluster.stopAll();
     });
   }

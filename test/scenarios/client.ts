@@ -6,6 +6,7 @@ import { errorFromProblem } from '../../lib/protocol/problem.ts';
 import type { Node } from '../../lib/node/node.ts';
 import type { WriteDurability } from '../../lib/data/write-api.ts';
 import { forwardBy } from '../support/forward.ts';
+import { executeSingle } from '../support/execute.ts';
 
 export interface WriteAnswer {
   /** Undefined where it was answered before it had one, and for a delete that found nothing. */
@@ -20,7 +21,7 @@ export async function write(
   operation: DataOperation,
   durability: WriteDurability,
 ): Promise<WriteAnswer> {
-  const route = await node.writeRoute();
+  const route = await node.routing.writeRoute();
   switch (route.kind) {
     case 'local':
       return await writeHere(node, operation, durability);
@@ -38,7 +39,7 @@ async function writeHere(
   operation: DataOperation,
   durability: WriteDurability,
 ): Promise<WriteAnswer> {
-  const result = await node.write(operation, {}, durability);
+  const result = await executeSingle(node.writes, operation, {}, durability);
   switch (result.outcome) {
     case 'written':
       return {

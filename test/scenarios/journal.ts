@@ -35,9 +35,9 @@ export class Journal {
 
   /** `survivor` is one of the nodes that are equal in the end. */
   whereIs(write: ToldWrite, survivor: Node, salvaged: readonly SalvagedWrite[]): Whereabouts {
-    const found = survivor.read(write.key);
+    const found = survivor.reads.read(write.key);
     if (found?.value === write.value && write.value !== undefined) return 'in the table';
-    if (this.#isOverwritten(write, found, survivor.status().history)) return 'overwritten';
+    if (this.#isOverwritten(write, found, survivor.report.status().history)) return 'overwritten';
     const isSalvaged = salvaged.some(
       (each) => each.key === write.key && (each.kind === 'put' ? each.value : undefined) === write.value,
     );

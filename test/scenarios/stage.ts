@@ -166,7 +166,7 @@ export class Stage {
           (isShiplogError(error) ? `${error.code}: ${error.message}` : messageOf(error)),
       ];
     }
-    await this.#until(() => !machine.isRunning || isInPlace(machine.node.status()), START_MS);
+    await this.#until(() => !machine.isRunning || isInPlace(machine.node.report.status()), START_MS);
     return [this.#describe(name)];
   }
 
@@ -366,9 +366,11 @@ export class Stage {
   async get(key: string, name: string, min: string | undefined, waitMs: number): Promise<readonly string[]> {
     const node = this.#node(name);
     try {
-      if (min !== undefined) await node.waitFor(parsePosition(this.#names.fromTranscript(min))!, waitMs);
-      const found = node.read(key);
-      return [`${found?.value ?? 'nothing'}, ${name} is at ${formatPosition(node.visiblePosition())}`];
+      if (min !== undefined) {
+        await node.reads.waitFor(parsePosition(this.#names.fromTranscript(min))!, waitMs);
+      }
+      const found = node.reads.read(key);
+      return [`${found?.value ?? 'nothing'}, ${name} is at ${formatPosition(node.reads.visiblePosition())}`];
     } catch (error) {
       return [refusalOf(error)];
     }
@@ -414,7 +416,7 @@ export class Stage {
 
   async forget(name: string, at: string): Promise<readonly string[]> {
     try {
-      const { members, followers } = this.#node(at).status();
+      const { members, followers } = this.#node(at).report.status();
       // Of several with one name an operator takes the one that is not there.
       const away = members.find(
         (member) =>
@@ -439,7 +441,7 @@ export class Stage {
     if (!machine.isRunning) {
       return `${name} is down${lastError === undefined ? '' : `, it ended with ${lastError}`}`;
     }
-    const status = machine.node.status();
+    const status = machine.node.report.status();
     const { upstream, promise, fence, salvage, positions } = status;
     const parts = [
       `${name} is ` +
@@ -462,18 +464,18 @@ export class Stage {
 
   /** As a load balancer asks. */
   ready(name: string): readonly string[] {
-    return [this.#node(name).readiness().ok ? 'ready' : 'not ready'];
+    return [this.#node(name).report.readiness().ok ? 'ready' : 'not ready'];
   }
 
   log(name: string): readonly string[] {
-    const { log, positions } = this.#node(name).status();
+    const { log, positions } = this.#node(name).report.status();
     return [`LSN ${log.firstLsn} to ${positions.durable}`];
   }
 
   members(name: string): readonly string[] {
     return [
       this.#node(name)
-        .status()
+        .report.status()
         .members.map((member) => member.name)
         .join(' '),
     ];
@@ -492,10 +494,10 @@ export class Stage {
   #contentOf({ node }: Machine): string {
     try {
       const rows = [...this.#journal.keys].flatMap((key) => {
-        const found = node.read(key);
+        const found = node.reads.read(key);
         return found === undefined ? [] : [[key, found.value] as const];
       });
-      return `at ${formatPosition(node.visiblePosition())}: ${describeRows(rows)}`;
+      return `at ${formatPosition(node.reads.visiblePosition())}: ${describeRows(rows)}`;
     } catch (error) {
       return `answers ${refusalOf(error)}`;
     }
@@ -532,10 +534,10 @@ export class Stage {
     }
     const digests = await Promise.all(survivors.map((machine) => digestOf(machine)));
     if (new Set(digests).size !== 1) throw new Error(`logs or tables differ: ${digests.join(', ')}`);
-    const primary = survivors.find(({ node }) => node.status().state === 'primary')!;
+    const primary = survivors.find(({ node }) => node.report.status().state === 'primary')!;
     return [
       `${survivors.map(({ name }) => name).join(' ')} equal at ` +
-        `${primary.node.status().positions.durable}, primary ${primary.name}`,
+        `${primary.node.report.status().positions.durable}, primary ${primary.name}`,
       ...without.map((name) => this.#describe(name)),
       await this.#account(primary.node, without),
     ];

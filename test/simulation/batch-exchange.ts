@@ -7,7 +7,7 @@ import { ShiplogError, unreachable } from '../../lib/base/errors.ts';
 import { type Position, formatPosition, parsePosition } from '../../lib/protocol/position.ts';
 import { errorFromProblem } from '../../lib/protocol/problem.ts';
 import type { Node } from '../../lib/node/node.ts';
-import type { BatchResult, BatchWrite } from '../../lib/data/write-api.ts';
+import { type BatchResult, type BatchWrite, executeBatch } from '../../lib/data/write-api.ts';
 import { forwardBy } from '../support/forward.ts';
 import type { WriteAnswer } from './write-answer.ts';
 
@@ -22,10 +22,10 @@ export async function sendBatch(
   writes: readonly BatchWrite[],
   durability: Durability,
 ): Promise<readonly WriteAnswer[]> {
-  const route = await node.writeRoute();
+  const route = await node.routing.writeRoute();
   switch (route.kind) {
     case 'local':
-      return answersTo(writes, await node.writeBatch(writes, durability));
+      return answersTo(writes, await executeBatch(node.writes, writes, durability));
     case 'forward':
       return await passOn(node, route.primaryUrl, writes, durability);
     case 'redirect':
@@ -48,7 +48,7 @@ async function passOn(
     body: batchBody(writes),
   };
   const response = await forwardBy(node, primaryUrl, request, durability);
-  if (response === 'local') return answersTo(writes, await node.writeBatch(writes, durability));
+  if (response === 'local') return answersTo(writes, await executeBatch(node.writes, writes, durability));
   const { status, body } = response;
   switch (status) {
     case 200:

@@ -13,6 +13,7 @@ import type { CountRecord } from './checkers/counts.ts';
 import { COUNTER_PREFIX } from './checkers/counts.ts';
 import { Connection, type Outcome } from './connection.ts';
 import type { World } from './world.ts';
+import { executeSingle } from '../support/execute.ts';
 
 const COUNTERS = 3;
 const PATIENCES_MS = [300, 1_000, 4_000] as const;
@@ -86,7 +87,7 @@ async function increment(
   id: string | undefined,
   ack: 'local' | 1,
 ): Promise<Counted> {
-  const route = await node.writeRoute();
+  const route = await node.routing.writeRoute();
   if (route.kind === 'local') return await incrementHere(node, key, id, ack);
   if (route.kind === 'redirect') throw new ShiplogError('no-primary', 'no client follows redirects here');
   const request = {
@@ -114,7 +115,7 @@ export async function incrementHere(
     id === undefined
       ? undefined
       : { requestId: Buffer.from(id).toString('hex').padStart(32, '0'), fingerprint: '0'.repeat(16) };
-  const result = await node.write({ kind: 'increment', key, by: 1n }, {}, { ack }, request);
+  const result = await executeSingle(node.writes, { kind: 'increment', key, by: 1n }, {}, { ack }, request);
   if (result.outcome !== 'written' || result.position === null || result.count === undefined) {
     throw new Error(`an increment ended as ${JSON.stringify(result)}`);
   }

@@ -9,6 +9,7 @@ import type { RequestedOperation } from '../../lib/protocol/requested-operation.
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { Connection } from './connection.ts';
 import type { World } from './world.ts';
+import { executeSingle } from '../support/execute.ts';
 
 /** What the key holds, as far as the client was told. */
 interface Lease {
@@ -87,14 +88,18 @@ export class ExpiringClient {
     const { world } = this;
     const machine = this.#random.pick(
       world.machines
-        .filter(({ node }) => node?.status().state === 'primary')
+        .filter(({ node }) => node?.report.status().state === 'primary')
         .concat(this.#random.pick(world.machines)),
     );
     const begunMs = this.#nowMs;
     // Whatever is heard of it, it may have been carried out.
     this.#noteLife(value, begunMs + ON_ITS_WAY_MS + ttlMs);
     this.#lease = undefined;
-    const outcome = await this.#connection.call(machine, (node) => node.write(operation, {}), 5_000);
+    const outcome = await this.#connection.call(
+      machine,
+      (node) => executeSingle(node.writes, operation, {}),
+      5_000,
+    );
     const endedMs = this.#nowMs;
     const told = outcome.kind === 'answered' ? outcome.value.outcome : outcome.kind;
     world.trace.event(this.#key, `${operation.kind} of ${value} for ${ttlMs} ms at ${machine.name}: ${told}`);
@@ -123,8 +128,8 @@ export class ExpiringClient {
     const outcome = await this.#connection.call(
       machine,
       async (node) => {
-        if (lease !== undefined) await node.waitFor(lease.position, 1_000);
-        return { value: node.read(this.#key)?.value, readMs: this.#nowMs };
+        if (lease !== undefined) await node.reads.waitFor(lease.position, 1_000);
+        return { value: node.reads.read(this.#key)?.value, readMs: this.#nowMs };
       },
       5_000,
     );

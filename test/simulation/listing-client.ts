@@ -8,6 +8,7 @@ import type { Position } from '../../lib/protocol/position.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { Connection } from './connection.ts';
 import type { World } from './world.ts';
+import { executeSingle } from '../support/execute.ts';
 
 const KEYS_MAX = 12;
 const PAGE_MAX = 4;
@@ -47,12 +48,15 @@ export class ListingClient {
       ? this.#random.pick([...this.#present])
       : `${this.#prefix}${this.#random.below(1_000)}-${(this.#keyCount += 1)}`;
     const machine = this.#random.pick(
-      machines.filter(({ node }) => node?.status().state === 'primary').concat(this.#random.pick(machines)),
+      machines
+        .filter(({ node }) => node?.report.status().state === 'primary')
+        .concat(this.#random.pick(machines)),
     );
     this.#present.delete(key);
     const outcome = await this.#connection.call(
       machine,
-      (node) => node.write(isDelete ? { kind: 'delete', key } : { kind: 'put', key, value: 'v' }, {}),
+      (node) =>
+        executeSingle(node.writes, isDelete ? { kind: 'delete', key } : { kind: 'put', key, value: 'v' }, {}),
       5_000,
     );
     trace.event(this.#prefix, `${isDelete ? 'delete' : 'put'} ${key} at ${machine.name}: ${outcome.kind}`);
@@ -79,8 +83,8 @@ export class ListingClient {
       const outcome = await this.#connection.call(
         machine,
         async (node) => {
-          if (last !== undefined) await node.waitFor(last, 1_000);
-          return await node.listKeys({
+          if (last !== undefined) await node.reads.waitFor(last, 1_000);
+          return await node.reads.listKeys({
             prefix: this.#prefix,
             limit,
             isReverse,

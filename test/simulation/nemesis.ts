@@ -227,7 +227,7 @@ export class Nemesis {
     // A primary that nobody can tell what it has lost would write other operations at the same positions:
     // no design with two nodes can help that. Scenarios show where it can be noticed.
     const isWatched = this.#world.machines.every(
-      (each) => each === machine || each.node?.status().state === 'following',
+      (each) => each === machine || each.node?.report.status().state === 'following',
     );
     if (image === undefined || (machine.node?.role === 'primary' && !isWatched)) return;
     await this.#whileDown(machine, async () => {

@@ -9,11 +9,12 @@ import type {
 } from '../../lib/env/network/transport.ts';
 import { positionAfterWrite } from '../../lib/http/answer/data-answer.ts';
 import type { Node } from '../../lib/node/node.ts';
-import type { WriteCondition, WriteDurability } from '../../lib/data/write-api.ts';
+import { type WriteCondition, type WriteDurability, executeBatch } from '../../lib/data/write-api.ts';
 import { batchIn, resultBody } from './batch-exchange.ts';
 import { incrementHere } from './counting-client.ts';
 import { carryOutBy } from '../support/carry-out.ts';
 import { serveSnapshotOf } from '../support/snapshot-route.ts';
+import { executeSingle } from '../support/execute.ts';
 
 export function nodeHandler(node: Node): TransportHandler {
   return async (request) => {
@@ -31,7 +32,7 @@ export function nodeHandler(node: Node): TransportHandler {
     }
     if (path.startsWith('/peer/')) return await node.servePeer(request);
     if (path === '/status') {
-      return { status: 200, headers: {}, body: once(Buffer.from(JSON.stringify(node.status()))) };
+      return { status: 200, headers: {}, body: once(Buffer.from(JSON.stringify(node.report.status()))) };
     }
     return await dataCall(node, request);
   };
@@ -53,8 +54,13 @@ async function forwardedWrite(node: Node, request: TransportRequest): Promise<Tr
   const operation = pathname.startsWith('/set/')
     ? ({ kind: 'put', key, value: Buffer.from(request.body as Uint8Array).toString('utf8') } as const)
     : ({ kind: 'delete', key } as const);
-  const result = await node.write(operation, conditionOf(request.headers), durabilityOf(request));
-  const visible = node.visiblePosition();
+  const result = await executeSingle(
+    node.writes,
+    operation,
+    conditionOf(request.headers),
+    durabilityOf(request),
+  );
+  const visible = node.reads.visiblePosition();
   const headers: Record<string, string> = { 'shiplog-position': formatPosition(visible) };
   switch (result.outcome) {
     case 'written':
@@ -89,8 +95,8 @@ async function forwardedIncrement(node: Node, request: TransportRequest): Promis
 
 async function forwardedBatch(node: Node, request: TransportRequest): Promise<TransportResponse> {
   await refuseUnlessPrimary(node);
-  const result = await node.writeBatch(batchIn(request.body as Uint8Array), durabilityOf(request));
-  const visible = node.visiblePosition();
+  const result = await executeBatch(node.writes, batchIn(request.body as Uint8Array), durabilityOf(request));
+  const visible = node.reads.visiblePosition();
   if (result.outcome === 'precondition-failed') {
     return {
       status: 412,
@@ -109,7 +115,7 @@ async function forwardedBatch(node: Node, request: TransportRequest): Promise<Tr
 }
 
 async function refuseUnlessPrimary(node: Node): Promise<void> {
-  const route = await node.writeRoute();
+  const route = await node.routing.writeRoute();
   if (route.kind !== 'local') {
     throw new ShiplogError('not-primary', 'this write was forwarded here, but this node is not the primary');
   }

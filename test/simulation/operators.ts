@@ -53,7 +53,7 @@ export class Operators {
         return;
       case 'promote-when-dead':
         // Somebody looks at the cluster, and sees no primary.
-        if (machines.some((each) => each.node?.status().state === 'primary' && !each.isFrozen)) return;
+        if (machines.some((each) => each.node?.report.status().state === 'primary' && !each.isFrozen)) return;
         await this.#promoteOrBetter(machine, PLAIN);
         return;
       case 'force': {
@@ -65,16 +65,16 @@ export class Operators {
         return;
       }
       case 'forget': {
-        const primary = machines.find((each) => each.node?.status().state === 'primary');
+        const primary = machines.find((each) => each.node?.report.status().state === 'primary');
         if (primary === undefined) return;
         // Of nodes that live and are only away, nobody says that they are gone for good.
         const living = new Set(machines.filter((each) => !each.isHeldDown).map((each) => each.nodeId));
-        const gone = primary.node!.status().members.filter((member) => !living.has(member.nodeId));
+        const gone = primary.node!.report.status().members.filter((member) => !living.has(member.nodeId));
         if (gone.length > 0) await this.forget(primary, this.#random.pick(gone).nodeId);
         return;
       }
       case 'rejoin': {
-        const diverged = machines.filter((each) => each.node?.status().state === 'diverged');
+        const diverged = machines.filter((each) => each.node?.report.status().state === 'diverged');
         if (diverged.length > 0) await this.rejoin(this.#random.pick(diverged));
         return;
       }

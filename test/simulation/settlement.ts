@@ -60,9 +60,9 @@ export class Settlement {
   /** One primary, and everybody else follows it. */
   #primaryOfAll(): SimulatedMachine | undefined {
     const { machines } = this.#world;
-    const statuses = machines.map((machine) => machine.node?.status());
+    const statuses = machines.map((machine) => machine.node?.report.status());
     const primary = machines.find((_, index) => statuses[index]?.state === 'primary');
-    const epochId = primary?.node?.status().epoch?.id;
+    const epochId = primary?.node?.report.status().epoch?.id;
     const isAtRest = statuses.every(
       (status) =>
         status !== undefined &&
@@ -81,7 +81,7 @@ export class Settlement {
     if (!written) return false;
     for (let tries = 0; tries < 20; tries += 1) {
       const ends = world.machines.map(({ node }) => {
-        const status = node?.status();
+        const status = node?.report.status();
         return status?.positions.applied === status?.positions.durable
           ? status?.positions.durable
           : undefined;
@@ -105,12 +105,12 @@ export class Settlement {
         await world.replaceMachine(machine);
       }
     }
-    const primaries = world.machines.filter((machine) => machine.node?.status().state === 'primary');
+    const primaries = world.machines.filter((machine) => machine.node?.report.status().state === 'primary');
     if (primaries.length > 0) this.#withoutPrimarySinceMs = undefined;
     else this.#withoutPrimarySinceMs ??= nowMs;
     const hasPrimary = primaries.length === 1;
     for (const machine of world.machines) {
-      if (hasPrimary && machine.node?.status().state === 'diverged') await this.#allow(machine);
+      if (hasPrimary && machine.node?.report.status().state === 'diverged') await this.#allow(machine);
     }
     if (world.machines.some(({ formerUrls }) => formerUrls.length > 0)) await this.#reunite(primaries, nowMs);
     if (hasPrimary) await this.#forgetStrangers(primaries[0]!);
@@ -130,7 +130,7 @@ export class Settlement {
     const reached = new Set([primaries[0] ?? machines[0]!]);
     // A node without data believes nobody but whom its configuration names.
     const listens = ({ node }: SimulatedMachine): boolean =>
-      node !== undefined && node.status().clusterId !== null;
+      node !== undefined && node.report.status().clusterId !== null;
     // Of two primaries that only know the same replica, neither hears of the other.
     const mayTell = (machine: SimulatedMachine, found: SimulatedMachine): boolean =>
       !primaries.includes(machine) || primaries.includes(found);
@@ -175,7 +175,7 @@ export class Settlement {
   async #forgetStrangers(primary: SimulatedMachine): Promise<void> {
     const living = new Set(this.#world.machines.map((machine) => machine.node?.nodeId));
     if (living.has(undefined)) return;
-    for (const member of primary.node?.status().members ?? []) {
+    for (const member of primary.node?.report.status().members ?? []) {
       if (!living.has(member.nodeId)) await this.#operators.forget(primary, member.nodeId);
     }
   }
@@ -187,14 +187,14 @@ export class Settlement {
    */
   async #freeStuck(primary: SimulatedMachine, nowMs: number): Promise<void> {
     for (const machine of this.#world.machines) {
-      const state = machine.node?.status().state;
+      const state = machine.node?.report.status().state;
       const isStuck = state === 'promised' || state === 'fenced';
       if (!isStuck) this.#stuckSinceMs.delete(machine);
       else if (!this.#stuckSinceMs.has(machine)) this.#stuckSinceMs.set(machine, nowMs);
       if (!isStuck || nowMs - this.#stuckSinceMs.get(machine)! < 3 * HESITATION_MS) continue;
       this.#stuckSinceMs.delete(machine);
       const other = this.#world.machines.find(
-        (each) => each !== primary && each.node?.status().state === 'following',
+        (each) => each !== primary && each.node?.report.status().state === 'following',
       );
       if (state === 'promised') {
         this.#judgePromise(machine);
@@ -205,7 +205,7 @@ export class Settlement {
 
   /** A target that lives, and promotes itself no longer, has to give its promise up by itself. */
   #judgePromise(machine: SimulatedMachine): void {
-    const promise = machine.node?.status().promise;
+    const promise = machine.node?.report.status().promise;
     const target = this.#world.machines.find(
       (each) => each.node !== undefined && each.node.nodeId === promise?.targetNodeId,
     );
@@ -213,14 +213,14 @@ export class Settlement {
     this.#world.violate(
       'orphaned-promise',
       `${machine.name} is still promised to epoch ${promise.epoch.number} of ${target.name}, ` +
-        `which is ${target.node!.status().state} and promotes itself no longer`,
+        `which is ${target.node!.report.status().state} and promotes itself no longer`,
     );
   }
 
   async #promoteSomebody(): Promise<void> {
     const candidates = this.#world.machines
       .filter((machine) => machine.node !== undefined)
-      .map((machine) => ({ machine, status: machine.node!.status() }))
+      .map((machine) => ({ machine, status: machine.node!.report.status() }))
       .sort(
         (a, b) =>
           (b.status.epoch?.number ?? 0) - (a.status.epoch?.number ?? 0) ||
@@ -249,7 +249,7 @@ export class Settlement {
 
 /** Has it an address at which the other one is now? */
 function knows({ node, config }: SimulatedMachine, { url }: SimulatedMachine): boolean {
-  const status = node?.status();
+  const status = node?.report.status();
   if (status === undefined) return config.follow === url || config.peers.includes(url);
   return status.upstream?.url === url || status.members.some((member) => member.url === url);
 }

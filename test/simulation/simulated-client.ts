@@ -18,6 +18,7 @@ import { pickWeighted } from './plan.ts';
 import type { SimulatedMachine } from './simulated-machine.ts';
 import type { World } from './world.ts';
 import { type WriteAnswer, batchAnswersOf, writeAnswerOf } from './write-answer.ts';
+import { executeSingle } from '../support/execute.ts';
 
 /** Some clients give up before the node does, some wait for its own time-outs. */
 const PATIENCES_MS = [1_000, 2_500, 7_000] as const;
@@ -359,7 +360,7 @@ async function write(
   condition: WriteCondition,
   durability: Durability,
 ): Promise<WriteAnswer> {
-  const route = await node.writeRoute();
+  const route = await node.routing.writeRoute();
   switch (route.kind) {
     case 'local':
       return await writeHere(node, operation, condition, durability);
@@ -378,12 +379,12 @@ async function writeHere(
   condition: WriteCondition,
   durability: Durability,
 ): Promise<WriteAnswer> {
-  const result = await node.write(operation, condition, durability);
+  const result = await executeSingle(node.writes, operation, condition, durability);
   switch (result.outcome) {
     case 'written':
       return { outcome: 'ok', ackReached: result.ack ?? 'local', position: result.position };
     case 'absent':
-      return { outcome: 'not-found', ackReached: null, position: node.visiblePosition() };
+      return { outcome: 'not-found', ackReached: null, position: node.reads.visiblePosition() };
     case 'precondition-failed':
       return { outcome: 'failed', ackReached: null, position: null };
     default:
@@ -430,13 +431,13 @@ async function passOn(
 }
 
 async function read(node: Node, key: string, min: Position | null, waitMs: number): Promise<ReadAnswer> {
-  if (min !== null) await node.waitFor(min, waitMs);
+  if (min !== null) await node.reads.waitFor(min, waitMs);
   // From here to the end in one turn: position and value belong together.
-  const found = node.read(key);
+  const found = node.reads.read(key);
   return {
     value: found?.value ?? null,
-    role: node.status().state === 'primary' ? 'primary' : 'replica',
-    position: node.visiblePosition(),
+    role: node.report.status().state === 'primary' ? 'primary' : 'replica',
+    position: node.reads.visiblePosition(),
     keyPosition: found?.position ?? null,
   };
 }

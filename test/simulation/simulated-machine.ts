@@ -243,7 +243,7 @@ export class SimulatedMachine {
     const node = await Node.start(this.#nodeOptions(process));
     if (process.isOver) return;
     if (this.#durable !== undefined) {
-      this.#world.judgeStart(this, node.status(), {
+      this.#world.judgeStart(this, node.report.status(), {
         ...this.#durable,
         lsn: Math.min(this.#durable.lsn, this.#setAsideAfterLsn),
       });
@@ -387,7 +387,7 @@ export class SimulatedMachine {
     this.thaw();
     this.#endedMs = this.#world.clock.monotonicMs();
     // One that never came up has neither called anything durable nor replaced what was set aside.
-    const status = this.node?.status();
+    const status = this.node?.report.status();
     if (status !== undefined) {
       const durable = parsePosition(status.positions.durable)!;
       if (durable.lsn > 0) this.#durable = durable;
@@ -521,7 +521,7 @@ export class SimulatedMachine {
       );
     }
     if (this.node === undefined) return `${this.name} starts or stops`;
-    const status = this.node.status();
+    const status = this.node.report.status();
     return (
       `${this.name} is ${status.state} (role ${status.role}), at ${status.positions.durable}, ` +
       `epoch ${status.epoch?.number ?? '-'}, follows ` +

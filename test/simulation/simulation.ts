@@ -186,7 +186,9 @@ class Run {
     if (primary === undefined) return;
     await counting;
     await this.#work(plan.calmOperations);
-    await this.#judge(machines.find((machine) => machine.node?.status().state === 'primary') ?? primary);
+    await this.#judge(
+      machines.find((machine) => machine.node?.report.status().state === 'primary') ?? primary,
+    );
     for (const promotion of this.#world.promotions) {
       if (promotion.kind === 'switchover') counters.switchovers += 1;
       if (promotion.kind === 'failover') counters.promotions += 1;
@@ -199,12 +201,12 @@ class Run {
     const { machines } = this.#world;
     for (const machine of machines) {
       void machine.supervise();
-      await this.#until(`${machine.name} is ready`, () => machine.node?.health().ok === true);
+      await this.#until(`${machine.name} is ready`, () => machine.node?.report.health().ok === true);
     }
     // Those who follow a replica are not members: the primary hears nothing of them.
     const members = this.#world.plan.hasCascade ? 2 : machines.length;
     await this.#until('all know each other', () =>
-      machines.every((machine) => machine.node?.status().members.length === members),
+      machines.every((machine) => machine.node?.report.status().members.length === members),
     );
   }
 
@@ -213,7 +215,7 @@ class Run {
     const { plan, machines, growthRandom } = this.#world;
     for (let joined = 0; joined < plan.newcomers; joined += 1) {
       await this.#world.sleep(growthRandom.below(NEWCOMER_MS));
-      const primary = machines.find((machine) => machine.node?.status().state === 'primary');
+      const primary = machines.find((machine) => machine.node?.report.status().state === 'primary');
       if (!mayGoOn()) return;
       if (primary === undefined) continue;
       const name = `n${machines.length + 1}`;
@@ -277,7 +279,7 @@ class Run {
     const world = this.#world;
     if (world.plan.only === 'expiring') await world.sleep(ALL_EXPIRED_MS);
     await this.#until('all hold the same', () => {
-      const ends = world.machines.map(({ node }) => node?.status().positions);
+      const ends = world.machines.map(({ node }) => node?.report.status().positions);
       return ends.every(
         (end) => end !== undefined && end.applied === ends[0]!.durable && end.durable === ends[0]!.durable,
       );

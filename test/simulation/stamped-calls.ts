@@ -13,7 +13,8 @@ import { AccessGuard } from '../../lib/http/access/access-guard.ts';
 import { POSITION_HEADER, STEP_HEADER } from '../../lib/http/answer/data-answer.ts';
 import { noteDoubt, stepStamp } from '../../lib/http/answer/step-stamp.ts';
 import { DATA_CALLS, DataCalls } from '../../lib/http/data/data-calls.ts';
-import { type Client, DataRequest, type WaitingRequest } from '../../lib/http/data/data-request.ts';
+import { DataRequest, type WaitingRequest } from '../../lib/http/data/data-request.ts';
+import type { Client } from '../../lib/http/request/client.ts';
 import { untilEverywhere, untilShown } from '../../lib/http/data/until-shown.ts';
 import { RequestHead } from '../../lib/http/request/request-head.ts';
 import { parseRequestTarget } from '../../lib/http/request/request-target.ts';
@@ -87,7 +88,7 @@ export class StampedCalls {
   async deleteKeys(prefix: string): Promise<string | undefined> {
     const { step } = this.#node;
     const request = requestOf('DELETE', '/keys');
-    for await (const _ of this.#node.deleteKeys({ prefix })) noteDoubt(request, step);
+    for await (const _ of this.#node.writes.deleteKeys({ prefix })) noteDoubt(request, step);
     return stepStamp(request, step);
   }
 
@@ -115,7 +116,7 @@ export class StampedCalls {
     const node = this.#node;
     const request = requestOf('GET', '/export');
     await untilShown(request, node, request.head.reading);
-    const table = await node.exportTable();
+    const table = await node.reads.exportTable();
     try {
       await untilEverywhere(request, node, table.position.lsn, '');
       const stamp = stepStamp(request, node.step);
@@ -134,7 +135,7 @@ export class StampedCalls {
     await untilShown(request, node, request.head.reading);
     const leaving = new AbortController();
     try {
-      const watch = await node.watch(
+      const watch = await node.watches.open(
         { prefixes: [], keys: [key], start: 'initial', hasValues: true },
         leaving.signal,
       );
@@ -166,7 +167,9 @@ export class StampedCalls {
 
   /** The simulated nodes answer forwarded writes without http/, and so without a stamp. */
   #refuseUnlessPrimary(): void {
-    if (this.#node.status().state !== 'primary') throw new ShiplogError('not-primary', 'this is no primary');
+    if (this.#node.report.status().state !== 'primary') {
+      throw new ShiplogError('not-primary', 'this is no primary');
+    }
   }
 
   /** @throws Error if the status is not among those expected. */
@@ -188,7 +191,7 @@ export class StampedCalls {
         resolve({ status, position, stamp: headers[STEP_HEADER], body: textOf(body) });
       };
       const keyEnd = rawKey.length;
-      this.#calls.carryOut(
+      this.#calls.execute(
         new DataRequest(call, head, { ...CLIENT, onAnswer }, bytes, 0, keyEnd, keyEnd, bytes.length),
       );
     });

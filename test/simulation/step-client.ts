@@ -139,7 +139,7 @@ export class StepClient {
 
   #pickPrimary(): SimulatedMachine {
     const { machines } = this.#world;
-    const primaries = machines.filter(({ node }) => node?.status().state === 'primary');
+    const primaries = machines.filter(({ node }) => node?.report.status().state === 'primary');
     return this.#random.pick(primaries.length > 0 ? primaries : machines);
   }
 

@@ -214,7 +214,7 @@ export class TruthFinder {
       ...keysOf(log),
       ...Array.from({ length: this.#world.plan.keyCount }, (_, index) => `k${index}`),
     ])) {
-      const found = node.read(key);
+      const found = node.reads.read(key);
       if (found !== undefined) table.set(key, { value: found.value, lsn: found.position.lsn });
     }
     return { nodeId: node.nodeId, log: loggedOf(frames, log), table, digest };

@@ -107,7 +107,7 @@ export class Upheavals {
     });
     if (own === undefined) return;
     await world.sleep(random.below(ABSENCE_MS));
-    const primary = world.machines.find((each) => each.node?.status().state === 'primary');
+    const primary = world.machines.find((each) => each.node?.report.status().state === 'primary');
     if (primary !== undefined && formerId !== undefined && random.chance(0.4)) {
       await this.#operators.forget(primary, formerId);
     }
@@ -125,7 +125,7 @@ export class Upheavals {
   async #copy(): Promise<void> {
     const world = this.#world;
     const random = this.#copyRandom;
-    const primary = world.machines.find((each) => each.node?.status().state === 'primary');
+    const primary = world.machines.find((each) => each.node?.report.status().state === 'primary');
     const replicas = world.machines.filter(
       (machine) => machine.node?.role === 'replica' && world.mayLoseDisk(machine),
     );

@@ -10,6 +10,7 @@ import type { WatchEvent } from '../../lib/data/watch/watcher.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { Connection } from './connection.ts';
 import type { World } from './world.ts';
+import { executeBatch } from '../../lib/data/write-api.ts';
 
 const PATIENCE_MS = 1_000;
 /** Writes during which it sometimes does not watch: the log moves on meanwhile. */
@@ -46,11 +47,11 @@ export class WatchingClient {
       condition: {},
     }));
     for (let left = count; left > 0; left -= 1) {
-      const primaries = this.#world.machines.filter(({ node }) => node?.status().state === 'primary');
+      const primaries = this.#world.machines.filter(({ node }) => node?.report.status().state === 'primary');
       if (primaries.length > 0) {
         await this.#connection.call(
           this.#random.pick(primaries),
-          (node) => node.writeBatch(writes),
+          (node) => executeBatch(node.writes, writes),
           PATIENCE_MS,
         );
       }
@@ -80,7 +81,7 @@ export class WatchingClient {
     const leaving = new AbortController();
     const events: WatchEvent[] = [];
     try {
-      const watch = await node.watch(
+      const watch = await node.watches.open(
         { prefixes: [], keys: [`${this.#prefix}x`, `${this.#prefix}y`], start, hasValues: true },
         leaving.signal,
       );

@@ -21,6 +21,7 @@ import type { SimulationPlan } from './plan.ts';
 import { Reigns } from './reigns.ts';
 import { type MachineConfig, SimulatedMachine, isProgramError } from './simulated-machine.ts';
 import type { Trace } from './trace.ts';
+import { executeSingle } from '../support/execute.ts';
 
 /** What the target of a promotion wrote to its log when it was about to open the epoch. */
 export interface PromotionRecord {
@@ -173,7 +174,7 @@ export class World {
   mayLoseDisk(machine: SimulatedMachine): boolean {
     if (machine.isHeldDown || (this.#victim ?? machine) !== machine) return false;
     return this.machines.some(
-      (each) => each !== machine && each.node?.health().ok === true && !each.isHeldDown,
+      (each) => each !== machine && each.node?.report.health().ok === true && !each.isHeldDown,
     );
   }
 
@@ -247,13 +248,13 @@ export class World {
     const client = `settlement${id}`;
     const key = 'rest';
     const value = String(id);
-    const direct = this.machines.filter(({ node }) => node?.status().upstream?.url === primary.url);
+    const direct = this.machines.filter(({ node }) => node?.report.status().upstream?.url === primary.url);
     const ack = direct.length === this.machines.length - 1 ? 'all' : direct.length;
     const invokedAt = this.trace.event(client, `write #${id} ${key} ack=${ack} at ${primary.name}`);
     const nodeId = primary.node?.nodeId ?? primary.name;
     const outcome = await new Connection(this, 'http://operator').call(
       primary,
-      (node) => node.write({ kind: 'put', key, value }, {}, { ack, timeoutMs: 5_000 }),
+      (node) => executeSingle(node.writes, { kind: 'put', key, value }, {}, { ack, timeoutMs: 5_000 }),
       10_000,
     );
     const result =
@@ -318,7 +319,7 @@ export class World {
 
   /** Whatever befell them, they are nodes of one cluster. */
   judgeClusters(): void {
-    const clusterIds = new Set(this.machines.flatMap(({ node }) => node?.status().clusterId ?? []));
+    const clusterIds = new Set(this.machines.flatMap(({ node }) => node?.report.status().clusterId ?? []));
     if (clusterIds.size > 1 && !this.#isFound('two-clusters')) {
       this.violate(
         'two-clusters',

@@ -56,7 +56,7 @@ describe('the proof that a node is alive', () => {
     const ofReplica = new SlowDisk();
     const replica = cluster.machine('replica', { follow: primary.url }, ofReplica.options);
     await replica.start();
-    await cluster.clock.untilTrue(() => replica.node.health().ok);
+    await cluster.clock.untilTrue(() => replica.node.report.health().ok);
     for (const [machine, disk] of [
       [primary, slow],
       [replica, ofReplica],
@@ -64,14 +64,14 @@ describe('the proof that a node is alive', () => {
       // What was committed before was proof enough.
       expect(await isProven(machine)).to.equal(true);
       await cluster.clock.advance(5_000);
-      const { log, positions } = machine.node.status();
+      const { log, positions } = machine.node.report.status();
       expect(disk.writes.length).to.be.above(0);
       expect(await isProven(machine)).to.equal(true);
       expect(disk.writes).to.deep.equal(['write-probe']);
       disk.hang();
       expect(await isProven(machine, 60_000)).to.equal(false);
       disk.goOn();
-      expect(machine.node.status()).to.deep.include({ log, positions });
+      expect(machine.node.report.status()).to.deep.include({ log, positions });
       expect([...machine.disk.contents('/data/node').keys()]).to.not.include('write-probe');
     }
     await cluster.stopAll();
@@ -110,7 +110,7 @@ describe('the proof that a node is alive', () => {
   it('needs no write where none is taken: a restart would not help a node that has no data yet', async () => {
     const replica = cluster.machine('replica', { follow: 'http://nobody' }, slow.options);
     await replica.start();
-    expect(replica.node.status().state).to.equal('bootstrapping');
+    expect(replica.node.report.status().state).to.equal('bootstrapping');
     slow.hang();
     expect(await isProven(replica)).to.equal(true);
     slow.goOn();

@@ -5,7 +5,7 @@ import type { Machine } from './memory-cluster.ts';
 /** One primary, nobody promised, and everybody shows the same position. */
 export function areAllEqual(machines: readonly Machine[]): boolean {
   if (!machines.every(({ isRunning }) => isRunning)) return false;
-  const statuses = machines.map(({ node }) => node.status());
+  const statuses = machines.map(({ node }) => node.report.status());
   const isQuiet = statuses.every(
     ({ state, promise }) => (state === 'primary' || state === 'following') && promise === null,
   );
@@ -18,7 +18,7 @@ export function areAllEqual(machines: readonly Machine[]): boolean {
 
 /** Of log and table, as `shiplog verify URL URL` compares them. */
 export async function digestOf({ node }: Machine): Promise<string> {
-  const { lsn } = node.visiblePosition();
+  const { lsn } = node.reads.visiblePosition();
   const response = await node.servePeer({ method: 'GET', target: `/peer/digest?at=${lsn}`, headers: {} });
   return (await readBody(response.body, 10_000)).toString('utf8').trim();
 }

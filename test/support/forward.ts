@@ -31,10 +31,10 @@ export function told(begin: (listener: ForwardListener) => void): Promise<Forwar
 }
 
 export function forwardBy(
-  node: Pick<NodeApi, 'forward'>,
+  node: Pick<NodeApi, 'routing'>,
   primaryUrl: string,
   write: ForwardedWrite,
   durability?: WriteDurability,
 ): Promise<Forwarded> {
-  return told((listener) => node.forward(primaryUrl, write, listener, durability));
+  return told((listener) => node.routing.forward(primaryUrl, write, listener, durability));
 }

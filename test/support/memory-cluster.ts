@@ -21,6 +21,7 @@ import { MemoryStores } from './memory-stores.ts';
 import { noMetrics } from './no-metrics.ts';
 import { SeededRandom } from './seeded-random.ts';
 import { serveSnapshotOf } from './snapshot-route.ts';
+import { executeSingle } from './execute.ts';
 
 export class MemoryCluster {
   readonly clock = new FakeClock();
@@ -56,7 +57,7 @@ export class MemoryCluster {
     await primary.start();
     const replica = cluster.machine('replica', { ...options, follow: primary.url });
     await replica.start();
-    await cluster.clock.untilTrue(() => replica.node.health().ok);
+    await cluster.clock.untilTrue(() => replica.node.report.health().ok);
     return { cluster, primary, replica };
   }
 
@@ -224,11 +225,11 @@ export class Machine {
   }
 
   put(key: string, value: string): Promise<unknown> {
-    return this.node.write({ kind: 'put', key, value }, {});
+    return executeSingle(this.node.writes, { kind: 'put', key, value }, {});
   }
 
   get(key: string): string | undefined {
-    return this.node.read(key)?.value;
+    return this.node.reads.read(key)?.value;
   }
 
   /** Writes `count` keys, some at a time, and returns when all are durable. */
@@ -253,11 +254,15 @@ export function handlerOf(node: Node): (request: TransportRequest) => Promise<Tr
     if (path === '/snapshot') return await serveSnapshotOf(node, request);
     if (path.startsWith('/peer/')) return await node.servePeer(request);
     if (path === '/status') {
-      return { status: 200, headers: {}, body: once(Buffer.from(JSON.stringify(node.status()))) };
+      return { status: 200, headers: {}, body: once(Buffer.from(JSON.stringify(node.report.status()))) };
     }
     if (path.startsWith('/set/') && request.method === 'POST') {
       const value = Buffer.from(request.body as Uint8Array).toString('utf8');
-      const result = await node.write({ kind: 'put', key: path.slice('/set/'.length), value }, {});
+      const result = await executeSingle(
+        node.writes,
+        { kind: 'put', key: path.slice('/set/'.length), value },
+        {},
+      );
       if (result.outcome !== 'written') throw new ShiplogError('internal', result.outcome);
       return {
         status: 200,

@@ -80,9 +80,9 @@ export async function openCopy(
 async function tableOf(node: Node, atLsn: number): Promise<TableAt> {
   const deadlineMs = performance.now() + CATCH_UP_MS;
   const isThere = (): boolean =>
-    node.visiblePosition().lsn >= atLsn && node.status().state !== 'bootstrapping';
+    node.reads.visiblePosition().lsn >= atLsn && node.report.status().state !== 'bootstrapping';
   while (!isThere() && performance.now() < deadlineMs) await sleep(POLL_INTERVAL_MS);
-  const { lsn } = node.visiblePosition();
+  const { lsn } = node.reads.visiblePosition();
   const response = await node.servePeer({ method: 'GET', target: `/peer/digest?at=${lsn}`, headers: {} });
   return { lsn, digest: (await readBody(response.body, DIGEST_BYTES_MAX)).toString('utf8').trim() };
 }

@@ -2,7 +2,8 @@ import { expect } from 'chai';
 import * as fc from 'fast-check';
 import type { AckLevel } from '../../lib/protocol/ack-level.ts';
 import { ShiplogError } from '../../lib/base/errors.ts';
-import { Acknowledgements, type ReplicaLevel } from '../../lib/write/acknowledgements.ts';
+import { Acknowledgements } from '../../lib/write/acknowledgements.ts';
+import type { ReplicaLevel } from '../../lib/write/ack-policy.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { FakeClock } from '../support/fake-clock.ts';
 

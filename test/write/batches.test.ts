@@ -1,11 +1,12 @@
 import { expect } from 'chai';
 import { ShiplogError } from '../../lib/base/errors.ts';
 import { LIMITS } from '../../lib/base/limits.ts';
-import type { BatchedOperation, BatchOutcome } from '../../lib/write/queued-writes.ts';
+import type { BatchedOperation, BatchOutcome } from '../../lib/write/commit-request.ts';
 import { type EncodedPuts, encodeOperations, operationsOf } from '../../lib/protocol/operation-codec.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { row } from '../support/log-writer.ts';
 import { CommitUnderTest, Gate, watch } from './commit-under-test.ts';
+import { commitBatch, commitPlainBatch } from '../support/execute.ts';
 
 const put = (key: string, value = 'v', condition?: BatchedOperation['condition']): BatchedOperation => ({
   operation: { kind: 'put', key, value },
@@ -38,9 +39,9 @@ describe('a batch of encoded puts in group commit', () => {
     const test = await CommitUnderTest.create();
     const outcomes = [
       test.put('before', 'v'),
-      test.groupCommit.submitPuts(puts('a', 'b')),
+      commitPlainBatch(test.groupCommit, puts('a', 'b')),
       test.delete('a'),
-      test.groupCommit.submitPuts(puts('c')),
+      commitPlainBatch(test.groupCommit, puts('c')),
     ];
     expect(await test.clock.until(Promise.all(outcomes))).to.deep.equal([
       { outcome: 'written', lsn: 2 },
@@ -56,9 +57,9 @@ describe('a batch of encoded puts in group commit', () => {
     const test = await CommitUnderTest.create();
     const { groupCommit } = test;
     const outcomes = [
-      groupCommit.submitPuts(puts('a', 'b'), { request }),
-      groupCommit.submitPuts(puts('a', 'b'), { request }),
-      groupCommit.submitBatch([put('a'), put('b')], { request }),
+      commitPlainBatch(groupCommit, puts('a', 'b'), { request }),
+      commitPlainBatch(groupCommit, puts('a', 'b'), { request }),
+      commitBatch(groupCommit, [put('a'), put('b')], { request }),
     ];
     const first = { outcome: 'written', lsns: [2, 3], endLsn: 3 };
     expect(await test.clock.until(Promise.all(outcomes))).to.deep.equal([
@@ -77,13 +78,13 @@ describe('a batch of encoded puts in group commit', () => {
     });
     syncs.close();
     const [synced, taken] = [
-      watch(test.groupCommit.submitPuts(puts('a'))),
-      watch(test.groupCommit.submitPuts(puts('b', 'c'), { awaitsSync: false })),
+      watch(commitPlainBatch(test.groupCommit, puts('a'))),
+      watch(commitPlainBatch(test.groupCommit, puts('b', 'c'), { awaitsSync: false })),
     ];
     await test.clock.settle();
     expect([synced.isSettled, taken.value]).to.deep.equal([
       false,
-      { outcome: 'taken', isWritten: [true, true] },
+      { outcome: 'accepted', isWritten: [true, true] },
     ]);
     syncs.open();
     await test.clock.settle();
@@ -94,7 +95,9 @@ describe('a batch of encoded puts in group commit', () => {
     const test = await CommitUnderTest.create();
     test.refusalOfPuts = () => Promise.resolve(new ShiplogError('disk-full', 'no room'));
     expect(
-      await rejectionOf(test.clock.until(test.groupCommit.submitPuts(puts('a'), { awaitsSync: false }))),
+      await rejectionOf(
+        test.clock.until(commitPlainBatch(test.groupCommit, puts('a'), { awaitsSync: false })),
+      ),
     ).to.include({ code: 'disk-full' });
     expect([test.table.get('a'), test.groupCommit.queueBytes]).to.deep.equal([undefined, 0]);
   });
@@ -104,8 +107,8 @@ describe('a batch in group commit', () => {
   it('is one frame of its own with consecutive LSNs, whoever else is in its group', async () => {
     const test = await CommitUnderTest.create();
     const single = test.put('before', 'v');
-    const batch = test.groupCommit.submitBatch([put('a'), put('b'), del('a')]);
-    const second = test.groupCommit.submitBatch([put('c')]);
+    const batch = commitBatch(test.groupCommit, [put('a'), put('b'), del('a')]);
+    const second = commitBatch(test.groupCommit, [put('c')]);
     const after = test.put('after', 'v');
     expect(await test.clock.until(batch)).to.deep.equal({ outcome: 'written', lsns: [3, 4, 5], endLsn: 5 });
     expect(await Promise.all([single, second, after])).to.deep.equal([
@@ -121,7 +124,7 @@ describe('a batch in group commit', () => {
   it('takes a key several times, in order, and leaves deletes of nothing out', async () => {
     const test = await CommitUnderTest.create();
     const outcome = await test.clock.until(
-      test.groupCommit.submitBatch([del('k'), put('k', '1'), del('k'), del('k'), put('k', '2')]),
+      commitBatch(test.groupCommit, [del('k'), put('k', '1'), del('k'), del('k'), put('k', '2')]),
     );
     expect(outcome).to.deep.equal({ outcome: 'written', lsns: [null, 2, 3, null, 4], endLsn: 4 });
     expect(test.table.get('k')).to.deep.equal(row('2', 4));
@@ -134,7 +137,7 @@ describe('a batch in group commit', () => {
       delay: (call) => (call.name === 'sync' ? syncs.pass() : Promise.resolve()),
     });
     syncs.open();
-    expect(await test.clock.until(test.groupCommit.submitBatch([del('x'), del('y')]))).to.deep.equal({
+    expect(await test.clock.until(commitBatch(test.groupCommit, [del('x'), del('y')]))).to.deep.equal({
       outcome: 'written',
       lsns: [null, null],
       endLsn: 1,
@@ -142,7 +145,7 @@ describe('a batch in group commit', () => {
     await test.clock.until(test.put('k', 'v'));
     syncs.close();
     const deleted = watch(test.delete('k'));
-    const batch = watch(test.groupCommit.submitBatch([del('k')]));
+    const batch = watch(commitBatch(test.groupCommit, [del('k')]));
     await test.clock.settle();
     expect([deleted.isSettled, batch.isSettled]).to.deep.equal([false, false]);
     syncs.open();
@@ -154,7 +157,7 @@ describe('a batch in group commit', () => {
     const test = await CommitUnderTest.create();
     await test.clock.until(test.put('there', 'v'));
     const outcome = await test.clock.until(
-      test.groupCommit.submitBatch([
+      commitBatch(test.groupCommit, [
         put('new', 'v', (lsn) => lsn === null),
         put('there', 'w', (lsn) => lsn === 1),
         put('more'),
@@ -174,11 +177,11 @@ describe('a batch in group commit', () => {
     const seen: (number | null)[] = [];
     const see = (lsn: number | null): boolean => seen.push(lsn) > 0;
     const first = test.put('k', '1');
-    const second = test.groupCommit.submitBatch([put('k', '2', see), put('k', '3', see)]);
+    const second = commitBatch(test.groupCommit, [put('k', '2', see), put('k', '3', see)]);
     expect(await test.clock.until(second)).to.deep.equal({ outcome: 'written', lsns: [3, 4], endLsn: 4 });
     expect([await first, seen]).to.deep.equal([{ outcome: 'written', lsn: 2 }, [2, 2]]);
     const both = await test.clock.until(
-      Promise.all([1, 2].map(() => test.groupCommit.submitBatch([put('once', 'v', (lsn) => lsn === null)]))),
+      Promise.all([1, 2].map(() => commitBatch(test.groupCommit, [put('once', 'v', (lsn) => lsn === null)]))),
     );
     expect(both.map(({ outcome }) => outcome)).to.deep.equal(['written', 'precondition-failed']);
   });
@@ -189,8 +192,8 @@ describe('a batch in group commit', () => {
     const outcomes = await test.clock.until(
       Promise.all([
         test.put('a', half),
-        test.groupCommit.submitBatch([put('b', half), put('c', 'v')]),
-        test.groupCommit.submitBatch([put('d', half), put('e', 'v')]),
+        commitBatch(test.groupCommit, [put('b', half), put('c', 'v')]),
+        commitBatch(test.groupCommit, [put('d', half), put('e', 'v')]),
       ]),
     );
     expect(
@@ -206,17 +209,19 @@ describe('a batch in group commit', () => {
   it('is refused beyond the bounds of a frame, but for a single operation', async () => {
     const test = await CommitUnderTest.create();
     const half = 'x'.repeat(LIMITS.batchBytesMax / 2);
-    expect(await rejectionOf(test.groupCommit.submitBatch([put('a', half), put('b', half)]))).to.include({
+    expect(await rejectionOf(commitBatch(test.groupCommit, [put('a', half), put('b', half)]))).to.include({
       code: 'batch-too-large',
       status: 413,
     });
     const many = Array.from({ length: LIMITS.batchOperationsMax + 1 }, (_, index) => put(`k${index}`));
-    expect(await rejectionOf(test.groupCommit.submitBatch(many))).to.include({ code: 'batch-too-large' });
+    expect(await rejectionOf(commitBatch(test.groupCommit, many))).to.include({ code: 'batch-too-large' });
     expect(test.groupCommit.queueBytes).to.equal(0);
-    expect((await test.clock.until(test.groupCommit.submitBatch(many.slice(1)))).outcome).to.equal('written');
+    expect((await test.clock.until(commitBatch(test.groupCommit, many.slice(1)))).outcome).to.equal(
+      'written',
+    );
     expect((await framesOf(test)).map((frame) => frame.length)).to.deep.equal([LIMITS.batchOperationsMax]);
     expect(
-      (await test.clock.until(test.groupCommit.submitBatch([put('large', half + half)]))).outcome,
+      (await test.clock.until(commitBatch(test.groupCommit, [put('large', half + half)]))).outcome,
     ).to.equal('written');
   });
 
@@ -227,10 +232,10 @@ describe('a batch in group commit', () => {
     });
     void test.put('a', 'v');
     await test.clock.settle();
-    const batch = test.groupCommit.submitBatch([put('b'), put('c'), del('none')]);
+    const batch = commitBatch(test.groupCommit, [put('b'), put('c'), del('none')]);
     expect(test.groupCommit.queueOperations).to.equal(3);
     test.queueBytesMax = test.groupCommit.queueBytes;
-    expect(await rejectionOf(test.groupCommit.submitBatch([put('d')]))).to.include({ code: 'overloaded' });
+    expect(await rejectionOf(commitBatch(test.groupCommit, [put('d')]))).to.include({ code: 'overloaded' });
     syncs.open();
     await test.clock.until(batch);
     expect([test.groupCommit.queueOperations, test.groupCommit.queueBytes]).to.deep.equal([0, 0]);
@@ -241,10 +246,10 @@ describe('a batch in group commit', () => {
     const test = await CommitUnderTest.create({
       onCall: (call) => (isFull && call.name === 'writeAt' ? { kind: 'error', code: 'ENOSPC' } : undefined),
     });
-    const full = await rejectionOf(test.clock.until(test.groupCommit.submitBatch([put('a'), put('b')])));
+    const full = await rejectionOf(test.clock.until(commitBatch(test.groupCommit, [put('a'), put('b')])));
     expect(full).to.have.property('code', 'disk-full');
     isFull = false;
-    const lost = test.groupCommit.submitBatch([put('a'), put('b')]);
+    const lost = commitBatch(test.groupCommit, [put('a'), put('b')]);
     test.epoch = undefined;
     expect(await rejectionOf(test.clock.until(lost))).to.include({ code: 'not-primary' });
     expect(test.wal.end.lsn).to.equal(1);
@@ -255,9 +260,9 @@ describe('a batch in group commit', () => {
     const test = await CommitUnderTest.create({
       delay: (call) => (call.name === 'sync' ? syncs.pass() : Promise.resolve()),
     });
-    const batch = watch(test.groupCommit.submitBatch([put('a'), del('none')], { awaitsSync: false }));
+    const batch = watch(commitBatch(test.groupCommit, [put('a'), del('none')], { awaitsSync: false }));
     await test.clock.settle();
-    expect(batch.value).to.deep.equal({ outcome: 'taken', isWritten: [true, false] });
+    expect(batch.value).to.deep.equal({ outcome: 'accepted', isWritten: [true, false] });
     expect(test.table.get('a')).to.equal(undefined);
     syncs.open();
     await test.clock.settle();

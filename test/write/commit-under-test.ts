@@ -6,7 +6,7 @@ import { EpochHistory, type EpochRef } from '../../lib/protocol/epoch-history.ts
 import { LIMITS } from '../../lib/base/limits.ts';
 import { Committer } from '../../lib/storage/committer.ts';
 import { GroupCommit, type GroupCommitOptions } from '../../lib/write/group-commit.ts';
-import type { CommitCondition, CommitOutcome } from '../../lib/write/queued-writes.ts';
+import type { CommitCondition, CommitOutcome } from '../../lib/write/commit-request.ts';
 import { ClusterTime } from '../../lib/storage/table/cluster-time.ts';
 import { VisibleTable } from '../../lib/storage/table/visible-table.ts';
 import { type Logger, SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
@@ -17,6 +17,7 @@ import { type DiskCall, type DiskFault, MemoryDisk } from '../support/memory-dis
 import { MemoryStore } from '../support/memory-store.ts';
 import { noMetrics } from '../support/no-metrics.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
+import { commitSingle } from '../support/execute.ts';
 
 const CLUSTER_ID = 'c1'.repeat(16);
 export const EPOCH: EpochRef = { number: 1, id: '1e'.repeat(16) };
@@ -167,11 +168,11 @@ export class CommitUnderTest {
   }
 
   put(key: string, value: string, condition?: CommitCondition): Promise<CommitOutcome> {
-    return this.groupCommit.submit({ kind: 'put', key, value }, condition);
+    return commitSingle(this.groupCommit, { kind: 'put', key, value }, condition);
   }
 
   delete(key: string, condition?: CommitCondition): Promise<CommitOutcome> {
-    return this.groupCommit.submit({ kind: 'delete', key }, condition);
+    return commitSingle(this.groupCommit, { kind: 'delete', key }, condition);
   }
 
   /** Calls of one name on files of the log. */

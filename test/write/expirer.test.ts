@@ -3,6 +3,7 @@ import { Expirer } from '../../lib/write/expirer.ts';
 import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
 import { operationsOf } from '../../lib/protocol/operation-codec.ts';
 import { CommitUnderTest } from './commit-under-test.ts';
+import { commitSingle } from '../support/execute.ts';
 
 async function expirerUnderTest() {
   const test = await CommitUnderTest.create();
@@ -18,7 +19,7 @@ async function expirerUnderTest() {
     onSecond: () => (state.seconds += 1),
   });
   const setFor = (key: string, ttlMs: number): Promise<unknown> =>
-    groupCommit.submit({ kind: 'timed-put', key, value: 'v', expiry: { ttlMs } });
+    commitSingle(groupCommit, { kind: 'timed-put', key, value: 'v', expiry: { ttlMs } });
   /** Of the log from there on. */
   const deletesAfter = async (lsn: number): Promise<readonly (readonly string[])[]> => {
     const frames: string[][] = [];

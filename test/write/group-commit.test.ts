@@ -6,6 +6,7 @@ import { rejectionOf } from '../env/rejection.ts';
 import { nextEpoch } from '../storage/wal/wal-under-test.ts';
 import { row } from '../support/log-writer.ts';
 import { CommitUnderTest, Gate, watch } from './commit-under-test.ts';
+import { commitBatch, commitSingle } from '../support/execute.ts';
 
 describe('group commit', () => {
   it('writes and syncs once per group, and the next group gathers meanwhile', async () => {
@@ -170,20 +171,24 @@ describe('group commit', () => {
     await test.clock.until(test.put('key', 'value'));
     syncs.close();
     const plain = watch(
-      test.groupCommit.submit({ kind: 'put', key: 'key', value: 'next' }, undefined, { awaitsSync: false }),
+      commitSingle(test.groupCommit, { kind: 'put', key: 'key', value: 'next' }, undefined, {
+        awaitsSync: false,
+      }),
     );
     await Promise.resolve();
-    expect(plain.value).to.deep.equal({ outcome: 'taken' });
+    expect(plain.value).to.deep.equal({ outcome: 'accepted' });
     const refused = watch(
-      test.groupCommit.submit({ kind: 'put', key: 'other', value: 'x' }, () => false, { awaitsSync: false }),
+      commitSingle(test.groupCommit, { kind: 'put', key: 'other', value: 'x' }, () => false, {
+        awaitsSync: false,
+      }),
     );
     const deleted = watch(
-      test.groupCommit.submit({ kind: 'delete', key: 'key' }, undefined, { awaitsSync: false }),
+      commitSingle(test.groupCommit, { kind: 'delete', key: 'key' }, undefined, { awaitsSync: false }),
     );
     await test.clock.settle();
     expect([refused.value?.outcome, deleted.value]).to.deep.equal([
       'precondition-failed',
-      { outcome: 'taken' },
+      { outcome: 'accepted' },
     ]);
     expect(test.table.get('key')?.value, 'nothing that is not durable can be read').to.equal('value');
     syncs.open();
@@ -248,7 +253,7 @@ describe('group commit', () => {
 
   it('counts a derived write against the bound of the queue before it is encoded', async () => {
     const test = await CommitUnderTest.create();
-    const writing = test.groupCommit.submit({
+    const writing = commitSingle(test.groupCommit, {
       kind: 'timed-put',
       key: 'a',
       value: 'x'.repeat(500),
@@ -280,8 +285,8 @@ describe('group commit', () => {
     const outcomes = Promise.allSettled([
       test.put('a', '2'),
       test.delete('a'),
-      test.groupCommit.submitBatch(deletes),
-      test.groupCommit.submitBatch([...deletes, put]),
+      commitBatch(test.groupCommit, deletes),
+      commitBatch(test.groupCommit, [...deletes, put]),
     ]);
     expect((await test.clock.until(outcomes)).map(({ status }) => status)).to.deep.equal([
       'rejected',
@@ -295,7 +300,7 @@ describe('group commit', () => {
       undefined,
       undefined,
     ]);
-    const untold = test.groupCommit.submit({ kind: 'put', key: 'd', value: '3' }, undefined, {
+    const untold = commitSingle(test.groupCommit, { kind: 'put', key: 'd', value: '3' }, undefined, {
       awaitsSync: false,
     });
     expect(await rejectionOf(test.clock.until(untold)), 'also where the sync is not waited for').to.include({

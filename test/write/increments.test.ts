@@ -1,8 +1,9 @@
 import { expect } from 'chai';
 import type { RequestedOperation } from '../../lib/protocol/requested-operation.ts';
-import type { BatchedOperation } from '../../lib/write/queued-writes.ts';
+import type { BatchedOperation } from '../../lib/write/commit-request.ts';
 import { row } from '../support/log-writer.ts';
 import { CommitUnderTest, Gate, watch } from './commit-under-test.ts';
+import { commitBatch, commitSingle } from '../support/execute.ts';
 
 const incr = (key: string, by = 1n, max?: bigint): RequestedOperation => ({
   kind: 'increment',
@@ -18,7 +19,7 @@ describe('increments in group commit', () => {
     await test.clock.until(test.put('hits', '5'));
     const before = test.count('sync');
     const outcomes = await test.clock.until(
-      Promise.all(Array.from({ length: 1_000 }, () => test.groupCommit.submit(incr('hits')))),
+      Promise.all(Array.from({ length: 1_000 }, () => commitSingle(test.groupCommit, incr('hits')))),
     );
     expect(
       outcomes.map((outcome) => outcome.outcome === 'written' && [outcome.lsn, outcome.count]),
@@ -30,19 +31,19 @@ describe('increments in group commit', () => {
   it('see what the same group sets, deletes and counts in batches before them', async () => {
     const test = await CommitUnderTest.create();
     const writes = [
-      test.groupCommit.submit(incr('k')),
+      commitSingle(test.groupCommit, incr('k')),
       test.put('k', '10'),
-      test.groupCommit.submit(incr('k')),
-      test.groupCommit.submitBatch([
+      commitSingle(test.groupCommit, incr('k')),
+      commitBatch(test.groupCommit, [
         each(incr('k', 4n)),
         each({ kind: 'delete', key: 'k' }),
         each(incr('k', -2n)),
         each(incr('k')),
         each({ kind: 'delete', key: 'none' }),
       ]),
-      test.groupCommit.submit(incr('k')),
+      commitSingle(test.groupCommit, incr('k')),
       test.delete('k'),
-      test.groupCommit.submit(incr('k')),
+      commitSingle(test.groupCommit, incr('k')),
     ];
     const outcomes = await test.clock.until(Promise.all(writes));
     expect(outcomes).to.deep.equal([
@@ -72,10 +73,10 @@ describe('increments in group commit', () => {
     const test = await CommitUnderTest.create({
       delay: (call) => (call.name === 'sync' ? syncs.pass() : Promise.resolve()),
     });
-    const first = watch(test.groupCommit.submit(incr('k', 1n, 1n)));
-    const second = watch(test.groupCommit.submit(incr('k', 1n, 1n)));
+    const first = watch(commitSingle(test.groupCommit, incr('k', 1n, 1n)));
+    const second = watch(commitSingle(test.groupCommit, incr('k', 1n, 1n)));
     const batch = watch(
-      test.groupCommit.submitBatch([
+      commitBatch(test.groupCommit, [
         each({ kind: 'put', key: 'other', value: 'v' }),
         each(incr('k', 1n, 1n)),
       ]),
@@ -88,7 +89,7 @@ describe('increments in group commit', () => {
     expect(second.value).to.deep.include({ outcome: 'not-counted', restsOnLsn: 2 });
     expect(batch.value).to.deep.include({ outcome: 'not-counted', index: 1, restsOnLsn: 2 });
     expect([test.table.get('other'), test.table.get('k')]).to.deep.equal([undefined, row('1', 2)]);
-    expect(await test.clock.until(test.groupCommit.submit(incr('k', 1n, 1n)))).to.deep.include({
+    expect(await test.clock.until(commitSingle(test.groupCommit, incr('k', 1n, 1n)))).to.deep.include({
       outcome: 'not-counted',
       restsOnLsn: 2,
     });
@@ -96,16 +97,18 @@ describe('increments in group commit', () => {
 
   it('are judged by a condition, too, and answered before the sync where nobody waits for it', async () => {
     const test = await CommitUnderTest.create();
-    expect(await test.clock.until(test.groupCommit.submit(incr('k'), (lsn) => lsn !== null))).to.deep.equal({
+    expect(
+      await test.clock.until(commitSingle(test.groupCommit, incr('k'), (lsn) => lsn !== null)),
+    ).to.deep.equal({
       outcome: 'precondition-failed',
       currentLsn: null,
       restsOnLsn: 1,
     });
     expect(
-      await test.clock.until(test.groupCommit.submit(incr('k'), undefined, { awaitsSync: false })),
-    ).to.deep.equal({ outcome: 'taken', count: '1' });
+      await test.clock.until(commitSingle(test.groupCommit, incr('k'), undefined, { awaitsSync: false })),
+    ).to.deep.equal({ outcome: 'accepted', count: '1' });
     expect(
-      await test.clock.until(test.groupCommit.submitBatch([each(incr('k'))], { awaitsSync: false })),
-    ).to.deep.equal({ outcome: 'taken', isWritten: [true], counts: new Map([[0, '2']]) });
+      await test.clock.until(commitBatch(test.groupCommit, [each(incr('k'))], { awaitsSync: false })),
+    ).to.deep.equal({ outcome: 'accepted', isWritten: [true], counts: new Map([[0, '2']]) });
   });
 });

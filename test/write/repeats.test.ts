@@ -2,9 +2,10 @@ import { expect } from 'chai';
 import type { IdempotentRequest } from '../../lib/protocol/idempotency-record.ts';
 import { operationsOf } from '../../lib/protocol/operation-codec.ts';
 import type { RequestedOperation } from '../../lib/protocol/requested-operation.ts';
-import type { BatchedOperation, CommitCondition } from '../../lib/write/queued-writes.ts';
+import type { BatchedOperation, CommitCondition } from '../../lib/write/commit-request.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { CommitUnderTest, watch } from './commit-under-test.ts';
+import { commitBatch, commitSingle } from '../support/execute.ts';
 
 const request = (id: string, fingerprint = '0'): IdempotentRequest => ({
   requestId: id.repeat(32),
@@ -30,8 +31,8 @@ describe('a request that comes again', () => {
     operation: RequestedOperation,
     id: string,
     condition?: CommitCondition,
-  ): ReturnType<CommitUnderTest['groupCommit']['submit']> =>
-    test.clock.until(test.groupCommit.submit(operation, condition, { request: request(id) }));
+  ): ReturnType<typeof commitSingle> =>
+    test.clock.until(commitSingle(test.groupCommit, operation, condition, { request: request(id) }));
 
   it('is carried out once, and gets its first answer again, whatever has happened since', async () => {
     expect(await submit(incr('n'), 'a')).to.deep.equal({ outcome: 'written', lsn: 2, count: '1' });
@@ -69,10 +70,10 @@ describe('a request that comes again', () => {
 
   it('waits while the first one is under way', async () => {
     const both = [
-      test.groupCommit.submit(incr('n'), undefined, { request: request('a') }),
-      test.groupCommit.submit(incr('n'), undefined, { request: request('a') }),
+      commitSingle(test.groupCommit, incr('n'), undefined, { request: request('a') }),
+      commitSingle(test.groupCommit, incr('n'), undefined, { request: request('a') }),
     ];
-    const another = test.groupCommit.submit(incr('n'));
+    const another = commitSingle(test.groupCommit, incr('n'));
     expect(await test.clock.until(Promise.all([...both, another]))).to.deep.equal([
       { outcome: 'written', lsn: 2, count: '1' },
       { outcome: 'written', lsn: 2, count: '1', isReplayed: true },
@@ -91,18 +92,17 @@ describe('a request that comes again', () => {
   it('and is another one is refused, and changes nothing', async () => {
     await submit(put('k', '1'), 'a');
     const error = await rejectionOf(
-      test.clock.until(test.groupCommit.submit(put('k', '2'), undefined, { request: request('a', '1') })),
+      test.clock.until(
+        commitSingle(test.groupCommit, put('k', '2'), undefined, { request: request('a', '1') }),
+      ),
     );
     expect(error).to.include({ code: 'idempotency-key-reused' });
     expect(test.table.get('k')?.value).to.equal('1');
   });
 
   it('may be a batch', async () => {
-    const batch = (
-      id: string,
-      ...operations: readonly BatchedOperation[]
-    ): ReturnType<CommitUnderTest['groupCommit']['submitBatch']> =>
-      test.clock.until(test.groupCommit.submitBatch(operations, { request: request(id) }));
+    const batch = (id: string, ...operations: readonly BatchedOperation[]): ReturnType<typeof commitBatch> =>
+      test.clock.until(commitBatch(test.groupCommit, operations, { request: request(id) }));
     const written = [{ operation: put('a', '1') }, { operation: del('none') }, { operation: incr('a') }];
     const first = { outcome: 'written', lsns: [2, null, 3], endLsn: 3, counts: new Map([[2, '2']]) };
     expect(await batch('a', ...written)).to.deep.equal(first);
@@ -123,9 +123,9 @@ describe('a request that comes again', () => {
   });
 
   it('may be answered before the sync, and is written once all the same', async () => {
-    const early = (): ReturnType<CommitUnderTest['groupCommit']['submit']> =>
-      test.groupCommit.submit(incr('n'), undefined, { awaitsSync: false, request: request('a') });
-    expect(await test.clock.until(early())).to.deep.equal({ outcome: 'taken', count: '1' });
+    const early = (): ReturnType<typeof commitSingle> =>
+      commitSingle(test.groupCommit, incr('n'), undefined, { awaitsSync: false, request: request('a') });
+    expect(await test.clock.until(early())).to.deep.equal({ outcome: 'accepted', count: '1' });
     await test.clock.settle();
     expect(await test.clock.until(early())).to.deep.equal({
       outcome: 'written',
@@ -140,8 +140,8 @@ describe('a request that comes again', () => {
     const full = new Error('full');
     test.refusalOfPuts = () => Promise.resolve(full as never);
     const [repeat, other] = [
-      watch(test.groupCommit.submit(put('k'), undefined, { request: request('a') })),
-      watch(test.groupCommit.submit(put('k'), undefined, { request: request('b') })),
+      watch(commitSingle(test.groupCommit, put('k'), undefined, { request: request('a') })),
+      watch(commitSingle(test.groupCommit, put('k'), undefined, { request: request('b') })),
     ];
     await test.clock.settle();
     expect(repeat.value).to.include({ isReplayed: true });

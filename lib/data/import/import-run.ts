@@ -5,15 +5,16 @@
  *
  *   http ─▶ body ─▶ LineSplitter ─▶ ImportLines ─▶ gathered ─▶ on its way ─▶ node.writeBatch
  */
+import { Broadcast } from '../../base/async/broadcast.ts';
 import type { BodyReservation } from '../../base/body-budget.ts';
 import { ShiplogError, isShiplogError, isPublicError } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { whileOverloaded } from '../../env/time/while-overloaded.ts';
-import type { BatchWrite } from '../write-api.ts';
+import type { Reads } from '../read-api.ts';
+import { type BatchWrite, type Writes, executeBatch } from '../write-api.ts';
 import type { ImportOptions, RunningImport } from './import-api.ts';
-import type { NodeApi } from '../../node/node-api.ts';
 import type { RequestedOperation } from '../../protocol/requested-operation.ts';
 import { ImportLines } from './import-lines.ts';
 import { LineSplitter } from '../../base/line-splitter.ts';
@@ -43,7 +44,10 @@ interface ImportFailure {
  */
 const DELETE_BYTES = 8 * KIB;
 
-export type ImportingNode = Pick<NodeApi, 'writeBatch' | 'visiblePosition'>;
+export interface ImportingNode {
+  readonly reads: Pick<Reads, 'visiblePosition'>;
+  readonly writes: Pick<Writes, 'execute'>;
+}
 
 export class ImportRun implements RunningImport {
   readonly ended: Promise<ShiplogError | undefined>;
@@ -61,9 +65,10 @@ export class ImportRun implements RunningImport {
   #failure: ImportFailure | undefined;
   #durableLines: number;
   #position: Position;
-  /** Wakes whoever waits: the reader for room, the committer for work. */
-  #wakeReader: () => void = () => {};
-  #wakeCommitter: () => void = () => {};
+  /** Wakes the reader, which waits while the pending batch is full. */
+  readonly #hasSpace = new Broadcast();
+  /** Wakes the commit loop, which waits while the pending batch is empty. */
+  readonly #hasWork = new Broadcast();
 
   constructor(node: ImportingNode, clock: Clock, options: ImportOptions) {
     this.#node = node;
@@ -76,7 +81,7 @@ export class ImportRun implements RunningImport {
       reserve: (bytes) => this.#reserve(bytes),
     });
     this.#durableLines = options.skip;
-    this.#position = node.visiblePosition();
+    this.#position = node.reads.visiblePosition();
     this.ended = this.#run();
   }
 
@@ -141,7 +146,7 @@ export class ImportRun implements RunningImport {
       else this.stop(error as Error);
     }
     this.#isRead = true;
-    this.#wakeCommitter();
+    this.#hasWork.fire();
   }
 
   /** A promise only where it has to wait: nearly all lines find room. */
@@ -161,7 +166,7 @@ export class ImportRun implements RunningImport {
 
   async #room(bytes: number): Promise<void> {
     while (!this.#hasRoomFor(bytes)) {
-      await new Promise<void>((resolve) => (this.#wakeReader = resolve));
+      await this.#hasSpace.next();
       this.#throwIfFailed();
     }
   }
@@ -172,7 +177,7 @@ export class ImportRun implements RunningImport {
     gathered.bytes += operation.kind === 'delete' ? Math.max(bytes, DELETE_BYTES) : bytes;
     gathered.throughLine = this.#lines.line;
     this.#reserve(this.#lineBytes);
-    this.#wakeCommitter();
+    this.#hasWork.fire();
   }
 
   #throwIfFailed(): void {
@@ -192,12 +197,12 @@ export class ImportRun implements RunningImport {
       const batch = this.#gathered;
       if (batch.writes.length === 0) {
         if (this.#isRead) return this.#noteDurable(batch.throughLine);
-        await new Promise<void>((resolve) => (this.#wakeCommitter = resolve));
+        await this.#hasWork.next();
         continue;
       }
       this.#gathered = { writes: [], bytes: 0, throughLine: 0 };
       this.#onItsWayBytes = batch.bytes;
-      this.#wakeReader();
+      this.#hasSpace.fire();
       try {
         const position = await this.#commit(batch.writes);
         if (position !== null) this.#position = position;
@@ -228,7 +233,7 @@ export class ImportRun implements RunningImport {
   async #commit(writes: readonly BatchWrite[]): Promise<Position | null> {
     const result = await whileOverloaded(
       this.#clock,
-      () => this.#node.writeBatch(writes, this.#options.durability, { awaitsSync: true }),
+      () => executeBatch(this.#node.writes, writes, this.#options.durability, { awaitsSync: true }),
       this.#stopped.signal,
     );
     if (result.outcome !== 'written') {
@@ -244,8 +249,8 @@ export class ImportRun implements RunningImport {
   #fail(failure: ImportFailure): void {
     this.#failure ??= failure;
     this.#options.body.stop(this.#failure.error as Error);
-    this.#wakeReader();
-    this.#wakeCommitter();
+    this.#hasSpace.fire();
+    this.#hasWork.fire();
   }
 
   /**

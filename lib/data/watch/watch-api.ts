@@ -1,12 +1,23 @@
 /** The change feed, as the HTTP layer sees it. */
-import type { Watcher } from './watcher.ts';
 import type { Position } from '../../protocol/position.ts';
+import type { Watcher } from './watcher.ts';
+
+export interface NodeWatches {
+  /**
+   * Opens a watch that yields each change of the selected keys once, in log order, until the signal aborts.
+   * @throws ShiplogError `position-compacted` with `oldest`, `position-lost` with `fork`, or the codes of
+   * `Reads.waitFor` and `Reads.listKeys`.
+   */
+  open(request: WatchRequest, signal: AbortSignal): Promise<Watch>;
+}
 
 export interface WatchRequest {
-  /** Without any prefix or key: all keys. */
+  /** If both `prefixes` and `keys` are empty, the watch covers all keys. */
   readonly prefixes: readonly string[];
   readonly keys: readonly string[];
-  /** After a position, from now on, or with the rows of now. */
+  /**
+   * The watch starts after a position, or with the next change (`now`), or with all current rows (`initial`).
+   */
   readonly start: Position | 'now' | 'initial';
   readonly hasValues: boolean;
 }

@@ -1,4 +1,6 @@
 /** Where a watcher begins, and how much of the log watchers may see on this node. */
+import type { Broadcast } from '../../base/async/broadcast.ts';
+import type { Clock } from '../../env/time/clock.ts';
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { boundsOf } from '../../protocol/key-range.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -7,38 +9,50 @@ import { BatchReader } from './batch-reader.ts';
 import { ChangeFeed } from './change-feed.ts';
 import { KeySelection } from './key-selection.ts';
 import { PIECE_BYTES, type ReadPage, Watcher } from './watcher.ts';
-import type { DataService } from '../data-service.ts';
+import type { EngineSource } from '../engine-source.ts';
+import type { ReadService } from '../read-service.ts';
 import type { Engine } from '../../storage/engine.ts';
 import { listedOf } from '../keys/key-listing.ts';
-import type { Watch, WatchRequest } from './watch-api.ts';
-import type { NodeCore } from '../../node/node-core.ts';
+import type { NodeWatches, Watch, WatchRequest } from './watch-api.ts';
 
-export class Watches {
-  readonly #core: NodeCore;
-  readonly #data: DataService;
-  /** Made for the first watcher: until then, watching costs nothing. */
+export interface WatchHost extends Pick<EngineSource, 'engine' | 'readableEngine'> {
+  readonly clock: Clock;
+  /** Each of these fires when `minAppliedLsn`, the node's role or its data may have changed. */
+  readonly triggers: readonly Broadcast[];
+  /** Returns whether this node is in step, so that writes at `ack=step` wait for it. */
+  readonly isInStep: () => boolean;
+  /** Returns the highest LSN that all nodes in step show. */
+  readonly minAppliedLsn: () => number;
+}
+
+export class Watches implements NodeWatches {
+  readonly #host: WatchHost;
+  readonly #reads: Pick<ReadService, 'untilApplied' | 'waitFor'>;
+  /** An engine gets its feed with its first watcher, so a node without watchers pays nothing. */
   readonly #feeds = new WeakMap<Engine, ChangeFeed>();
 
-  constructor(core: NodeCore, data: DataService) {
-    this.#core = core;
-    this.#data = data;
-    for (const broadcast of [core.everywhere, core.changes]) {
-      broadcast.listen(() => core.engine && this.#feeds.get(core.engine)?.wake());
+  constructor(host: WatchHost, reads: Pick<ReadService, 'untilApplied' | 'waitFor'>) {
+    this.#host = host;
+    this.#reads = reads;
+    for (const trigger of host.triggers) {
+      trigger.listen(() => {
+        const engine = host.engine();
+        if (engine !== undefined) this.#feeds.get(engine)?.wake();
+      });
     }
   }
 
-  /** See `NodeApi.watch`. */
   async open(request: WatchRequest, signal: AbortSignal): Promise<Watch> {
     const { start, hasValues } = request;
-    const engine = this.#core.readableEngine();
-    if (start === 'initial') await this.#data.untilApplied(engine.visibleLsn, LIMITS.requestWaitMsMax);
+    const engine = this.#host.readableEngine();
+    if (start === 'initial') await this.#reads.untilApplied(engine.visibleLsn, LIMITS.requestWaitMsMax);
     else if (start !== 'now') await this.#untilReached(start, engine, signal);
     signal.throwIfAborted();
     const shownLsn = this.#shownLsn(engine);
     const afterLsn = start === 'initial' ? engine.table.applied.lsn : start === 'now' ? shownLsn : start.lsn;
     const feed = this.#feeds.get(engine) ?? this.#openFeed(engine);
     feed.batches.refuseCompacted(afterLsn);
-    const { clock } = this.#core.options.environment;
+    const { clock } = this.#host;
     const readPage = start === 'initial' ? pagesOf(engine, hasValues) : undefined;
     const watcher = new Watcher({
       feed,
@@ -55,7 +69,7 @@ export class Watches {
 
   async #untilReached(position: Position, engine: Engine, signal: AbortSignal): Promise<void> {
     try {
-      await this.#data.waitFor(position, LIMITS.positionWaitMs, signal);
+      await this.#reads.waitFor(position, LIMITS.positionWaitMs, signal);
     } catch (error) {
       if (!isShiplogError(error, 'position-lost')) throw error;
       // Of an epoch that this history never had, the position does not tell where it began.
@@ -74,7 +88,7 @@ export class Watches {
     const batches = new BatchReader(engine.wal);
     const feed = new ChangeFeed({
       batches,
-      clock: this.#core.options.environment.clock,
+      clock: this.#host.clock,
       shownLsn: () => this.#shownLsn(engine),
     });
     engine.committer.onCommitted((committed) => {
@@ -90,15 +104,15 @@ export class Watches {
    * primary takes no event back.
    */
   #shownLsn(engine: Engine): number {
-    const core = this.#core;
-    if (core.readableEngine() !== engine) {
+    const host = this.#host;
+    if (host.readableEngine() !== engine) {
       throw new ShiplogError(
         'not-ready',
         'this node has replaced its data: continue after the last position',
       );
     }
-    return core.isInStep
-      ? Math.max(engine.wal.start.lsn, Math.min(engine.visibleLsn, core.minAppliedLsn))
+    return host.isInStep()
+      ? Math.max(engine.wal.start.lsn, Math.min(engine.visibleLsn, host.minAppliedLsn()))
       : engine.visibleLsn;
   }
 }

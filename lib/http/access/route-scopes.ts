@@ -3,7 +3,6 @@ import type { Router } from '@koa/router';
 
 import type { Scope } from '../../protocol/access-token.ts';
 import { assert } from '../../base/errors.ts';
-import type { HttpState } from '../http-context.ts';
 
 /** Routes are those of `RequestTarget`; GET stands for HEAD, too. */
 export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
@@ -57,7 +56,7 @@ export function scopeOf(method: string, route: string): Scope | 'open' | undefin
 }
 
 /** A route that nobody thought of must not be open by oversight. */
-export function assertScopes(router: Router<HttpState>): void {
+export function assertScopes<State>(router: Router<State>): void {
   for (const { path, methods } of router.stack) {
     for (const method of methods) {
       assert(

@@ -253,7 +253,7 @@ export class FastConnection implements Requester {
   /** Does what can be done now: takes requests; then reads on, waits, leaves or ends. */
   #proceed(): void {
     if (this.#isGone || this.#isEnding || this.#socket.destroyed) return;
-    this.#path.reads.carryOut();
+    this.#path.reads.execute();
     if (this.#isHeldUp() && this.#mayTake()) this.#keep(this.#takeRequests(this.#rest), true);
     if (this.#isClosing || this.#leaving !== undefined) this.#path.answers.flush();
     if (this.#isClosing && !this.#isBusy() && this.#rest.length > 0) this.#leaving ??= 'closing';
@@ -337,7 +337,7 @@ export class FastConnection implements Requester {
     ) {
       this.#path.reads.add(request);
     } else {
-      calls.carryOut(request);
+      calls.execute(request);
     }
     return request.end;
   }

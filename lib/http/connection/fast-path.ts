@@ -134,7 +134,7 @@ export class FastPath {
     this.#isTurnPlanned = true;
     this.answers.setDate(this.host.clock.wallMs());
     this.host.clock.defer(() => {
-      this.reads.carryOut();
+      this.reads.execute();
       this.#isTurnPlanned = false;
       this.answers.flush();
     });

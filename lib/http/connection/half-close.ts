@@ -9,7 +9,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 
-import type { NodeApi } from '../../node/node-api.ts';
+import type { DataNode } from '../data/data-request.ts';
 import { FORWARDED_HEADER } from '../data/forwarded-write.ts';
 import { isFresh } from '../data/until-shown.ts';
 import { parametersOf } from '../request/parameters.ts';
@@ -25,7 +25,7 @@ const SILENT_STREAM_ROUTES: ReadonlySet<string> = new Set(['/watch', '/wal', '/s
  * @param res the answer whose turn has come.
  * @param node undefined for a listener that serves no node.
  */
-export function watchHalfClose(res: ServerResponse, node: NodeApi | undefined): void {
+export function watchHalfClose(res: ServerResponse, node: DataNode | undefined): void {
   // The application replaces `url` with the route, so the target is read before it runs.
   const { socket, method, url, headers } = res.req;
   const onEnd = (): void => {
@@ -36,7 +36,7 @@ export function watchHalfClose(res: ServerResponse, node: NodeApi | undefined): 
   res.once('close', () => socket.off('end', onEnd));
 }
 
-function needsClient({ method, url, headers }: ReceivedHead, node: NodeApi | undefined): boolean {
+function needsClient({ method, url, headers }: ReceivedHead, node: DataNode | undefined): boolean {
   try {
     const target = parseRequestTarget(url!);
     if (SILENT_STREAM_ROUTES.has(target.route) || headers[FORWARDED_HEADER] !== undefined) return true;
@@ -53,8 +53,8 @@ function needsClient({ method, url, headers }: ReceivedHead, node: NodeApi | und
   }
 }
 
-function isAwaitingPrimary(node: NodeApi): boolean {
-  const route = node.writeRoute();
+function isAwaitingPrimary(node: DataNode): boolean {
+  const route = node.routing.writeRoute();
   if (!(route instanceof Promise)) return false;
   // The request has a promise of its own, which reports the failure.
   route.catch(() => {});

@@ -5,7 +5,6 @@ import type { ByteRange, EncodedPuts } from '../../protocol/operation-codec.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
 import { EXPIRY_FIELDS, putIn, type RequestedOperation } from '../../protocol/requested-operation.ts';
 import type { BatchResult, BatchWrite, WriteCondition } from '../../data/write-api.ts';
-import type { NodeApi } from '../../node/node-api.ts';
 import {
   type DataAnswer,
   UsualAnswer,
@@ -27,15 +26,14 @@ import { UNCONDITIONAL } from '../request/conditions.ts';
 import { COUNTING_PARAMETERS, countIn, lifetimeIn } from '../request/counting.ts';
 import { plainSetsIn } from '../request/plain-sets.ts';
 import { checkIdempotencyKey, idempotentRequestOf } from '../request/idempotency-key.ts';
-import type { DataCalls } from './data-calls.ts';
-import type { DataRequest } from './data-request.ts';
+import type { CallContext, DataRequest } from './data-request.ts';
 import { ENTRIES_PER_ITEM, boundsOf, checkEach, listOf } from './many-keys.ts';
-import { type CarryOut, Write } from './write.ts';
+import { type ParsedWrite, WriteCall } from './write-call.ts';
 
 const BOUNDS = boundsOf(LIMITS.batchBodyBytesMax);
 
-export function batch(request: DataRequest, calls: DataCalls): void {
-  new Write(request, calls).begin(read, BOUNDS);
+export function batch(request: DataRequest, calls: CallContext): void {
+  new WriteCall(request, calls).begin(parse, BOUNDS);
 }
 
 /**
@@ -46,26 +44,27 @@ export function admitBatch({ head }: DataRequest): void {
   void [head.writing, checkIdempotencyKey(head), head.bodyKind];
 }
 
-function read(request: DataRequest, body: ByteRange | undefined): CarryOut {
+function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
+  const { request } = call;
   const writes = plainSetsIn(body!) ?? batchIn(body!);
-  return (node, write) => {
-    const repeatable =
+  return () => ({
+    kind: 'batch',
+    writes,
+    durability: request.head.writing.durability,
+    request:
       request.idempotencyKey === undefined
         ? undefined
-        : idempotentRequestOf(request, body!.bytes.subarray(body!.start, body!.end));
-    node.writeBatch(writes, request.head.writing.durability, { request: repeatable }).then(
-      (result) => write.tell(withReplay(answerTo(result, writes, node), result)),
-      (error: unknown) => write.onFailed(error),
-    );
-  };
+        : idempotentRequestOf(request, body!.bytes.subarray(body!.start, body!.end)),
+    onResult: (result) => call.respond(withReplay(answerTo(result, writes, call.visiblePosition()), result)),
+    onFailed: (error) => call.onFailed(error),
+  });
 }
 
 function answerTo(
   result: BatchResult,
   writes: readonly BatchWrite[] | EncodedPuts,
-  node: NodeApi,
+  visible: Position,
 ): DataAnswer {
-  const visible = node.visiblePosition();
   switch (result.outcome) {
     case 'written':
       return new UsualAnswer(

@@ -10,7 +10,6 @@ import { BodyBudget } from '../../base/body-budget.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { PacedClock } from '../../env/time/paced-clock.ts';
-import type { NodeApi } from '../../node/node-api.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { BulkHistogram, Metrics } from '../../env/observe/metrics.ts';
 import { type DataAnswer, STEP_HEADER, problemAnswer, withHeader } from '../answer/data-answer.ts';
@@ -18,9 +17,8 @@ import { logIfInternal } from '../answer/problem.ts';
 import { stepStamp } from '../answer/step-stamp.ts';
 import { COUNTING_PARAMETERS } from '../request/counting.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
-import type { RequestHead } from '../request/request-head.ts';
 import { admitBatch, batch } from './batch.ts';
-import type { DataRequest } from './data-request.ts';
+import type { CallContext, DataCall, DataNode, DataRequest } from './data-request.ts';
 import { del } from './del.ts';
 import { get } from './get.ts';
 import { admitIncrement, incr } from './incr.ts';
@@ -30,27 +28,6 @@ import { admitWrite } from './one-key.ts';
 import { isPlainSet, set } from './set.ts';
 import { admitTouch, touch } from './touch.ts';
 import { routeAtOnce } from './write-route.ts';
-
-export interface DataCall {
-  /** What follows a last slash is the key. */
-  readonly route: string;
-  /** GET stands for HEAD, too. */
-  readonly methods: readonly string[];
-  /** Whose bodies share a budget. Whoever only reads must not be able to keep writes out. */
-  readonly bodies: 'none' | 'of writes' | 'of reads';
-  readonly isRead?: true;
-  /**
-   * Judges all but the body, before the call begins.
-   * @throws ShiplogError
-   */
-  readonly admit?: (request: DataRequest) => unknown;
-  /** Reads return their answers. Writes `tell` theirs, which costs less than a promise. */
-  readonly answer: (request: DataRequest, calls: DataCalls) => DataAnswer | Promise<DataAnswer> | void;
-  /** Those that only this call has. */
-  readonly parameters?: readonly string[];
-  /** See `DataRequest.isQueued`. */
-  readonly mayQueue?: (head: RequestHead) => boolean;
-}
 
 export const DATA_CALLS: readonly DataCall[] = [
   { route: '/get/', methods: ['GET'], bodies: 'none', isRead: true, answer: get },
@@ -100,7 +77,7 @@ export const DATA_CALLS: readonly DataCall[] = [
 ];
 
 export interface DataCallsOptions {
-  readonly node: NodeApi;
+  readonly node: DataNode;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly requestBodies: BodyBudget;
@@ -109,15 +86,15 @@ export interface DataCallsOptions {
   readonly largeAnswers?: BodyBudget;
 }
 
-export class DataCalls {
-  readonly node: NodeApi;
+export class DataCalls implements CallContext {
+  readonly node: DataNode;
   readonly clock: PacedClock;
   readonly largeAnswers: BodyBudget;
   readonly #logger: Logger;
   readonly #seconds: ReadonlyMap<DataCall, BulkHistogram | undefined>;
   readonly #writeBodies: BodyBudget;
   readonly #readBodies = new BodyBudget(LIMITS.readRequestBodiesBytesMax);
-  /** Requests that `carryOutAll` has answered so far; undefined outside of it. */
+  /** Requests that `executeAll` has answered so far; undefined outside of it. */
   #answeredTogether: number | undefined;
 
   constructor(options: DataCallsOptions) {
@@ -152,7 +129,7 @@ export class DataCalls {
   }
 
   /** Whatever happens, the requester hears of it once: at once, or later. */
-  carryOut(request: DataRequest, beganMs = this.clock.monotonicMs()): void {
+  execute(request: DataRequest, beganMs = this.clock.monotonicMs()): void {
     request.beganMs = beganMs;
     let answering;
     try {
@@ -161,9 +138,9 @@ export class DataCalls {
     } catch (error) {
       return this.fail(request, error);
     }
-    if (!(answering instanceof Promise)) return answering && this.tell(request, answering);
+    if (!(answering instanceof Promise)) return answering && this.respond(request, answering);
     answering.then(
-      (answer) => this.tell(request, answer),
+      (answer) => this.respond(request, answer),
       (error: unknown) => this.fail(request, error),
     );
   }
@@ -172,16 +149,15 @@ export class DataCalls {
    * Carries out a group of requests of one call. The metrics record the duration of the group for each
    * request that did not have to wait.
    */
-  carryOutAll(requests: readonly DataRequest[]): void {
+  executeAll(requests: readonly DataRequest[]): void {
     const beganMs = this.clock.monotonicMs();
     this.#answeredTogether = 0;
-    for (const request of requests) this.carryOut(request, beganMs);
+    for (const request of requests) this.execute(request, beganMs);
     this.#observe(requests[0]!, this.#answeredTogether);
     this.#answeredTogether = undefined;
   }
 
-  /** Sends an answer, stamped with `Shiplog-Step` where that applies. Refusals leave through here, too. */
-  tell(request: DataRequest, answer: DataAnswer): void {
+  respond(request: DataRequest, answer: DataAnswer): void {
     const stamp = stepStamp(request, this.node.step);
     this.#end(request, stamp === undefined ? answer : withHeader(answer, STEP_HEADER, stamp));
   }
@@ -190,7 +166,7 @@ export class DataCalls {
     if (error instanceof ClientGoneError) return this.#end(request, undefined);
     logIfInternal(this.#logger, request.head, error);
     request.isVerified = false;
-    this.tell(request, problemAnswer(error, this.node.visiblePosition()));
+    this.respond(request, problemAnswer(error, this.node.reads.visiblePosition()));
   }
 
   #end(request: DataRequest, answer: DataAnswer | undefined): void {

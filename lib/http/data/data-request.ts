@@ -1,22 +1,14 @@
-import type { ShiplogError } from '../../base/errors.ts';
+import type { BodyBudget } from '../../base/body-budget.ts';
 import { type ByteRange, copyBytes } from '../../protocol/operation-codec.ts';
 import type { StepDoubt } from '../../protocol/status-document.ts';
-import type { AccessGuard } from '../access/access-guard.ts';
+import type { PacedClock } from '../../env/time/paced-clock.ts';
+import type { NodeApi } from '../../node/node-api.ts';
 import type { DataAnswer } from '../answer/data-answer.ts';
 import type { StampedRequest } from '../answer/step-stamp.ts';
+import type { BodyBounds } from '../request/body-bounds.ts';
+import type { Client } from '../request/client.ts';
 import { decodeKey } from '../request/key.ts';
 import type { RequestHead } from '../request/request-head.ts';
-import type { DataCall } from './data-calls.ts';
-
-/** The client of a request, for those that let it wait. */
-export interface Client {
-  /** It has left: nobody reads the answer. */
-  readonly isGone: boolean;
-  /** @returns what takes the listener back. */
-  onGone(listener: () => void): () => void;
-  /** The present guard: the client's token may be gone by now. */
-  access(): AccessGuard;
-}
 
 /** The way by which a data request came, and its answer goes. */
 export interface Requester extends Client {
@@ -33,14 +25,49 @@ export interface Requester extends Client {
   onAnswer(request: DataRequest, answer: DataAnswer | undefined): void;
 }
 
-/** What a body may have at most. */
-export interface BodyBounds {
-  readonly bytesMax: number;
+/** Describes one data route, such as `/get/` or `/batch`. */
+export interface DataCall {
+  /** If the route ends with a slash, the rest of the path is the key. */
+  readonly route: string;
+  /** GET includes HEAD. */
+  readonly methods: readonly string[];
   /**
-   * Says that there is more.
-   * @param got how much
+   * Selects the memory budget for bodies. Reads have their own, so that a read-only client can't block
+   * writes.
    */
-  readonly tooLarge: (got: string) => ShiplogError;
+  readonly bodies: 'none' | 'of writes' | 'of reads';
+  readonly isRead?: true;
+  /**
+   * Validates everything but the body, before the call begins.
+   * @throws ShiplogError
+   */
+  readonly admit?: (request: DataRequest) => unknown;
+  /**
+   * Handles the request. A read returns its response; a write calls `respond`, which is cheaper than a
+   * promise.
+   */
+  readonly answer: (request: DataRequest, calls: CallContext) => DataAnswer | Promise<DataAnswer> | void;
+  /** Lists the query parameters that this call takes in addition to the common ones. */
+  readonly parameters?: readonly string[];
+  /**
+   * Returns whether later requests on the connection may start before this one ends (`DataRequest.isQueued`).
+   */
+  readonly mayQueue?: (head: RequestHead) => boolean;
+}
+
+/** The parts of a node that data calls use. */
+export type DataNode = Pick<NodeApi, 'clusterId' | 'reads' | 'step' | 'writes' | 'routing'>;
+
+/** Gives the handler of a data call its node, and the means to respond. */
+export interface CallContext {
+  readonly node: DataNode;
+  readonly clock: PacedClock;
+  /** Bounds the memory of large responses that clients have not read yet. */
+  readonly largeAnswers: BodyBudget;
+  /** Sends the response, with the `Shiplog-Step` header if that applies. */
+  respond(request: DataRequest, answer: DataAnswer): void;
+  /** Responds with the problem document for an error. */
+  fail(request: DataRequest, error: unknown): void;
 }
 
 /** Any request that may have to wait. */

@@ -1,10 +1,11 @@
 /** `DELETE /del/KEY` */
 import { textOf } from '../../protocol/operation-codec.ts';
-import type { DataCalls } from './data-calls.ts';
-import type { DataRequest } from './data-request.ts';
-import { carryingOut } from './one-key.ts';
-import { Write } from './write.ts';
+import type { CallContext, DataRequest } from './data-request.ts';
+import { singleWrite } from './one-key.ts';
+import { WriteCall } from './write-call.ts';
 
-export function del(request: DataRequest, calls: DataCalls): void {
-  new Write(request, calls).begin(() => carryingOut(request, { kind: 'delete', key: textOf(request.key) }));
+export function del(request: DataRequest, calls: CallContext): void {
+  new WriteCall(request, calls).begin((call) =>
+    singleWrite(call, { kind: 'delete', key: textOf(request.key) }),
+  );
 }

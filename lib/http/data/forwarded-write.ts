@@ -1,6 +1,4 @@
 /** What of a client's write goes on to the primary, and what of the primary's answer comes back. */
-import type { IncomingHttpHeaders } from 'node:http';
-
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
 import type { ForwardedResponse, ForwardedWrite } from '../../cluster/forwarding/forwarded-write.ts';
@@ -23,13 +21,6 @@ import type { DataRequest } from './data-request.ts';
 export const FORWARDED_HEADER = 'shiplog-forwarded';
 /** The cluster of the node that passed it on. Nodes up to 0.4.0 don't say. */
 export const CLUSTER_HEADER = 'shiplog-cluster';
-
-/** Host is the transport's business: it has to name the primary. Browser headers were judged here. */
-export function forwardedHeadersOf(headers: IncomingHttpHeaders): Readonly<Record<string, string>> {
-  return Object.fromEntries(
-    REQUEST_HEADERS.flatMap((name) => (typeof headers[name] === 'string' ? [[name, headers[name]]] : [])),
-  );
-}
 
 export function forwardedWriteOf(
   { head, target, idempotencyKey }: DataRequest,
@@ -73,18 +64,6 @@ export function relayedAnswer({ status, headers, body }: ForwardedResponse, visi
   const bytes = Buffer.from(body.buffer, body.byteOffset, body.length);
   return { status, headers: { ...relayed, 'Content-Length': String(bytes.length) }, body: rangeOf(bytes) };
 }
-
-const REQUEST_HEADERS = [
-  'accept',
-  'authorization',
-  'content-type',
-  'idempotency-key',
-  'if-match',
-  'if-none-match',
-  'traceparent',
-  'tracestate',
-  'user-agent',
-] as const;
 
 /** Headers of one connection rather than of the answer, and those that are written anew. */
 const NOT_RELAYED: ReadonlySet<string> = new Set([

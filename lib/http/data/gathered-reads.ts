@@ -23,13 +23,13 @@ export class GatheredReads {
   add(request: DataRequest): void {
     const count = this.#requests.push(request);
     this.#keyEnds[count] = request.moveTo(this.#keys, this.#keyEnds[count - 1]!);
-    if (count === READS_MAX || this.#keyEnds[count] > LIMITS.requestHeadBytesMax) this.carryOut();
+    if (count === READS_MAX || this.#keyEnds[count] > LIMITS.requestHeadBytesMax) this.execute();
   }
 
-  carryOut(): void {
+  execute(): void {
     if (this.#requests.length === 0) return;
     const requests = this.#requests.splice(0);
-    this.#calls.node.hotReads()?.rows.prefetch(this.#keys, this.#keyEnds, requests.length);
-    this.#calls.carryOutAll(requests);
+    this.#calls.node.reads.hotReads()?.rows.prefetch(this.#keys, this.#keyEnds, requests.length);
+    this.#calls.executeAll(requests);
   }
 }

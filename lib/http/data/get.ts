@@ -1,7 +1,7 @@
 /** `GET /get/KEY`: a value, as text or as JSON. */
 import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
 import type { Position } from '../../protocol/position.ts';
-import type { NodeApi } from '../../node/node-api.ts';
+import type { Reads } from '../../data/read-api.ts';
 import {
   type DataAnswer,
   FOUND,
@@ -14,22 +14,21 @@ import {
 import { jsonOf, rangeOf } from '../answer/json-value.ts';
 import { LARGE_ANSWER_BYTES, checkRoomForJson, reserveIfLarge, untilTurn } from '../answer/large-answer.ts';
 import { judgeRead } from '../request/conditions.ts';
-import type { DataCalls } from './data-calls.ts';
-import type { DataRequest } from './data-request.ts';
+import type { CallContext, DataRequest } from './data-request.ts';
 import { isFresh, untilEverywhere, untilShown } from './until-shown.ts';
 
 type Answering = DataAnswer | Promise<DataAnswer>;
 
-export function get(request: DataRequest, calls: DataCalls): Answering {
+export function get(request: DataRequest, calls: CallContext): Answering {
   const { node } = calls;
   const {
     head: { reading },
     key,
   } = request;
   if (!isFresh(node, reading)) return readAfter(untilShown(request, node, reading), request, calls, false);
-  const cached = cachedRow(node, key);
+  const cached = cachedRow(node.reads, key);
   return whenEverywhere(
-    cached === undefined ? node.read(textOf(key)) : (cached ?? undefined),
+    cached === undefined ? node.reads.read(textOf(key)) : (cached ?? undefined),
     request,
     calls,
     false,
@@ -43,23 +42,23 @@ export function get(request: DataRequest, calls: DataCalls): Answering {
 async function readAfter(
   waiting: Promise<void>,
   request: DataRequest,
-  calls: DataCalls,
+  calls: CallContext,
   hasTurn: boolean,
 ): Promise<DataAnswer> {
   request.keep();
   await waiting;
-  return whenEverywhere(calls.node.read(textOf(request.key)), request, calls, hasTurn);
+  return whenEverywhere(calls.node.reads.read(textOf(request.key)), request, calls, hasTurn);
 }
 
 /** Whoever comes later may find another row here, and what it finds is to be shown by all nodes, too. */
 function whenEverywhere(
   row: Row | undefined,
   request: DataRequest,
-  calls: DataCalls,
+  calls: CallContext,
   hasTurn: boolean,
 ): Answering {
   // The position is taken with the row: a client that watches from a later one would miss a change.
-  const visible = calls.node.visiblePosition();
+  const visible = calls.node.reads.visiblePosition();
   const waiting = untilEverywhere(request, calls.node, row?.position.lsn, request.key);
   if (waiting === undefined) return answerWith(row, visible, request, calls, hasTurn);
   request.keep();
@@ -72,7 +71,7 @@ function answerWith(
   row: Row | undefined,
   visible: Position,
   request: DataRequest,
-  calls: DataCalls,
+  calls: CallContext,
   hasTurn: boolean,
 ): Answering {
   const { method, headers, format, isConditional } = request.head;
@@ -112,8 +111,8 @@ interface Row {
 /**
  * A row that was read lately costs no string. Null where there is none, undefined where it has to be read.
  */
-function cachedRow(node: NodeApi, key: ByteRange): Row | null | undefined {
-  const hot = node.hotReads();
+function cachedRow(reads: Reads, key: ByteRange): Row | null | undefined {
+  const hot = reads.hotReads();
   const place = hot?.rows.find(key.bytes, key.start, key.end);
   if (hot === undefined || place === undefined) return undefined;
   const { rows, history } = hot;

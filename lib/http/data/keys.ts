@@ -11,14 +11,13 @@ import { type DataAnswer, documentAnswer, withHeader } from '../answer/data-answ
 import { encodeKeepingSlashes, encodeKey } from '../request/key.ts';
 import type { ValueFormat } from '../request/media-type.ts';
 import { type Query, RANGE_PARAMETERS } from '../request/query.ts';
-import type { DataCalls } from './data-calls.ts';
-import type { DataRequest } from './data-request.ts';
+import type { CallContext, DataRequest } from './data-request.ts';
 import { untilEverywhere, untilShown } from './until-shown.ts';
 
 const PAGE_PARAMETERS = ['after', 'reverse', 'limit', 'delimiter', 'values'] as const;
 export const KEYS_PARAMETERS = [...RANGE_PARAMETERS, ...PAGE_PARAMETERS, 'count'];
 
-export async function keys(request: DataRequest, { node, largeAnswers }: DataCalls): Promise<DataAnswer> {
+export async function keys(request: DataRequest, { node, largeAnswers }: CallContext): Promise<DataAnswer> {
   const { reading, query: asked, format } = request.head;
   const wanted = pageOf(asked, format);
   const isCount = asked.flag('count');
@@ -43,7 +42,7 @@ export async function keys(request: DataRequest, { node, largeAnswers }: DataCal
       largeAnswers,
     );
   if (isCount) {
-    const { position, count } = await node.countKeys(wanted);
+    const { position, count } = await node.reads.countKeys(wanted);
     await untilEverywhere(request, node, position.lsn, '');
     return answer(
       position,
@@ -51,7 +50,7 @@ export async function keys(request: DataRequest, { node, largeAnswers }: DataCal
       () => ({ count }),
     );
   }
-  const page = await node.listKeys(wanted);
+  const page = await node.reads.listKeys(wanted);
   await untilEverywhere(request, node, page.position.lsn, '');
   const next = page.isLast ? undefined : page.entries.at(-1)!.key;
   const listed = answer(

@@ -2,7 +2,7 @@
 import { ShiplogError } from '../../base/errors.ts';
 import { type DocumentShape, checkFields, kindOf, parseJsonObject } from '../../protocol/json-document.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
-import type { BodyBounds } from './data-request.ts';
+import type { BodyBounds } from '../request/body-bounds.ts';
 
 /** More than there can be: up to here a list that is too long is told so. */
 export const ENTRIES_PER_ITEM = 16;

@@ -4,17 +4,15 @@ import { LIMITS } from '../../base/limits.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import { formatDeadline } from '../../protocol/row.ts';
-import type { NodeApi } from '../../node/node-api.ts';
-import type { ReadResult } from '../../data/read-api.ts';
+import type { ReadResult, Reads } from '../../data/read-api.ts';
 import { type DataAnswer, documentAnswer } from '../answer/data-answer.ts';
 import { LARGE_ANSWER_BYTES, checkRoomForJson, untilTurn } from '../answer/large-answer.ts';
 import { type DocumentShape, checkKey } from '../../protocol/json-document.ts';
-import type { DataCalls } from './data-calls.ts';
-import type { DataRequest } from './data-request.ts';
+import type { CallContext, DataRequest } from './data-request.ts';
 import { ENTRIES_PER_ITEM, boundsOf, checkEach, listOf } from './many-keys.ts';
 import { untilEverywhere, untilShown } from './until-shown.ts';
 
-export async function mget(request: DataRequest, calls: DataCalls): Promise<DataAnswer> {
+export async function mget(request: DataRequest, calls: CallContext): Promise<DataAnswer> {
   request.keep();
   const keys = keysIn(await request.body(BOUNDS));
   await untilShown(request, calls.node, request.head.reading);
@@ -28,11 +26,11 @@ export async function mget(request: DataRequest, calls: DataCalls): Promise<Data
 function answerWith(
   keys: readonly string[],
   request: DataRequest,
-  calls: DataCalls,
+  calls: CallContext,
   hasTurn = false,
 ): DataAnswer | Promise<DataAnswer> {
   const { node, clock, largeAnswers } = calls;
-  const values = readWithin(node, keys);
+  const values = readWithin(node.reads, keys);
   const length = values.reduce((sum, found) => sum + (found?.value.length ?? 0), 0);
   if (length >= LARGE_ANSWER_BYTES) {
     if (!hasTurn) {
@@ -40,7 +38,7 @@ function answerWith(
     }
     checkRoomForJson(largeAnswers, length);
   }
-  const position = node.visiblePosition();
+  const position = node.reads.visiblePosition();
   const waiting = keys
     .map((key, index) => untilEverywhere(request, node, values[index]?.position.lsn, key))
     .filter((each) => each !== undefined);
@@ -63,9 +61,9 @@ function shownText(key: string, found: ReadResult | undefined): string {
 }
 
 /** @throws ShiplogError `answer-too-large` naming how many keys would fit. */
-function readWithin(node: NodeApi, keys: readonly string[]): readonly (ReadResult | undefined)[] {
+function readWithin(reads: Reads, keys: readonly string[]): readonly (ReadResult | undefined)[] {
   let bytes = 0;
-  return node.readAll(keys, (value, index) => {
+  return reads.readAll(keys, (value, index) => {
     bytes += Buffer.byteLength(value);
     if (index > 0 && bytes > LIMITS.readBytesMax) {
       throw new ShiplogError(

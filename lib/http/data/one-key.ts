@@ -1,6 +1,5 @@
 /** What the writes of one key have in common. */
 import { ShiplogError, unreachable } from '../../base/errors.ts';
-import type { NodeApi } from '../../node/node-api.ts';
 import type { RequestedOperation } from '../../protocol/requested-operation.ts';
 import type { WriteResult } from '../../data/write-api.ts';
 import {
@@ -12,10 +11,11 @@ import {
   withReplay,
   writtenAnswer,
 } from '../answer/data-answer.ts';
+import type { BodyBounds } from '../request/body-bounds.ts';
 import { checkIdempotencyKey, idempotentRequestOf } from '../request/idempotency-key.ts';
 import type { RequestHead } from '../request/request-head.ts';
-import type { BodyBounds, DataRequest } from './data-request.ts';
-import type { CarryOut } from './write.ts';
+import type { DataRequest } from './data-request.ts';
+import type { ParsedWrite, WriteCall } from './write-call.ts';
 
 /**
  * Judges all but the body, in the order in which it is told.
@@ -63,35 +63,32 @@ function unexpectedBody(hint: string): ShiplogError {
   return new ShiplogError('bad-request', `the request has a body, expected none: ${hint}`);
 }
 
-export function carryingOut(request: DataRequest, operation: RequestedOperation): CarryOut {
+/** Returns the write for one operation, with the condition and the idempotency key of the request. */
+export function singleWrite(call: WriteCall, operation: RequestedOperation): ParsedWrite {
+  const { request } = call;
   const { head } = request;
-  return (node, write) => {
-    const onOther = (result: WriteResult): void =>
-      write.tell(withReplay(answerTo(result, operation, head, node), result));
+  return () => {
     const content = `${operation.kind} ${operation.key}\0${'value' in operation ? operation.value : ''}`;
-    node.tell(
+    return {
+      kind: 'single',
       operation,
-      head.writeCondition,
-      { onOther, onFailed: (error) => write.onFailed(error) },
-      head.writing.durability,
-      idempotentRequestOf(request, content),
-    );
+      condition: head.writeCondition,
+      durability: head.writing.durability,
+      request: idempotentRequestOf(request, content),
+      onResult: (result) => call.respond(withReplay(answerTo(result, operation, call), result)),
+      onFailed: (error) => call.onFailed(error),
+    };
   };
 }
 
-function answerTo(
-  result: WriteResult,
-  operation: RequestedOperation,
-  head: RequestHead,
-  node: NodeApi,
-): DataAnswer {
-  const visible = (result.outcome === 'written' ? undefined : result.decidedAt) ?? node.visiblePosition();
+function answerTo(result: WriteResult, operation: RequestedOperation, call: WriteCall): DataAnswer {
+  const visible = (result.outcome === 'written' ? undefined : result.decidedAt) ?? call.visiblePosition();
   const isPut = operation.kind !== 'delete';
   switch (result.outcome) {
     case 'written':
       return result.count === undefined
         ? writtenAnswer(result, isPut, visible)
-        : countedAnswer(result, result.count, head.format, visible);
+        : countedAnswer(result, result.count, call.request.head.format, visible);
     case 'precondition-failed':
       // Conditions count only where the request would succeed without them (RFC 9110, 13.2.1).
       if (result.current !== null || isPut) return preconditionFailed(result.current, 'text', visible);

@@ -2,13 +2,12 @@
 import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
 import type { RequestHead } from '../request/request-head.ts';
 import { VALUE_BOUNDS, valueBytesOf } from '../request/value.ts';
-import type { DataCalls } from './data-calls.ts';
-import type { DataRequest } from './data-request.ts';
-import { carryingOut } from './one-key.ts';
-import { type CarryOut, Write } from './write.ts';
+import type { CallContext, DataRequest } from './data-request.ts';
+import { singleWrite } from './one-key.ts';
+import { type ParsedWrite, WriteCall } from './write-call.ts';
 
-export function set(request: DataRequest, calls: DataCalls): void {
-  new Write(request, calls).begin(read, VALUE_BOUNDS[request.head.bodyKind]);
+export function set(request: DataRequest, calls: CallContext): void {
+  new WriteCall(request, calls).begin(parse, VALUE_BOUNDS[request.head.bodyKind]);
 }
 
 /**
@@ -24,16 +23,23 @@ export function isPlainSet(head: RequestHead): boolean {
   );
 }
 
-function read(request: DataRequest, body: ByteRange | undefined): CarryOut {
-  const { head, key } = request;
+function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
+  const { head, key } = call.request;
   const { expiry } = head;
   const value = valueBytesOf(head.bodyKind, body!);
   // Of such a write no string is made.
   if (expiry !== 'keep' && isPlainSet(head)) {
-    return (node, write) => node.put(key, value, write, head.writing.durability, expiry?.ttlMs);
+    return {
+      kind: 'plain-set',
+      key,
+      value,
+      ttlMs: expiry?.ttlMs,
+      durability: head.writing.durability,
+      listener: call,
+    };
   }
-  return carryingOut(
-    request,
+  return singleWrite(
+    call,
     expiry === undefined
       ? { kind: 'put', key: textOf(key), value: textOf(value) }
       : { kind: 'timed-put', key: textOf(key), value: textOf(value), expiry },

@@ -1,16 +1,15 @@
 /** `POST /touch/KEY`: gives a key another deadline. Its value is not sent again. */
 import { ShiplogError } from '../../base/errors.ts';
 import { textOf } from '../../protocol/operation-codec.ts';
-import type { DataCalls } from './data-calls.ts';
-import type { DataRequest } from './data-request.ts';
-import { admitWrite, carryingOut, emptyBodyBounds, refuseBody } from './one-key.ts';
-import { Write } from './write.ts';
+import type { CallContext, DataRequest } from './data-request.ts';
+import { admitWrite, singleWrite, emptyBodyBounds, refuseBody } from './one-key.ts';
+import { WriteCall } from './write-call.ts';
 
 const BODY_HINT = 'to write a value, use /set';
 
-export function touch(request: DataRequest, calls: DataCalls): void {
-  new Write(request, calls).begin(
-    () => carryingOut(request, { kind: 'touch', key: textOf(request.key), expiry: request.head.expiry }),
+export function touch(request: DataRequest, calls: CallContext): void {
+  new WriteCall(request, calls).begin(
+    (call) => singleWrite(call, { kind: 'touch', key: textOf(request.key), expiry: request.head.expiry }),
     emptyBodyBounds(request.head, BODY_HINT),
   );
 }

@@ -6,14 +6,16 @@ import type { Freshness } from '../request/parameters.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 import type { WaitingRequest } from './data-request.ts';
 
+type ReadingNode = Pick<NodeApi, 'reads' | 'step'>;
+
 /** Whether reads here show the position by now. */
-export function isShown(node: NodeApi, position: Position): boolean {
-  const hot = node.hotReads();
+export function isShown(node: ReadingNode, position: Position): boolean {
+  const hot = node.reads.hotReads();
   return hot !== undefined && position.lsn <= hot.visibleLsn && hot.history.contains(position);
 }
 
 /** Whether nothing has to be waited for before a read. */
-export function isFresh(node: NodeApi, { min, isSure }: Freshness): boolean {
+export function isFresh(node: ReadingNode, { min, isSure }: Freshness): boolean {
   return (min === undefined || isShown(node, min)) && (!isSure || node.step.isSure);
 }
 
@@ -26,7 +28,7 @@ export function isFresh(node: NodeApi, { min, isSure }: Freshness): boolean {
  */
 export async function untilShown(
   request: WaitingRequest,
-  node: NodeApi,
+  node: ReadingNode,
   freshness: Freshness,
 ): Promise<void> {
   if (!isFresh(node, freshness)) await waitUntilFresh(request, node, freshness);
@@ -36,14 +38,14 @@ export async function untilShown(
 
 async function waitUntilFresh(
   { head, requester }: WaitingRequest,
-  node: NodeApi,
+  node: ReadingNode,
   freshness: Freshness,
 ): Promise<void> {
   const { min, waitMs, isSure } = freshness;
   const leaving = new AbortController();
   const stay = requester.onGone(() => leaving.abort(new ClientGoneError()));
   try {
-    if (min !== undefined) await node.waitFor(min, waitMs, leaving.signal);
+    if (min !== undefined) await node.reads.waitFor(min, waitMs, leaving.signal);
     if (isSure) await node.step.untilSure(waitMs, leaving.signal);
   } finally {
     stay();
@@ -60,7 +62,7 @@ async function waitUntilFresh(
  */
 export function untilEverywhere(
   request: WaitingRequest,
-  node: NodeApi,
+  node: ReadingNode,
   lsn: number | undefined,
   key: string | ByteRange,
 ): Promise<void> | undefined {
@@ -74,7 +76,7 @@ export function untilEverywhere(
  * Call this once the data is read.
  * @throws ShiplogError `not-in-step` if `read=step` can't be honoured.
  */
-export function verifyStep(request: WaitingRequest, node: NodeApi): void {
+export function verifyStep(request: WaitingRequest, node: ReadingNode): void {
   if (!request.head.reading.isSure) return;
   request.isVerified = node.step.isSure;
   if (!request.isVerified) throw node.step.notSure();

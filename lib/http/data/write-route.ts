@@ -13,10 +13,12 @@ import { targetForRedirect } from '../request/request-target.ts';
 import type { WaitingRequest } from './data-request.ts';
 import { CLUSTER_HEADER, FORWARDED_HEADER } from './forwarded-write.ts';
 
+type RoutingNode = Pick<NodeApi, 'clusterId' | 'reads' | 'routing'>;
+
 /** Undefined where that can't be said at once: `routeOfWrite` then says what this one would have said. */
-export function routeAtOnce(node: NodeApi): WriteRoute | undefined {
+export function routeAtOnce(node: RoutingNode): WriteRoute | undefined {
   try {
-    const route = node.writeRoute();
+    const route = node.routing.writeRoute();
     if (!(route instanceof Promise)) return route;
     route.catch(() => {});
     return undefined;
@@ -29,9 +31,12 @@ export function routeAtOnce(node: NodeApi): WriteRoute | undefined {
  * While the primary is changing that takes a while; nothing comes of a write whose client has left by then.
  * @throws ClientGoneError, ShiplogError.
  */
-export async function routeOfWrite({ head, requester }: WaitingRequest, node: NodeApi): Promise<WriteRoute> {
+export async function routeOfWrite(
+  { head, requester }: WaitingRequest,
+  node: RoutingNode,
+): Promise<WriteRoute> {
   const known = routeAtOnce(node);
-  const route = known ?? (await node.writeRoute());
+  const route = known ?? (await node.routing.writeRoute());
   // A client that has only ended its side is answered. A replica that has given up has told its client so.
   if (requester.isGone && (known?.kind !== 'local' || head.headers[FORWARDED_HEADER] !== undefined)) {
     throw new ClientGoneError();
@@ -44,7 +49,7 @@ export async function routeOfWrite({ head, requester }: WaitingRequest, node: No
  * Of a write that a replica may have passed on.
  * @throws ShiplogError `other-cluster`, `not-primary`.
  */
-export function checkForwarded({ headers }: RequestHead, route: WriteRoute, node: NodeApi): void {
+export function checkForwarded({ headers }: RequestHead, route: WriteRoute, node: RoutingNode): void {
   if (headers[FORWARDED_HEADER] === undefined) return;
   // A primary that lost its disk may have founded a cluster of its own, where its replicas still send their
   // clients' writes.
@@ -65,11 +70,16 @@ export function checkForwarded({ headers }: RequestHead, route: WriteRoute, node
 }
 
 /** Sends the client to the primary. */
-export function redirectTo(primaryUrl: string, target: string, node: NodeApi): DataAnswer {
+export function redirectTo(primaryUrl: string, target: string, node: RoutingNode): DataAnswer {
   const location = `${primaryUrl.replace(/\/$/, '')}${targetForRedirect(target)}`;
   return {
     ...withHeader(
-      new UsualAnswer(FOUND.text, node.visiblePosition(), undefined, rangeOf(`writes go to ${location}\n`)),
+      new UsualAnswer(
+        FOUND.text,
+        node.reads.visiblePosition(),
+        undefined,
+        rangeOf(`writes go to ${location}\n`),
+      ),
       'Location',
       location,
     ),

@@ -55,6 +55,6 @@ function showProblem(ctx: HttpContext, error: unknown, node: NodeApi): void {
   if (problem.status !== 412) ctx.remove(ETAG_HEADER);
   ctx.body = problem.body;
   if (target !== undefined && isDataTarget(target)) {
-    ctx.set(POSITION_HEADER, formatPosition(positionAfterProblem(error, node.visiblePosition())));
+    ctx.set(POSITION_HEADER, formatPosition(positionAfterProblem(error, node.reads.visiblePosition())));
   }
 }

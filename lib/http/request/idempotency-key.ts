@@ -10,8 +10,6 @@
 import { createHash, hash } from 'node:crypto';
 import { ShiplogError } from '../../base/errors.ts';
 import type { AliasedRequest } from '../../protocol/requested-operation.ts';
-import type { DataRequest } from '../data/data-request.ts';
-import type { RequestHead } from './request-head.ts';
 
 export const IDEMPOTENCY_HEADER = 'idempotency-key';
 export const IDEMPOTENCY_KEY_LENGTH_MAX = 255;
@@ -21,8 +19,14 @@ const QUOTED_KEY = /^"(?:[\x20\x21\x23-\x5b\x5d-\x7e]|\\["\\]){1,255}"$/;
 const ID_LENGTH = 32;
 const FINGERPRINT_LENGTH = 16;
 
+/** The parts of a request that identify it across retries. */
+interface KeyedRequest {
+  readonly idempotencyKey: string | undefined;
+  readonly head: { readonly method: string; readonly terms: string };
+}
+
 /** @throws ShiplogError `bad-request`. */
-export function checkIdempotencyKey({ idempotencyKey: key }: RequestHead): void {
+export function checkIdempotencyKey({ idempotencyKey: key }: Pick<KeyedRequest, 'idempotencyKey'>): void {
   if (key === undefined || BARE_KEY.test(key) || QUOTED_KEY.test(key)) return;
   const got = `${key.length} characters or one that is no visible ASCII`;
   const expected = '1 to 255 of these; a key with spaces needs double quotes';
@@ -34,7 +38,7 @@ export function checkIdempotencyKey({ idempotencyKey: key }: RequestHead): void 
  * @param content what it wants to be written, and where.
  */
 export function idempotentRequestOf(
-  { head, idempotencyKey }: DataRequest,
+  { head, idempotencyKey }: KeyedRequest,
   content: string | Buffer,
 ): AliasedRequest | undefined {
   if (idempotencyKey === undefined) return undefined;

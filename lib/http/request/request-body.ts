@@ -8,7 +8,7 @@ import { ShiplogError } from '../../base/errors.ts';
 import { KIB } from '../../base/limits.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { BodyReservation } from '../../base/body-budget.ts';
-import type { BodyBounds } from '../data/data-request.ts';
+import type { BodyBounds } from './body-bounds.ts';
 import { RequestChunks } from './request-chunks.ts';
 
 export interface RequestBodyOptions {

@@ -5,7 +5,7 @@ import type { WriteCondition } from '../../data/write-api.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
 import { scopeOf } from '../access/route-scopes.ts';
 import type { WriteGuard } from '../access/write-guard.ts';
-import { forwardedHeadersOf } from '../data/forwarded-write.ts';
+import { forwardedHeadersOf } from './forwarded-headers.ts';
 import { writeConditionOf } from './conditions.ts';
 import { type ValueFormat, negotiateFormat } from './media-type.ts';
 import { type Counting, countingOf } from './counting.ts';

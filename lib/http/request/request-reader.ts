@@ -15,8 +15,8 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { isShiplogError } from '../../base/errors.ts';
 import { KIB, LIMITS, MIB } from '../../base/limits.ts';
 import type { WriteGuard } from '../access/write-guard.ts';
-import { DATA_CALLS, type DataCall } from '../data/data-calls.ts';
-import { DataRequest, type Requester } from '../data/data-request.ts';
+import { DATA_CALLS } from '../data/data-calls.ts';
+import { type DataCall, DataRequest, type Requester } from '../data/data-request.ts';
 import { IDEMPOTENCY_KEY_LENGTH_MAX } from './idempotency-key.ts';
 import { RequestHead } from './request-head.ts';
 

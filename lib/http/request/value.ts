@@ -8,7 +8,7 @@ import { ShiplogError } from '../../base/errors.ts';
 import { valueTooLarge } from '../../protocol/json-document.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
 import { type ByteRange, isText } from '../../protocol/operation-codec.ts';
-import type { BodyBounds } from '../data/data-request.ts';
+import type { BodyBounds } from './body-bounds.ts';
 import { textInForm } from './form.ts';
 import { parseJsonString } from './json-string.ts';
 import { parseMediaType } from './media-type.ts';

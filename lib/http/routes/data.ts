@@ -5,8 +5,9 @@ import type { DataAnswer } from '../answer/data-answer.ts';
 import { rangeOf } from '../answer/json-value.ts';
 import { ResponseWriter } from '../answer/response-writer.ts';
 import { DATA_CALLS } from '../data/data-calls.ts';
-import { type BodyBounds, DataRequest } from '../data/data-request.ts';
+import { DataRequest } from '../data/data-request.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
+import type { BodyBounds } from '../request/body-bounds.ts';
 import { readRequestBody } from '../request/request-body.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 import { requestOf, show } from './koa-request.ts';
@@ -30,7 +31,7 @@ export function addDataRoutes(
       });
       const key = Buffer.from(ctx.state.target.rawKey ?? '', 'latin1');
       try {
-        calls.carryOut(new DataRequest(call, head, requester, key, 0, key.length, key.length, key.length));
+        calls.execute(new DataRequest(call, head, requester, key, 0, key.length, key.length, key.length));
         const answer = await promise;
         if (answer === undefined) throw new ClientGoneError();
         if (answer.memory === undefined) show(ctx, answer);

@@ -27,13 +27,13 @@ export function addExportRoute(router: Router<HttpState>, options: RouteOptions)
     if (ctx.method === 'HEAD') {
       verifyStep(request, node);
       ctx.status = 200;
-      ctx.set(POSITION_HEADER, formatPosition(node.visiblePosition()));
+      ctx.set(POSITION_HEADER, formatPosition(node.reads.visiblePosition()));
       return;
     }
 
     const signal = streams.open(ctx.res);
     signal.throwIfAborted();
-    const table = await node.exportTable();
+    const table = await node.reads.exportTable();
     try {
       await untilEverywhere(request, node, table.position.lsn, '');
       signal.throwIfAborted();

@@ -47,10 +47,10 @@ export class ForwardedWrites {
           throw new ShiplogError('overloaded', 'too many requests are waiting already; try again shortly');
         }
       } catch (error) {
-        return sender.onAnswer(responseOf(problemAnswer(error, node.visiblePosition())));
+        return sender.onAnswer(responseOf(problemAnswer(error, node.reads.visiblePosition())));
       }
       this.#underWayCount += 1;
-      calls.carryOut(request);
+      calls.execute(request);
     };
   }
 
@@ -120,7 +120,7 @@ class Replica implements Requester {
       answer ??
       problemAnswer(
         new ShiplogError('timeout', 'the replica does not wait for this write any more'),
-        this.#writes.options.node.visiblePosition(),
+        this.#writes.options.node.reads.visiblePosition(),
       );
     const position = positionOfPut(known);
     if (position === undefined) this.#sender.onAnswer(responseOf(known));

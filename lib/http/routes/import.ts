@@ -105,7 +105,7 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
         `there is no import ${JSON.stringify(id)}: this node has not seen it, or was started anew`,
       );
     }
-    ctx.set(POSITION_HEADER, formatPosition(node.visiblePosition()));
+    ctx.set(POSITION_HEADER, formatPosition(node.reads.visiblePosition()));
     ctx.set('Content-Type', 'application/json');
     ctx.body = `${JSON.stringify(account)}\n`;
   });

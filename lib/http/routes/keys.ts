@@ -46,10 +46,10 @@ export function addKeysRoute(
     let removal: KeyRemoval = { deleted: 0, position: null };
     const document = (): Progress => ({
       deleted: removal.deleted,
-      position: removal.position ?? node.visiblePosition(),
+      position: removal.position ?? node.reads.visiblePosition(),
     });
     try {
-      for await (removal of node.deleteKeys(range, durability)) {
+      for await (removal of node.writes.deleteKeys(range, durability)) {
         signal.throwIfAborted();
         progress.show(document());
       }

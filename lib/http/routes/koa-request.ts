@@ -2,7 +2,8 @@
 import type { NodeApi } from '../../node/node-api.ts';
 import { type DataAnswer, STEP_HEADER } from '../answer/data-answer.ts';
 import { stepStamp } from '../answer/step-stamp.ts';
-import type { Client, WaitingRequest } from '../data/data-request.ts';
+import type { Client } from '../request/client.ts';
+import type { DataNode, WaitingRequest } from '../data/data-request.ts';
 import { untilShown } from '../data/until-shown.ts';
 import { redirectTo, routeOfWrite } from '../data/write-route.ts';
 import type { HttpContext } from '../http-context.ts';
@@ -34,7 +35,7 @@ export function requestOf(
  */
 export function stampedRequestOf(
   ctx: HttpContext,
-  node: NodeApi,
+  node: Pick<NodeApi, 'step'>,
   parameters?: readonly string[],
 ): WaitingRequest {
   const request = requestOf(ctx, parameters);
@@ -56,7 +57,7 @@ export function stampedRequestOf(
 export async function redirectsToPrimary(
   ctx: HttpContext,
   request: WaitingRequest,
-  node: NodeApi,
+  node: DataNode,
 ): Promise<boolean> {
   await untilShown(request, node, request.head.writing);
   const route = await routeOfWrite(request, node);

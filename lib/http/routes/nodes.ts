@@ -12,7 +12,7 @@ export function addNodeRoutes(router: Router<HttpState>, options: RouteOptions):
   const forwardedWrites = new ForwardedWrites(options);
   router.get(
     '/wal',
-    transportRoute(options, (request) => node.serveLog(request)),
+    transportRoute(options, (request) => node.peers.serveLog(request)),
   );
   router.get('/snapshot', async (ctx: HttpContext) => {
     const request = stampedRequestOf(ctx, node);
@@ -20,24 +20,24 @@ export function addNodeRoutes(router: Router<HttpState>, options: RouteOptions):
     await untilShown(request, node, freshness);
     verifyStep(request, node);
     // With `min` alone, the node may serve a file that it made before the last acknowledged writes.
-    const min = freshness.isSure ? node.visiblePosition() : freshness.min;
-    await transportRoute(options, (request) => node.serveSnapshot(request, min))(ctx);
+    const min = freshness.isSure ? node.reads.visiblePosition() : freshness.min;
+    await transportRoute(options, (request) => node.peers.serveSnapshot(request, min))(ctx);
   });
   const routes: Readonly<Record<string, NodeRoute>> = {
-    'POST /peer/confirm': transportRoute(options, (request) => node.servePeer(request), 'endless'),
+    'POST /peer/confirm': transportRoute(options, (request) => node.peers.servePeer(request), 'endless'),
     // What the connection may do is asked for each write, too.
     'POST /peer/writes': (ctx) =>
       transportRoute(
         options,
         async (request) =>
-          node.serveWrites(
+          node.peers.serveWrites(
             request,
             forwardedWrites.from((needed) => certificates?.check(ctx.req.socket, needed)),
           ),
         'writes',
       )(ctx),
   };
-  const other = transportRoute(options, (request) => node.servePeer(request));
+  const other = transportRoute(options, (request) => node.peers.servePeer(request));
   router.register('/peer/', ['GET', 'POST', 'PUT', 'DELETE'], (ctx: HttpContext) =>
     (routes[`${ctx.method} ${ctx.state.target.raw.split('?', 1)[0]}`] ?? other)(ctx),
   );

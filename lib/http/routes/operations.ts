@@ -4,16 +4,16 @@ import type { Router } from '@koa/router';
 import { ShiplogError } from '../../base/errors.ts';
 import { promoteOptionsIn } from '../../protocol/promotion-document.ts';
 import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
-import type { NodeApi } from '../../node/node-api.ts';
+import type { AdminApi } from '../../node/node-api.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { Query } from '../request/query.ts';
 import { transportRoute } from './transport-adapter.ts';
 
 export function addOperationRoutes(router: Router<HttpState>, options: RouteOptions): void {
-  const { node } = options;
+  const { admin } = options.node;
   router.post(
     '/promote',
-    transportRoute(options, async (request) => promote(node, request)),
+    transportRoute(options, async (request) => promote(admin, request)),
   );
 
   router.post('/forget', async (ctx: HttpContext) => {
@@ -22,19 +22,19 @@ export function addOperationRoutes(router: Router<HttpState>, options: RouteOpti
     if (name === undefined || parameters.size !== 1) {
       throw new ShiplogError('bad-request', 'name the node: /forget?node=NAME');
     }
-    await node.forget(name);
+    await admin.forget(name);
     ctx.body = 'OK';
   });
 
   router.post('/rejoin', async (ctx: HttpContext) => {
-    await node.rejoin();
+    await admin.rejoin();
     ctx.body = 'OK';
   });
 }
 
 /** One event a line, each sent when it happens. The promotion runs on where nobody listens any more. */
-function promote(node: NodeApi, { body }: TransportRequest): TransportResponse {
-  const events = node.promote(
+function promote(admin: AdminApi, { body }: TransportRequest): TransportResponse {
+  const events = admin.promote(
     promoteOptionsIn(Buffer.from((body as Uint8Array | undefined) ?? []).toString('utf8')),
   );
   return {

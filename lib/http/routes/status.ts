@@ -8,36 +8,36 @@ import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { Query } from '../request/query.ts';
 import { welcomePage } from '../answer/welcome-page.ts';
 
-export function addStatusRoutes(router: Router<HttpState>, { node }: RouteOptions): void {
-  router.get('/', (ctx: HttpContext) => showText(ctx, 200, welcomePage(node.status())));
+export function addStatusRoutes(router: Router<HttpState>, { node: { report } }: RouteOptions): void {
+  router.get('/', (ctx: HttpContext) => showText(ctx, 200, welcomePage(report.status())));
 
   router.get('/status', async (ctx: HttpContext) => {
-    const status = await node.freshStatus();
+    const status = await report.freshStatus();
     ctx.set({ ...FRESH, 'Content-Type': 'application/json' });
     ctx.body = `${JSON.stringify(status, null, 2)}\n`;
   });
 
-  router.get('/healthz', (ctx: HttpContext) => showVerdict(ctx, node.health()));
+  router.get('/healthz', (ctx: HttpContext) => showVerdict(ctx, report.health()));
   router.get('/readyz', (ctx: HttpContext) => showVerdict(ctx, readiness(ctx)));
-  router.get('/primary', (ctx: HttpContext) => showVerdict(ctx, roleVerdict('primary', node.health())));
+  router.get('/primary', (ctx: HttpContext) => showVerdict(ctx, roleVerdict('primary', report.health())));
   router.get('/replica', (ctx: HttpContext) => showVerdict(ctx, roleVerdict('replica', readiness(ctx))));
 
   router.get('/metrics', async (ctx: HttpContext) => {
-    const { contentType, text } = await node.metricsText();
+    const { contentType, text } = await report.metricsText();
     ctx.set({ ...FRESH, 'Content-Type': contentType });
     ctx.body = text;
   });
 
   function readiness(ctx: HttpContext): Verdict {
     const { lagMsMax, mustBeInStep } = demandsOf(ctx);
-    const verdict = node.readiness(lagMsMax);
-    return verdict.ok && mustBeInStep && !node.status().inStep
+    const verdict = report.readiness(lagMsMax);
+    return verdict.ok && mustBeInStep && !report.status().inStep
       ? { ok: false, reason: 'this replica is not in step' }
       : verdict;
   }
 
   function roleVerdict(wanted: NodeRole, verdict: Verdict): Verdict {
-    const { role } = node.status();
+    const { role } = report.status();
     return role === wanted ? verdict : { ok: false, reason: `this node is a ${role}` };
   }
 }

@@ -30,7 +30,7 @@ export function addWatchRoute(router: Router<HttpState>, options: RouteOptions):
     const request = stampedRequestOf(ctx, node);
     await untilShown(request, node, asked.freshness);
     request.isVerified = asked.freshness.isSure;
-    const watch = await node.watch(asked, streams.open(res));
+    const watch = await node.watches.open(asked, streams.open(res));
     const format = watchFormatOf(req.headers.accept);
     ctx.respond = false;
     res.writeHead(200, { 'Content-Type': format.contentType, ...UNBUFFERED });

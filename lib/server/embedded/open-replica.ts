@@ -100,9 +100,11 @@ export async function openReplica({
  * @throws ShiplogError `not-ready` after `timeoutMs` without progress.
  */
 async function untilReadable(node: NodeApi, clock: Clock, timeoutMs: number): Promise<void> {
-  for (let sinceMs = clock.monotonicMs(), bytes = 0; !node.health().ok; await sleep(clock, POLL_MS)) {
-    const { doneBytes = 0, totalBytes } = node.status().tasks.at(-1) ?? {};
+  for (let sinceMs = clock.monotonicMs(), bytes = 0; !node.report.health().ok; await sleep(clock, POLL_MS)) {
+    const { doneBytes = 0, totalBytes } = node.report.status().tasks.at(-1) ?? {};
     if (doneBytes !== bytes || doneBytes === totalBytes) [bytes, sinceMs] = [doneBytes, clock.monotonicMs()];
-    if (clock.monotonicMs() - sinceMs > timeoutMs) throw new ShiplogError('not-ready', node.health().reason);
+    if (clock.monotonicMs() - sinceMs > timeoutMs) {
+      throw new ShiplogError('not-ready', node.report.health().reason);
+    }
   }
 }

@@ -40,13 +40,13 @@ export class Replica extends Client implements AsyncDisposable {
   override async entry(key: string, options?: CallOptions): Promise<ReadValue | undefined> {
     const { node } = this.#own;
     options?.signal?.throwIfAborted();
-    const visible = node.visiblePosition();
+    const visible = node.reads.visiblePosition();
     const shown = formatPosition(visible);
     const { position: min = shown } = this;
     if (!key.isWellFormed() || !isShown(node, min === shown ? visible : parsePosition(min)!)) {
       return super.entry(key, options);
     }
-    const row = node.read(key);
+    const row = node.reads.read(key);
     const waiting = node.step.untilEverywhere(row?.position.lsn, key);
     if (waiting !== undefined) await waiting;
     this.session.note(shown);

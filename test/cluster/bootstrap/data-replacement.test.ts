@@ -50,14 +50,14 @@ async function reopen(stopAt: number) {
   let divergedAt = 0;
   for (let step = 0; step < 100; step += 1) {
     await cluster.clock.advance(100);
-    if (stopping === undefined && divergedAt === 0 && replica.node.status().state === 'diverged') {
+    if (stopping === undefined && divergedAt === 0 && replica.node.report.status().state === 'diverged') {
       divergedAt = replica.disk.callCount;
     }
   }
   const callsAtStop = stopping === undefined ? undefined : await cluster.clock.until(stopping);
   const { callCount, openFiles } = replica.disk;
   return {
-    state: stopping === undefined ? replica.node.status().state : 'stopped',
+    state: stopping === undefined ? replica.node.report.status().state : 'stopped',
     bootstrappingAt,
     divergedAt,
     callsAfterStop: callCount - (callsAtStop ?? callCount),

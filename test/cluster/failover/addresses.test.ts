@@ -25,7 +25,9 @@ async function tunnelled(
     machines.push(machine);
   }
   await cluster.clock.untilTrue(() =>
-    machines.every(({ node }) => node.readiness().ok && node.status().members.length === names.length),
+    machines.every(
+      ({ node }) => node.report.readiness().ok && node.report.status().members.length === names.length,
+    ),
   );
   return { cluster, machines };
 }
@@ -39,7 +41,7 @@ describe('nodes that give themselves the same address', () => {
       } = await tunnelled('ab');
       await a!.fill(5);
       await untilEqual(cluster, a!, b!);
-      expect(b!.node.writeRoute()).to.deep.equal({ kind: 'forward', primaryUrl: 'http://tunnel-a' });
+      expect(b!.node.routing.writeRoute()).to.deep.equal({ kind: 'forward', primaryUrl: 'http://tunnel-a' });
       if (!isAlive) a!.crash();
       expect(await promote(cluster, b!)).to.include({
         type: 'promoted',
@@ -75,11 +77,11 @@ describe('nodes that also have the same name', () => {
     const { cluster, machines } = await tunnelled('abcd', { name: 'debian-4455' });
     const [a, , , d] = machines;
     await cluster.clock.untilTrue(() =>
-      a!.node.status().members.every(({ isSettled }) => isSettled === true),
+      a!.node.report.status().members.every(({ isSettled }) => isSettled === true),
     );
     await d!.stop();
     await cluster.clock.advance(20_000);
-    expect(a!.node.status().members).to.have.length(4);
+    expect(a!.node.report.status().members).to.have.length(4);
     await cluster.stopAll();
   });
 });
@@ -91,7 +93,7 @@ describe('machines that have swapped their addresses', () => {
       await a.fill(5);
       await untilEqual(cluster, a, b);
       // The list of members has to be there.
-      await cluster.clock.untilTrue(() => b.node.status().members.length === 2);
+      await cluster.clock.untilTrue(() => b.node.report.status().members.length === 2);
       await b.stop();
       await a.stop();
       for (const machine of [a, b]) {
@@ -101,11 +103,11 @@ describe('machines that have swapped their addresses', () => {
       // With an advertise that nobody has corrected they go on telling the old ones.
       await a.start(isTold ? { advertiseUrl: b.url } : {});
       await b.start({ follow: undefined, ...(isTold && { advertiseUrl: a.url }) });
-      await cluster.clock.untilTrue(() => b.node.readiness().ok);
+      await cluster.clock.untilTrue(() => b.node.report.readiness().ok);
       await a.fill(5, 'more');
       await untilEqual(cluster, a, b);
       // What leads to the primary from there, and not to the replica itself.
-      expect(b.node.writeRoute()).to.deep.equal({ kind: 'forward', primaryUrl: b.url });
+      expect(b.node.routing.writeRoute()).to.deep.equal({ kind: 'forward', primaryUrl: b.url });
       await cluster.stopAll();
     }
   });

@@ -13,7 +13,7 @@ describe('an old primary that comes back and sees nobody', () => {
       warn: (message: string, _fields?: LogFields) => void said.push(message),
     } satisfies Logger;
     await a.start();
-    expect(a.node.status()).to.include({ state: 'primary', doubt: 'alone' });
+    expect(a.node.report.status()).to.include({ state: 'primary', doubt: 'alone' });
     await cluster.clock.advance(12_000);
     const warnings = said.filter((message) => message.includes('no other member follows it'));
     expect(warnings).to.have.length(1);
@@ -23,7 +23,7 @@ describe('an old primary that comes back and sees nobody', () => {
       .that.satisfies((notes: string[]) => notes.some((note) => note.startsWith('no other member answers')));
 
     await b.start();
-    await cluster.clock.untilTrue(() => a.node.status().doubt === null);
+    await cluster.clock.untilTrue(() => a.node.report.status().doubt === null);
     await cluster.stopAll();
   });
 });

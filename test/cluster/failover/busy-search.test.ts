@@ -27,7 +27,7 @@ async function requestDuringSearch(writeMs: number, waitMs: number): Promise<str
   cluster.network.freeze(a.url);
   await cluster.clock.advance(20_000);
 
-  const { nodeId, clusterId } = c.node.status();
+  const { nodeId, clusterId } = c.node.report.status();
   const epoch = { number: 2, id: 'cd'.repeat(16) };
   const promise = { kind: 'failover', epoch, targetNodeId: nodeId, targetUrl: c.url };
   // A target that had given up a promotion remembers its number: `c` learns it here.

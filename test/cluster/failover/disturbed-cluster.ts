@@ -239,7 +239,7 @@ export class DisturbedCluster {
   async untilPrimary(name: Name): Promise<void> {
     await this.#within(
       PATIENCE_MS,
-      () => this.#hosts[name].node?.status().state === 'primary',
+      () => this.#hosts[name].node?.report.status().state === 'primary',
       `${name} does not become the primary`,
     );
     this.#haveNewPrimary();
@@ -308,7 +308,8 @@ export class DisturbedCluster {
 
   /** What was broken off leaves no promise, and ends a switchover with a primary, without anybody's help. */
   async untilSettled(operation: Operation): Promise<void> {
-    const states = (): readonly (NodeStatus | undefined)[] => this.#all.map(({ node }) => node?.status());
+    const states = (): readonly (NodeStatus | undefined)[] =>
+      this.#all.map(({ node }) => node?.report.status());
     await this.#within(
       PATIENCE_MS,
       () => states().every((status) => status === undefined || status.promise === null),
@@ -328,7 +329,7 @@ export class DisturbedCluster {
     this.#bringOldPrimaryBack();
     const { node: primary } = this.#hosts[name];
     const isInPlace = (host: Host): boolean => {
-      const status = host.node?.status();
+      const status = host.node?.report.status();
       if (status === undefined || status.promise !== null || status.fence !== null) return false;
       return host.node === primary
         ? status.state === 'primary'
@@ -384,11 +385,13 @@ export class DisturbedCluster {
   async #assertNothingLost(survivor: Node): Promise<void> {
     const violations = [...this.#writers.violations, ...this.#all.flatMap(({ troubles }) => troubles)];
     if (violations.length > 0) throw this.#failure(violations.join('; '));
-    const lost = this.#writers.acknowledged.filter(({ key, value }) => survivor.read(key)?.value !== value);
+    const lost = this.#writers.acknowledged.filter(
+      ({ key, value }) => survivor.reads.read(key)?.value !== value,
+    );
     if (lost.length > 0) {
       throw this.#failure(`confirmed by a replica, and lost: ${lost.map(({ key }) => key).join(', ')}`);
     }
-    if (this.#lonelyKey === undefined || survivor.read(this.#lonelyKey) !== undefined) return;
+    if (this.#lonelyKey === undefined || survivor.reads.read(this.#lonelyKey) !== undefined) return;
     const salvaged = (await readSalvage(this.#hosts.a.machine)).flatMap(({ writes }) => writes);
     if (!salvaged.some(({ key }) => key === this.#lonelyKey)) {
       throw this.#failure('what only the old primary had is neither in the table nor set aside');
@@ -431,7 +434,8 @@ async function form(): Promise<Formed> {
 
 function areFormed(machines: readonly Machine[]): boolean {
   return machines.every(
-    ({ isRunning, node }) => isRunning && node.health().ok && node.status().members.length === NAMES.length,
+    ({ isRunning, node }) =>
+      isRunning && node.report.health().ok && node.report.status().members.length === NAMES.length,
   );
 }
 
@@ -567,7 +571,7 @@ class Host implements Entrance {
   describe(): string {
     const { node } = this;
     if (node === undefined) return `${this.name} is down`;
-    const { state, positions, upstream, promise, fence } = node.status();
+    const { state, positions, upstream, promise, fence } = node.report.status();
     return (
       `${this.name} is ${state} at ${positions.durable}, ` +
       `follows ${upstream?.url ?? 'nobody'}${upstream?.connected === true ? '' : ' without a stream'}, ` +

@@ -24,7 +24,7 @@ describe('a replica that lost its data, and came back', () => {
     expect(b.get('more9')).to.be.a('string');
     // Its own name means what it was.
     await cluster.clock.until(b.node.forget(b.name));
-    expect(b.node.status().members.map(({ nodeId }) => nodeId)).to.have.members([
+    expect(b.node.report.status().members.map(({ nodeId }) => nodeId)).to.have.members([
       formerPrimaryId,
       b.node.nodeId,
     ]);

@@ -3,6 +3,7 @@ import type { SalvageHeader } from '../../../lib/cluster/salvage/salvage-file.ts
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import type { Machine } from '../../support/memory-cluster.ts';
 import { FaultyFile, end, promote, threeNodes, untilEqual } from './three-nodes.ts';
+import { executeSingle } from '../../support/execute.ts';
 
 describe('a change of the primary', () => {
   for (const name of ['node.json', 'members.json', 'promises.json']) {
@@ -20,7 +21,9 @@ describe('a change of the primary', () => {
       file.failing = undefined;
       expect(await promoting).to.include({ type: 'promoted', kind: 'switchover' });
       await untilEqual(cluster, a, b, c);
-      await cluster.clock.until(b.node.write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 2 }));
+      await cluster.clock.until(
+        executeSingle(b.node.writes, { kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 2 }),
+      );
       await cluster.stopAll();
     });
   }
@@ -31,7 +34,7 @@ describe('a change of the primary', () => {
     const late = Array.from({ length: 20 }, (_, index) => a.put(`late${index}`, 'x'));
     const roles = new Set<string>();
     cluster.network.faultOf = () => {
-      roles.add(`${a.node.status().state} ${a.node.status().role}`);
+      roles.add(`${a.node.report.status().state} ${a.node.report.status().role}`);
       return undefined;
     };
     const outcome = await promote(cluster, b);
@@ -42,7 +45,7 @@ describe('a change of the primary', () => {
     expect(outcome).to.include({ type: 'promoted', kind: 'switchover', url: b.url });
     const settled = await cluster.clock.until(Promise.allSettled(late));
     await cluster.clock.untilTrue(
-      () => a.node.status().state === 'following' && c.node.status().upstream?.url === b.url,
+      () => a.node.report.status().state === 'following' && c.node.report.status().upstream?.url === b.url,
     );
     await cluster.clock.until(b.put('after', 'y'));
     await untilEqual(cluster, a, b, c);
@@ -50,7 +53,7 @@ describe('a change of the primary', () => {
       if (each.status === 'fulfilled') expect(a.get(`late${index}`)).to.equal('x');
     }
     expect([a, b, c].map((machine) => machine.get('after'))).to.deep.equal(['y', 'y', 'y']);
-    expect(b.node.status().epoch!.number).to.equal(2);
+    expect(b.node.report.status().epoch!.number).to.equal(2);
     await cluster.stopAll();
   });
 
@@ -82,19 +85,19 @@ describe('a change of the primary', () => {
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
     await cluster.clock.until(b.put('alone', 'there'));
     cluster.network.heal();
-    await cluster.clock.untilTrue(() => a.node.status().state === 'following');
+    await cluster.clock.untilTrue(() => a.node.report.status().state === 'following');
     await untilEqual(cluster, a, b, c);
     expect(a.get('alone')).to.equal('there');
-    const [name] = a.node.status().salvage;
+    const [name] = a.node.report.status().salvage;
     const text = a.disk.contents('/data/node/salvage').get(name!)!.toString('utf8');
     expect(text).to.contain('"key":"alone","value":"only here"');
     const header = JSON.parse(text.split('\n')[0]!) as SalvageHeader;
-    const { id, number } = b.node.status().epoch!;
+    const { id, number } = b.node.report.status().epoch!;
     expect(header.openedEpoch).to.deep.equal({ number, id });
     expect(header.reason).to.match(/^. \(http:\/\/.\) (holds|has opened) epoch 2/);
     await a.disk.makeDirectory('/data/node/salvage/done');
     await a.disk.rename(`/data/node/salvage/${name}`, `/data/node/salvage/done/${name}`);
-    expect((await cluster.clock.until(a.node.freshStatus())).salvage).to.deep.equal([]);
+    expect((await cluster.clock.until(a.node.report.freshStatus())).salvage).to.deep.equal([]);
     await cluster.stopAll();
   });
 
@@ -114,15 +117,15 @@ describe('a change of the primary', () => {
     };
     const starting = a.starting();
     await cluster.clock.until(starting);
-    states.push(a.node.status().state);
-    await cluster.clock.untilTrue(() => a.node.status().state === 'following');
+    states.push(a.node.report.status().state);
+    await cluster.clock.untilTrue(() => a.node.report.status().state === 'following');
     expect(states).to.not.include('primary');
     expect(complaints).to.deep.equal([
       'warn: this node is fenced: it acknowledges nothing more, ' +
         'and follows the new primary by itself once it has found it',
     ]);
     await untilEqual(cluster, a, b, c);
-    expect(a.node.status().upstream!.url).to.equal(b.url);
+    expect(a.node.report.status().upstream!.url).to.equal(b.url);
     await cluster.stopAll();
   });
 
@@ -148,7 +151,7 @@ describe('a change of the primary', () => {
     c.crash();
     await cluster.clock.advance(5_000);
     expect(await promote(cluster, b)).to.include({ type: 'refused', code: 'promotion-refused' });
-    expect(b.node.status().promise).to.equal(null);
+    expect(b.node.report.status().promise).to.equal(null);
     expect(await promote(cluster, b, { force: true, acceptLoss: 'unknown' })).to.include({
       type: 'promoted',
       kind: 'forced',
@@ -164,13 +167,15 @@ describe('a change of the primary', () => {
     cluster.network.faultOf = ({ target, to }) =>
       to === a.url && target === '/peer/handover' ? { loseAnswer: true } : undefined;
     const promoting = promote(cluster, b);
-    await cluster.clock.untilTrue(() => a.node.status().state !== 'primary');
+    await cluster.clock.untilTrue(() => a.node.report.status().state !== 'primary');
     b.crash();
     promoting.catch(() => {});
     cluster.network.faultOf = () => undefined;
     await b.start();
-    await cluster.clock.untilTrue(() => [a, b].some((machine) => machine.node.status().state === 'primary'));
-    const primary = a.node.status().state === 'primary' ? a : b;
+    await cluster.clock.untilTrue(() =>
+      [a, b].some((machine) => machine.node.report.status().state === 'primary'),
+    );
+    const primary = a.node.report.status().state === 'primary' ? a : b;
     await cluster.clock.until(primary.put('again', 'z'));
     await untilEqual(cluster, a, b, c);
     expect(c.get('again')).to.equal('z');
@@ -192,18 +197,18 @@ describe('a change of the primary', () => {
       kind: 'forced',
     });
     cluster.network.heal();
-    await cluster.clock.untilTrue(() => c.node.status().state === 'diverged');
+    await cluster.clock.untilTrue(() => c.node.report.status().state === 'diverged');
     expect(() => c.get('more2'))
       .to.throw('this node did not write as a primary')
       .with.property('code', 'not-ready');
     await c.stop();
     await c.start();
     await cluster.clock.advance(5_000);
-    expect(c.node.status().state).to.equal('diverged');
+    expect(c.node.report.status().state).to.equal('diverged');
     await cluster.clock.until(c.node.rejoin());
     await untilEqual(cluster, b, c);
     expect(c.get('more2')).to.equal(undefined);
-    expect(c.node.status().salvage).to.have.lengthOf(1);
+    expect(c.node.report.status().salvage).to.have.lengthOf(1);
     await cluster.stopAll();
   });
 
@@ -214,18 +219,18 @@ describe('a change of the primary', () => {
     cluster.network.faultOf = ({ target, to }) =>
       to === a.url && target === '/peer/handover' ? { loseAnswer: true } : undefined;
     promote(cluster, b).catch(() => {});
-    await cluster.clock.untilTrue(() => a.node.status().state === 'handed-over');
+    await cluster.clock.untilTrue(() => a.node.report.status().state === 'handed-over');
     b.crash();
     c.crash();
     a.crash({ survives: 'nothing' });
     await a.start();
     await cluster.clock.advance(30_000);
-    expect(a.node.status().state).to.equal('handed-over');
+    expect(a.node.report.status().state).to.equal('handed-over');
     // Whoever asks for the primary must not be sent here.
-    expect(a.node.status().role).to.equal('replica');
+    expect(a.node.report.status().role).to.equal('replica');
     expect(a.metrics.gauges().isPrimary).to.equal(false);
-    expect(a.node.health().ok).to.equal(true);
-    expect(a.node.readiness().ok).to.equal(false);
+    expect(a.node.report.health().ok).to.equal(true);
+    expect(a.node.report.readiness().ok).to.equal(false);
     const refused = await cluster.clock.until(
       a.put('late', 'x').then(
         () => 'written',
@@ -239,7 +244,7 @@ describe('a change of the primary', () => {
   it('lets the new primary say nothing of those who followed it before, and do not now', async () => {
     const { cluster, a, b, c } = await threeNodes();
     const away = ({ node }: Machine): string[] =>
-      node.status().followers.flatMap(({ name, connected }) => (connected ? [] : [name]));
+      node.report.status().followers.flatMap(({ name, connected }) => (connected ? [] : [name]));
     const d = cluster.machine('d', { follow: b.url });
     await d.start();
     await untilEqual(cluster, a, b, c, d);
@@ -262,11 +267,11 @@ describe('a change of the primary', () => {
     await a.fill(5);
     await promote(cluster, b);
     await cluster.clock.untilTrue(
-      () => a.node.status().state === 'following' && c.node.status().upstream?.url === b.url,
+      () => a.node.report.status().state === 'following' && c.node.report.status().upstream?.url === b.url,
     );
     await b.stop();
     await b.start();
-    await cluster.clock.untilTrue(() => b.node.status().state === 'primary');
+    await cluster.clock.untilTrue(() => b.node.report.status().state === 'primary');
     await cluster.clock.until(b.put('still', '1'));
     await untilEqual(cluster, a, b, c);
     await cluster.stopAll();

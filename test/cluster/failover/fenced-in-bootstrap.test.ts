@@ -30,7 +30,7 @@ describe('a former primary that fetches a snapshot while the primary changes', (
     cluster.network.partition(a.url, c.url);
     await a.start();
     await cluster.clock.advance(60_000);
-    expect(a.node.health().ok).to.equal(false);
+    expect(a.node.report.health().ok).to.equal(false);
     expect(() => a.get('alone')).to.throw();
     cluster.network.faultOf = () => undefined;
     cluster.network.heal();

@@ -3,9 +3,10 @@ import { rejectionOf } from '../../env/rejection.ts';
 import { MemoryCluster } from '../../support/memory-cluster.ts';
 import type { DiskCall, DiskFault } from '../../support/memory-disk.ts';
 import { FaultyFile, promote, stateOf, threeNodes, untilEqual, untilMembers } from './three-nodes.ts';
+import { executeSingle } from '../../support/execute.ts';
 
 const upstreamOf = (machine: Parameters<typeof stateOf>[0]): string | undefined =>
-  machine.node.status().upstream?.url;
+  machine.node.report.status().upstream?.url;
 
 describe('a replica', () => {
   it('that was emptied and comes back takes its own place: nobody waits for what it was', async () => {
@@ -17,14 +18,18 @@ describe('a replica', () => {
     b.mount(undefined);
     await b.start();
     await untilMembers(cluster, 3, a, b, c);
-    expect(a.node.status().members.map(({ nodeId }) => nodeId))
+    expect(a.node.report.status().members.map(({ nodeId }) => nodeId))
       .to.include(b.node.nodeId)
       .and.not.include(former);
-    await cluster.clock.until(a.node.write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 2 }));
+    await cluster.clock.until(
+      executeSingle(a.node.writes, { kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 2 }),
+    );
     a.crash();
     await cluster.clock.advance(12_000);
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
-    await cluster.clock.until(b.node.write({ kind: 'put', key: 'paid', value: 'again' }, {}, { ack: 1 }));
+    await cluster.clock.until(
+      executeSingle(b.node.writes, { kind: 'put', key: 'paid', value: 'again' }, {}, { ack: 1 }),
+    );
     await cluster.stopAll();
   });
 
@@ -36,9 +41,11 @@ describe('a replica', () => {
     expect(await promote(cluster, c)).to.include({ type: 'promoted', kind: 'switchover' });
     b.mount(undefined);
     await b.start();
-    await cluster.clock.untilTrue(() => b.node.health().ok && upstreamOf(b) === c.url);
+    await cluster.clock.untilTrue(() => b.node.report.health().ok && upstreamOf(b) === c.url);
     await untilMembers(cluster, 3, a, b, c);
-    await cluster.clock.until(c.node.write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 2 }));
+    await cluster.clock.until(
+      executeSingle(c.node.writes, { kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 2 }),
+    );
     await cluster.stopAll();
   });
 
@@ -49,10 +56,14 @@ describe('a replica', () => {
     await b.stop();
     b.mount(undefined);
     await b.start();
-    await cluster.clock.untilTrue(() => b.node.health().ok && b.node.status().members.length === 4);
+    await cluster.clock.untilTrue(
+      () => b.node.report.health().ok && b.node.report.status().members.length === 4,
+    );
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'switchover' });
     await untilMembers(cluster, 3, a, b, c);
-    await cluster.clock.until(b.node.write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 2 }));
+    await cluster.clock.until(
+      executeSingle(b.node.writes, { kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 2 }),
+    );
     await cluster.stopAll();
   });
 
@@ -84,14 +95,17 @@ describe('a replica', () => {
     replica.mount(undefined);
     await replica.start();
     await cluster.clock.advance(5_000);
-    const write = primary.node.write(
+    const write = executeSingle(
+      primary.node.writes,
       { kind: 'put', key: 'paid', value: 'yes' },
       {},
       { ack: 1, timeoutMs: 1_000 },
     );
     expect(await rejectionOf(cluster.clock.until(write))).to.include({ code: 'ack-timeout' });
     await cluster.clock.until(primary.node.forget('replica'));
-    await cluster.clock.until(primary.node.write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1 }));
+    await cluster.clock.until(
+      executeSingle(primary.node.writes, { kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1 }),
+    );
     await cluster.stopAll();
   });
 
@@ -106,7 +120,9 @@ describe('a replica', () => {
     await untilMembers(cluster, 3, a, b, c);
     const emptied = b.node.nodeId;
     await c.stop();
-    await cluster.clock.until(a.node.write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1 }));
+    await cluster.clock.until(
+      executeSingle(a.node.writes, { kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1 }),
+    );
     await b.stop();
     await a.stop();
     await a.start();
@@ -118,7 +134,7 @@ describe('a replica', () => {
     cluster.network.heal();
     await c.start();
     await cluster.clock.advance(5_000);
-    const ids = (): string[] => a.node.status().members.map(({ nodeId }) => nodeId);
+    const ids = (): string[] => a.node.report.status().members.map(({ nodeId }) => nodeId);
     expect(ids()).to.include(emptied);
     file.failing = undefined;
     await cluster.clock.untilTrue(() => !ids().includes(emptied));
@@ -198,7 +214,9 @@ describe('a replica', () => {
     await c.stop();
     await c.start({ follow: b.url });
     await cluster.clock.untilTrue(() => upstreamOf(c) === a.url);
-    await cluster.clock.until(a.node.write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 2 }));
+    await cluster.clock.until(
+      executeSingle(a.node.writes, { kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 2 }),
+    );
     await cluster.stopAll();
   });
 
@@ -212,17 +230,23 @@ describe('a replica', () => {
     cluster.network.latencyMs = (_from, to) => (to === d.url ? 100 : 0);
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'switchover' });
     await cluster.clock.untilTrue(
-      () => c.node.status().upstream?.url === b.url && c.node.status().upstream?.connected === true,
+      () =>
+        c.node.report.status().upstream?.url === b.url && c.node.report.status().upstream?.connected === true,
     );
-    expect(d.node.status().members.map(({ name }) => name)).not.to.include('d');
+    expect(d.node.report.status().members.map(({ name }) => name)).not.to.include('d');
     expect(await promote(cluster, c)).to.include({ type: 'promoted', kind: 'switchover' });
     await cluster.clock.untilTrue(() => upstreamOf(d) === c.url);
     await cluster.clock.untilTrue(
-      () => c.node.status().members.filter(({ isSettled }) => isSettled === true).length === 4,
+      () => c.node.report.status().members.filter(({ isSettled }) => isSettled === true).length === 4,
     );
     expect(
       await cluster.clock.until(
-        c.node.write({ kind: 'put', key: 'all', value: 'v' }, {}, { ack: 'all', timeoutMs: 5_000 }),
+        executeSingle(
+          c.node.writes,
+          { kind: 'put', key: 'all', value: 'v' },
+          {},
+          { ack: 'all', timeoutMs: 5_000 },
+        ),
       ),
     ).to.include({ ack: 3 });
     await cluster.stopAll();
@@ -329,7 +353,7 @@ describe('a replica', () => {
       await cluster.clock.advance(3_000);
       expect(await promote(cluster, c)).to.include({ type: 'promoted', kind: 'switchover' });
       await cluster.clock.advance(3_000);
-      expect(stateOf(b), b.node.health().reason).to.equal('failed');
+      expect(stateOf(b), b.node.report.health().reason).to.equal('failed');
       await cluster.stopAll();
     });
   }
@@ -355,7 +379,7 @@ describe('a replica', () => {
     await b.stop();
     await b.start();
     await cluster.clock.advance(3_000);
-    expect(b.node.status().upstream).to.include({ connected: true, lastError: null });
+    expect(b.node.report.status().upstream).to.include({ connected: true, lastError: null });
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'switchover' });
     await cluster.stopAll();
   });
@@ -369,7 +393,7 @@ describe('a replica', () => {
     const b = cluster.machine('b', { follow: a.url });
     await b.start();
     await cluster.clock.advance(10_000);
-    expect(b.node.status().upstream?.lastError).to.contain(
+    expect(b.node.report.status().upstream?.lastError).to.contain(
       'the primary has no disk space to save this replica',
     );
     file.failing = undefined;
@@ -402,7 +426,7 @@ describe('a replica', () => {
     expect((await promote(cluster, b)).type).to.equal('promoted');
     await cluster.clock.advance(5_000);
     expect(isFailing).to.equal(true);
-    expect(stateOf(c), c.node.health().reason).to.equal('following');
+    expect(stateOf(c), c.node.report.health().reason).to.equal('following');
     isFailing = false;
     await cluster.stopAll();
   });

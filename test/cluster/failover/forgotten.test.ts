@@ -12,7 +12,7 @@ describe('a node that was forgotten', () => {
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'switchover' });
     await untilEqual(cluster, a, b);
     await cluster.clock.advance(5_000);
-    expect([a, b].map(({ node }) => node.status().members.map(({ name }) => name))).to.deep.equal([
+    expect([a, b].map(({ node }) => node.report.status().members.map(({ name }) => name))).to.deep.equal([
       ['a', 'b'],
       ['a', 'b'],
     ]);
@@ -28,8 +28,8 @@ describe('a node that was forgotten', () => {
     await cluster.clock.until(a.node.forget('b'));
     await b.start({ follow: c.url });
     await cluster.clock.advance(20_000);
-    expect(b.node.status().upstream?.url).to.equal(c.url);
-    expect(a.node.status().members.map(({ name }) => name)).to.deep.equal(['a', 'c']);
+    expect(b.node.report.status().upstream?.url).to.equal(c.url);
+    expect(a.node.report.status().members.map(({ name }) => name)).to.deep.equal(['a', 'c']);
     await cluster.stopAll();
   });
 });

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { isShiplogError } from '../../../lib/base/errors.ts';
 import { MemoryCluster } from '../../support/memory-cluster.ts';
 import { promote, stateOf, untilEqual, untilMembers, withNewcomer } from './three-nodes.ts';
+import { executeSingle } from '../../support/execute.ts';
 
 describe('a write that waits for replicas during a switchover', () => {
   it('is not acknowledged by a newcomer that hands back, or survives', async () => {
@@ -9,9 +10,12 @@ describe('a write that waits for replicas during a switchover', () => {
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'switchover' });
     await cluster.clock.untilTrue(() => stateOf(a) === 'following');
     await cluster.clock.advance(2_000);
-    const outcome = b.node
-      .write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1, timeoutMs: 20_000 })
-      .catch((error: unknown) => error);
+    const outcome = executeSingle(
+      b.node.writes,
+      { kind: 'put', key: 'paid', value: 'yes' },
+      {},
+      { ack: 1, timeoutMs: 20_000 },
+    ).catch((error: unknown) => error);
     await cluster.clock.advance(1_000);
     expect(await promote(cluster, a)).to.include({ type: 'promoted', kind: 'switchover' });
     const result = await cluster.clock.until(outcome);
@@ -36,9 +40,12 @@ describe('a write that waits for replicas during a switchover', () => {
     b.mount(undefined);
     await b.start();
     await cluster.clock.advance(5_000);
-    const outcome = a.node
-      .write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1, timeoutMs: 20_000 })
-      .catch((error: unknown) => error);
+    const outcome = executeSingle(
+      a.node.writes,
+      { kind: 'put', key: 'paid', value: 'yes' },
+      {},
+      { ack: 1, timeoutMs: 20_000 },
+    ).catch((error: unknown) => error);
     await cluster.clock.advance(1_000);
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'switchover' });
     const result = await cluster.clock.until(outcome);
@@ -57,9 +64,12 @@ describe('a write that waits for replicas during a switchover', () => {
 
   it('is not acknowledged by an emptied node that has the address of a known one', async () => {
     const { cluster, a, b, c } = await withNewcomer();
-    const outcome = a.node
-      .write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1, timeoutMs: 60_000 })
-      .catch((error: unknown) => error);
+    const outcome = executeSingle(
+      a.node.writes,
+      { kind: 'put', key: 'paid', value: 'yes' },
+      {},
+      { ack: 1, timeoutMs: 60_000 },
+    ).catch((error: unknown) => error);
     await cluster.clock.advance(1_000);
     // It hands over, and hears only of the promotion after that.
     let isHandedOver = false;
@@ -89,9 +99,12 @@ describe('a write that waits for replicas during a switchover', () => {
     await cluster.clock.advance(3_000);
     cluster.network.partition(a.url, b.url);
     await cluster.clock.advance(15_000);
-    const outcome = a.node
-      .write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 'all', timeoutMs: 60_000 })
-      .catch((error: unknown) => error);
+    const outcome = executeSingle(
+      a.node.writes,
+      { kind: 'put', key: 'paid', value: 'yes' },
+      {},
+      { ack: 'all', timeoutMs: 60_000 },
+    ).catch((error: unknown) => error);
     await cluster.clock.advance(1_000);
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
     await a.node.forget('replica');

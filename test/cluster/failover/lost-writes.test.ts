@@ -6,6 +6,7 @@ import { readSalvage } from '../../scenarios/journal.ts';
 import { type Machine, MemoryCluster, handlerOf } from '../../support/memory-cluster.ts';
 import type { DiskCall } from '../../support/memory-disk.ts';
 import { promote, stateOf, threeNodes, untilEqual, untilMembers, withNewcomer } from './three-nodes.ts';
+import { executeSingle } from '../../support/execute.ts';
 
 /**
  * Rare orders of events, each of which once lost a write that a replica had confirmed, or could not be found
@@ -30,7 +31,7 @@ describe('a write that others have confirmed', () => {
     await cluster.clock.advance(12_000);
     expect(stateOf(a)).to.equal('handed-over');
     expect(await promote(cluster, c)).to.include({ type: 'promoted', kind: 'failover' });
-    await cluster.clock.untilTrue(() => b.node.status().upstream?.url === c.url);
+    await cluster.clock.untilTrue(() => b.node.report.status().upstream?.url === c.url);
     await paid(cluster, c);
 
     cluster.network.join(a.url, b.url);
@@ -54,7 +55,7 @@ describe('a write that others have confirmed', () => {
       to === b.url && target.startsWith('/wal') ? { delayMs: 60_000 } : undefined;
     expect((await promote(cluster, b)).type).to.equal('promoted');
     await cluster.clock.untilTrue(
-      () => stateOf(c) === 'following' && c.node.status().upstream?.url === b.url,
+      () => stateOf(c) === 'following' && c.node.report.status().upstream?.url === b.url,
     );
     b.crash();
     cluster.network.faultOf = () => undefined;
@@ -68,7 +69,7 @@ describe('a write that others have confirmed', () => {
     await b.start();
     await untilEqual(cluster, a, b, c);
     expect(stateOf(b)).to.equal('primary');
-    await cluster.clock.untilTrue(() => c.node.status().promise === null);
+    await cluster.clock.untilTrue(() => c.node.report.status().promise === null);
     expect((await readSalvage(a)).flatMap(({ writes }) => writes.map(({ key }) => key))).to.deep.equal([
       'paid',
     ]);
@@ -111,7 +112,7 @@ describe('a write that others have confirmed', () => {
     // b hears that c was forgotten, and nothing more; what it says does not arrive.
     cluster.network.partitionOneWay(b.url, a.url);
     await cluster.clock.until(a.node.forget(nodeId));
-    await cluster.clock.untilTrue(() => b.node.status().members.length === 2);
+    await cluster.clock.untilTrue(() => b.node.report.status().members.length === 2);
     cluster.network.partition(a.url, b.url);
     cluster.network.partition(c.url, b.url);
     await cluster.clock.advance(15_000);
@@ -133,7 +134,7 @@ describe('a write that others have confirmed', () => {
     const { nodeId } = b.node;
     await b.stop();
     await cluster.clock.until(a.node.forget(nodeId));
-    await cluster.clock.untilTrue(() => c.node.status().members.length === 2);
+    await cluster.clock.untilTrue(() => c.node.report.status().members.length === 2);
     await cluster.clock.advance(2_000);
     a.crash();
     await cluster.clock.advance(5_000);
@@ -148,7 +149,7 @@ describe('a write that others have confirmed', () => {
     await a.start();
     await untilEqual(cluster, a, b);
     const outcome = await cluster.clock
-      .until(b.node.write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1 }))
+      .until(executeSingle(b.node.writes, { kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1 }))
       .catch((error: unknown) => error);
     await cluster.clock.advance(15_000);
     expect(await promote(cluster, c), 'whom it is promised to may be the primary').to.include({
@@ -296,5 +297,7 @@ async function overtakenPrimary(): Promise<{
 }
 
 function paid(cluster: MemoryCluster, machine: Machine): Promise<WriteResult> {
-  return cluster.clock.until(machine.node.write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1 }));
+  return cluster.clock.until(
+    executeSingle(machine.node.writes, { kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1 }),
+  );
 }

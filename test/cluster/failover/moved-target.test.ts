@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { type Machine, MemoryCluster, handlerOf } from '../../support/memory-cluster.ts';
 import { promote, stateOf, threeNodes, untilEqual, untilMembers } from './three-nodes.ts';
+import { executeSingle } from '../../support/execute.ts';
 
 describe('a replica that is promised to a node', () => {
   for (const [where, moved] of [
@@ -31,7 +32,7 @@ describe('a replica that is promised to a node', () => {
     await a.node.forget('b');
     expect(await promote(cluster, a)).to.include({ type: 'promoted', kind: 'failover' });
     await untilEqual(cluster, a, c);
-    expect(c.node.status())
+    expect(c.node.report.status())
       .to.deep.include({ state: 'following', promise: null })
       .and.to.have.property('members')
       .with.lengthOf(2);
@@ -42,7 +43,9 @@ describe('a replica that is promised to a node', () => {
     const { cluster, a, b, c } = await promisedToTheDead();
     b.mount(undefined);
     await b.start();
-    await cluster.clock.untilTrue(() => b.node.health().ok && a.node.status().members.length === 3);
+    await cluster.clock.untilTrue(
+      () => b.node.report.health().ok && a.node.report.status().members.length === 3,
+    );
     expect(await promote(cluster, a)).to.include({ type: 'promoted', kind: 'failover' });
     await untilEqual(cluster, a, b, c);
     expect(stateOf(c)).to.equal('following');
@@ -72,7 +75,9 @@ describe('a replica that is promised to a node', () => {
     network.partition(b.url, c.url);
     network.partition(d.url, c.url);
     expect(stateOf(c)).to.equal('promised');
-    await cluster.clock.until(b.node.write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1 }));
+    await cluster.clock.until(
+      executeSingle(b.node.writes, { kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1 }),
+    );
     await a.node.forget('b');
     await a.node.forget('d');
     network.join(a.url, c.url);

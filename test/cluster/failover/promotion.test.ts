@@ -14,6 +14,7 @@ import {
   untilMembers,
   withNewcomer,
 } from './three-nodes.ts';
+import { executeSingle } from '../../support/execute.ts';
 
 describe('a promotion', () => {
   it('is refused on a node that has no list of members from the primary: it would ask nobody', async () => {
@@ -30,7 +31,7 @@ describe('a promotion', () => {
     await cluster.clock.untilTrue(() => end(b) === end(a));
     a.crash();
     await cluster.clock.advance(15_000);
-    expect(fresh.node.status().members).to.deep.equal([]);
+    expect(fresh.node.report.status().members).to.deep.equal([]);
     const refused = await promote(cluster, fresh);
     expect(refused).to.include({
       type: 'refused',
@@ -58,11 +59,11 @@ describe('a promotion', () => {
       return { refuse: true };
     };
     expect(await promote(cluster, b)).to.include({ type: 'refused' });
-    expect(b.node.status().promise).to.include({ targetNodeId: b.node.nodeId });
+    expect(b.node.report.status().promise).to.include({ targetNodeId: b.node.nodeId });
     await cluster.clock.advance(5_000);
     file.failing = undefined;
     cluster.network.faultOf = () => undefined;
-    await cluster.clock.untilTrue(() => b.node.status().promise === null);
+    await cluster.clock.untilTrue(() => b.node.report.status().promise === null);
     cluster.network.heal();
     await cluster.clock.until(a.put('after', 'y'));
     await untilEqual(cluster, a, b, c);
@@ -85,7 +86,7 @@ describe('a promotion', () => {
       return { loseAnswer: true };
     };
     promote(cluster, b).catch(() => {});
-    await cluster.clock.untilTrue(() => hasPromised && c.node.status().promise !== null);
+    await cluster.clock.untilTrue(() => hasPromised && c.node.report.status().promise !== null);
     b.crash();
     cluster.network.heal();
     // Now the primary promises itself to an epoch that nobody else hears of, and crashes too.
@@ -109,7 +110,9 @@ describe('a promotion', () => {
       a.disk.contents('/data/node').get('promises.json')!.toString('utf8').includes('"number": 3') ? 3 : 0,
     );
     await a.start();
-    await cluster.clock.untilTrue(() => stateOf(a) === 'following' && a.node.status().promise === null);
+    await cluster.clock.untilTrue(
+      () => stateOf(a) === 'following' && a.node.report.status().promise === null,
+    );
     await cluster.clock.until(b.put('after', 'y'));
     await untilEqual(cluster, a, b, c);
     await cluster.stopAll();
@@ -174,7 +177,9 @@ describe('a promotion', () => {
     expect(await promote(cluster, c, { force: true, acceptLoss: 'unknown' })).to.include({ type: 'refused' });
     expect(stateOf(a)).to.equal('promised');
     file.failing = undefined;
-    await cluster.clock.untilTrue(() => a.node.status().promise === null && c.node.status().promise === null);
+    await cluster.clock.untilTrue(
+      () => a.node.report.status().promise === null && c.node.report.status().promise === null,
+    );
     expect(stateOf(a)).to.equal('handed-over');
     cluster.network.faultOf = () => undefined;
     await b.start();
@@ -196,7 +201,12 @@ describe('a promotion', () => {
     await cluster.clock.until(a.put('alone', 'only here'));
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
     await cluster.clock.until(
-      b.node.write({ kind: 'put', key: 'confirmed', value: 'y' }, {}, { ack: 1, timeoutMs: 5_000 }),
+      executeSingle(
+        b.node.writes,
+        { kind: 'put', key: 'confirmed', value: 'y' },
+        {},
+        { ack: 1, timeoutMs: 5_000 },
+      ),
     );
     // It learns of the new epoch, and gets no further before the others are gone.
     file.failing = 'salvage/';
@@ -237,14 +247,14 @@ describe('a promotion', () => {
       return { loseAnswer: true };
     };
     promote(cluster, b).catch(() => {});
-    await cluster.clock.untilTrue(() => isAsked && c.node.status().promise !== null);
+    await cluster.clock.untilTrue(() => isAsked && c.node.report.status().promise !== null);
     b.crash();
     cluster.network.faultOf = () => undefined;
     cluster.network.heal();
     cluster.network.partition(b.url, c.url);
     await b.start();
     await untilEqual(cluster, a, b);
-    await cluster.clock.untilTrue(() => b.node.status().upstream?.connected === true);
+    await cluster.clock.untilTrue(() => b.node.report.status().upstream?.connected === true);
     expect(stateOf(c)).to.equal('promised');
     file.failing = '/wal/';
     expect(await promote(cluster, a)).to.include({ type: 'refused', code: 'disk-full' });
@@ -253,7 +263,7 @@ describe('a promotion', () => {
     expect(await promote(cluster, a)).to.include({ type: 'promoted', kind: 'failover' });
     await cluster.clock.until(a.put('after', 'y'));
     await untilEqual(cluster, a, b, c);
-    expect(a.node.status().epoch!.number).to.be.greaterThan(2);
+    expect(a.node.report.status().epoch!.number).to.be.greaterThan(2);
     await cluster.stopAll();
   });
 
@@ -276,8 +286,10 @@ describe('a promotion', () => {
     file.failing = undefined;
     b.crash();
     await b.start();
-    await cluster.clock.untilTrue(() => stateOf(b) === 'primary' && c.node.status().upstream?.url === b.url);
-    expect(b.node.status().epoch!.number).to.equal(2);
+    await cluster.clock.untilTrue(
+      () => stateOf(b) === 'primary' && c.node.report.status().upstream?.url === b.url,
+    );
+    expect(b.node.report.status().epoch!.number).to.equal(2);
     await cluster.stopAll();
   });
 
@@ -313,7 +325,7 @@ describe('a promotion', () => {
     const { cluster, b, file } = await failingAfterPromises('/wal/', 'ENOSPC');
     expect(await promote(cluster, b)).to.include({ type: 'refused', code: 'disk-full' });
     await cluster.clock.advance(100);
-    expect(b.node.status().promise).to.equal(null);
+    expect(b.node.report.status().promise).to.equal(null);
     expect(stateOf(b)).to.equal('following');
     file.failing = undefined;
     cluster.network.faultOf = () => undefined;
@@ -327,7 +339,7 @@ describe('a promotion', () => {
       const { cluster, a, b, c } = await threeNodes();
       await a.fill(10);
       await untilEqual(cluster, a, b, c);
-      const { clusterId, history } = a.node.status();
+      const { clusterId, history } = a.node.report.status();
       const other = {
         nodeId: 'e'.repeat(32),
         name: 'other',
@@ -358,7 +370,7 @@ describe('a promotion', () => {
       const refused = await promote(cluster, b);
       expect(refused, kind).to.include({ type: 'refused', code: 'promotion-refused', betterUrl: null });
       expect(refused, kind).to.have.property('message').that.contains('c does not want to');
-      expect(b.node.status().promise).to.equal(null);
+      expect(b.node.report.status().promise).to.equal(null);
       await cluster.stopAll();
     }
   });
@@ -391,14 +403,14 @@ describe('a promotion', () => {
     cluster.network.faultOf = ({ to, target }) =>
       to === d.url && target === '/peer/promise' ? { delayMs: 5_000 } : undefined;
     await cluster.clock.untilTrue(() => answered > 0);
-    expect(c.node.status().promise).to.equal(null);
+    expect(c.node.report.status().promise).to.equal(null);
     const promoting = promote(cluster, b);
     await cluster.clock.untilTrue(() => stateOf(c) === 'promised');
     expect(answered, 'no later question was answered').to.equal(1);
     await cluster.clock.advance(3_000);
     expect(answered).to.be.greaterThan(1);
     expect(stateOf(c)).to.equal('promised');
-    expect(c.node.status().promise).to.include({ targetNodeId: b.node.nodeId });
+    expect(c.node.report.status().promise).to.include({ targetNodeId: b.node.nodeId });
     expect(await promoting).to.include({ type: 'promoted', kind: 'failover' });
     await untilEqual(cluster, b, c, d);
     await cluster.stopAll();
@@ -424,12 +436,12 @@ describe('a promotion', () => {
       .to.have.property('message')
       .that.contains('you agreed to a switchover')
       .and.contains('a failover');
-    expect(b.node.status().promise).to.equal(null);
+    expect(b.node.report.status().promise).to.equal(null);
     expect(await promote(cluster, b, { expectKind: 'failover' })).to.include({
       type: 'promoted',
       kind: 'failover',
     });
-    await cluster.clock.untilTrue(() => c.node.status().upstream?.url === b.url);
+    await cluster.clock.untilTrue(() => c.node.report.status().upstream?.url === b.url);
     // Less risk than agreed to is welcome.
     expect(await promote(cluster, c, { expectKind: 'failover' })).to.include({
       type: 'promoted',
@@ -445,7 +457,7 @@ describe('a promotion', () => {
     a.crash();
     await cluster.clock.advance(5_000);
     const wish = { force: true, acceptLoss: 'unknown' } as const;
-    const { clusterId, history } = c.node.status();
+    const { clusterId, history } = c.node.report.status();
     const told = {
       nodeId: c.node.nodeId,
       name: 'c',
@@ -480,7 +492,7 @@ describe('a promotion', () => {
       type: 'refused',
       command: `bin/promote ${b.url} --force --accept-loss unknown`,
     });
-    expect(b.node.status().promise).to.equal(null);
+    expect(b.node.report.status().promise).to.equal(null);
     expect(await promote(cluster, b, { ...wish, expectKind: 'forced' })).to.include({
       type: 'promoted',
       kind: 'forced',
@@ -495,7 +507,7 @@ describe('a promotion', () => {
     a.crash();
     await c.start();
     await cluster.clock.advance(15_000);
-    expect(c.node.status().members.map(({ name }) => name)).to.deep.equal(['a', 'c']);
+    expect(c.node.report.status().members.map(({ name }) => name)).to.deep.equal(['a', 'c']);
     expect(await promote(cluster, c)).to.include({ type: 'refused', betterUrl: b.url });
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
     await untilEqual(cluster, b, c);
@@ -529,7 +541,12 @@ describe('a promotion', () => {
     await untilEqual(cluster, a, b, c);
     c.crash();
     await cluster.clock.until(
-      a.node.write({ kind: 'put', key: 'confirmed', value: 'by b' }, {}, { ack: 1, timeoutMs: 5_000 }),
+      executeSingle(
+        a.node.writes,
+        { kind: 'put', key: 'confirmed', value: 'by b' },
+        {},
+        { ack: 1, timeoutMs: 5_000 },
+      ),
     );
     a.crash();
     b.crash();
@@ -594,9 +611,14 @@ describe('a promotion', () => {
     });
     cluster.network.faultOf = ({ target }) => (target === '/peer/promise' ? { delayMs: 1_000 } : undefined);
     const promoting = promotionEvents(b, { force: true, acceptLoss: 0 });
-    await cluster.clock.untilTrue(() => b.node.status().promise !== null);
+    await cluster.clock.untilTrue(() => b.node.report.status().promise !== null);
     await cluster.clock.until(
-      a.node.write({ kind: 'put', key: 'confirmed', value: 'by c' }, {}, { ack: 1, timeoutMs: 5_000 }),
+      executeSingle(
+        a.node.writes,
+        { kind: 'put', key: 'confirmed', value: 'by c' },
+        {},
+        { ack: 1, timeoutMs: 5_000 },
+      ),
     );
     expect((await cluster.clock.until(promoting)).at(-1)).to.include({ type: 'refused', betterUrl: c.url });
     await cluster.stopAll();
@@ -665,7 +687,7 @@ describe('a promotion', () => {
     await untilEqual(cluster, a, b, c);
     cluster.network.faultOf = ({ target }) => (target === '/peer/handover' ? { delayMs: 2_000 } : undefined);
     const first = promote(cluster, b);
-    await cluster.clock.untilTrue(() => b.node.status().promise !== null);
+    await cluster.clock.untilTrue(() => b.node.report.status().promise !== null);
     const second = await promote(cluster, b);
     expect(second).to.include({
       type: 'refused',
@@ -755,13 +777,20 @@ describe('a promotion', () => {
     cluster.network.faultOf = ({ from, to }) =>
       from === b.url && to === a.url ? { refuse: true } : undefined;
     expect(await promote(cluster, b)).to.include({ type: 'refused' });
-    expect(b.node.status().promise).to.include({ targetNodeId: c.node.nodeId });
+    expect(b.node.report.status().promise).to.include({ targetNodeId: c.node.nodeId });
     expect(stateOf(b), 'confirms nothing to a').to.equal('promised');
     cluster.network.faultOf = () => undefined;
     cluster.network.latencyMs = () => 0;
     cluster.network.join(a.url, b.url);
     const alone = cluster.clock
-      .until(a.node.write({ kind: 'put', key: 'alone', value: 'x' }, {}, { ack: 1, timeoutMs: 60_000 }))
+      .until(
+        executeSingle(
+          a.node.writes,
+          { kind: 'put', key: 'alone', value: 'x' },
+          {},
+          { ack: 1, timeoutMs: 60_000 },
+        ),
+      )
       .catch((error: unknown) => error);
     expect((await cluster.clock.until(promoting)).at(-1)).to.include({ type: 'promoted', url: c.url });
     cluster.network.heal();
@@ -783,7 +812,7 @@ describe('a promotion', () => {
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
     for (const each of [a, c]) cluster.network.partition(b.url, each.url);
     cluster.network.join(a.url, c.url);
-    expect(c.node.status().promise).to.include({ targetNodeId: b.node.nodeId });
+    expect(c.node.report.status().promise).to.include({ targetNodeId: b.node.nodeId });
     // The old primary gets a later promise of c, and has to give that up.
     cluster.network.faultOf = ({ from, target }) => {
       if (from === a.url && target === '/peer/promise') file.failing = '/wal/';
@@ -793,10 +822,10 @@ describe('a promotion', () => {
       type: 'refused',
       code: 'disk-full',
     });
-    expect(c.node.status().promise).to.include({ targetNodeId: a.node.nodeId });
+    expect(c.node.report.status().promise).to.include({ targetNodeId: a.node.nodeId });
     file.failing = undefined;
     await cluster.clock.advance(10_000);
-    expect(c.node.status().promise, 'c confirms nothing to the old primary').to.include({
+    expect(c.node.report.status().promise, 'c confirms nothing to the old primary').to.include({
       targetNodeId: b.node.nodeId,
     });
     await c.stop();
@@ -805,7 +834,7 @@ describe('a promotion', () => {
     expect(stateOf(c)).to.equal('promised');
     cluster.network.heal();
     await cluster.clock.untilTrue(
-      () => c.node.status().upstream?.url === b.url && c.node.status().promise === null,
+      () => c.node.report.status().upstream?.url === b.url && c.node.report.status().promise === null,
     );
     await cluster.clock.until(b.put('after', 'y'));
     await untilEqual(cluster, a, b, c);

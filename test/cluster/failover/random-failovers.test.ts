@@ -38,7 +38,7 @@ class Turmoil {
     }
     await cluster.clock.untilTrue(() =>
       this.machines.every(
-        (machine) => machine.node.health().ok && machine.node.status().members.length === 3,
+        (machine) => machine.node.report.health().ok && machine.node.report.status().members.length === 3,
       ),
     );
   }
@@ -82,7 +82,7 @@ class Turmoil {
   }
 
   #write(machine: Machine): void {
-    if (machine.node.status().state !== 'primary') return;
+    if (machine.node.report.status().state !== 'primary') return;
     for (let index = 0; index < 5; index += 1) {
       this.#count += 1;
       const key = `key${this.#count}`;
@@ -126,16 +126,16 @@ class Turmoil {
     for (let attempt = 0; attempt < 30; attempt += 1) {
       await clock.advance(15_000);
       if (
-        this.machines.every((machine) => machine.node.health().ok) &&
-        this.machines.filter((machine) => machine.node.status().state === 'primary').length === 1 &&
+        this.machines.every((machine) => machine.node.report.health().ok) &&
+        this.machines.filter((machine) => machine.node.report.status().state === 'primary').length === 1 &&
         this.#areEqual()
       ) {
         return;
       }
       for (const machine of this.machines) {
-        if (machine.node.status().state === 'diverged') await machine.node.rejoin().catch(() => {});
+        if (machine.node.report.status().state === 'diverged') await machine.node.rejoin().catch(() => {});
       }
-      if (!this.machines.some((machine) => machine.node.status().state === 'primary')) {
+      if (!this.machines.some((machine) => machine.node.report.status().state === 'primary')) {
         this.#promote(this.machines[attempt % 3]!, {
           force: attempt >= 3,
           acceptLoss: 'unknown',
@@ -148,14 +148,16 @@ class Turmoil {
         this.machines
           .map(
             (machine) =>
-              `${machine.name} ${machine.node.status().state} ${machine.node.status().positions.durable} ${machine.node.status().fence?.reason ?? ''} promise ${machine.node.status().promise?.epoch.number ?? '-'} lastError ${machine.node.status().upstream?.lastError ?? ''}`,
+              `${machine.name} ${machine.node.report.status().state} ${machine.node.report.status().positions.durable} ${machine.node.report.status().fence?.reason ?? ''} promise ${machine.node.report.status().promise?.epoch.number ?? '-'} lastError ${machine.node.report.status().upstream?.lastError ?? ''}`,
           )
           .join('; '),
     );
   }
 
   #areEqual(): boolean {
-    return new Set(this.machines.map((machine) => formatPosition(machine.node.visiblePosition()))).size === 1;
+    return (
+      new Set(this.machines.map((machine) => formatPosition(machine.node.reads.visiblePosition()))).size === 1
+    );
   }
 
   /** Acknowledged writes that are neither in the table nor set aside. */

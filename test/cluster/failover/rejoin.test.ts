@@ -3,6 +3,7 @@ import { ShiplogError } from '../../../lib/base/errors.ts';
 import { SalvageReader } from '../../../lib/cluster/salvage/salvage-reader.ts';
 import { type Machine, MemoryCluster, handlerOf } from '../../support/memory-cluster.ts';
 import { FaultyFile, promote, stateOf, threeNodes, untilEqual } from './three-nodes.ts';
+import { executeSingle } from '../../support/execute.ts';
 
 describe('a node that rejoins', () => {
   for (const isOlder of [false, true]) {
@@ -35,7 +36,7 @@ describe('a node that rejoins', () => {
       expect(stateOf(a)).to.equal('following');
       await untilEqual(cluster, a, b, c);
       expect(a.get('alone')).to.equal(undefined);
-      expect(a.node.status().salvage).to.have.lengthOf(1);
+      expect(a.node.report.status().salvage).to.have.lengthOf(1);
       await cluster.stopAll();
     });
   }
@@ -92,7 +93,7 @@ describe('a node that rejoins', () => {
       await cluster.clock.advance(30_000);
       expect(stateOf(a)).to.equal('following');
       await untilEqual(cluster, a, b, c);
-      expect(a.node.status().salvage).to.have.lengthOf(1);
+      expect(a.node.report.status().salvage).to.have.lengthOf(1);
       await cluster.stopAll();
     });
   }
@@ -140,7 +141,7 @@ describe('a node that rejoins', () => {
       expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
       cluster.network.heal();
       await untilEqual(cluster, a, b, c);
-      expect(a.node.status().salvage).to.have.lengthOf(1);
+      expect(a.node.report.status().salvage).to.have.lengthOf(1);
       await cluster.stopAll();
     });
   }
@@ -154,7 +155,9 @@ describe('a node that rejoins', () => {
     cluster.network.partition(a.url, b.url);
     cluster.network.partition(a.url, c.url);
     await a.fill(500, 'alone', 100);
-    expect(await cluster.clock.until(a.node.write({ kind: 'delete', key: 'key0' }, {}))).to.include({
+    expect(
+      await cluster.clock.until(executeSingle(a.node.writes, { kind: 'delete', key: 'key0' }, {})),
+    ).to.include({
       outcome: 'written',
     });
     await a.fill(500, 'more', 100);
@@ -170,7 +173,7 @@ describe('a node that rejoins', () => {
     expect(stateOf(a)).to.equal('fenced');
     await b.start();
     await untilEqual(cluster, a, b, c);
-    const [name] = a.node.status().salvage;
+    const [name] = a.node.report.status().salvage;
     const reader = await SalvageReader.open(a.disk, `/data/node/salvage/${name}`);
     expect(reader.header.isComplete).to.equal(true);
     await cluster.stopAll();
@@ -196,8 +199,8 @@ describe('a node that rejoins', () => {
     await cluster.clock.untilTrue(() => stateOf(a) === 'following');
     await untilEqual(cluster, a, b, c);
     expect(a.get('alone')).to.equal(undefined);
-    expect(a.node.status().salvage).to.have.lengthOf(1);
-    expect(b.node.status().members.map(({ name }) => name)).to.have.members(['a', 'b', 'c']);
+    expect(a.node.report.status().salvage).to.have.lengthOf(1);
+    expect(b.node.report.status().members.map(({ name }) => name)).to.have.members(['a', 'b', 'c']);
     await cluster.stopAll();
   });
 
@@ -234,8 +237,8 @@ describe('a node that rejoins', () => {
     await a.start();
     await cluster.clock.untilTrue(() => stateOf(a) === 'bootstrapping');
     await cluster.clock.advance(60_000);
-    expect(a.node.status().upstream?.lastError).to.contain('no room for a snapshot');
-    expect(a.node.readiness().reason).to.contain('no room for a snapshot');
+    expect(a.node.report.status().upstream?.lastError).to.contain('no room for a snapshot');
+    expect(a.node.report.readiness().reason).to.contain('no room for a snapshot');
     await cluster.stopAll();
   });
 
@@ -253,7 +256,7 @@ describe('a node that rejoins', () => {
       from === a.url && target.startsWith('/wal') ? { loseAnswer: true } : undefined;
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'switchover' });
     await cluster.clock.untilTrue(() => stateOf(a) === 'following');
-    expect(a.node.status().upstream).to.include({ url: b.url, connected: false });
+    expect(a.node.report.status().upstream).to.include({ url: b.url, connected: false });
     expect(await promote(cluster, c, { force: true, acceptLoss: 'unknown' })).to.include({
       type: 'promoted',
       kind: 'forced',
@@ -267,7 +270,7 @@ describe('a node that rejoins', () => {
         to === b.url &&
         target.startsWith('/wal') &&
         stateOf(a) === 'following' &&
-        a.node.status().upstream?.url === c.url
+        a.node.report.status().upstream?.url === c.url
       ) {
         asked += 1;
       }
@@ -275,7 +278,7 @@ describe('a node that rejoins', () => {
     };
     await untilEqual(cluster, a, c);
     await cluster.clock.advance(10_000);
-    expect(a.node.status().upstream).to.include({ url: c.url, connected: true });
+    expect(a.node.report.status().upstream).to.include({ url: c.url, connected: true });
     expect(asked, 'streams from b').to.equal(0);
     await cluster.stopAll();
   });
@@ -342,7 +345,7 @@ describe('a node that rejoins', () => {
     expect(replica.get('fake4')).to.be.a('string');
     expect(replica.get('true4')).to.equal(undefined);
     expect(replica.disk.directories('/data/node')).to.include(generation);
-    expect(replica.node.status().fence).to.equal(null);
+    expect(replica.node.report.status().fence).to.equal(null);
     await cluster.stopAll();
   });
 
@@ -370,7 +373,7 @@ describe('a node that rejoins', () => {
       await primary.start();
       await cluster.clock.untilTrue(() => stateOf(primary) === 'following');
       await cluster.clock.untilTrue(
-        () => replica.node.status().fence !== null || replica.get(key) === undefined,
+        () => replica.node.report.status().fence !== null || replica.get(key) === undefined,
       );
     };
     await a.fill(5);

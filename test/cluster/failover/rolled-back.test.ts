@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import type { Machine, MemoryCluster } from '../../support/memory-cluster.ts';
 import { promote, stateOf, threeNodes, untilEqual } from './three-nodes.ts';
+import { executeSingle } from '../../support/execute.ts';
 
 /**
  * A disk that is put back as it was, like the image of a virtual machine, has forgotten an epoch and every
@@ -113,7 +114,9 @@ async function putBack(
 }
 
 async function pay(cluster: MemoryCluster, machine: Machine): Promise<void> {
-  await cluster.clock.until(machine.node.write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1 }));
+  await cluster.clock.until(
+    executeSingle(machine.node.writes, { kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1 }),
+  );
 }
 
 async function checkPaid({ cluster, a, b, c }: Nodes): Promise<void> {

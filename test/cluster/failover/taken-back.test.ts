@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { handlerOf } from '../../support/memory-cluster.ts';
 import { promotionEvents, promote, stateOf, threeNodes, untilEqual } from './three-nodes.ts';
+import { executeSingle } from '../../support/execute.ts';
 
 describe('an old primary that takes a given-up switchover back', () => {
   it('does not overrule a failover that is under way', async () => {
@@ -32,7 +33,7 @@ describe('an old primary that takes a given-up switchover back', () => {
       return undefined;
     };
     const promoting = promotionEvents(c);
-    await cluster.clock.untilTrue(() => c.node.status().promise !== null);
+    await cluster.clock.untilTrue(() => c.node.report.status().promise !== null);
     cluster.network.join(a.url, b.url);
     cluster.network.join(a.url, c.url);
     const before = questions;
@@ -41,7 +42,9 @@ describe('an old primary that takes a given-up switchover back', () => {
     cluster.network.partition(a.url, b.url);
     cluster.network.partition(a.url, c.url);
     expect((await cluster.clock.until(promoting)).at(-1)).to.include({ type: 'promoted', kind: 'failover' });
-    await cluster.clock.until(c.node.write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1 }));
+    await cluster.clock.until(
+      executeSingle(c.node.writes, { kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1 }),
+    );
     await cluster.clock.advance(5_000);
 
     cluster.network.faultOf = () => undefined;

@@ -71,18 +71,20 @@ export async function untilMembers(
   ...machines: Machine[]
 ): Promise<void> {
   await cluster.clock.untilTrue(() =>
-    machines.every((machine) => machine.node.health().ok && machine.node.status().members.length === count),
+    machines.every(
+      (machine) => machine.node.report.health().ok && machine.node.report.status().members.length === count,
+    ),
   );
 }
 
-export const end = (machine: Machine): string => machine.node.status().positions.durable;
+export const end = (machine: Machine): string => machine.node.report.status().positions.durable;
 
-export const stateOf = (machine: Machine): string => machine.node.status().state;
+export const stateOf = (machine: Machine): string => machine.node.report.status().state;
 
 export async function untilEqual(cluster: MemoryCluster, ...machines: Machine[]): Promise<void> {
   await cluster.clock.untilTrue(() =>
     machines.every(
-      (machine) => machine.isRunning && machine.node.health().ok && end(machine) === end(machines[0]!),
+      (machine) => machine.isRunning && machine.node.report.health().ok && end(machine) === end(machines[0]!),
     ),
   );
 }

@@ -10,6 +10,7 @@ import {
   untilEqual,
   untilMembers,
 } from './three-nodes.ts';
+import { executeSingle } from '../../support/execute.ts';
 
 /**
  * A write that two nodes have is safe as long as whoever is promoted has to ask one of them. Here both are
@@ -79,10 +80,10 @@ describe('a promotion that would lose a confirmed write is refused', () => {
     const { cluster, a, b, c, reader } = await withOldReader();
     // b has stored that c is a member, and does not hear what follows from that.
     await cluster.clock.untilTrue(
-      () => a.node.status().members.length === 3 && b.node.status().members.length === 3,
+      () => a.node.report.status().members.length === 3 && b.node.report.status().members.length === 3,
     );
     cluster.network.partitionOneWay(a.url, b.url);
-    await cluster.clock.untilTrue(() => c.node.health().ok);
+    await cluster.clock.untilTrue(() => c.node.report.health().ok);
     await paid(cluster, a);
     expect(b.get('paid')).to.equal(undefined);
     await b.stop();
@@ -174,7 +175,10 @@ describe('a promotion that would lose a confirmed write is refused', () => {
     await cluster.clock.advance(15_000);
     // Neither b nor d hears of it.
     network.faultOf = ({ from, to, target }) =>
-      from === c.url && to === b.url && target === '/peer/state' && b.node.status().state === 'promised'
+      from === c.url &&
+      to === b.url &&
+      target === '/peer/state' &&
+      b.node.report.status().state === 'promised'
         ? { refuse: true }
         : undefined;
     expect(await promote(cluster, c)).to.include({ type: 'promoted', kind: 'failover' });
@@ -256,7 +260,9 @@ async function withOldReader(): Promise<{
 }
 
 async function paid(cluster: MemoryCluster, machine: Machine): Promise<WriteResult> {
-  return cluster.clock.until(machine.node.write({ kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1 }));
+  return cluster.clock.until(
+    executeSingle(machine.node.writes, { kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1 }),
+  );
 }
 
 async function expectRefused(cluster: MemoryCluster, target: Machine, missing: Machine): Promise<void> {

@@ -19,7 +19,7 @@ describe('a planned switchover', () => {
     ];
     for (const machine of [a, b, c]) await machine.start();
     await cluster.clock.untilTrue(() =>
-      [a, b, c].every(({ node }) => node.health().ok && node.status().members.length === 3),
+      [a, b, c].every(({ node }) => node.report.health().ok && node.report.status().members.length === 3),
     );
 
     let isOver = false;

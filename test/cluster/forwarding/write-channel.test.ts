@@ -97,7 +97,7 @@ describe('the writes that a replica passes on', () => {
     await primary.start();
     const replica = cluster.machine('replica', { follow: primary.url });
     await replica.start();
-    await cluster.clock.untilTrue(() => replica.node.health().ok);
+    await cluster.clock.untilTrue(() => replica.node.report.health().ok);
     for (let index = 0; index < 5; index += 1) {
       expect(await cluster.clock.until(outcomeOf(set(replica, `k${index}`)))).to.equal('200');
       await cluster.clock.advance(500);
@@ -127,7 +127,7 @@ describe('the writes that a replica passes on', () => {
           method === 'POST' && target === '/peer/writes' ? { [side]: { cutAfterBytes } } : undefined;
         await cluster.clock.until(set(replica, 'first'));
         await cluster.clock.advance(100);
-        const before = primary.node.visiblePosition().lsn;
+        const before = primary.node.reads.visiblePosition().lsn;
         const outcomes = await cluster.clock.until(
           Promise.all(Array.from({ length: 10 }, (_, index) => outcomeOf(set(replica, `k${index}`)))),
         );
@@ -140,7 +140,7 @@ describe('the writes that a replica passes on', () => {
           if (outcome === '200') expect(isWritten).to.equal(true);
           else expect(outcome).to.equal('outcome-unknown');
         }
-        expect(primary.node.visiblePosition().lsn - before, 'each at most once').to.equal(written);
+        expect(primary.node.reads.visiblePosition().lsn - before, 'each at most once').to.equal(written);
         await cluster.stopAll();
       }
     }
@@ -159,7 +159,7 @@ describe('the writes that a replica passes on', () => {
       (value) => value !== undefined,
     ).length;
     // Beside them there is the record that began the epoch.
-    expect(primary.node.visiblePosition().lsn).to.equal(1 + written);
+    expect(primary.node.reads.visiblePosition().lsn).to.equal(1 + written);
     await cluster.stopAll();
   });
 
@@ -192,7 +192,7 @@ describe('the writes that a replica passes on', () => {
     await primary.start();
     const replica = cluster.machine('replica', { follow: primary.url });
     await replica.start();
-    await cluster.clock.untilTrue(() => replica.node.health().ok);
+    await cluster.clock.untilTrue(() => replica.node.report.health().ok);
     await cluster.clock.until(set(replica, 'first'));
     await cluster.clock.advance(100);
     const stuck = outcomeOf(set(replica, 'stuck'));

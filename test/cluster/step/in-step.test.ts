@@ -3,6 +3,7 @@ import type { NodeOptions } from '../../../lib/node/node-options.ts';
 import { LEASE_MS } from '../../../lib/cluster/step/step-lease.ts';
 import { promote, promotionEvents } from '../failover/three-nodes.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
+import { executeSingle } from '../../support/execute.ts';
 
 const OPTIONS: Partial<NodeOptions> = {
   live: {
@@ -31,13 +32,13 @@ describe('replicas in step', () => {
 
   const untilInStep = (): Promise<void> =>
     cluster.clock.untilTrue(() =>
-      [primary, ...replicas].every((machine) => machine.isRunning && machine.node.status().inStep),
+      [primary, ...replicas].every((machine) => machine.isRunning && machine.node.report.status().inStep),
     );
 
   /** How long it took, in ms. */
   async function put(value: string): Promise<number> {
     const startMs = cluster.clock.monotonicMs();
-    await cluster.clock.until(primary.node.write({ kind: 'put', key: 'key', value }, {}));
+    await cluster.clock.until(executeSingle(primary.node.writes, { kind: 'put', key: 'key', value }, {}));
     return cluster.clock.monotonicMs() - startMs;
   }
 
@@ -55,7 +56,7 @@ describe('replicas in step', () => {
     expect(tookMs)
       .to.be.greaterThan(0)
       .and.to.be.at.most(2 * LEASE_MS);
-    expect(one.node.status().inStep).to.equal(false);
+    expect(one.node.report.status().inStep).to.equal(false);
     expect(two.get('key')).to.equal('new');
     expect(await put('newer')).to.be.lessThan(LEASE_MS / 4);
     cluster.network.heal();
@@ -71,16 +72,16 @@ describe('replicas in step', () => {
     await cluster.clock.untilTrue(() => one.get('key') === 'new');
     for (const { node } of [primary, one]) {
       expect(node.step.untilEverywhere(undefined, 'another key')).to.equal(undefined);
-      const waiting = node.step.untilEverywhere(node.read('key')!.position.lsn, 'key');
+      const waiting = node.step.untilEverywhere(node.reads.read('key')!.position.lsn, 'key');
       expect(waiting).to.not.equal(undefined);
-      expect(two.node.status().inStep).to.equal(true);
+      expect(two.node.report.status().inStep).to.equal(true);
       expect(two.get('key')).to.equal('old');
     }
     const shownByAll = [primary, one].map(({ node }) =>
-      node.step.untilEverywhere(node.read('key')!.position.lsn, 'key')!,
+      node.step.untilEverywhere(node.reads.read('key')!.position.lsn, 'key')!,
     );
     await cluster.clock.until(Promise.all(shownByAll));
-    expect(two.node.status().inStep).to.equal(false);
+    expect(two.node.report.status().inStep).to.equal(false);
     await writing;
   });
 
@@ -161,7 +162,7 @@ describe('replicas in step', () => {
     await primary.start();
     await put('after');
     for (const replica of replicas) {
-      if (replica.node.status().inStep) expect(replica.get('key')).to.equal('after');
+      if (replica.node.report.status().inStep) expect(replica.get('key')).to.equal('after');
     }
     await untilInStep();
   });

@@ -5,6 +5,8 @@ import type { WatchEvent } from '../../../lib/data/watch/watcher.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { promote, untilEqual } from '../../cluster/failover/three-nodes.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
+import { executeSingle } from '../../support/execute.ts';
+import { executeBatch } from '../../../lib/data/write-api.ts';
 
 describe('a watcher', () => {
   let cluster: MemoryCluster;
@@ -16,7 +18,7 @@ describe('a watcher', () => {
     void ({ cluster, primary, replica } = await MemoryCluster.pair(...options));
   const open = ({ node }: Machine, request: Partial<WatchRequest> = {}): Promise<Watch> =>
     cluster.clock.until(
-      node.watch(
+      node.watches.open(
         { prefixes: [], keys: [], start: 'now', hasValues: true, ...request },
         new AbortController().signal,
       ),
@@ -49,12 +51,12 @@ describe('a watcher', () => {
       operation: { kind: 'put', key, value: 'v'.repeat(300_000) } as const,
       condition: {},
     }));
-    await cluster.clock.until(primary.node.writeBatch(writes));
+    await cluster.clock.until(executeBatch(primary.node.writes, writes));
     const pieces = [await next(watch), await next(watch), await next(watch)];
     expect(pieces.map((events) => events.map(({ key, position }) => [key, position]))).to.deep.equal([
       [['k1', undefined]],
       [['k2', undefined]],
-      [['k3', primary.node.visiblePosition()]],
+      [['k3', primary.node.reads.visiblePosition()]],
     ]);
   });
 
@@ -64,7 +66,7 @@ describe('a watcher', () => {
     const watch = await open(primary, { start: 'initial' });
     const firstPage = await next(watch);
     for (const key of ['key0', 'key999', 'new']) await put(key, 'changed');
-    await cluster.clock.until(primary.node.write({ kind: 'delete', key: 'key1' }, {}));
+    await cluster.clock.until(executeSingle(primary.node.writes, { kind: 'delete', key: 'key1' }, {}));
     await cluster.clock.advance(2_000);
     const rows = new Map<string, string>();
     for (const { key, value, deleted, position } of [...firstPage, ...(await changesOf(watch))]) {
@@ -72,7 +74,9 @@ describe('a watcher', () => {
       if (deleted === undefined) rows.set(key!, String(value));
       else rows.delete(key!);
     }
-    const { entries } = await cluster.clock.until(primary.node.listKeys({ limit: 10_000, detail: 'value' }));
+    const { entries } = await cluster.clock.until(
+      primary.node.reads.listKeys({ limit: 10_000, detail: 'value' }),
+    );
     expect(Object.fromEntries(rows)).to.deep.equal(
       Object.fromEntries(entries.map(({ key, value }) => [key, value])),
     );
@@ -82,7 +86,7 @@ describe('a watcher', () => {
   // etcd#18089
   it('hears of a compaction that took its changes, and of none that took only those of others', async () => {
     await begin({ retention: { bytesMin: 1024, msMin: 0, bytesMax: 1 << 30, msMax: 3_600_000 } });
-    const start = primary.node.visiblePosition();
+    const start = primary.node.reads.visiblePosition();
     const [stalled, idle] = [await open(primary), await open(primary, { keys: ['rare'] })];
     for (const watch of [stalled, idle]) await next(watch);
     await primary.fill(200, 'key', 60_000);
@@ -100,7 +104,7 @@ describe('a watcher', () => {
     await begin();
     await cluster.clock.advance(3_000);
     await untilEqual(cluster, primary, replica);
-    const fork = formatPosition(primary.node.visiblePosition());
+    const fork = formatPosition(primary.node.reads.visiblePosition());
     cluster.network.partition(primary.url, replica.url);
     await put('lost');
     const watch = await open(primary);
@@ -122,7 +126,7 @@ describe('a watcher', () => {
     const watch = await open(primary, { prefixes: ['none/'] });
     await next(watch);
     await put('other');
-    expect(await next(watch)).to.deep.equal([{ position: primary.node.visiblePosition() }]);
+    expect(await next(watch)).to.deep.equal([{ position: primary.node.reads.visiblePosition() }]);
   });
 
   it('gets no change before all nodes in step show it', async () => {

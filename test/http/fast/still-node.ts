@@ -4,13 +4,13 @@ import type {
   BatchResult,
   WriteCondition,
   WriteDurability,
-  WriteListener,
+  PlainSet,
   WriteResult,
 } from '../../../lib/data/write-api.ts';
 import type { HotReads } from '../../../lib/storage/hot-reads.ts';
 import type { ReadResult } from '../../../lib/data/read-api.ts';
 import type { RequestedOperation } from '../../../lib/protocol/requested-operation.ts';
-import { type ByteRange, textOf } from '../../../lib/protocol/operation-codec.ts';
+import { textOf } from '../../../lib/protocol/operation-codec.ts';
 import { hashOfKey } from '../../../lib/storage/table/key-hash.ts';
 import { RowCache } from '../../../lib/storage/table/row-cache.ts';
 import { EpochHistory } from '../../../lib/protocol/epoch-history.ts';
@@ -46,13 +46,7 @@ export class StillNode extends FakeNode {
     return { value: valueOf(key), position: positionOf(key) };
   }
 
-  override put(
-    key: ByteRange,
-    value: ByteRange,
-    listener: WriteListener,
-    durability?: WriteDurability,
-    ttlMs?: number,
-  ): void {
+  override put({ key, value, listener, durability, ttlMs }: PlainSet): void {
     const content = { key: textOf(key), value: textOf(value) };
     this.write(
       ttlMs === undefined
@@ -63,9 +57,9 @@ export class StillNode extends FakeNode {
     ).then(
       (result) => {
         if (result.outcome === 'written' && result.position !== null && result.ack === 'local') {
-          listener.onWritten(result.position.lsn, HISTORY);
+          listener.onSynced(result.position.lsn, HISTORY);
         } else {
-          listener.onOther(result);
+          listener.onResult(result);
         }
       },
       (error: unknown) => listener.onFailed(error),

@@ -662,7 +662,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a read with min does not wait for the position that it names',
     edits: [
       {
-        file: 'data/data-service.ts',
+        file: 'data/read-service.ts',
         from: '    await this.#awaited.until(position, givingUp).finally(deadline.cancel);',
         to: '    await Promise.resolve().finally(deadline.cancel);',
       },
@@ -745,9 +745,10 @@ export const MUTANTS: readonly Mutant[] = [
         to: `      checkBatchSize(operationCount, payload.length);
       if (operations.length > 1 && operations.every(isUnconditional)) {
         const parts = [operations.slice(0, 1), operations.slice(1)].map((part) => ({ part }));
+        const commit = (part) => new Promise((onResult, onFailed) => this.execute({ kind: 'batch', operations: part, awaitsSync, onResult, onFailed }));
         const written = async () => {
-          const first = await this.submitBatch(parts[0].part, { awaitsSync });
-          const rest = await this.submitBatch(parts[1].part, { awaitsSync });
+          const first = await commit(parts[0].part);
+          const rest = await commit(parts[1].part);
           return first.outcome === 'written' ? { ...rest, lsns: [...first.lsns, ...rest.lsns] } : { ...rest, isWritten: [...first.isWritten, ...rest.isWritten] };
         };
         written().then(resolve, () => reject(new ShiplogError('outcome-unknown', 'a part of it may be written')));
@@ -935,7 +936,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a page shows what the table has by then, not what reads show',
     edits: [
       {
-        file: 'data/data-service.ts',
+        file: 'data/read-service.ts',
         from: '    await this.untilApplied(engine.table.visible.lsn, LIMITS.requestWaitMsMax);\n',
         to: '',
       },
@@ -1032,7 +1033,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'data/watch/watches.ts',
-        from: 'await this.#data.untilApplied(engine.visibleLsn, LIMITS.requestWaitMsMax);',
+        from: 'await this.#reads.untilApplied(engine.visibleLsn, LIMITS.requestWaitMsMax);',
         to: ';',
       },
       { file: 'data/watch/watches.ts', from: '? engine.table.applied.lsn :', to: '? engine.wal.end.lsn :' },

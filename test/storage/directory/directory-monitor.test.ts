@@ -31,7 +31,7 @@ describe('a node whose data directory goes away', () => {
     it(`acknowledges nothing more within two seconds, and ends: ${way}`, async () => {
       await act();
       await cluster.clock.advance(2_000);
-      expect(machine.node.health().ok).to.equal(false);
+      expect(machine.node.report.health().ok).to.equal(false);
       expect(await rejectionOf(cluster.clock.until(machine.put('key', 'value')))).to.have.property('code');
       expect(await cluster.clock.until(machine.node.failed))
         .to.include({ code: 'log-poisoned' })

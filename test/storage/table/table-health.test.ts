@@ -14,9 +14,9 @@ describe('a table that is watched', () => {
       await cluster.clock.advance(130);
       expect(verdictOf(replica)).to.be.oneOf(round < 20 ? ['unchecked', 'sound'] : ['sound']);
     }
-    const { table, positions } = replica.node.status();
+    const { table, positions } = replica.node.report.status();
     expect(lsnOf(positions.visible) - lsnOf(table.position!), 'compared a moment ago').to.be.below(200);
-    await cluster.clock.untilTrue(() => primary.node.status().followers[0]?.table.verdict === 'sound');
+    await cluster.clock.untilTrue(() => primary.node.report.status().followers[0]?.table.verdict === 'sound');
     await cluster.clock.advance(65_000);
     expect(verdictOf(primary), 'it has read its own table twice').to.equal('sound');
     await cluster.stopAll();
@@ -26,17 +26,17 @@ describe('a table that is watched', () => {
     const { cluster, primary, replica } = await MemoryCluster.pair();
     await damage(cluster, primary, replica);
     expect(replica.get('key7')).to.equal('righ?');
-    const { table, positions } = replica.node.status();
+    const { table, positions } = replica.node.report.status();
     expect(table).to.include({
       verdict: 'damaged',
       position: positions.visible,
       reason: "its rows differ from the primary's",
     });
-    expect(replica.node.readiness().ok, 'it is reported, and goes on').to.equal(true);
+    expect(replica.node.report.readiness().ok, 'it is reported, and goes on').to.equal(true);
     expect(verdictOf(primary)).not.to.equal('damaged');
 
     await cluster.clock.until(replica.node.rejoin());
-    await cluster.clock.untilTrue(() => replica.node.health().ok);
+    await cluster.clock.untilTrue(() => replica.node.report.health().ok);
     expect(replica.get('key7')).to.equal('right');
     await cluster.clock.untilTrue(() => verdictOf(replica) === 'sound');
     expect(await replica.disk.list('/data/node'), 'what it was is kept').to.include.members([
@@ -95,7 +95,7 @@ describe('a table that is watched', () => {
     snapshots = 0;
     const rejoined = replica.node.rejoin();
     do await write();
-    while (!replica.node.health().ok);
+    while (!replica.node.report.health().ok);
     await rejoined;
     expect(replica.get('key7')).to.equal('right');
     expect(snapshots).to.equal(1);
@@ -111,7 +111,7 @@ describe('a table that is watched', () => {
       code: 'no-primary',
     });
     await cluster.clock.advance(15_000);
-    expect(replica.node.health().ok).to.equal(true);
+    expect(replica.node.report.health().ok).to.equal(true);
     expect(await promote(cluster, replica, { force: true, acceptLoss: 'unknown' })).to.include({
       type: 'promoted',
     });
@@ -139,7 +139,7 @@ describe('a table that is watched', () => {
       await cluster.clock.advance(1_300);
     }
     expect([a, b, c].map(verdictOf), 'held against the new one').to.deep.equal(['damaged', 'sound', 'sound']);
-    expect(b.node.status().table.reason).to.equal(null);
+    expect(b.node.report.status().table.reason).to.equal(null);
     await cluster.stopAll();
   });
 
@@ -183,7 +183,7 @@ async function damage(
   const endMs = cluster.clock.monotonicMs() + THREE_HEARTBEATS_MS;
   await cluster.clock.untilTrue(() =>
     noticing.every((machine) =>
-      primary.node
+      primary.node.report
         .status()
         .followers.some(({ name, table }) => name === machine.name && table.verdict === 'damaged'),
     ),
@@ -193,7 +193,7 @@ async function damage(
 }
 
 function verdictOf(machine: Machine): string {
-  return machine.node.status().table.verdict;
+  return machine.node.report.status().table.verdict;
 }
 
 function lsnOf(position: string): number {

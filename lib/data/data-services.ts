@@ -1,0 +1,33 @@
+/** Assembles the services that clients use: reads, writes, write routing, watches and imports. */
+import { AwaitedPositions, type PositionsHost } from './awaited-positions.ts';
+import { TableExports, type TableExportsOptions } from './export/table-exports.ts';
+import { Imports } from './import/imports.ts';
+import { type ReadHost, ReadService } from './read-service.ts';
+import { type WatchHost, Watches } from './watch/watches.ts';
+import { type RoutingHost, WriteRouter } from './write-router.ts';
+import { type WriteHost, WriteService } from './write-service.ts';
+
+/** The node supplies this object. Each service declares, and sees, only the part that it needs. */
+export type DataHost = PositionsHost & ReadHost & RoutingHost & WriteHost & WatchHost;
+
+export interface DataServices {
+  readonly reads: ReadService;
+  readonly writes: WriteService;
+  readonly routing: WriteRouter;
+  readonly watches: Watches;
+  readonly imports: Imports;
+}
+
+export function createDataServices(host: DataHost, exports: TableExportsOptions): DataServices {
+  const awaited = new AwaitedPositions(host);
+  const reads = new ReadService(host, awaited, new TableExports(exports));
+  const routing = new WriteRouter(host, awaited);
+  const writes = new WriteService(host, routing, reads);
+  return {
+    reads,
+    writes,
+    routing,
+    watches: new Watches(host, reads),
+    imports: new Imports({ reads, writes }, host.clock),
+  };
+}

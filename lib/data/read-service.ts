@@ -1,0 +1,148 @@
+/** Serves reads of keys, lists and exports, and waits until this node shows a position. */
+import { ShiplogError, isShiplogError } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
+import type { KeyRange } from '../protocol/key-range.ts';
+import { POSITION_ZERO, type Position, formatPosition } from '../protocol/position.ts';
+import type { KeyedRow, RowContent, StoredRow } from '../protocol/row.ts';
+import { WRITE_KINDS } from '../protocol/write-level.ts';
+import { type Clock, type Deadline, deadlineAfter } from '../env/time/clock.ts';
+import type { Engine } from '../storage/engine.ts';
+import type { HotReads } from '../storage/hot-reads.ts';
+import { servesReads } from '../cluster/role-machine.ts';
+import type { AwaitedPositions } from './awaited-positions.ts';
+import type { EngineSource } from './engine-source.ts';
+import type { TableExports } from './export/table-exports.ts';
+import { countKeys, listKeys, listedOf } from './keys/key-listing.ts';
+import type { KeyCount, KeyList, KeyListRequest, ReadResult, Reads, TableExport } from './read-api.ts';
+
+export interface ReadHost extends EngineSource {
+  readonly clock: Clock;
+  /** Stops the node after an error that it can't recover from. */
+  readonly fail: (error: unknown) => void;
+}
+
+export class ReadService implements Reads {
+  readonly #host: ReadHost;
+  readonly #awaited: AwaitedPositions;
+  readonly #exports: TableExports;
+
+  constructor(host: ReadHost, awaited: AwaitedPositions, exports: TableExports) {
+    this.#host = host;
+    this.#awaited = awaited;
+    this.#exports = exports;
+  }
+
+  read(key: string): ReadResult | undefined {
+    const engine = this.#host.readableEngine();
+    const row = this.#readRow(engine, key);
+    engine.noteRead();
+    return row === undefined
+      ? undefined
+      : { value: row.value, position: engine.history.positionOf(row.lsn), expiresAtMs: row.expiresAtMs };
+  }
+
+  /** Stops the node if its database can't be read, so that clients move to another node. */
+  #readRow(engine: Engine, key: string): StoredRow | undefined {
+    try {
+      return engine.table.get(key);
+    } catch (error) {
+      if (isShiplogError(error, 'store-failed')) this.#host.fail(error);
+      throw error;
+    }
+  }
+
+  readAll(
+    keys: readonly string[],
+    onValue: (value: string, index: number) => void = () => {},
+  ): readonly (ReadResult | undefined)[] {
+    // This loop is synchronous, so no write becomes visible between the first key and the last.
+    return keys.map((key, index) => {
+      const found = this.read(key);
+      if (found !== undefined) onValue(found.value, index);
+      return found;
+    });
+  }
+
+  hotReads(): HotReads | undefined {
+    return servesReads(this.#host.state()) ? this.#host.engine() : undefined;
+  }
+
+  async listKeys(request: KeyListRequest): Promise<KeyList> {
+    return listKeys(listedOf(await this.appliedEngine()), request);
+  }
+
+  async countKeys(range: KeyRange): Promise<KeyCount> {
+    return countKeys(listedOf(await this.appliedEngine()), range);
+  }
+
+  /**
+   * Returns the engine once SQLite has applied all that is visible now. Under heavy writes SQLite lags by
+   * hundreds of thousands of rows, so this method allows the longest wait.
+   */
+  async appliedEngine(): Promise<Engine> {
+    const engine = this.#host.readableEngine();
+    await this.untilApplied(engine.table.visible.lsn, LIMITS.requestWaitMsMax);
+    return engine;
+  }
+
+  async exportTable(): Promise<TableExport> {
+    const engine = await this.appliedEngine();
+    const opened = await this.#exports.open(engine.store);
+    const { clusterId, rowCount } = opened;
+    // A key that expires during the export stays in it, because the key existed at this position.
+    const nowMs = engine.table.nowMs();
+    const rows = (prefix: string): AsyncIterable<RowContent> =>
+      engine.table.writeLevel < WRITE_KINDS.expiry.level
+        ? opened.rows(prefix)
+        : unexpired(opened.rows(prefix), nowMs);
+    return {
+      clusterId,
+      rowCount,
+      position: opened.history.positionOf(opened.lsn),
+      rows,
+      close: () => opened.close(),
+    };
+  }
+
+  /**
+   * Resolves once SQLite has applied the log through `lsn`.
+   * @throws ShiplogError `position-not-reached` after `waitMs`, `disk-full` if SQLite has no space to catch
+   * up, or `not-ready`.
+   */
+  async untilApplied(lsn: number, waitMs: number): Promise<void> {
+    const { history, table } = this.#host.readableEngine();
+    const deadline = this.#deadline(
+      waitMs,
+      () => `the database did not reach ${formatPosition(history.positionOf(lsn))} within ${waitMs} ms`,
+    );
+    await table.appliedOrFull(lsn, deadline.signal).finally(deadline.cancel);
+  }
+
+  visiblePosition(): Position {
+    const engine = this.#host.engine();
+    return engine === undefined ? POSITION_ZERO : engine.history.positionOf(engine.table.visible.lsn);
+  }
+
+  async waitFor(position: Position, waitMs: number, signal?: AbortSignal): Promise<void> {
+    const deadline = this.#deadline(
+      waitMs,
+      () =>
+        `this node is at ${formatPosition(this.visiblePosition())}, ` +
+        `and did not reach ${formatPosition(position)} within ${waitMs} ms`,
+    );
+    const givingUp = signal === undefined ? deadline.signal : AbortSignal.any([deadline.signal, signal]);
+    await this.#awaited.until(position, givingUp).finally(deadline.cancel);
+  }
+
+  #deadline(delayMs: number, message: () => string): Deadline {
+    return deadlineAfter(
+      this.#host.clock,
+      delayMs,
+      () => new ShiplogError('position-not-reached', message()),
+    );
+  }
+}
+
+async function* unexpired(rows: AsyncIterable<KeyedRow>, nowMs: number): AsyncGenerator<KeyedRow> {
+  for await (const row of rows) if (row.expiresAtMs === null || row.expiresAtMs > nowMs) yield row;
+}

@@ -1,0 +1,165 @@
+/** Translates between the group commit, which knows LSNs, and clients, which know positions. */
+import { ShiplogError, expectedError, unreachable } from '../base/errors.ts';
+import type { AckLevel, ReachedAck } from '../protocol/ack-level.ts';
+import type { CountRefusal } from '../protocol/increment.ts';
+import { POSITION_ZERO, type Position, formatPosition } from '../protocol/position.ts';
+import type { Engine } from '../storage/engine.ts';
+import type { BatchOutcome, CommitCondition, CommitOutcome } from '../write/commit-request.ts';
+import type { BatchResult, BatchWriteOutcome, Refused, WriteCondition, WriteResult } from './write-api.ts';
+
+const ABSENT: BatchWriteOutcome = { outcome: 'absent' };
+
+export function commitCondition(
+  { ifMatch, ifNoneMatch }: WriteCondition,
+  engine: Engine,
+): CommitCondition | undefined {
+  if (ifMatch === undefined && ifNoneMatch === undefined) return undefined;
+  const names = (list: '*' | readonly Position[], lsn: number | null): boolean => {
+    if (lsn === null) return false;
+    if (list === '*') return true;
+    const current = formatPosition(engine.history.positionOf(lsn));
+    return list.some((position) => formatPosition(position) === current);
+  };
+  return (lsn) =>
+    (ifMatch === undefined || names(ifMatch, lsn)) && (ifNoneMatch === undefined || !names(ifNoneMatch, lsn));
+}
+
+export function resultOf(
+  result: Exclude<CommitOutcome, { readonly outcome: 'not-counted' }>,
+  ack: ReachedAck,
+  engine: Engine,
+): WriteResult {
+  const { history } = engine;
+  switch (result.outcome) {
+    case 'accepted':
+      return { outcome: 'written', position: null, ack, ...countOf(result) };
+    case 'written':
+      if (result.isReplayed !== undefined) {
+        return {
+          outcome: 'written',
+          position: history.positionOf(result.lsn),
+          ack,
+          ...countOf(result),
+          ...replayOf(result),
+        };
+      }
+      // The common cases use plain literals, because an object spread takes several times as long.
+      if (result.count === undefined) {
+        return { outcome: 'written', position: history.positionOf(result.lsn), ack };
+      }
+      return { outcome: 'written', position: history.positionOf(result.lsn), ack, count: result.count };
+    case 'absent':
+      return { outcome: 'absent', ...refusalOf(result, engine) };
+    case 'precondition-failed':
+      return {
+        outcome: 'precondition-failed',
+        current: result.currentLsn === null ? null : history.positionOf(result.currentLsn),
+        ...refusalOf(result, engine),
+      };
+    default:
+      return unreachable(result);
+  }
+}
+
+export function batchResultOf(
+  result: Exclude<BatchOutcome, { readonly outcome: 'not-counted' }>,
+  ack: ReachedAck,
+  engine: Engine,
+): BatchResult {
+  const { history } = engine;
+  switch (result.outcome) {
+    case 'accepted':
+      return {
+        outcome: 'written',
+        position: null,
+        ack,
+        results: result.isWritten.map((isWritten, index) =>
+          isWritten ? writtenAt(null, result.counts?.get(index)) : ABSENT,
+        ),
+      };
+    case 'written':
+      return {
+        outcome: 'written',
+        position: history.positionOf(result.endLsn),
+        ack,
+        results: result.lsns.map((lsn, index) =>
+          lsn === null ? ABSENT : writtenAt(history.positionOf(lsn), result.counts?.get(index)),
+        ),
+        ...replayOf(result),
+      };
+    case 'precondition-failed':
+      return {
+        outcome: 'precondition-failed',
+        index: result.index,
+        current: result.currentLsn === null ? null : history.positionOf(result.currentLsn),
+        ...refusalOf(result, engine),
+      };
+    default:
+      return unreachable(result);
+  }
+}
+
+function writtenAt(position: Position | null, count: string | undefined): BatchWriteOutcome {
+  return count === undefined ? { outcome: 'written', position } : { outcome: 'written', position, count };
+}
+
+/**
+ * Adds the position at which a write was refused. A client that failed to take a lock watches from there;
+ * from a later position it could miss the lock's release.
+ */
+function refusalOf(
+  result: { readonly restsOnLsn: number; readonly isReplayed?: true },
+  { history, visibleLsn }: Engine,
+): Refused {
+  const isOvertaken = result.restsOnLsn < visibleLsn;
+  return { ...(isOvertaken && { decidedAt: history.positionOf(result.restsOnLsn) }), ...replayOf(result) };
+}
+
+function countOf({ count }: { readonly count?: string | undefined }): { readonly count?: string } {
+  return count === undefined ? {} : { count };
+}
+
+function replayOf({ isReplayed }: { readonly isReplayed?: true }): { readonly isReplayed?: true } {
+  return isReplayed === undefined ? {} : { isReplayed };
+}
+
+/**
+ * Returns the error for a refused increment.
+ * @param extra names the operation if it is part of a batch.
+ */
+export function notCounted(
+  { code, message, retryAfterS }: CountRefusal,
+  extra?: { readonly operation: number; readonly key: string },
+): ShiplogError {
+  const where =
+    extra === undefined
+      ? ''
+      : `nothing is written: operation ${extra.operation} (the first is 0) can't be carried out, `;
+  // Rate limiters hit their limits all the time, so this error skips the costly stack trace.
+  return expectedError(code, where + message, {
+    ...(retryAfterS !== undefined && { retryAfterS }),
+    ...(extra !== undefined && { extra }),
+  });
+}
+
+/** Describes a result that waits for confirmations from replicas. */
+export interface AwaitedAck {
+  readonly lsn: number;
+  readonly level: AckLevel;
+  readonly timeoutMs: number;
+  /** This is false for a refusal, which waits for the earlier writes that caused it. */
+  readonly isWritten: boolean;
+}
+
+export function ackTimeout(
+  engine: Engine | undefined,
+  { lsn, level, timeoutMs, isWritten }: AwaitedAck,
+): ShiplogError {
+  const position = formatPosition(engine?.history.positionOf(lsn) ?? POSITION_ZERO);
+  const what = isWritten
+    ? `the write is stored at ${position}, but`
+    : `nothing was written; that follows from earlier writes up to ${position}, for which`;
+  return new ShiplogError('ack-timeout', `${what} ack=${level} was not confirmed within ${timeoutMs} ms`, {
+    extra: { position, outcome: isWritten ? 'written' : 'not-written' },
+  });
+}

@@ -1,0 +1,250 @@
+/**
+ * Decides which node executes a write, forwards writes to the primary, and receives forwarded writes there.
+ */
+import type { Broadcast } from '../base/async/broadcast.ts';
+import { ShiplogError, expectedError, isShiplogError, unreachable } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
+import { strongerAck } from '../protocol/ack-level.ts';
+import type { Transport, TransportRequest, TransportResponse } from '../env/network/transport.ts';
+import type { Logger } from '../env/observe/logger.ts';
+import { type Clock, deadlineAfter } from '../env/time/clock.ts';
+import type { AckSettings } from '../write/ack-policy.ts';
+import type {
+  CarryOutWrite,
+  ForwardListener,
+  ForwardedWrite,
+  WriteRoute,
+} from '../cluster/forwarding/forwarded-write.ts';
+import { Forwarding } from '../cluster/forwarding/forwarding.ts';
+import { RepeatedForward } from '../cluster/forwarding/repeated-forward.ts';
+import { WriteIntake } from '../cluster/forwarding/write-intake.ts';
+import { refuseUnknownTo } from '../cluster/membership/known-writes.ts';
+import type { Member } from '../cluster/membership/member-list.ts';
+import type { UpstreamLink } from '../cluster/replication/upstream-link.ts';
+import { isChanging } from '../cluster/role-machine.ts';
+import type { AwaitedPositions } from './awaited-positions.ts';
+import type { EngineSource } from './engine-source.ts';
+import type { WriteDurability, WriteRouting } from './write-api.ts';
+
+export interface RoutingHost extends Pick<EngineSource, 'state' | 'engine'> {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /**
+   * Carries a write that is forwarded as a request of its own, with the client's token and never this node's.
+   */
+  readonly clientTransport: Transport;
+  /** Carries the lasting connection to the primary, with this node's token. */
+  readonly peerTransport: Transport;
+  readonly ownUrl: string;
+  readonly replicaWrites: 'forward' | 'redirect' | 'reject';
+  /** Fires when the node's role, upstream or epoch history changes. */
+  readonly changes: Broadcast;
+  readonly nodeId: () => string;
+  /** Returns the current settings, which may change while the node runs. */
+  readonly settings: () => AckSettings & { readonly forwardTimeoutMs: number };
+  readonly members: () => readonly Member[];
+  /** Returns the URL of the node that this node follows, or null if it follows none. */
+  readonly upstreamUrl: () => string | null;
+  readonly upstreamStatus: () => UpstreamLink['status'];
+  /** Returns the error that explains why the node serves no requests in its current state. */
+  readonly notReady: () => ShiplogError;
+}
+
+const LOCAL: WriteRoute = { kind: 'local' };
+
+export class WriteRouter implements WriteRouting {
+  readonly #host: RoutingHost;
+  readonly #forwarding: Forwarding;
+
+  constructor(host: RoutingHost, awaited: AwaitedPositions) {
+    this.#host = host;
+    this.#forwarding = new Forwarding({
+      transport: host.clientTransport,
+      peerTransport: host.peerTransport,
+      clock: host.clock,
+      nodeId: host.nodeId,
+      clusterId: () => host.engine()?.clusterId ?? null,
+      ownUrl: host.ownUrl,
+      awaited,
+      epochId: () => host.engine()?.history.current?.id,
+      forwardsTo: (url) => this.#forwardsTo(url),
+      routeAfter: (formerUrl, epochId, sentMs) => this.#routeAfter(formerUrl, epochId, sentMs),
+    });
+  }
+
+  writeRoute(): WriteRoute | Promise<WriteRoute> {
+    return this.isPrimaryChanging
+      ? this.untilRoleSettled().then(() => this.#currentRoute())
+      : this.#currentRoute();
+  }
+
+  /**
+   * This is true during a failover, including the moment when this replica has left its upstream to be
+   * promoted.
+   */
+  get isPrimaryChanging(): boolean {
+    const state = this.#host.state();
+    return isChanging(state) || (state === 'following' && this.#host.upstreamUrl() === null);
+  }
+
+  /** Resolves when the change of the primary has ended, or after `forwardTimeoutMs` at the latest. */
+  async untilRoleSettled(): Promise<void> {
+    const { changes, clock, settings } = this.#host;
+    const deadline = deadlineAfter(clock, settings().forwardTimeoutMs, () => new Error('the deadline'));
+    while (this.isPrimaryChanging && !deadline.signal.aborted) {
+      await changes.next(deadline.signal).catch(() => {});
+    }
+    deadline.cancel();
+  }
+
+  #currentRoute(): WriteRoute {
+    const state = this.#host.state();
+    switch (state) {
+      case 'primary':
+        return LOCAL;
+      case 'stopping':
+        throw new ShiplogError('stopping', 'this node is stopping; ask another one');
+      case 'following':
+        break;
+      case 'handing-over':
+      case 'handed-over':
+      case 'promised':
+        throw expectedError('no-primary', `the primary is changing: this node is ${state}`);
+      default:
+        throw this.#host.notReady();
+    }
+    const { replicaWrites } = this.#host;
+    const upstreamUrl = this.#host.upstreamUrl();
+    const { isReplaced = false, heartbeat } = this.#host.upstreamStatus() ?? {};
+    const path = heartbeat?.path ?? [];
+    const primaryUrl = this.#primary()?.url ?? upstreamUrl!;
+    if (isReplaced) {
+      throw new ShiplogError(
+        'no-primary',
+        `nothing was written: a node of another cluster answers at ${primaryUrl}, where the primary was`,
+      );
+    }
+    switch (replicaWrites) {
+      case 'forward':
+        // If this replica follows the primary directly, that URL is known to work; the advertised URL may
+        // not.
+        return { kind: 'forward', primaryUrl: path.length === 1 ? upstreamUrl! : primaryUrl };
+      case 'redirect':
+        return { kind: 'redirect', primaryUrl };
+      case 'reject':
+        throw new ShiplogError(
+          'read-only-replica',
+          `this replica takes no writes; the primary is ${primaryUrl}`,
+        );
+      default:
+        return unreachable(replicaWrites);
+    }
+  }
+
+  /** Returns the primary's entry in the member list. */
+  #primary(): Member | undefined {
+    const primaryId = this.#host.upstreamStatus()?.heartbeat?.path[0];
+    return this.#host.members().find((member) => member.nodeId === primaryId);
+  }
+
+  forward(
+    primaryUrl: string,
+    write: ForwardedWrite,
+    listener: ForwardListener,
+    { ack, timeoutMs }: WriteDurability = {},
+  ): void {
+    const live = this.#host.settings();
+    const level = strongerAck(ack ?? live.ackDefault, live.ackMinimum);
+    const ackTimeoutMs = level === 'memory' || level === 'local' ? 0 : (timeoutMs ?? LIMITS.ackTimeoutMs);
+    const totalMs = live.forwardTimeoutMs + ackTimeoutMs;
+    if (write.headers['idempotency-key'] === undefined) {
+      return this.#forwarding.forward(primaryUrl, write, totalMs, listener);
+    }
+    try {
+      refuseUnknownTo(this.#primary(), 'answers');
+    } catch (error) {
+      return listener.onFailed(error);
+    }
+    const { clock } = this.#host;
+    const send = (url: string, timeoutMs: number, attempt: ForwardListener): void =>
+      this.#forwarding.forward(url, write, timeoutMs, attempt);
+    send(
+      primaryUrl,
+      totalMs,
+      new RepeatedForward({
+        clock,
+        deadlineMs: clock.monotonicMs() + totalMs,
+        route: () => this.writeRoute(),
+        send,
+        listener,
+      }),
+    );
+  }
+
+  #forwardsTo(url: string): boolean {
+    if (this.isPrimaryChanging) return false;
+    try {
+      const route = this.#currentRoute();
+      return route.kind === 'forward' && route.primaryUrl === url;
+    } catch (error) {
+      // A ShiplogError means that this node refuses writes at the moment, so it forwards none.
+      if (isShiplogError(error)) return false;
+      throw error;
+    }
+  }
+
+  /**
+   * Waits until writes go to another URL, or the epoch has changed, and returns the new route. Returns
+   * undefined if that does not happen within `forwardTimeoutMs` of `sentMs`, or if this node refuses writes.
+   */
+  async #routeAfter(
+    formerUrl: string,
+    epochId: string | undefined,
+    sentMs: number,
+  ): Promise<WriteRoute | undefined> {
+    const { changes, clock, settings } = this.#host;
+    const deadline = deadlineAfter(
+      clock,
+      sentMs + settings().forwardTimeoutMs - clock.monotonicMs(),
+      () => new Error('the deadline'),
+    );
+    try {
+      for (;;) {
+        const route = await this.writeRoute();
+        if (
+          route.kind !== 'forward' ||
+          route.primaryUrl !== formerUrl ||
+          this.#host.engine()?.history.current?.id !== epochId
+        ) {
+          return route;
+        }
+        await changes.next(deadline.signal);
+      }
+    } catch {
+      return undefined;
+    } finally {
+      deadline.cancel();
+    }
+  }
+
+  /**
+   * Serves `POST /peer/writes`, the lasting connection on which a replica forwards writes.
+   * @throws ShiplogError `other-cluster`.
+   */
+  serveWrites(request: TransportRequest, execute: CarryOutWrite): TransportResponse {
+    const { clock, logger } = this.#host;
+    const clusterId = request.headers['shiplog-cluster'];
+    if (clusterId !== this.#host.engine()?.clusterId) {
+      throw new ShiplogError(
+        'other-cluster',
+        `this node belongs to cluster ${this.#host.engine()?.clusterId}, ` +
+          `not to ${String(clusterId).slice(0, 100)}`,
+      );
+    }
+    return new WriteIntake({ clock, logger, carryOut: execute }).serve(request);
+  }
+
+  close(): Promise<void> {
+    return this.#forwarding.close();
+  }
+}

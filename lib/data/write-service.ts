@@ -1,0 +1,332 @@
+/**
+ * Executes clients' writes on the primary. Every write takes three steps:
+ *
+ *   admit (role, members, ack level) ─▶ GroupCommit.execute (log, sync) ─▶ AckPolicy (wait for replicas)
+ *
+ * Plain sets, and other single writes at `ack=local`, take these steps without a promise.
+ */
+import { ShiplogError, unreachable } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
+import { type AckLevel, type ReachedAck, strongerAck } from '../protocol/ack-level.ts';
+import type { IdempotentRequest } from '../protocol/idempotency-record.ts';
+import type { KeyRange } from '../protocol/key-range.ts';
+import { type ByteRange, textOf } from '../protocol/operation-codec.ts';
+import { type RequestedOperation, setsDeadline } from '../protocol/requested-operation.ts';
+import type { Clock } from '../env/time/clock.ts';
+import type { Engine } from '../storage/engine.ts';
+import {
+  type AckPolicy,
+  type AckSettings,
+  type AcknowledgementWaiter,
+  type ReplicaLevel,
+} from '../write/ack-policy.ts';
+import type {
+  BatchOutcome,
+  CommitOutcome,
+  Deletion,
+  PlainSetCommit,
+  SyncListener,
+} from '../write/commit-request.ts';
+import type { GroupCommit } from '../write/group-commit.ts';
+import type { EngineSource } from './engine-source.ts';
+import { listedOf } from './keys/key-listing.ts';
+import { deleteKeys } from './keys/key-removal.ts';
+import type { ReadService } from './read-service.ts';
+import type {
+  Batch,
+  BatchResult,
+  KeyRemoval,
+  PlainSet,
+  PlainSetListener,
+  SingleWrite,
+  WriteDurability,
+  WriteRequest,
+  WriteResult,
+  Writes,
+} from './write-api.ts';
+import { ackTimeout, batchResultOf, commitCondition, notCounted, resultOf } from './write-results.ts';
+import type { WriteRouter } from './write-router.ts';
+
+export interface WriteHost extends Pick<EngineSource, 'state' | 'engine'> {
+  readonly clock: Clock;
+  readonly ackPolicy: AckPolicy;
+  /** Returns the current settings, which may change while the node runs. */
+  readonly settings: () => AckSettings;
+  /** Returns the open engine with its queue, or undefined while the node has no data. */
+  readonly target: () => WriteTarget | undefined;
+  /**
+   * Checks that all members can read writes with a deadline (`expiry`) or an idempotency record (`answers`).
+   * @throws ShiplogError `outdated-member` otherwise.
+   */
+  readonly requireSupport: (kind: 'expiry' | 'answers') => void;
+}
+
+export interface WriteTarget {
+  readonly engine: Engine;
+  readonly groupCommit: Pick<GroupCommit, 'execute'>;
+}
+
+type RoleSettling = Pick<WriteRouter, 'isPrimaryChanging' | 'untilRoleSettled'>;
+
+export class WriteService implements Writes {
+  readonly #host: WriteHost;
+  readonly #role: RoleSettling;
+  readonly #reads: Pick<ReadService, 'appliedEngine'>;
+
+  constructor(host: WriteHost, role: RoleSettling, reads: Pick<ReadService, 'appliedEngine'>) {
+    this.#host = host;
+    this.#role = role;
+    this.#reads = reads;
+  }
+
+  execute(write: WriteRequest): void {
+    switch (write.kind) {
+      case 'plain-set':
+        return this.#executePlainSet(write);
+      case 'single':
+        if (this.#host.state() === 'primary' && this.#levelOf(write.durability) === 'local') {
+          return this.#executeSingleLocally(write);
+        }
+        return void this.#executeSingle(write).then(write.onResult, write.onFailed);
+      case 'batch':
+        return void this.#executeBatch(write).then(write.onResult, write.onFailed);
+      default:
+        return unreachable(write);
+    }
+  }
+
+  #executePlainSet(write: PlainSet): void {
+    const host = this.#host;
+    const target = host.target();
+    const level = this.#levelOf(write.durability);
+    if (host.state() !== 'primary' || target === undefined || level === 'memory') {
+      return this.execute(singleWriteOf(write));
+    }
+    try {
+      if (write.ttlMs !== undefined) host.requireSupport('expiry');
+      if (level !== 'local') host.ackPolicy.admit(write.durability.ack, host.settings());
+    } catch (error) {
+      return write.listener.onFailed(error);
+    }
+    target.groupCommit.execute(level === 'local' ? write : new ReplicatedSet(host, level, write));
+  }
+
+  /** Does the work of `#executeSingle` without promises, for a write at `ack=local` on the primary. */
+  #executeSingleLocally({ operation, condition, request, onResult, onFailed }: SingleWrite): void {
+    try {
+      const { engine, groupCommit } = this.#writable([operation], request);
+      groupCommit.execute({
+        kind: 'single',
+        operation,
+        condition: commitCondition(condition, engine),
+        awaitsSync: true,
+        request,
+        onResult: (outcome) => {
+          if (outcome.outcome === 'not-counted') onFailed(notCounted(outcome.refusal));
+          else onResult(resultOf(outcome, 'local', engine));
+        },
+        onFailed,
+      });
+    } catch (error) {
+      onFailed(error);
+    }
+  }
+
+  async #executeSingle({ operation, condition, durability, request }: SingleWrite): Promise<WriteResult> {
+    if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
+    const { engine, groupCommit } = this.#writable([operation], request);
+    const level = this.#host.ackPolicy.admit(durability.ack, this.#host.settings());
+    const result = await new Promise<CommitOutcome>((onResult, onFailed) =>
+      groupCommit.execute({
+        kind: 'single',
+        operation,
+        condition: commitCondition(condition, engine),
+        awaitsSync: level !== 'memory',
+        request,
+        onResult,
+        onFailed,
+      }),
+    );
+    if (result.outcome === 'accepted') return resultOf(result, 'memory', engine);
+    const isWritten = result.outcome === 'written';
+    const ack = await this.#acknowledged(
+      isWritten ? result.lsn : result.restsOnLsn,
+      level,
+      durability,
+      isWritten,
+    );
+    if (result.outcome === 'not-counted') throw notCounted(result.refusal);
+    return resultOf(result, ack, engine);
+  }
+
+  async #executeBatch({ writes: batch, durability, awaitsSync, request }: Batch): Promise<BatchResult> {
+    if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
+    const writes = 'payload' in batch ? [] : batch;
+    const { engine, groupCommit } = this.#writable(
+      writes.map((write) => write.operation),
+      request,
+    );
+    const level = awaitsSync
+      ? this.#admitSynced(durability)
+      : this.#host.ackPolicy.admit(durability.ack, this.#host.settings());
+    const operations = writes.map(({ operation, condition }) => ({
+      operation,
+      condition: commitCondition(condition, engine),
+    }));
+    const result = await new Promise<BatchOutcome>((onResult, onFailed) => {
+      const options = { awaitsSync: level !== 'memory', request, onResult, onFailed };
+      groupCommit.execute(
+        'payload' in batch
+          ? { kind: 'plain-batch', puts: batch, ...options }
+          : { kind: 'batch', operations, ...options },
+      );
+    });
+    if (result.outcome === 'accepted') return batchResultOf(result, 'memory', engine);
+    const lsn = result.outcome === 'written' ? result.endLsn : result.restsOnLsn;
+    const isWritten = result.outcome === 'written' && result.lsns.some((each) => each !== null);
+    const ack = await this.#acknowledged(lsn, level, durability, isWritten);
+    if (result.outcome === 'not-counted') {
+      throw notCounted(result.refusal, { operation: result.index, key: writes[result.index]!.operation.key });
+    }
+    return batchResultOf(result, ack, engine);
+  }
+
+  async *deleteKeys(range: KeyRange, durability: WriteDurability = {}): AsyncGenerator<KeyRemoval, void> {
+    const engine = await this.#reads.appliedEngine();
+    yield* deleteKeys(
+      {
+        listed: listedOf(engine),
+        table: engine.table,
+        clock: this.#host.clock,
+        deleteFound: (keys, shouldDelete) => this.#executeDeletes(engine, keys, shouldDelete, durability),
+      },
+      range,
+    );
+  }
+
+  async #executeDeletes(
+    scanned: Engine,
+    keys: readonly string[],
+    shouldDelete: (key: string) => boolean,
+    durability: WriteDurability,
+  ): Promise<KeyRemoval> {
+    if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
+    const { engine, groupCommit } = this.#writable([], undefined);
+    if (engine !== scanned) {
+      throw new ShiplogError('not-primary', 'this node has taken the data of another one meanwhile');
+    }
+    const level = this.#admitSynced(durability);
+    const { deletedCount, endLsn } = await new Promise<Deletion>((onResult, onFailed) =>
+      groupCommit.execute({ kind: 'deletes', keys, shouldDelete, cause: 'request', onResult, onFailed }),
+    );
+    if (endLsn === null) return { deleted: 0, position: null };
+    await this.#acknowledged(endLsn, level, durability, true);
+    return { deleted: deletedCount, position: engine.history.positionOf(endLsn) };
+  }
+
+  /** Returns the ack level of a write, without checking that the cluster can reach it. */
+  #levelOf({ ack }: WriteDurability): AckLevel {
+    const { ackDefault, ackMinimum } = this.#host.settings();
+    return strongerAck(ack ?? ackDefault, ackMinimum);
+  }
+
+  /**
+   * Returns the queue for these operations.
+   * @throws ShiplogError `not-primary`, or `outdated-member` if a member is too old to read the operations.
+   */
+  #writable(operations: readonly RequestedOperation[], request: IdempotentRequest | undefined): WriteTarget {
+    const target = this.#host.target();
+    if (this.#host.state() !== 'primary' || target === undefined) {
+      throw new ShiplogError('not-primary', 'this node is not the primary');
+    }
+    if (operations.some(setsDeadline)) this.#host.requireSupport('expiry');
+    if (request !== undefined) this.#host.requireSupport('answers');
+    return target;
+  }
+
+  /**
+   * Admits a write at `ack=local` or higher. Imports and range deletes report only progress that is synced.
+   */
+  #admitSynced({ ack }: WriteDurability): AckLevel {
+    const settings = this.#host.settings();
+    return this.#host.ackPolicy.admit((ack ?? settings.ackDefault) === 'memory' ? 'local' : ack, settings);
+  }
+
+  /** Waits until the log through `lsn`, which is synced on this node, has reached `level`. */
+  #acknowledged(
+    lsn: number,
+    level: AckLevel,
+    { timeoutMs = LIMITS.ackTimeoutMs }: WriteDurability,
+    isWritten: boolean,
+  ): ReachedAck | Promise<ReachedAck> {
+    if (level === 'memory' || level === 'local') return 'local';
+    const { ackPolicy, engine } = this.#host;
+    return ackPolicy.reached(lsn, level, timeoutMs, () =>
+      ackTimeout(engine(), { lsn, level, timeoutMs, isWritten }),
+    );
+  }
+}
+
+/**
+ * Decodes a plain set that can't take the byte path: it has `ack=memory`, or this node is not the primary.
+ */
+function singleWriteOf({ key, value, ttlMs, durability, listener }: PlainSet): SingleWrite {
+  const text = { key: textOf(key), value: textOf(value) };
+  return {
+    kind: 'single',
+    operation:
+      ttlMs === undefined ? { kind: 'put', ...text } : { kind: 'timed-put', ...text, expiry: { ttlMs } },
+    condition: {},
+    durability,
+    onResult: (result) => listener.onResult(result),
+    onFailed: (error) => listener.onFailed(error),
+  };
+}
+
+/**
+ * A plain set that waits for replicas after its sync. To save allocations, this one object is the request to
+ * the group commit, the listener of that request, and the waiter for confirmations.
+ */
+class ReplicatedSet implements PlainSetCommit, SyncListener, AcknowledgementWaiter {
+  readonly kind = 'plain-set';
+  readonly key: ByteRange;
+  readonly value: ByteRange;
+  readonly ttlMs: number | undefined;
+  readonly listener: SyncListener = this;
+  lsn = 0;
+  deadlineMs = 0;
+  readonly #host: WriteHost;
+  readonly #level: ReplicaLevel;
+  readonly #timeoutMs: number;
+  readonly #client: PlainSetListener;
+
+  constructor(host: WriteHost, level: ReplicaLevel, { key, value, ttlMs, durability, listener }: PlainSet) {
+    this.key = key;
+    this.value = value;
+    this.ttlMs = ttlMs;
+    this.#host = host;
+    this.#level = level;
+    this.#timeoutMs = durability.timeoutMs ?? LIMITS.ackTimeoutMs;
+    this.#client = listener;
+  }
+
+  onSynced(lsn: number): void {
+    this.lsn = lsn;
+    this.deadlineMs = this.#host.clock.monotonicMs() + this.#timeoutMs;
+    this.#host.ackPolicy.add(this.#level, this);
+  }
+
+  onReached(replicas: number): void {
+    const { history } = this.#host.engine()!;
+    this.#client.onResult({ outcome: 'written', position: history.positionOf(this.lsn), ack: replicas });
+  }
+
+  onLate(): void {
+    const awaited = { lsn: this.lsn, level: this.#level, timeoutMs: this.#timeoutMs, isWritten: true };
+    this.#client.onFailed(ackTimeout(this.#host.engine(), awaited));
+  }
+
+  onFailed(error: unknown): void {
+    this.#client.onFailed(error);
+  }
+}

@@ -1,0 +1,133 @@
+/**
+ * Takes one HTTP write from its request to its response. It parses the request, and then executes the write
+ * on this node, forwards it to the primary, or redirects the client there. Most writes get that far in one
+ * turn of the event loop, without a promise.
+ */
+import { assert } from '../../base/errors.ts';
+import type { EpochHistory } from '../../protocol/epoch-history.ts';
+import type { ByteRange } from '../../protocol/operation-codec.ts';
+import type { Position } from '../../protocol/position.ts';
+import type {
+  ForwardListener,
+  ForwardedResponse,
+  WriteRoute,
+} from '../../cluster/forwarding/forwarded-write.ts';
+import type { PlainSet, PlainSetListener, WriteRequest, WriteResult } from '../../data/write-api.ts';
+import { type DataAnswer, putAnswer, writtenAnswer } from '../answer/data-answer.ts';
+import type { BodyBounds } from '../request/body-bounds.ts';
+import type { CallContext, DataRequest } from './data-request.ts';
+import { forwardedWriteOf, relayedAnswer } from './forwarded-write.ts';
+import { untilShown } from './until-shown.ts';
+import { checkForwarded, redirectTo, routeAtOnce, routeOfWrite } from './write-route.ts';
+
+/**
+ * Parses the request of a write. A replica parses it too, so that it forwards no invalid write.
+ * @param body is undefined if the call takes no body.
+ * @throws ShiplogError if the request is invalid.
+ */
+export type ParseWrite = (call: WriteCall, body: ByteRange | undefined) => ParsedWrite;
+
+/**
+ * Any write but a plain set is built only when this node executes it. That saves a forwarding replica the
+ * hash for the idempotency record.
+ */
+export type ParsedWrite = PlainSet | (() => WriteRequest);
+
+export class WriteCall implements PlainSetListener, ForwardListener {
+  readonly request: DataRequest;
+  readonly #calls: CallContext;
+  #parsed!: ParsedWrite;
+
+  constructor(request: DataRequest, calls: CallContext) {
+    this.request = request;
+    this.#calls = calls;
+  }
+
+  /**
+   * Starts the write.
+   * @param bounds is undefined if the call takes no body.
+   * @throws ShiplogError if the write is refused at once.
+   */
+  begin(parse: ParseWrite, bounds?: BodyBounds): void {
+    const { request } = this;
+    const { head, requester, call } = request;
+    const route =
+      requester.readBody === undefined && head.writing.min === undefined
+        ? routeAtOnce(this.#calls.node)
+        : undefined;
+    if (route?.kind !== 'local') request.keep();
+    if (route === undefined || route.kind === 'redirect') {
+      return void this.#beginAsync(parse, bounds).catch((error: unknown) => this.onFailed(error));
+    }
+    checkForwarded(head, route, this.#calls.node);
+    const body = bounds && (request.body(bounds) as ByteRange);
+    this.#parsed = parse(this, body);
+    // Forwarded writes are not pipelined: if the connection to the primary broke, they could be reordered.
+    request.isQueued = route.kind === 'local' && call.mayQueue?.(head) === true;
+    this.#dispatch(route, body);
+  }
+
+  /** Starts a write that has to wait for its body, for its `min` position, or for a new primary. */
+  async #beginAsync(parse: ParseWrite, bounds: BodyBounds | undefined): Promise<void> {
+    const { request } = this;
+    const { node } = this.#calls;
+    // A node that can't take the write says so before the client uploads the body.
+    const before = bounds && (await routeOfWrite(request, node));
+    if (before?.kind === 'redirect') return this.#dispatch(before, undefined);
+    const body = bounds && (await request.body(bounds));
+    this.#parsed = parse(this, body);
+    await untilShown(request, node, request.head.writing);
+    this.#dispatch(await routeOfWrite(request, node), body);
+  }
+
+  #dispatch(route: WriteRoute, body: ByteRange | undefined): void {
+    const { request } = this;
+    const { node } = this.#calls;
+    if (route.kind === 'local') this.#execute();
+    else if (route.kind === 'forward') {
+      node.routing.forward(
+        route.primaryUrl,
+        forwardedWriteOf(request, body),
+        this,
+        request.head.writing.durability,
+      );
+    } else {
+      this.respond(redirectTo(route.primaryUrl, request.target, node));
+    }
+  }
+
+  #execute(): void {
+    const parsed = this.#parsed;
+    this.#calls.node.writes.execute(typeof parsed === 'function' ? parsed() : parsed);
+  }
+
+  visiblePosition(): Position {
+    return this.#calls.node.reads.visiblePosition();
+  }
+
+  respond(answer: DataAnswer): void {
+    this.#calls.respond(this.request, answer);
+  }
+
+  onFailed(error: unknown): void {
+    this.#calls.fail(this.request, error);
+  }
+
+  onSynced(lsn: number, history: EpochHistory): void {
+    this.onPut(history.positionOf(lsn));
+  }
+
+  onResult(result: WriteResult): void {
+    assert(result.outcome === 'written', 'a put without a condition is written');
+    this.respond(writtenAnswer(result, true, this.visiblePosition()));
+  }
+
+  onPut(position: Position): void {
+    this.respond(putAnswer(position));
+  }
+
+  onAnswer(answer: ForwardedResponse | 'local'): void {
+    if (answer === 'local') this.#execute();
+    else this.respond(relayedAnswer(answer, this.visiblePosition()));
+  }
+}

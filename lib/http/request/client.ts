@@ -1,0 +1,11 @@
+import type { AccessGuard } from '../access/access-guard.ts';
+
+/** The client of a request, as seen by code that makes the request wait. */
+export interface Client {
+  /** This is true once the client has disconnected, and so will not read the response. */
+  readonly isGone: boolean;
+  /** Calls `listener` when the client disconnects. Returns a function that removes the listener. */
+  onGone(listener: () => void): () => void;
+  /** Returns the current access guard. The client's token may have been revoked during the wait. */
+  access(): AccessGuard;
+}

@@ -1,0 +1,142 @@
+/** The kinds of write that `GroupCommit.execute` takes, and their outcomes. */
+import type { EpochHistory } from '../protocol/epoch-history.ts';
+import type { CountRefusal } from '../protocol/increment.ts';
+import type { ByteRange, EncodedPuts } from '../protocol/operation-codec.ts';
+import type { AliasedRequest, RequestedOperation } from '../protocol/requested-operation.ts';
+
+export type CommitRequest = PlainSetCommit | SingleCommit | BatchCommit | PlainBatchCommit | DeletesCommit;
+
+/**
+ * Stores one value without a condition or an idempotency key. Most writes are of this kind, so it needs no
+ * string, closure or promise. Key and value are UTF-8; the queue copies them before `execute` returns.
+ */
+export interface PlainSetCommit {
+  readonly kind: 'plain-set';
+  readonly key: ByteRange;
+  readonly value: ByteRange;
+  /** The key expires after this time. If undefined, the key never expires. */
+  readonly ttlMs: number | undefined;
+  readonly listener: SyncListener;
+}
+
+export interface SyncListener {
+  /** Reports that the write is on this node's disk, and visible, as `lsn` of `history`. */
+  onSynced(lsn: number, history: EpochHistory): void;
+  /** Reports one of the errors that `GroupCommit.execute` lists. */
+  onFailed(error: unknown): void;
+}
+
+/** Receives the result of a write. The callbacks must not throw, and must return quickly. */
+export interface ResultCallbacks<Result> {
+  readonly onResult: (result: Result) => void;
+  readonly onFailed: (error: unknown) => void;
+}
+
+export interface CommitOptions {
+  /**
+   * If false, the queue reports `accepted` as soon as only the disk can still fail the write. It calls back
+   * again after the sync, so the callbacks must ignore later calls, as those of a promise do.
+   */
+  readonly awaitsSync: boolean;
+  /** Identifies a request with an idempotency key. A retry gets the outcome of the first attempt. */
+  readonly request?: AliasedRequest | undefined;
+}
+
+/** Writes one key. The operation may share a log frame with the writes of other clients. */
+export interface SingleCommit extends BatchedOperation, CommitOptions, ResultCallbacks<CommitOutcome> {
+  readonly kind: 'single';
+}
+
+/**
+ * Writes all operations in one log frame, with consecutive LSNs, if all their conditions hold. A key may
+ * occur more than once. A delete of a missing key is left out of the frame.
+ */
+export interface BatchCommit extends CommitOptions, ResultCallbacks<BatchOutcome> {
+  readonly kind: 'batch';
+  readonly operations: readonly BatchedOperation[];
+}
+
+/** Writes a batch that has only unconditional puts, which the caller has encoded already. */
+export interface PlainBatchCommit extends CommitOptions, ResultCallbacks<BatchOutcome> {
+  readonly kind: 'plain-batch';
+  readonly puts: EncodedPuts;
+}
+
+/** Deletes keys that a scan of the table found, for expiry or for a range delete. */
+export interface DeletesCommit extends ResultCallbacks<Deletion> {
+  readonly kind: 'deletes';
+  readonly keys: readonly string[];
+  /** The queue calls this just before the delete, because a key may have changed since the scan. */
+  readonly shouldDelete: (key: string) => boolean;
+  /** The log records the cause, and the change feed shows it. */
+  readonly cause: 'request' | 'expired';
+}
+
+/** Decides whether an operation may happen, given the LSN of the key's last write (null if it is missing). */
+export type CommitCondition = (currentLsn: number | null) => boolean;
+
+export interface BatchedOperation {
+  readonly operation: RequestedOperation;
+  /** In a batch, the queue checks every condition against the state before the batch. */
+  readonly condition?: CommitCondition | undefined;
+}
+
+/**
+ * The outcome of a write of one key. `count` is the new value after an increment. `isReplayed` marks the
+ * stored outcome that a retry with an idempotency key gets.
+ */
+export type CommitOutcome =
+  | { readonly outcome: 'written'; readonly lsn: number; readonly count?: string; readonly isReplayed?: true }
+  /** The write has no LSN yet, and its sync may still fail. */
+  | { readonly outcome: 'accepted'; readonly count?: string }
+  | NotWritten;
+
+/** Explains why nothing was written. The decision depends on no operation after `restsOnLsn`. */
+export type NotWritten =
+  | { readonly outcome: 'absent'; readonly restsOnLsn: number; readonly isReplayed?: true }
+  | {
+      readonly outcome: 'precondition-failed';
+      readonly currentLsn: number | null;
+      readonly restsOnLsn: number;
+      readonly isReplayed?: true;
+    }
+  | { readonly outcome: 'not-counted'; readonly refusal: CountRefusal; readonly restsOnLsn: number };
+
+export type BatchOutcome =
+  /**
+   * `lsns` has the LSN of each operation, or null for a delete of a missing key. The outcome depends on no
+   * operation after `endLsn`.
+   */
+  | {
+      readonly outcome: 'written';
+      readonly lsns: readonly (number | null)[];
+      readonly endLsn: number;
+      readonly counts?: Counts;
+      readonly isReplayed?: true;
+    }
+  /** The batch has no LSNs yet, and its sync may still fail. */
+  | { readonly outcome: 'accepted'; readonly isWritten: readonly boolean[]; readonly counts?: Counts }
+  /** Nothing was written, because the condition of the operation at `index` does not hold. */
+  | {
+      readonly outcome: 'precondition-failed';
+      readonly index: number;
+      readonly currentLsn: number | null;
+      readonly restsOnLsn: number;
+      readonly isReplayed?: true;
+    }
+  /** Nothing was written, because the increment at `index` was refused. */
+  | {
+      readonly outcome: 'not-counted';
+      readonly index: number;
+      readonly refusal: CountRefusal;
+      readonly restsOnLsn: number;
+    };
+
+/** Maps the index of each increment in a batch to the new value of its key. */
+export type Counts = ReadonlyMap<number, string>;
+
+export interface Deletion {
+  readonly deletedCount: number;
+  /** This is the LSN of the last delete, or null if nothing was deleted. */
+  readonly endLsn: number | null;
+}

@@ -1,0 +1,56 @@
+/** Wraps `execute` of a node and of the group commit in promises. */
+import type { IdempotentRequest } from '../../lib/protocol/idempotency-record.ts';
+import type { EncodedPuts } from '../../lib/protocol/operation-codec.ts';
+import type { RequestedOperation } from '../../lib/protocol/requested-operation.ts';
+import type {
+  BatchOutcome,
+  BatchedOperation,
+  CommitCondition,
+  CommitOptions,
+  CommitOutcome,
+} from '../../lib/write/commit-request.ts';
+import type { GroupCommit } from '../../lib/write/group-commit.ts';
+import type { WriteCondition, WriteDurability, WriteResult, Writes } from '../../lib/data/write-api.ts';
+
+export function executeSingle(
+  writes: Writes,
+  operation: RequestedOperation,
+  condition: WriteCondition,
+  durability: WriteDurability = {},
+  request?: IdempotentRequest,
+): Promise<WriteResult> {
+  return new Promise((onResult, onFailed) =>
+    writes.execute({ kind: 'single', operation, condition, durability, request, onResult, onFailed }),
+  );
+}
+
+export function commitSingle(
+  queue: GroupCommit,
+  operation: RequestedOperation,
+  condition?: CommitCondition,
+  options: Partial<CommitOptions> = {},
+): Promise<CommitOutcome> {
+  return new Promise((onResult, onFailed) =>
+    queue.execute({ kind: 'single', operation, condition, awaitsSync: true, ...options, onResult, onFailed }),
+  );
+}
+
+export function commitBatch(
+  queue: GroupCommit,
+  operations: readonly BatchedOperation[],
+  options: Partial<CommitOptions> = {},
+): Promise<BatchOutcome> {
+  return new Promise((onResult, onFailed) =>
+    queue.execute({ kind: 'batch', operations, awaitsSync: true, ...options, onResult, onFailed }),
+  );
+}
+
+export function commitPlainBatch(
+  queue: GroupCommit,
+  puts: EncodedPuts,
+  options: Partial<CommitOptions> = {},
+): Promise<BatchOutcome> {
+  return new Promise((onResult, onFailed) =>
+    queue.execute({ kind: 'plain-batch', puts, awaitsSync: true, ...options, onResult, onFailed }),
+  );
+}
