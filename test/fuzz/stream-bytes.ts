@@ -31,7 +31,7 @@ const CONTROLS: readonly ControlFrame[] = [
     wallMs: 1_700_000_000_000,
     path: [NODE],
   },
-  { kind: 'members', members: MEMBERS },
+  { kind: 'members', listCount: 2, members: MEMBERS },
   { kind: 'end', reason: 'the node is stopping' },
 ];
 const HEADER_BYTES = 16;

@@ -1,7 +1,7 @@
 /**
- * New kinds of writes get into the log once every node that reads it knows them: an older one would drop what
- * it doesn't know in silence, and have another table. From the first such write on, nodes that don't know it
- * are refused.
+ * Guards rolling upgrades. A new kind of write enters the log only once every node that reads the log can
+ * decode it, because an older node would silently skip the write and its table would diverge. After the first
+ * such write, followers that cannot decode it are refused.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import {
@@ -14,34 +14,34 @@ import {
 
 export interface WriteReader {
   readonly name: string;
-  /** See `protocol/write-level`. Undefined of a member that has not said it to any node of this release. */
+  /** The highest write level that the node can decode, or undefined if the node has not reported it yet. */
   readonly writeLevel?: number | undefined;
 }
 
 export interface KnownWritesOptions {
-  /** What the log has, or had. */
+  /** Returns the highest write level that the log contains, or has ever contained. */
   readonly levelInLog: () => number;
-  /** Members and followers, without this node. */
+  /** Lists all members and followers except this node. */
   readonly readers: () => readonly WriteReader[];
 }
 
 export class KnownWrites {
   readonly #options: KnownWritesOptions;
-  /** A write of this level may be on its way into the log. */
+  /** The highest level that `admit` has allowed. A write of this level may not have reached the log yet. */
   #admittedLevel = 0;
 
   constructor(options: KnownWritesOptions) {
     this.#options = options;
   }
 
-  /** What whoever reads the log has to know. */
+  /** Returns the write level that every reader of the log must support. */
   get neededLevel(): number {
     return Math.max(this.#admittedLevel, this.#options.levelInLog());
   }
 
   /**
-   * To be called before a write of this kind is taken.
-   * @throws ShiplogError `outdated-member` where a member doesn't know it.
+   * Checks that every reader can decode this kind of write. Call this before accepting the write.
+   * @throws ShiplogError `outdated-member` if a member cannot decode it.
    */
   admit(kind: WriteKind): void {
     const { level, what } = WRITE_KINDS[kind];
@@ -65,7 +65,9 @@ export class KnownWrites {
     this.#admittedLevel = level;
   }
 
-  /** @throws ShiplogError `outdated-member` where a follower of this level would lose something. */
+  /**
+   * @throws ShiplogError `outdated-member` if a follower with this write level cannot decode the whole log.
+   */
   refuseOutdated(writeLevel: number): void {
     const needed = this.neededLevel;
     if (writeLevel < needed) {
@@ -79,8 +81,9 @@ export class KnownWrites {
 }
 
 /**
- * For replicas that pass such a write on: a primary that doesn't know it would carry it out as another one.
- * @throws ShiplogError `outdated-member`.
+ * Keeps a replica from forwarding a write to an older primary, which would execute it with a different
+ * meaning.
+ * @throws ShiplogError `outdated-member` if the primary does not support this kind of write.
  */
 export function refuseUnknownTo(primary: WriteReader | undefined, kind: WriteKind): void {
   const { level, what } = WRITE_KINDS[kind];
@@ -92,12 +95,14 @@ export function refuseUnknownTo(primary: WriteReader | undefined, kind: WriteKin
   );
 }
 
-/** In the request for the log: earlier releases refuse parameters that they don't know. */
+/** A follower sends its write level in a header, because earlier releases refuse unknown query parameters. */
 const LEVEL_HEADER = 'shiplog-write-level';
 
 export const OWN_LEVEL_HEADERS = { [LEVEL_HEADER]: String(OWN_WRITE_LEVEL) } as const;
 
-/** Undefined where it does not say: then it knows the first level. */
+/**
+ * Returns the write level in a follower's request. A follower that sends none supports only the first level.
+ */
 export function writeLevelIn(headers: Readonly<Record<string, string>>): number | undefined {
   const text = headers[LEVEL_HEADER];
   return text !== undefined && /^\d{1,4}$/.test(text) ? Number(text) : undefined;

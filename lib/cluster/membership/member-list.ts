@@ -1,63 +1,71 @@
 /**
- * The nodes of the cluster: the primary learns them at the handshake, all store them.
+ * Stores the list of the cluster's nodes. The primary adds replicas as they connect, and every node saves a
+ * copy.
  *
- * A promotion asks the members that its target knows. So a replica counts for acknowledgements only
- * once it is settled: every other replica has stored a list that contains it, and none can become the
- * primary without asking it.
+ * A node that is being promoted only asks the members that it knows. A replica therefore counts toward
+ * acknowledgements only once it is settled, which means that every other replica has saved a list that
+ * contains it. No replica can then become the primary without asking it.
  *
- * Addresses of nodes that left the list are kept: an old primary that was forgotten and comes back all
- * the same has to hear that there is another one.
+ * The URLs of removed members are kept too, so that an old primary that returns after its removal can be told
+ * that it has been replaced.
  */
-import { isId } from '../../base/id.ts';
+import * as v from 'valibot';
 import { LIMITS } from '../../base/limits.ts';
+import { ID, validated } from '../../base/schema.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import { DurableJsonFile, readDurableJson } from '../../env/disk/durable-file.ts';
 
 export interface Member {
   readonly nodeId: string;
   readonly name: string;
-  /** Where other nodes reach it. */
+  /** The URL at which other nodes reach this member. */
   readonly url: string;
-  /** True once no promotion can miss it; absent, as in lists of version 0.1, where that is not known. */
+  /** True once every replica has saved a list that contains this member, so that no promotion can miss it. */
   readonly isSettled?: boolean;
   /**
-   * What kinds of writes it knows: see `protocol/write-level`. Absent where it has not said so to a primary
-   * that asks.
+   * The highest write level that the member can decode: see `protocol/write-level`. It is absent until a
+   * primary has recorded the level.
    */
   readonly writeLevel?: number;
 }
 
 /**
- * What a node may be called, and where it may be. Neither grows when it is written as JSON, so that the
- * longest list fits a control frame.
+ * These patterns restrict the names and URLs of members. They allow no character that JSON escapes, so the
+ * longest possible list still fits in a control frame.
  */
 export const MEMBER_NAME = /^[\w.-]{1,128}$/;
 export const MEMBER_URL = /^https?:\/\/[!#-[\]-~]{1,256}$/;
 
-/** Reads a list that a peer has sent, and leaves out whatever else is in it. Undefined where it is none. */
-export function parseMembers(value: unknown): readonly Member[] | undefined {
-  if (!Array.isArray(value) || value.length > LIMITS.membersMax || !value.every(isMember)) return undefined;
-  if (new Set(value.map(({ nodeId }) => nodeId)).size < value.length) return undefined;
-  return value.map(({ nodeId, name, url, isSettled, writeLevel }) => ({
-    nodeId,
-    name,
-    url,
+const WRITE_LEVEL = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(9_999));
+
+/**
+ * Validates a member. An invalid `isSettled` or `writeLevel` is dropped, and does not invalidate the member.
+ */
+const MEMBER = v.pipe(
+  v.object({
+    nodeId: ID,
+    name: v.pipe(v.string(), v.regex(MEMBER_NAME)),
+    url: v.pipe(v.string(), v.regex(MEMBER_URL)),
+    isSettled: v.optional(v.unknown()),
+    writeLevel: v.optional(v.unknown()),
+  }),
+  v.transform(({ isSettled, writeLevel, ...identity }): Member => ({
+    ...identity,
     ...(isSettled === true && { isSettled }),
-    ...(isWriteLevel(writeLevel) && { writeLevel }),
-  }));
-}
+    ...(v.is(WRITE_LEVEL, writeLevel) && { writeLevel }),
+  })),
+);
 
-function isMember(value: unknown): value is Member {
-  const { nodeId, name, url } = (value ?? {}) as Partial<Record<keyof Member, unknown>>;
-  return isId(nodeId) && matches(name, MEMBER_NAME) && matches(url, MEMBER_URL);
-}
+/** Validates a member list from a peer. No node id may occur twice. */
+export const MEMBERS = v.pipe(
+  v.array(MEMBER),
+  v.maxLength(LIMITS.membersMax),
+  v.check((members) => new Set(members.map(({ nodeId }) => nodeId)).size === members.length),
+);
 
-function isWriteLevel(value: unknown): boolean {
-  return Number.isInteger(value) && (value as number) > 0 && (value as number) < 10_000;
-}
-
-function matches(value: unknown, pattern: RegExp): boolean {
-  return typeof value === 'string' && pattern.test(value);
+/** Returns the validated copy of a peer's member list, or undefined if the list is invalid. */
+export function parseMembers(value: unknown): readonly Member[] | undefined {
+  return validated(MEMBERS, value);
 }
 
 interface MemberListContent {
@@ -70,9 +78,9 @@ const FILE_NAME = 'members.json';
 export class MemberList {
   readonly #file: DurableJsonFile;
   #content: MemberListContent;
-  /** A save that has not begun. */
+  /** The queued save that has not started yet, if there is one. */
   #nextSave: Promise<void> | undefined;
-  /** What the file holds. */
+  /** The content that was last written to the file. */
   #saved: MemberListContent;
   readonly #listeners = new Set<() => void>();
 
@@ -95,7 +103,7 @@ export class MemberList {
     return this.#content.members;
   }
 
-  /** Where nodes were that this one knew and does not count as members any more; oldest first. */
+  /** Returns the URLs of nodes that are no longer members, oldest first. */
   get formerUrls(): readonly string[] {
     return this.#content.formerUrls;
   }
@@ -104,20 +112,20 @@ export class MemberList {
     return this.#content === this.#saved;
   }
 
-  /** Is it a member, with all that is said of it here, also after a crash? Whatever else is not saved yet. */
+  /** Returns true if both the current list and the saved list contain this member with the same fields. */
   hasSaved(member: Member): boolean {
-    return [this.all, this.#saved.members].every((members) => members.some((known) => says(known, member)));
+    return [this.all, this.#saved.members].every((members) =>
+      members.some((known) => matches(known, member)),
+    );
   }
 
-  /**
-   * Resolves once the member is in the durable list. A known id is updated where something else is said of
-   * it.
-   */
+  /** Adds a member, or updates the member with the same node id. Resolves once the list is durable. */
   async add({ nodeId, name, url, writeLevel }: Member): Promise<void> {
     const known = this.all.find((each) => each.nodeId === nodeId);
-    if (known !== undefined && says(known, { nodeId, name, url, writeLevel })) return this.save();
+    if (known !== undefined && matches(known, { nodeId, name, url, writeLevel })) return this.save();
     if (known === undefined && this.all.length >= LIMITS.membersMax) return;
-    // Where it is settled it stays so: whoever has its old URL can't ask it, and therefore can't be promoted.
+    // A settled member stays settled when its URL changes. That is safe: a node that only has the old URL
+    // cannot reach the member, and therefore cannot be promoted.
     const level = writeLevel ?? known?.writeLevel;
     const member = {
       nodeId,
@@ -129,7 +137,7 @@ export class MemberList {
     return this.#change([...this.all.filter((each) => each.nodeId !== nodeId), member]);
   }
 
-  /** All who are in the list now are known to every replica. */
+  /** Marks all members as settled. Call this only once every replica has saved the current list. */
   async settle(): Promise<void> {
     if (this.all.every((member) => member.isSettled === true)) return;
     return this.#change(this.all.map((member) => ({ ...member, isSettled: true })));
@@ -139,15 +147,15 @@ export class MemberList {
     return this.#change(this.all.filter((each) => each.nodeId !== nodeId));
   }
 
-  /** Takes over the primary's list. */
+  /** Replaces this node's list with the primary's list. */
   async replace(members: readonly Member[]): Promise<void> {
     if (JSON.stringify(members) === JSON.stringify(this.all)) return this.save();
     return this.#change(members);
   }
 
-  /** Somebody is at `url` who may never become a member: for instance the upstream that a new primary had. */
+  /** Remembers the URL of a node that may never become a member, such as a new primary's former upstream. */
   async keepUrl(url: string): Promise<void> {
-    this.#content = { members: this.all, formerUrls: this.#former([url], this.all) };
+    this.#content = { members: this.all, formerUrls: this.#withFormerUrls([url], this.all) };
     return this.save();
   }
 
@@ -155,20 +163,20 @@ export class MemberList {
     const left = this.all
       .filter((member) => members.every((each) => each.nodeId !== member.nodeId))
       .map((member) => member.url);
-    this.#content = { members, formerUrls: this.#former(left, members) };
+    this.#content = { members, formerUrls: this.#withFormerUrls(left, members) };
     for (const listener of this.#listeners) listener();
     return this.save();
   }
 
-  #former(more: readonly string[], members: readonly Member[]): readonly string[] {
+  #withFormerUrls(more: readonly string[], members: readonly Member[]): readonly string[] {
     const urls = new Set([...this.formerUrls.filter((url) => !more.includes(url)), ...more]);
     for (const { url } of members) urls.delete(url);
     return [...urls].slice(-LIMITS.formerUrlsMax);
   }
 
   /**
-   * One that failed is made again. All changes that come while one is under way share the next, however many
-   * a peer sends.
+   * Saves the list if it differs from the file, which also retries a failed save. All changes that arrive
+   * during a save share the next save, so a peer cannot queue up unbounded work.
    */
   save(): Promise<void> {
     this.#nextSave ??= this.#file.write(
@@ -187,7 +195,7 @@ export class MemberList {
     this.#file.onDiskFailed = listener;
   }
 
-  /** See `DurableJsonFile.close`. */
+  /** Closes the list's file: see `DurableJsonFile.close`. */
   close(): Promise<void> {
     return this.#file.close();
   }
@@ -198,8 +206,8 @@ export class MemberList {
   }
 }
 
-/** Whether a list has all of this already. What is not said of it may be anything. */
-function says(
+/** Returns true if `known` has the given fields. An undefined write level matches any level. */
+function matches(
   known: Member,
   {
     nodeId,

@@ -1,7 +1,7 @@
 /**
- * `GET /peer/digest?at=<lsn>`: a digest of the table at the first end of a batch at or after `at`.
- * Batches end at the same LSNs everywhere, so two nodes asked for the same future LSN answer for
- * the same position without stopping writes.
+ * Serves `GET /peer/digest?at=<lsn>`, which returns a digest of the table at the first batch boundary at or
+ * after `at`. Batches end at the same LSNs on every node. Two nodes that are asked for the same future LSN
+ * therefore digest the same state, and writes need not stop.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { formatPosition } from '../../protocol/position.ts';
@@ -17,9 +17,10 @@ import type { Engine } from '../../storage/engine.ts';
 const WAIT_MS_MAX = 5_000;
 
 /**
- * The table is also read by itself and held against what was written: `isSound`, null where that could not be
- * done.
- * @throws ShiplogError `timeout` where that position did not come: nothing is written at the moment.
+ * Computes the digest, and also checks the table's integrity. In the response, `isSound` is null if the check
+ * could not run.
+ * @throws ShiplogError `timeout` if the log does not reach the LSN in time, for example because nothing is
+ * written.
  */
 export async function serveDigest(
   request: TransportRequest,
@@ -30,8 +31,7 @@ export async function serveDigest(
   if (!/^\d{1,15}$/.test(at)) {
     throw new ShiplogError('bad-request', `at must be an LSN, got ${JSON.stringify(at)}`);
   }
-  // Ends the wait for the position. Of a digest that has begun, which may take minutes, nobody listens to it
-  // any more.
+  // The deadline only limits the wait for the LSN. Once the digest has started, it may run for minutes.
   const deadline = deadlineAfter(
     clock,
     WAIT_MS_MAX,

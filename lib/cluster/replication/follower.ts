@@ -1,4 +1,4 @@
-/** The primary's record of one replica. Pure: what was sent and confirmed, and when. */
+/** Defines a node's record of one follower, and the pure functions that update the record. */
 import type { TableFinding } from '../../protocol/digest-point.ts';
 import type { Confirmation } from './confirmation.ts';
 import type { Member } from '../membership/member-list.ts';
@@ -13,22 +13,27 @@ export interface FollowerIdentity {
 }
 
 export interface Follower extends FollowerIdentity {
-  /** Its one live stream, or null. */
+  /** The id of the follower's open stream, or null while the follower is disconnected. */
   readonly streamId: string | null;
   readonly sentLsn: number;
   readonly durableLsn: number;
   readonly appliedLsn: number;
   readonly isReady: boolean;
-  /** Who only asks for the log may be anybody. */
+  /**
+   * True once the follower has sent a confirmation. Any client can request the log, so a request proves
+   * little.
+   */
   readonly hasConfirmed: boolean;
-  /** The list of members that is on its disk. Null where that is not known to be one of ours. */
+  /**
+   * The member list that the follower has saved, or null unless it has confirmed the last list that was sent.
+   */
   readonly members: readonly Member[] | null;
   readonly table: TableFinding | undefined;
-  /** Monotonic ms of the last byte from it. */
+  /** The monotonic time of the follower's last request or confirmation. */
   readonly lastContactMs: number;
-  /** A durable end of this log that it was last waited for to apply … */
+  /** The LSN against which lag is measured. It was the end of this node's log at `awaitedSinceMs`. */
   readonly awaitedLsn: number;
-  /** … and the monotonic ms at which that was the end. */
+  /** The monotonic time at which `awaitedLsn` was the end of this node's log. */
   readonly awaitedSinceMs: number;
 }
 
@@ -60,18 +65,18 @@ export function connected(
   };
 }
 
-/** A confirmation never takes back what was confirmed on the same stream. */
+/** Applies a confirmation to a follower's record. Confirmed LSNs never decrease within one stream. */
 export function confirmed(
   follower: Follower,
   confirmation: Confirmation,
   state: { members: readonly Member[] | null; ownDurableLsn: number; nowMs: number },
 ): Follower {
-  // Nobody can hold more than was sent: a follower that claims it is not believed.
+  // A follower cannot have more than it was sent, so a higher claim is capped.
   const durableLsn = Math.min(Math.max(follower.durableLsn, confirmation.durableLsn), follower.sentLsn);
   const appliedLsn = Math.min(Math.max(follower.appliedLsn, confirmation.appliedLsn), durableLsn);
-  // Under steady writes it never has everything at this very moment, so lag is the age of one
-  // moment's end, and the next moment is taken when it has got there.
-  const isThere = appliedLsn >= follower.awaitedLsn;
+  // Under steady writes a follower is never fully caught up. Lag is therefore the age of a sampled log end,
+  // and a new sample is taken once the follower has applied the previous one.
+  const hasReachedMark = appliedLsn >= follower.awaitedLsn;
   return {
     ...follower,
     durableLsn,
@@ -81,12 +86,12 @@ export function confirmed(
     members: state.members,
     table: confirmation.table,
     lastContactMs: state.nowMs,
-    awaitedLsn: isThere ? state.ownDurableLsn : follower.awaitedLsn,
-    awaitedSinceMs: isThere ? state.nowMs : follower.awaitedSinceMs,
+    awaitedLsn: hasReachedMark ? state.ownDurableLsn : follower.awaitedLsn,
+    awaitedSinceMs: hasReachedMark ? state.nowMs : follower.awaitedSinceMs,
   };
 }
 
-/** Milliseconds for which it has lacked something, connected or not; 0 while it lacks nothing. */
+/** Returns how long the follower has been behind, whether it is connected or not; 0 if it is caught up. */
 export function lagMs(follower: Follower, state: { ownDurableLsn: number; nowMs: number }): number {
   return follower.appliedLsn >= state.ownDurableLsn ? 0 : state.nowMs - follower.awaitedSinceMs;
 }

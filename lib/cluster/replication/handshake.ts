@@ -1,16 +1,18 @@
 /**
- * May this follower continue from where it is? Pure: two positions and two histories in, a verdict
- * out. The order of refusals is part of the protocol: another cluster, another history, too old.
+ * Decides whether a follower may continue from its position in this node's log. The order of the checks is
+ * part of the protocol: first the cluster, then the epoch history, then whether the log is still retained.
  */
 import type { EpochHistory, LogPoint } from '../../protocol/epoch-history.ts';
 
 export interface FollowerClaim {
   readonly afterLsn: number;
-  /** Cluster the follower belongs to; undefined = a watcher that doesn't say. */
+  /** The follower's cluster. An anonymous reader may leave it undefined. */
   readonly clusterId: string | undefined;
-  /** Epoch of `afterLsn`; undefined = a watcher that doesn't say, or a log without any operation. */
+  /**
+   * The epoch of `afterLsn`. It is undefined if the follower's log is empty, or an anonymous reader omits it.
+   */
   readonly epochId: string | undefined;
-  /** At `afterLsn`. Not judged here: it is compared with the log's own where that is read. */
+  /** The follower's chain checksum at `afterLsn`. The sender compares it once it has opened the log there. */
   readonly chain: number | undefined;
 }
 
@@ -18,16 +20,18 @@ export interface UpstreamLog {
   readonly clusterId: string;
   readonly history: EpochHistory;
   readonly durable: LogPoint;
-  /** End of what is no longer in the log. */
+  /** The last LSN that has been deleted from the log. */
   readonly startLsn: number;
 }
 
 export type HandshakePlan =
   | { readonly verdict: 'stream' }
   | { readonly verdict: 'other-cluster' }
-  /** The follower computes the fork from the histories; `forkLsn` is for humans. */
+  /**
+   * The logs have forked. `forkLsn` is only for messages: the follower computes the fork from both histories.
+   */
   | { readonly verdict: 'history-diverged'; readonly forkLsn: number }
-  /** It holds operations of an open epoch that this node doesn't have. */
+  /** The follower has operations of the current epoch that this node lacks. */
   | { readonly verdict: 'follower-ahead' }
   | { readonly verdict: 'position-gone' };
 

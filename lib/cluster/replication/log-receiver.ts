@@ -1,101 +1,57 @@
 /**
- * The receiving end of replication: follows one upstream's `GET /wal`, hands frames to a sink in
- * groups, confirms what is durable, and connects again after every cut from exactly where its own
- * log ends.
+ * Follows one upstream node through `GET /wal`. Each connection is handled by a `StreamSession`. When a
+ * connection breaks, the receiver reconnects and continues exactly where its own log ends.
  */
-import type { TableFinding } from '../../protocol/digest-point.ts';
-import {
-  type EpochHistory,
-  type EpochRef,
-  type LogPoint,
-  isWithinReach,
-} from '../../protocol/epoch-history.ts';
 import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
-import { retryWhileDiskFull } from '../../env/disk/disk-full-retry.ts';
 import { hex32 } from '../../base/integers.ts';
-import { KIB, LIMITS } from '../../base/limits.ts';
-import { checkOperations } from '../../protocol/operation-codec.ts';
+import { LIMITS } from '../../base/limits.ts';
 import { isLoopback } from '../../protocol/node-url.ts';
 import { errorFromProblem } from '../../protocol/problem.ts';
-import { Notifier } from '../../env/time/notifier.ts';
-import { type Clock, type Timer, nextTurn, sleep } from '../../env/time/clock.ts';
+import { sleep } from '../../env/time/clock.ts';
 import type { Random } from '../../env/random.ts';
-import { type Transport, type TransportResponse, readBody } from '../../env/network/transport.ts';
-import type { Logger } from '../../env/observe/logger.ts';
-import type { Metrics } from '../../env/observe/metrics.ts';
-import type { FrameSource } from '../../storage/wal/wal.ts';
-import { encodeConfirmation } from './confirmation.ts';
+import { readBody } from '../../env/network/transport.ts';
 import { OWN_LEVEL_HEADERS } from '../membership/known-writes.ts';
-import type { Member, MemberList } from '../membership/member-list.ts';
-import { RELEASE_REQUEST, HeldLease, LEASE_RENEWAL_MS, type StepGrant } from '../step/step-lease.ts';
-import {
-  type ControlFrame,
-  type HeartbeatFrame,
-  type HelloFrame,
-  StreamDecoder,
-  type StreamRecord,
-} from './stream-protocol.ts';
+import type { Member } from '../membership/member-list.ts';
+import { LEASE_RENEWAL_MS } from '../step/step-lease.ts';
+import type { ControlFrame, HeartbeatFrame } from './stream-protocol.ts';
+import { SilenceTimer } from './silence-timer.ts';
+import { SinkFailure, StreamSession, type StreamSessionOptions, refuseOutOfReach } from './stream-session.ts';
 
-/** Where received frames go: a committer, or while a snapshot is fetched, the bare log. */
-export interface LogSink {
-  /** Durable end of the sink's log: where the stream continues. */
-  readonly end: LogPoint;
-  readonly history: EpochHistory;
-  /** What reads on this node show. */
-  readonly visibleLsn: number;
-  /** False while this node has no consistent state. */
-  readonly isReady: boolean;
-  /** How often clients have read here. */
-  readonly readCount: number;
-  /** Do clients of this node wait for what is still to come? */
-  readonly isAwaited: boolean;
-  commit(sources: readonly FrameSource[]): Promise<unknown>;
-}
-
-export interface LogReceiverOptions {
-  readonly transport: Transport;
-  readonly clock: Clock;
+export interface LogReceiverOptions extends StreamSessionOptions {
   readonly random: Random;
-  readonly logger: Logger;
-  readonly metrics: Metrics;
-  readonly upstreamUrl: string;
-  readonly sink: LogSink;
-  /** The cluster that the log belongs to: an upstream of another one is refused. */
+  /** The id of this node's cluster. The receiver refuses an upstream from a different cluster. */
   readonly clusterId: string;
   readonly nodeId: string;
   readonly nodeName: string;
   readonly advertiseUrl: string;
   readonly onMembers: (members: readonly Member[]) => void;
-  /** More of the log is shown by all in step: see `minAppliedLsn`. */
+  /** Is called when the primary announces a new `minAppliedLsn`. */
   readonly onMinAppliedLsn?: () => void;
-  /** Where `onMembers` puts them; absent where this node keeps none. */
-  readonly members?: Pick<MemberList, 'isSaved'>;
-  /** What this node has found about its own table. */
-  readonly tableFinding?: () => TableFinding | undefined;
   readonly onHeartbeat?: (heartbeat: HeartbeatFrame) => void;
-  /** True where this upstream was seen to be the primary of this very cluster; absent where nobody knows. */
+  /** Returns true if the upstream URL is known to have belonged to this cluster's primary. */
   readonly isProven?: () => boolean;
   /**
-   * The upstream refused for good: `position-gone`, `history-diverged`, `chain-mismatch`,
-   * `follower-ahead` or `other-cluster`; or for seconds, `duplicate-node`. The receiver has stopped.
+   * Is called after the receiver has stopped because of a permanent refusal: `position-gone`,
+   * `history-diverged`, `chain-mismatch`, `follower-ahead`, `other-cluster`, or a `duplicate-node` that
+   * lasted for seconds.
    */
   readonly onRefused: (error: ShiplogError) => void;
-  /** The sink failed: the node decides. The receiver has stopped. */
+  /** Is called after the receiver has stopped because the sink failed. */
   readonly onSinkFailed: (error: unknown) => void;
 }
 
 export interface ReceiverStatus {
   readonly isConnected: boolean;
-  /** A node of another cluster answers where the upstream was. */
+  /** True if a node of a different cluster now answers at the upstream's URL. */
   readonly isReplaced: boolean;
-  /** Where the primary was at its last heartbeat. */
+  /** The last heartbeat, which carries the primary's position. */
   readonly heartbeat: HeartbeatFrame | undefined;
-  /** Monotonic ms of the last moment at which this node had all that the primary had. */
+  /** The monotonic time at which this node last had every operation that the primary had. */
   readonly caughtUpMs: number | undefined;
   readonly lastError: string | undefined;
 }
 
-/** These don't get better by asking again. */
+/** The receiver does not retry after these refusals, because they are permanent. */
 const FINAL_REFUSALS = [
   'position-gone',
   'history-diverged',
@@ -104,31 +60,19 @@ const FINAL_REFUSALS = [
   'other-cluster',
 ] as const;
 /**
- * A stream that has broken is dropped by then, and what still lives under this node's id is another process.
+ * The upstream replaces a broken stream within this time. If it still reports `duplicate-node` afterwards,
+ * another process is using this node's id.
  */
 const DUPLICATE_MS_MAX = 3 * LIMITS.heartbeatIntervalMs;
 const BACKOFF_MS_MIN = 50;
 const BACKOFF_MS_MAX = 3_000;
-/** Frames that wait for the sink; above it the stream is not read. */
-const PENDING_BYTES_MAX = LIMITS.batchBytesMax;
-/** So many reads in two turns of the event loop, and there is hardly a turn without any. */
-const BUSY_READS = 8;
-const REST_MS = 8;
-/** What comes in larger pieces is worth a turn each: this node has to catch up. */
-const SMALL_PIECE_BYTES = 16 * KIB;
-
-/** A proxy that gathers the stream lets nothing through, or lumps of it. */
+/**
+ * This hint is logged if the stream was never steady, because a buffering proxy delivers it late or not at
+ * all.
+ */
 const NEVER_STEADY_HINT = ': it is cut off, or a proxy in between buffers its answers';
-/** With two heartbeats missing, what comes is no steady stream. */
-const STEADY_GAP_MS_MAX = 3 * LIMITS.heartbeatIntervalMs;
-
-/** A primary whose replica has a lease has said something seven times by then. */
+/** A primary that grants leases is presumed dead after this silence, which spans seven lease renewals. */
 const GRANTS_SILENT_MS = 1_100;
-
-/** Whoever stops does not wait longer until the primary has heard of it. */
-const LEAVING_MS_MAX = 100;
-
-class SinkFailure extends Error {}
 
 export class LogReceiver {
   readonly #options: LogReceiverOptions;
@@ -137,17 +81,19 @@ export class LogReceiver {
   #isConnected = false;
   #heartbeat: HeartbeatFrame | undefined;
   #caughtUpMs: number | undefined;
-  /** Monotonic ms of the last heartbeat that was a new one: a replica between hands on old ones too. */
-  #primaryHeardMs = Number.NEGATIVE_INFINITY;
-  /** Monotonic ms of the last lease that it granted. */
+  /**
+   * The monotonic time of the last fresh heartbeat. An intermediate replica also repeats stale heartbeats.
+   */
+  #primaryContactMs = Number.NEGATIVE_INFINITY;
+  /** The monotonic time at which the last lease grant arrived. */
   #grantedMs = Number.NEGATIVE_INFINITY;
   #startedMs = 0;
   #lastError: string | undefined;
   #isReplaced = false;
   #upstreamNodeId: string | undefined;
-  /** Monotonic ms since which the upstream says nothing but that it has another stream of this node. */
+  /** The monotonic time since which the upstream has refused every attempt with `duplicate-node`. */
   #duplicateSinceMs: number | undefined;
-  /** Heartbeats of this upstream have come as they were sent: no proxy holds them back. */
+  /** True once heartbeats have arrived at regular intervals, which rules out a buffering proxy. */
   #hasBeenSteady = false;
   #session: StreamSession | undefined;
 
@@ -155,9 +101,9 @@ export class LogReceiver {
     this.#options = options;
   }
 
-  /** The list of members on this node's disk is another one: the upstream hears of it now. */
+  /** Sends a confirmation at once. Call this after a new member list has been saved. */
   confirm(): void {
-    this.#session?.confirm();
+    this.#session?.confirmations.confirm();
   }
 
   get status(): ReceiverStatus {
@@ -166,39 +112,46 @@ export class LogReceiver {
       isReplaced: this.#isReplaced,
       heartbeat: this.#heartbeat,
       caughtUpMs: this.#caughtUpMs,
-      lastError: this.#session?.trouble ?? this.#lastError,
+      lastError: this.#session?.stallReason ?? this.#lastError,
     };
   }
 
-  /** Does this node show all that was answered at `ack=step`? */
+  /** True if this node holds a lease, and therefore shows every write that was acknowledged at `ack=step`. */
   get isInStep(): boolean {
-    return this.#session?.isInStep ?? false;
+    return this.#session?.confirmations.isInStep ?? false;
   }
 
-  /** Up to here all in step show the log, as the primary has told; Infinity where it grants no leases. */
+  /**
+   * The LSN that all lease holders have applied, as announced by the primary; Infinity if it grants no
+   * leases.
+   */
   get minAppliedLsn(): number {
-    return this.#session?.minAppliedLsn ?? Number.POSITIVE_INFINITY;
+    return this.#session?.confirmations.minAppliedLsn ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Is the primary alive at the other end, as far as its heartbeats tell? */
+  /**
+   * Returns true if the stream is connected and the primary has recently sent a heartbeat or a lease grant.
+   */
   isFollowingPrimary(): boolean {
     const nowMs = this.#options.clock.monotonicMs();
-    // Who renews a lease several times a second is missed sooner.
+    // Lease grants arrive several times a second, so with leases a shorter silence is already suspicious.
     const silentMs =
       nowMs - this.#grantedMs < LIMITS.primarySilentMs ? GRANTS_SILENT_MS : LIMITS.primarySilentMs;
-    return this.#isConnected && nowMs - Math.max(this.#primaryHeardMs, this.#grantedMs) < silentMs;
+    return this.#isConnected && nowMs - Math.max(this.#primaryContactMs, this.#grantedMs) < silentMs;
   }
 
-  /** Has the primary granted leases until a moment ago, and says nothing any more? */
+  /** Returns true if the primary was granting leases until recently, but has now missed two renewals. */
   isQuiet(): boolean {
     const quietMs = this.#options.clock.monotonicMs() - this.#grantedMs;
     return quietMs > 2 * LEASE_RENEWAL_MS && quietMs < LIMITS.peerSilentMs;
   }
 
-  /** Since the last new heartbeat of the primary, or since the start. */
+  /**
+   * Returns the time since the primary's last fresh heartbeat or lease grant, or since the receiver started.
+   */
   primarySilentMs(): number {
     return (
-      this.#options.clock.monotonicMs() - Math.max(this.#primaryHeardMs, this.#grantedMs, this.#startedMs)
+      this.#options.clock.monotonicMs() - Math.max(this.#primaryContactMs, this.#grantedMs, this.#startedMs)
     );
   }
 
@@ -207,12 +160,12 @@ export class LogReceiver {
     this.#running = this.#run();
   }
 
-  /** Resolves when the primary need not wait for this node any more, or a moment later. */
+  /** Releases this node's lease. Resolves when the primary confirms the release, or after a short timeout. */
   async leaveStep(): Promise<void> {
-    await this.#session?.leaveStep();
+    await this.#session?.confirmations.releaseLease();
   }
 
-  /** Resolves when nothing more goes to the sink. */
+  /** Stops following. Resolves once no more frames will be passed to the sink. */
   async stop(): Promise<void> {
     await this.leaveStep();
     this.#stopping.abort(new Error('the receiver was stopped'));
@@ -234,7 +187,8 @@ export class LogReceiver {
         if (!this.#isReplaced && isShiplogError(error) && this.#isFinal(error)) {
           return this.#options.onRefused(error);
         }
-        // Nothing is wrong with what this node has: it is as if nobody answered.
+        // A foreign node at the primary's URL does not invalidate this node's data, so treat the primary as
+        // unreachable.
         const reason = this.#isReplaced
           ? `a node of another cluster answers at ${upstreamUrl}, where the primary was: ` +
             'did it start without its disk?'
@@ -251,7 +205,7 @@ export class LogReceiver {
       const madeProgress =
         this.#options.sink.end.lsn > endBefore || clock.monotonicMs() - connectedMs > LIMITS.peerSilentMs;
       backoffMs = madeProgress ? BACKOFF_MS_MIN : Math.min(backoffMs * 2, BACKOFF_MS_MAX);
-      // Jittered, so that replicas don't come back all at once.
+      // Jitter keeps the replicas from all reconnecting at the same time.
       await sleep(clock, backoffMs * (0.5 + random.uniform()), this.#stopping.signal).catch(() => {});
     }
   }
@@ -270,7 +224,7 @@ export class LogReceiver {
     const connection = new AbortController();
     const stop = (): void => connection.abort(this.#stopping.signal.reason);
     this.#stopping.signal.addEventListener('abort', stop, { once: true });
-    const silence = new SilenceWatch(clock, LIMITS.peerSilentMs, () => {
+    const silence = new SilenceTimer(clock, LIMITS.peerSilentMs, () => {
       connection.abort(
         new Error(
           `${upstreamUrl} was silent for ${LIMITS.peerSilentMs} ` +
@@ -294,15 +248,15 @@ export class LogReceiver {
         response,
         connection,
         silence,
-        (control) => this.#takeControl(control),
+        (control) => this.#handleControl(control),
         () => this.#noteProgress(),
       );
       await this.#session.run();
     } catch (error) {
-      // The reason for which we broke off says more than the broken connection.
+      // If this node aborted the connection, the abort reason is more informative than the transport error.
       throw connection.signal.aborted && !(error instanceof SinkFailure) ? connection.signal.reason : error;
     } finally {
-      silence.end();
+      silence.cancel();
       this.#hasBeenSteady ||= silence.wasSteady;
       this.#session = undefined;
       this.#isConnected = false;
@@ -327,10 +281,10 @@ export class LogReceiver {
   }
 
   /**
-   * Behind a tunnel or a proxy, the address that the upstream gives itself may lead to this node: then it is
-   * where it is followed.
+   * Replaces the upstream's advertised URL with the URL that this node follows, if the advertised URL would
+   * lead back to this node or its host. That happens behind a tunnel or a proxy.
    */
-  #seenFromHere(members: readonly Member[]): readonly Member[] {
+  #withReachableUpstream(members: readonly Member[]): readonly Member[] {
     const { upstreamUrl, advertiseUrl } = this.#options;
     const isLocal = (url: string): boolean => isLoopback(URL.parse(url)?.hostname ?? '');
     const leadsHere = (url: string): boolean =>
@@ -342,7 +296,7 @@ export class LogReceiver {
     );
   }
 
-  #takeControl(control: ControlFrame): void {
+  #handleControl(control: ControlFrame): void {
     const { nodeId, onMembers, logger, upstreamUrl, clusterId } = this.#options;
     switch (control.kind) {
       case 'hello':
@@ -362,26 +316,27 @@ export class LogReceiver {
           upstreamName: control.nodeName,
           afterLsn: this.#options.sink.end.lsn,
         });
-        onMembers(this.#seenFromHere(control.members));
+        onMembers(this.#withReachableUpstream(control.members));
         return;
       case 'heartbeat':
         if (control.path.includes(nodeId)) {
           throw new ShiplogError('peer-protocol', `${upstreamUrl} gets its log from this node: a circle`);
         }
         refuseOutOfReach(control.epoch, this.#options.sink);
-        // Words without a path are no primary's, and those that were heard before say nothing about now.
+        // Only a fresh heartbeat proves that the primary is alive. A heartbeat with an empty path did not
+        // come from a primary, and a repeated heartbeat is stale.
         if (
           control.path.length > 0 &&
           (control.wallMs !== this.#heartbeat?.wallMs || control.lsn !== this.#heartbeat.lsn)
         ) {
-          this.#primaryHeardMs = this.#options.clock.monotonicMs();
+          this.#primaryContactMs = this.#options.clock.monotonicMs();
         }
         this.#heartbeat = control;
         this.#options.onHeartbeat?.(control);
         this.#noteProgress();
         return;
       case 'members':
-        return onMembers(this.#seenFromHere(control.members));
+        return onMembers(this.#withReachableUpstream(control.members));
       case 'end':
         throw new ShiplogError('stopping', `${upstreamUrl} ended the stream: ${control.reason}`);
       case 'everywhere':
@@ -394,10 +349,7 @@ export class LogReceiver {
     }
   }
 
-  /**
-   * Everything the primary had at its last heartbeat is visible here, and it is alive: not behind at this
-   * moment.
-   */
+  /** True if the primary is alive and this node has applied everything up to the primary's last heartbeat. */
   get hasCaughtUp(): boolean {
     return (
       this.isFollowingPrimary() &&
@@ -408,340 +360,5 @@ export class LogReceiver {
 
   #noteProgress(): void {
     if (this.hasCaughtUp) this.#caughtUpMs = this.#options.clock.monotonicMs();
-  }
-}
-
-/** One connection: reads the stream, commits in groups, confirms. */
-class StreamSession {
-  readonly #options: LogReceiverOptions;
-  readonly #response: TransportResponse;
-  readonly #connection: AbortController;
-  readonly #silence: SilenceWatch;
-  readonly #onControl: (control: ControlFrame) => void;
-  readonly #onProgress: () => void;
-  #streamId: string | undefined;
-  /** Lists of members that have come on this connection. */
-  #listCount = 0;
-  #pending: FrameSource[] = [];
-  /** Memory that they hold: of a small frame all that it arrived with. */
-  #pendingBytes = 0;
-  #lastHeld: ArrayBufferLike | undefined;
-  /** Do clients wait until this node has what they write? */
-  #isAwaited = true;
-  readonly #lease: HeldLease;
-  /** Does the primary grant leases? */
-  #mayAsk = false;
-  minAppliedLsn = Number.POSITIVE_INFINITY;
-  /** The primary knows that this node holds no lease any more. */
-  #onLeft = (): void => {};
-  #leaving: Promise<void> | undefined;
-  #isRested = false;
-  #isCommitting = false;
-  #committing: Promise<void> = Promise.resolve();
-  #sinkError: SinkFailure | ShiplogError | undefined;
-  /** Why the stream waits for this node. */
-  trouble: string | undefined;
-  /** Rings when there is something to confirm. */
-  readonly #notifier: Notifier;
-
-  constructor(
-    options: LogReceiverOptions,
-    response: TransportResponse,
-    connection: AbortController,
-    silence: SilenceWatch,
-    onControl: (control: ControlFrame) => void,
-    onProgress: () => void,
-  ) {
-    this.#options = options;
-    this.#notifier = new Notifier(options.clock);
-    this.#lease = new HeldLease(options.clock);
-    this.#response = response;
-    this.#connection = connection;
-    this.#silence = silence;
-    this.#onControl = onControl;
-    this.#onProgress = onProgress;
-  }
-
-  async run(): Promise<void> {
-    const decoder = new StreamDecoder();
-    try {
-      for await (const bytes of this.#response.body) {
-        this.#silence.heard();
-        this.#options.metrics.streamBytesReceived.increment(bytes.length);
-        for (const record of decoder.push(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))) {
-          this.#take(record);
-        }
-        this.#startCommitting();
-        while (this.#pendingBytes > PENDING_BYTES_MAX && this.#isCommitting) await this.#committing;
-        if (this.#sinkError !== undefined) throw this.#sinkError;
-        if (bytes.length < SMALL_PIECE_BYTES) await this.#restWhereBusy();
-      }
-    } finally {
-      // What was received whole is kept, also when the connection broke right after it.
-      while (this.#isCommitting) await this.#committing;
-      this.#notifier.close();
-    }
-    if (this.#sinkError !== undefined) throw this.#sinkError;
-    throw new ShiplogError('peer-protocol', 'the stream ended without an end frame');
-  }
-
-  #take(record: StreamRecord): void {
-    if (record.type === 'control' && record.control.kind === 'hello') return this.#greeted(record.control);
-    // Before it, nobody knows whose log this is.
-    if (this.#streamId === undefined) {
-      throw new ShiplogError('peer-protocol', 'the peer did not say hello first');
-    }
-    if (record.type === 'control') {
-      // Primaries of 0.2 don't say.
-      if (record.control.kind === 'heartbeat') this.#heard(record.control);
-      if (record.control.kind === 'lease') this.#takeLease(record.control);
-      if (record.control.kind === 'everywhere') this.minAppliedLsn = record.control.lsn;
-      this.#onControl(record.control);
-      if (record.control.kind === 'members') {
-        this.#listCount = record.control.listCount ?? this.#listCount + 1;
-      }
-      return;
-    }
-    const { header, bytes } = record;
-    const control = checkOperations(
-      bytes.subarray(bytes.length - header.payloadBytes),
-      header.operationCount,
-    );
-    if (control?.kind === 'epoch-begin') refuseOutOfReach(control.epoch, this.#options.sink);
-    this.#pending.push({ type: 'frame', header, bytes, control });
-    if (bytes.buffer === this.#lastHeld) return;
-    this.#lastHeld = bytes.buffer;
-    this.#pendingBytes += bytes.buffer.byteLength;
-  }
-
-  #heard({ isAwaited, keepsStep = false, path }: HeartbeatFrame): void {
-    this.#isAwaited = isAwaited !== false;
-    const mayAsk = keepsStep && path.length === 1;
-    if (mayAsk && !this.#mayAsk) this.#notifier.ring();
-    this.#mayAsk = mayAsk;
-  }
-
-  #takeLease(grant: StepGrant): void {
-    if (grant.ask === RELEASE_REQUEST) return this.#onLeft();
-    const wasInStep = this.isInStep;
-    // What the others show comes next.
-    if (this.minAppliedLsn === Number.POSITIVE_INFINITY) this.minAppliedLsn = -1;
-    this.#lease.take(grant, this.#options.sink.visibleLsn);
-    if (!wasInStep) this.#notifier.ring();
-  }
-
-  get isInStep(): boolean {
-    return this.#lease.isHeld(this.#options.sink.visibleLsn);
-  }
-
-  async leaveStep(): Promise<void> {
-    if (this.isInStep) this.#leaving = this.#giveBack();
-    await this.#leaving;
-  }
-
-  async #giveBack(): Promise<void> {
-    const left = Promise.withResolvers<void>();
-    const timer = this.#options.clock.setTimer(LEAVING_MS_MAX, left.resolve);
-    this.#lease.giveBack();
-    this.#onLeft = left.resolve;
-    this.#notifier.ring();
-    await left.promise;
-    timer.cancel();
-  }
-
-  /**
-   * Something between the nodes may double what it hands on. There is one request with confirmations all the
-   * same.
-   */
-  #greeted(hello: HelloFrame): void {
-    if (hello.streamId === this.#streamId) return;
-    if (this.#streamId !== undefined) {
-      throw new ShiplogError('peer-protocol', 'the peer began another stream in the middle of one');
-    }
-    this.#onControl(hello);
-    this.#listCount = 1;
-    this.#streamId = hello.streamId;
-    void this.#confirmFor(hello.streamId);
-  }
-
-  #startCommitting(): void {
-    if (this.#isCommitting || this.#pending.length === 0 || this.#sinkError !== undefined) return;
-    this.#isCommitting = true;
-    this.#committing = this.#commitAll();
-  }
-
-  /** While one group syncs, the next one gathers: as on the primary. */
-  async #commitAll(): Promise<void> {
-    while (this.#pending.length > 0 && this.#sinkError === undefined) {
-      const group = this.#pending;
-      this.#pending = [];
-      this.#pendingBytes = 0;
-      await this.#commit(group);
-    }
-    // In the same turn in which nothing was pending: a frame that arrives later starts the next loop.
-    this.#isCommitting = false;
-  }
-
-  /**
-   * Where reads keep this node busy, a frame that comes alone takes the time of some thirty of them. So the
-   * stream is read every few milliseconds then, and what has come shares a group, unless a client of the
-   * primary waits for what this node confirms, or one of its own for what it has written through this node.
-   */
-  async #restWhereBusy(): Promise<void> {
-    const { clock, sink } = this.#options;
-    // What comes first after a rest had been read before it.
-    const isRested = this.#isRested;
-    this.#isRested = false;
-    if (isRested || this.#isAwaited || sink.isAwaited) return;
-    const readsBefore = sink.readCount;
-    await nextTurn(clock);
-    await nextTurn(clock);
-    if (sink.readCount - readsBefore < BUSY_READS) return;
-    await sleep(clock, REST_MS);
-    this.#isRested = true;
-  }
-
-  async #commit(group: readonly FrameSource[]): Promise<void> {
-    const { sink, clock, logger } = this.#options;
-    try {
-      await retryWhileDiskFull({
-        clock,
-        attempt: async () => {
-          await sink.commit(group);
-          this.trouble = undefined;
-          this.#onProgress();
-          this.#notifier.ring();
-        },
-        onDiskFull: (error, isFirst) => {
-          if (this.#connection.signal.aborted) throw error;
-          // Not reading is the back-pressure: the primary keeps what we can't take.
-          if (isFirst) {
-            logger.warn('no disk space for the log; the stream waits', { retryMs: LIMITS.diskFullRetryMs });
-          }
-          this.trouble = error.message;
-        },
-      });
-    } catch (error) {
-      const isPeersFault =
-        isShiplogError(error) && ['peer-protocol', 'history-diverged', 'disk-full'].includes(error.code);
-      this.#sinkError = isPeersFault ? error : new SinkFailure('the sink failed', { cause: error });
-      this.#connection.abort(this.#sinkError);
-    }
-  }
-
-  /** Something is to be said that no commit has brought about. */
-  confirm(): void {
-    this.#notifier.ring();
-  }
-
-  /** All that have come, where the last one is on the disk; else none. */
-  get #savedListCount(): number {
-    return this.#options.members?.isSaved === true ? this.#listCount : 0;
-  }
-
-  /** Sends confirmations for as long as the stream lives; if they can't be sent, the stream ends too. */
-  async #confirmFor(streamId: string): Promise<void> {
-    const { transport, upstreamUrl } = this.#options;
-    try {
-      const response = await transport.request(upstreamUrl, {
-        method: 'POST',
-        target: `/peer/confirm?stream=${streamId}`,
-        headers: { 'content-type': 'application/x-ndjson' },
-        body: this.#confirmations(),
-        signal: this.#connection.signal,
-      });
-      const body = await readBody(response.body, LIMITS.controlPayloadBytesMax);
-      throw response.status < 300
-        ? new ShiplogError('peer-protocol', 'the upstream takes no more confirmations')
-        : errorFromProblem(response.status, body);
-    } catch (error) {
-      this.#connection.abort(error);
-    }
-  }
-
-  async *#confirmations(): AsyncGenerator<Buffer> {
-    const { sink } = this.#options;
-    while (!this.#connection.signal.aborted) {
-      const durableLsn = sink.end.lsn;
-      const appliedLsn = Math.min(sink.visibleLsn, durableLsn);
-      const listCount = this.#savedListCount;
-      const ask = this.#mayAsk ? this.#lease.ask() : undefined;
-      yield encodeConfirmation({
-        epochId: sink.history.current?.id ?? '',
-        durableLsn,
-        appliedLsn,
-        isReady: sink.isReady,
-        listCount,
-        leaseRequest: ask,
-        receivedGrant: this.#lease.nameGrant(),
-        table: this.#options.tableFinding?.(),
-      });
-      // What became durable or visible while the last line was on its way is said at once.
-      if (
-        sink.end.lsn > durableLsn ||
-        Math.min(sink.visibleLsn, durableLsn) > appliedLsn ||
-        listCount !== this.#savedListCount
-      ) {
-        continue;
-      }
-      await this.#notifier.next(this.#mayAsk ? LEASE_RENEWAL_MS : LIMITS.heartbeatIntervalMs);
-    }
-  }
-}
-
-/**
- * Before it is in the log, or remembered as what the primary announced: later promotions would have to go
- * beyond it.
- */
-function refuseOutOfReach({ number }: EpochRef, { history }: LogSink): void {
-  const known = history.current?.number ?? 0;
-  if (!isWithinReach(number, known)) {
-    throw new ShiplogError(
-      'peer-protocol',
-      `the peer speaks of epoch ${number}, this log is in epoch ${known}`,
-    );
-  }
-}
-
-/** Calls back when nothing was heard for too long. */
-class SilenceWatch {
-  readonly #clock: Clock;
-  readonly #silentMs: number;
-  readonly #onSilent: () => void;
-  #heardMs: number;
-  #heardCount = 0;
-  #longestGapMs = 0;
-  #timer: Timer | undefined;
-
-  constructor(clock: Clock, silentMs: number, onSilent: () => void) {
-    this.#clock = clock;
-    this.#silentMs = silentMs;
-    this.#onSilent = onSilent;
-    this.#heardMs = clock.monotonicMs();
-    this.#watch(silentMs);
-  }
-
-  heard(): void {
-    const nowMs = this.#clock.monotonicMs();
-    if (this.#heardCount > 0) this.#longestGapMs = Math.max(this.#longestGapMs, nowMs - this.#heardMs);
-    this.#heardCount += 1;
-    this.#heardMs = nowMs;
-  }
-
-  /** Until the silence began, heartbeats came as they were sent. */
-  get wasSteady(): boolean {
-    return this.#heardCount > 1 && this.#longestGapMs < STEADY_GAP_MS_MAX;
-  }
-
-  #watch(delayMs: number): void {
-    this.#timer = this.#clock.setTimer(delayMs, () => {
-      const leftMs = this.#heardMs + this.#silentMs - this.#clock.monotonicMs();
-      if (leftMs > 0) this.#watch(leftMs);
-      else this.#onSilent();
-    });
-  }
-
-  end(): void {
-    this.#timer?.cancel();
   }
 }

@@ -1,15 +1,16 @@
 /**
- * What flows over `GET /wal`: frames as they stand in a segment, and control frames between them.
- * storage/wal/FORMAT.md draws both. Control frames change no data, so what a reader doesn't know in them,
- * it passes over.
+ * Encodes and decodes the body of `GET /wal`: log frames exactly as they are stored in a segment, with
+ * control frames between them. storage/wal/FORMAT.md shows both layouts. Control frames change no data, so a
+ * reader skips unknown kinds and fields.
  */
 import { crc32 } from 'node:zlib';
+import * as v from 'valibot';
 import type { DigestPoint } from '../../protocol/digest-point.ts';
-import { type EpochRef, isEpochRef } from '../../protocol/epoch-history.ts';
-import { ShiplogError, assert, unreachable } from '../../base/errors.ts';
-import { isId } from '../../base/id.ts';
+import type { EpochRef } from '../../protocol/epoch-history.ts';
+import { ShiplogError, assert } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { type Member, parseMembers } from '../membership/member-list.ts';
+import { ID, validated } from '../../base/schema.ts';
+import { MEMBERS, type Member } from '../membership/member-list.ts';
 import type { StepGrant } from '../step/step-lease.ts';
 import {
   FRAME_HEADER_BYTES,
@@ -27,8 +28,6 @@ type ControlKind = (typeof CONTROL_KINDS)[number];
 const DIGEST_COUNT_MAX = 256;
 const DIGEST_LENGTH_MAX = 128;
 
-type Fields = Readonly<Record<string, unknown>>;
-
 export interface HelloFrame {
   readonly kind: 'hello';
   readonly streamId: string;
@@ -38,26 +37,25 @@ export interface HelloFrame {
   readonly members: readonly Member[];
 }
 
-/** Where the primary itself is, also when a replica sends it on. */
+/** Reports the primary's position. A replica relays the primary's last heartbeat to its own followers. */
 export interface HeartbeatFrame {
   readonly kind: 'heartbeat';
   readonly lsn: number;
   readonly epoch: EpochRef;
   readonly wallMs: number;
   /**
-   * Of a replica, which repeats the primary's last words: the time of the cluster by now. Nodes of 0.6 don't
-   * say.
+   * The current cluster time, which a replica adds when it relays a heartbeat. Releases up to 0.6 omit it.
    */
   readonly timeMs?: number;
-  /** Node ids from the primary to the sender. */
+  /** The ids of the nodes that the heartbeat has passed, from the primary to the sender. */
   readonly path: readonly string[];
-  /** Of the primary's table, the last ones. Nodes of 0.2 don't say any. */
+  /** The most recent digests of the primary's table. */
   readonly digests?: readonly DigestPoint[];
-  /** Have clients of the primary waited for replicas lately? Nodes of 0.2 don't say. */
+  /** True if clients of the primary have recently waited for confirmations from replicas. */
   readonly isAwaited?: boolean;
-  /** Do replicas get leases? See `step-lease`. Nodes of 0.7 don't say. */
+  /** True if the primary grants leases: see `step-lease.ts`. Releases up to 0.7 omit this field. */
   readonly keepsStep?: boolean;
-  /** The LSN after which a member still needs the log. Nodes of 0.3 don't say. */
+  /** At least one member still needs the log after this LSN. */
   readonly neededAfterLsn?: number;
 }
 
@@ -67,19 +65,55 @@ export type ControlFrame =
   | HeartbeatFrame
   | { readonly kind: 'end'; readonly reason: string }
   | ({ readonly kind: 'lease' } & StepGrant)
-  /** Up to `lsn`, all replicas in step show the log. */
+  /** Announces the primary's `minAppliedLsn`: every lease holder has applied the log through `lsn`. */
   | { readonly kind: 'everywhere'; readonly lsn: number }
-  /** `listCount`: which list of this stream it is; that of the hello is the first. Nodes of 0.3 don't say. */
-  | { readonly kind: 'members'; readonly members: readonly Member[]; readonly listCount?: number };
+  /**
+   * Carries a changed member list. `listCount` numbers the lists on this stream; the hello frame has list 1.
+   */
+  | { readonly kind: 'members'; readonly members: readonly Member[]; readonly listCount: number };
 
 export type StreamRecord =
   | { readonly type: 'control'; readonly control: ControlFrame }
   | {
       readonly type: 'frame';
       readonly header: FrameHeader;
-      /** Header and payload. The chain is not verified here: the log does it before it appends. */
+      /** The frame's header and payload. The log verifies the chain checksum before it appends the frame. */
       readonly bytes: Buffer;
     };
+
+const INTEGER = v.pipe(v.number(), v.safeInteger());
+
+const DIGESTS = v.pipe(
+  v.array(v.object({ lsn: INTEGER, digest: v.string() })),
+  v.transform((points) =>
+    points.filter(({ digest }) => digest.length <= DIGEST_LENGTH_MAX).slice(-DIGEST_COUNT_MAX),
+  ),
+);
+
+type PayloadOf<Kind extends ControlKind> = Omit<Extract<ControlFrame, { kind: Kind }>, 'kind'>;
+
+/**
+ * Validates the JSON payload of each kind of control frame, and drops fields that a later release has added.
+ */
+const PAYLOADS: { readonly [Kind in ControlKind]: v.GenericSchema<unknown, PayloadOf<Kind>> } = {
+  salt: v.object({ salt: v.pipe(v.string(), v.regex(/^[0-9a-f]{16}$/)) }),
+  hello: v.object({ streamId: ID, clusterId: ID, nodeId: ID, nodeName: v.string(), members: MEMBERS }),
+  heartbeat: v.object({
+    lsn: INTEGER,
+    epoch: v.object({ number: INTEGER, id: ID }),
+    wallMs: INTEGER,
+    path: v.pipe(v.array(ID), v.maxLength(LIMITS.membersMax)),
+    timeMs: v.exactOptional(INTEGER),
+    digests: v.exactOptional(DIGESTS),
+    isAwaited: v.exactOptional(v.boolean()),
+    keepsStep: v.exactOptional(v.boolean()),
+    neededAfterLsn: v.exactOptional(INTEGER),
+  }),
+  end: v.object({ reason: v.string() }),
+  members: v.object({ members: MEMBERS, listCount: INTEGER }),
+  lease: v.object({ ask: INTEGER, lsn: INTEGER }),
+  everywhere: v.object({ lsn: INTEGER }),
+};
 
 export function encodeControl(control: ControlFrame): Buffer {
   const { kind, ...content } = control;
@@ -94,17 +128,16 @@ export function encodeControl(control: ControlFrame): Buffer {
   return bytes;
 }
 
-/** Cuts a stream of bytes into records, however the bytes are split. */
+/** Splits a byte stream into records. A chunk may end anywhere within a record. */
 export class StreamDecoder {
   #seed: number | undefined;
-  /** Bytes of a record that is not complete yet. */
+  /** Buffers the start of a record that has not arrived completely. */
   #partial: Buffer = Buffer.alloc(0);
   #partialFilled = 0;
 
   /**
-   * Takes bytes and yields the records that they complete.
-   * @throws ShiplogError `peer-protocol` at the first byte that does not fit; lengths are bounded before
-   * anything is allocated.
+   * Yields the records that this chunk completes. Lengths are checked before any memory is allocated.
+   * @throws ShiplogError `peer-protocol` at the first invalid record.
    */
   *push(chunk: Buffer): Generator<StreamRecord> {
     let at = 0;
@@ -117,7 +150,7 @@ export class StreamDecoder {
           continue;
         }
       }
-      at += this.#keep(chunk.subarray(at));
+      at += this.#buffer(chunk.subarray(at));
       const size = this.#recordSize(this.#partial.subarray(0, this.#partialFilled), 0);
       if (size !== undefined && this.#partialFilled === size) {
         const record = this.#partial.subarray(0, size);
@@ -129,10 +162,11 @@ export class StreamDecoder {
   }
 
   /**
-   * Copies what is missing for the next decision: first a header, then the rest.
-   * @returns bytes taken.
+   * Copies bytes into the partial record, up to the end of its header or, once its size is known, of its
+   * payload.
+   * @returns the number of bytes consumed.
    */
-  #keep(chunk: Buffer): number {
+  #buffer(chunk: Buffer): number {
     const wanted =
       this.#recordSize(this.#partial.subarray(0, this.#partialFilled), 0) ?? this.#headerSize(chunk);
     if (this.#partial.length < wanted) {
@@ -153,7 +187,7 @@ export class StreamDecoder {
     return first.readUInt32LE(0) === CONTROL_MAGIC ? CONTROL_HEADER_BYTES : FRAME_HEADER_BYTES;
   }
 
-  /** Size of the record at `at`, or undefined while its header is not complete. */
+  /** Returns the size of the record at offset `at`, or undefined if its header is incomplete. */
   #recordSize(source: Buffer, at: number): number | undefined {
     const available = source.length - at;
     if (available < 4) return undefined;
@@ -203,104 +237,9 @@ function parseControl(kind: ControlKind, payload: Buffer): ControlFrame {
     throw protocolError(`a ${kind} control frame that is not JSON`, error);
   }
   if (content === null) throw protocolError(`a ${kind} control frame that is not JSON with members`);
-  const control = copyKnownFields(kind, content as Fields);
-  if (control === undefined) throw protocolError(`a ${kind} control frame with missing or wrong members`);
-  return control;
-}
-
-/**
- * Leaves out what a later release has added.
- * @returns undefined if a known field is missing or wrong.
- */
-function copyKnownFields(kind: ControlKind, fields: Fields): ControlFrame | undefined {
-  switch (kind) {
-    case 'salt': {
-      const { salt } = fields;
-      return typeof salt === 'string' && /^[0-9a-f]{16}$/.test(salt) ? { kind, salt } : undefined;
-    }
-    case 'hello':
-      return copyHello(fields);
-    case 'heartbeat':
-      return copyHeartbeat(fields);
-    case 'end': {
-      const { reason } = fields;
-      return typeof reason === 'string' ? { kind, reason } : undefined;
-    }
-    case 'lease': {
-      const { ask, lsn } = fields;
-      return isInteger(ask) && isInteger(lsn) ? { kind, ask, lsn } : undefined;
-    }
-    case 'everywhere': {
-      const { lsn } = fields;
-      return isInteger(lsn) ? { kind, lsn } : undefined;
-    }
-    case 'members': {
-      const { listCount } = fields;
-      const members = parseMembers(fields['members']);
-      if (members === undefined || !isOptionalInteger(listCount)) return undefined;
-      return { kind, members, ...(listCount !== undefined && { listCount }) };
-    }
-    default:
-      return unreachable(kind);
-  }
-}
-
-function copyHello(fields: Fields): HelloFrame | undefined {
-  const { streamId, clusterId, nodeId, nodeName } = fields;
-  const members = parseMembers(fields['members']);
-  if (!isId(streamId) || !isId(clusterId) || !isId(nodeId)) return undefined;
-  if (typeof nodeName !== 'string' || members === undefined) return undefined;
-  return { kind: 'hello', streamId, clusterId, nodeId, nodeName, members };
-}
-
-function copyHeartbeat(fields: Fields): HeartbeatFrame | undefined {
-  const { lsn, epoch, wallMs, timeMs, path, digests, isAwaited, keepsStep, neededAfterLsn } = fields;
-  if (!isInteger(lsn) || !isEpochRef(epoch) || !isInteger(wallMs) || !isPath(path)) return undefined;
-  if (!isOptionalInteger(timeMs) || !isOptionalInteger(neededAfterLsn)) return undefined;
-  if (!isOptionalBoolean(isAwaited) || !isOptionalBoolean(keepsStep)) return undefined;
-  if (digests !== undefined && !isDigestList(digests)) return undefined;
-  return {
-    kind: 'heartbeat',
-    lsn,
-    epoch: { number: epoch.number, id: epoch.id },
-    wallMs,
-    path,
-    ...(timeMs !== undefined && { timeMs }),
-    ...(digests !== undefined && { digests: copyDigests(digests) }),
-    ...(isAwaited !== undefined && { isAwaited }),
-    ...(keepsStep !== undefined && { keepsStep }),
-    ...(neededAfterLsn !== undefined && { neededAfterLsn }),
-  };
-}
-
-function copyDigests(points: readonly DigestPoint[]): readonly DigestPoint[] {
-  return points
-    .filter(({ digest }) => digest.length <= DIGEST_LENGTH_MAX)
-    .slice(-DIGEST_COUNT_MAX)
-    .map(({ lsn, digest }) => ({ lsn, digest }));
-}
-
-function isInteger(value: unknown): value is number {
-  return Number.isSafeInteger(value);
-}
-
-function isOptionalInteger(value: unknown): value is number | undefined {
-  return value === undefined || isInteger(value);
-}
-
-function isOptionalBoolean(value: unknown): value is boolean | undefined {
-  return value === undefined || typeof value === 'boolean';
-}
-
-/** Each node adds itself before it sends it on. */
-function isPath(value: unknown): value is readonly string[] {
-  return Array.isArray(value) && value.length <= LIMITS.membersMax && value.every(isId);
-}
-
-function isDigestList(value: unknown): value is readonly DigestPoint[] {
-  const isPoint = (each: Partial<DigestPoint> | null): boolean =>
-    isInteger(each?.lsn) && typeof each.digest === 'string';
-  return Array.isArray(value) && value.every(isPoint);
+  const fields = validated<object>(PAYLOADS[kind], content);
+  if (fields === undefined) throw protocolError(`a ${kind} control frame with missing or wrong members`);
+  return { kind, ...fields } as ControlFrame;
 }
 
 function protocolError(what: string, cause?: unknown): ShiplogError {

@@ -2,7 +2,8 @@
 import type { TableFinding } from '../../protocol/digest-point.ts';
 import type { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { LogReceiver, type LogSink, type ReceiverStatus } from './log-receiver.ts';
+import { LogReceiver, type ReceiverStatus } from './log-receiver.ts';
+import type { LogSink } from './log-sink.ts';
 import type { Member, MemberList } from '../membership/member-list.ts';
 import type { HeartbeatFrame } from './stream-protocol.ts';
 import type { Engine } from '../../storage/engine.ts';

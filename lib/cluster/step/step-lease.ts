@@ -1,42 +1,44 @@
 /**
- * A replica is in step while it holds a lease. For as long, a write that asks for that is answered only once
- * this replica shows it, so whoever has an answer finds the write there.
+ * Implements the leases behind `ack=step`. A replica is "in step" while it holds a lease. The primary
+ * acknowledges a step write only after every lease holder has applied it, so a client finds an acknowledged
+ * write on any replica that is in step.
  *
- *   replica   asks ─────────▶            ─────────▶ holds it until LEASE_MS after it asked
- *   primary            grants: its writes wait for the replica from now on, until LEASE_MS later
+ *   replica   requests ─────▶            ─────▶ holds the lease until LEASE_MS after its request
+ *   primary               grants, and makes writes wait for the replica until LEASE_MS after the grant
  *
- * It ends at the replica first, however long a message takes. Only the rates of both clocks matter, never the
- * time of day.
+ * The request precedes the grant, so the lease always expires on the replica first, however long messages
+ * take. Safety depends only on the rates of the two clocks, never on their time of day.
  *
- * With the next question the replica names the grant that it has. So the primary knows that it was followed
- * when it gave that one, and that nobody else answers writes until LEASE_MS later: a new primary waits for so
- * long, since it can't know what the old one still shows.
+ * The replica reports each grant that it receives. The primary then knows that the replica still followed it
+ * at the time of that grant. No other node can acknowledge writes until LEASE_MS after that time, because a
+ * new primary first waits for all earlier leases to expire.
  *
- * Nodes in step show a write one after the other, a moment before it is answered. So that nobody reads it on
- * one of them and what was before on another, a read that finds it waits until all are known to show it: up
- * to `minAppliedLsn`, of which the primary tells the replicas.
+ * Lease holders apply a write at slightly different times. A client must not read the new value on one node
+ * and then the old value on another. A read that finds a write above `minAppliedLsn` therefore waits until
+ * all holders have applied it. The primary announces `minAppliedLsn` to the replicas.
  */
 import type { Clock } from '../../env/time/clock.ts';
 import { SharedTimer, type TimedWaiter } from '../../env/time/shared-timer.ts';
 
-/** Writes wait no longer for a replica that is gone, or stands still. */
+/** The duration of a lease, and therefore the longest time that writes wait for a dead or frozen replica. */
 export const LEASE_MS = 600;
 export const LEASE_RENEWAL_MS = 150;
-/** One clock may run faster than the other by this share: a hundred times what quartz does. */
+/** Two clocks may differ in rate by this fraction, which is a hundred times the drift of a quartz clock. */
 const DRIFT_MAX = 0.01;
-/** In place of a question: this replica holds no lease from here on. */
+/** A replica sends this value instead of a request number to release its lease. */
 export const RELEASE_REQUEST = 0;
 
-/** What the primary says: all that was answered before has an LSN up to `lsn`. */
+/** Grants a lease. Every write that the primary acknowledged before the grant has an LSN of at most `lsn`. */
 export interface StepGrant {
-  /** The question that it answers. */
+  /** The number of the lease request that this grant answers. */
   readonly ask: number;
   readonly lsn: number;
 }
 
 /**
- * When a lease began, by both clocks. The monotonic one stands still while a machine is suspended, so the
- * time of day can end a lease, too. It never makes one longer: a clock that is set forward costs one renewal.
+ * Records the start of a lease on both clocks. The monotonic clock stops while a machine is suspended, so the
+ * wall clock can also end a lease. The wall clock never extends a lease; setting it forward costs one
+ * renewal.
  */
 interface LeaseStart {
   readonly monotonicMs: number;
@@ -57,21 +59,21 @@ function isRunning(start: LeaseStart | undefined, clock: Clock): boolean {
 
 interface GrantedLease extends TimedWaiter {
   readonly nodeId: string;
-  /** The replica is not in step before it shows this; -1 where another primary may have granted it. */
+  /** The replica uses the lease only after it has applied this LSN. The value is -1 for a presumed lease. */
   readonly joinLsn: number;
-  /** When each of its last questions was answered. */
+  /** Maps each recent request number to the time at which the primary granted the request. */
   readonly grants: Map<number, LeaseStart>;
-  /** The last grant that the replica has named. */
-  taken: LeaseStart | undefined;
+  /** The time of the last grant that the replica has reported as received. */
+  received: LeaseStart | undefined;
 }
 
-/** Of a primary: those for which its writes wait. */
+/** Tracks the leases that a primary has granted. Step writes wait for the holders of these leases. */
 export class GrantedLeases {
   readonly #clock: Clock;
   readonly #leases = new Map<string, GrantedLease>();
   readonly #timer: SharedTimer<GrantedLease>;
 
-  /** @param onEnded called when one has run out. */
+  /** @param onEnded is called when a lease expires. */
   constructor(clock: Clock, onEnded: () => void) {
     this.#clock = clock;
     this.#timer = new SharedTimer<GrantedLease>(
@@ -85,14 +87,14 @@ export class GrantedLeases {
   }
 
   get holders(): readonly string[] {
-    if (this.#leases.size === 0) return NOBODY;
+    if (this.#leases.size === 0) return NO_HOLDERS;
     const nowMs = this.#clock.monotonicMs();
     return [...this.#leases.values()]
       .filter(({ deadlineMs }) => deadlineMs > nowMs)
       .map(({ nodeId }) => nodeId);
   }
 
-  /** Up to here all who hold one show the log; Infinity where nobody does. */
+  /** Returns the lowest LSN that any lease holder shows to readers, or Infinity if there are no holders. */
   minAppliedLsn(appliedLsnOf: (nodeId: string) => number): number {
     const nowMs = this.#clock.monotonicMs();
     let lsn = Number.POSITIVE_INFINITY;
@@ -102,13 +104,19 @@ export class GrantedLeases {
     return lsn;
   }
 
-  /** True while writes wait for some replica, and no other node can have answered a write as the primary. */
+  /**
+   * True while a replica holds a lease that it has reported as received. During that time, no other node can
+   * have acknowledged a write as the primary.
+   */
   get isFollowed(): boolean {
-    for (const { taken } of this.#leases.values()) if (isRunning(taken, this.#clock)) return true;
+    for (const { received } of this.#leases.values()) if (isRunning(received, this.#clock)) return true;
     return false;
   }
 
-  /** Before the replica hears of it. */
+  /**
+   * Records a lease. Call this before sending the grant, so that writes already wait when the replica gets
+   * it.
+   */
   grant(nodeId: string, { ask, lsn }: StepGrant): void {
     const nowMs = this.#clock.monotonicMs();
     const held = this.#leases.get(nodeId);
@@ -118,13 +126,13 @@ export class GrantedLeases {
       nodeId,
       joinLsn: held !== undefined && held.deadlineMs > nowMs ? held.joinLsn : lsn,
       grants: grants.set(ask, startNow(this.#clock)),
-      taken: held?.taken,
+      received: held?.received,
     });
   }
 
-  /** For one that may hold a lease of a former primary, or of this one before it started again. */
+  /** Assumes that a replica holds a lease from a former primary, or from before this node restarted. */
   presume(nodeId: string): void {
-    this.#set({ nodeId, joinLsn: -1, grants: new Map(), taken: undefined });
+    this.#set({ nodeId, joinLsn: -1, grants: new Map(), received: undefined });
   }
 
   #set(lease: Omit<GrantedLease, 'deadlineMs'>): void {
@@ -133,13 +141,15 @@ export class GrantedLeases {
     this.#timer.watch(deadlineMs);
   }
 
-  /** The replica has named a grant: it followed this primary after that was given. */
-  noteReceived(nodeId: string, ask: number): void {
+  /**
+   * Records that the replica received a grant, which proves that it still followed this primary at that time.
+   */
+  noteReceived(nodeId: string, request: number): void {
     const lease = this.#leases.get(nodeId);
-    if (lease !== undefined) lease.taken = lease.grants.get(ask) ?? lease.taken;
+    if (lease !== undefined) lease.received = lease.grants.get(request) ?? lease.received;
   }
 
-  /** The replica has said that it holds none. */
+  /** Ends the lease of a replica that no longer relies on it. */
   end(nodeId: string): void {
     this.#leases.delete(nodeId);
   }
@@ -149,69 +159,72 @@ export class GrantedLeases {
   }
 }
 
-const NOBODY: readonly string[] = [];
+const NO_HOLDERS: readonly string[] = [];
 
-/** Of a replica, for one stream: whoever begins another one holds none. */
+/**
+ * Tracks a replica's lease. A lease belongs to one stream, so a replica that reconnects starts without one.
+ */
 export class HeldLease {
   readonly #clock: Clock;
-  #askCount = 0;
-  /** Of the last question, and of those before it that may still be answered. */
-  readonly #asks = new Map<number, LeaseStart>();
-  #lastAskedMs = Number.NEGATIVE_INFINITY;
-  /** Granted; it counts once this node shows `lsn`. */
-  #coming: { readonly start: LeaseStart; readonly lsn: number } | undefined;
+  #requestCount = 0;
+  /** Maps each request that may still be granted to the time at which the replica sent it. */
+  readonly #requests = new Map<number, LeaseStart>();
+  #lastRequestMs = Number.NEGATIVE_INFINITY;
+  /** A granted lease that takes effect once this node has applied `lsn`. */
+  #pending: { readonly start: LeaseStart; readonly lsn: number } | undefined;
   #start: LeaseStart | undefined;
-  #isGivenBack = false;
-  /** The last grant that came, and the last that the primary was told of. */
-  #takenAsk = 0;
-  #namedAsk = 0;
+  #isReleased = false;
+  /** These are the numbers of the last granted request, and of the last grant reported to the primary. */
+  #grantedRequest = 0;
+  #reportedRequest = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  giveBack(): void {
-    this.#isGivenBack = true;
+  release(): void {
+    this.#isReleased = true;
+  }
+
+  /** Returns the number of a lease request to send now, or undefined if it is too early for a renewal. */
+  nextRequest(): number | undefined {
+    if (this.#isReleased) return RELEASE_REQUEST;
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs - this.#lastRequestMs < LEASE_RENEWAL_MS) return undefined;
+    this.#lastRequestMs = nowMs;
+    this.#requestCount += 1;
+    this.#requests.set(this.#requestCount, startNow(this.#clock));
+    for (const [request, start] of this.#requests) {
+      if (!isRunning(start, this.#clock)) this.#requests.delete(request);
+    }
+    return this.#requestCount;
+  }
+
+  accept({ ask, lsn }: StepGrant, visibleLsn: number): void {
+    const start = this.#requests.get(ask);
+    if (start === undefined) return;
+    this.#activate(visibleLsn);
+    this.#pending = { start, lsn };
+    this.#grantedRequest = ask;
   }
 
   /**
-   * @returns the number of a question that is to be asked now; undefined where it is too early for another
-   * one.
+   * Returns the number of a received grant that has not been reported to the primary yet, if there is one.
    */
-  ask(): number | undefined {
-    if (this.#isGivenBack) return RELEASE_REQUEST;
-    const nowMs = this.#clock.monotonicMs();
-    if (nowMs - this.#lastAskedMs < LEASE_RENEWAL_MS) return undefined;
-    this.#lastAskedMs = nowMs;
-    this.#askCount += 1;
-    this.#asks.set(this.#askCount, startNow(this.#clock));
-    for (const [ask, start] of this.#asks) if (!isRunning(start, this.#clock)) this.#asks.delete(ask);
-    return this.#askCount;
+  nextReceipt(): number | undefined {
+    if (this.#grantedRequest === this.#reportedRequest) return undefined;
+    this.#reportedRequest = this.#grantedRequest;
+    return this.#reportedRequest;
   }
 
-  take({ ask, lsn }: StepGrant, shownLsn: number): void {
-    const start = this.#asks.get(ask);
-    if (start === undefined) return;
-    this.#note(shownLsn);
-    this.#coming = { start, lsn };
-    this.#takenAsk = ask;
+  isHeld(visibleLsn: number): boolean {
+    this.#activate(visibleLsn);
+    return !this.#isReleased && isRunning(this.#start, this.#clock);
   }
 
-  /** The question whose grant the primary is to be told of now; undefined where it knows. */
-  nameGrant(): number | undefined {
-    if (this.#takenAsk === this.#namedAsk) return undefined;
-    this.#namedAsk = this.#takenAsk;
-    return this.#namedAsk;
-  }
-
-  isHeld(shownLsn: number): boolean {
-    this.#note(shownLsn);
-    return !this.#isGivenBack && isRunning(this.#start, this.#clock);
-  }
-
-  #note(shownLsn: number): void {
-    if (this.#coming === undefined || shownLsn < this.#coming.lsn) return;
-    this.#start = this.#coming.start;
-    this.#coming = undefined;
+  #activate(visibleLsn: number): void {
+    if (this.#pending === undefined || visibleLsn < this.#pending.lsn) return;
+    this.#start = this.#pending.start;
+    this.#pending = undefined;
   }
 }

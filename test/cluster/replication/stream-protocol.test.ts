@@ -37,7 +37,7 @@ const controls: readonly ControlFrame[] = [
     wallMs: 1_700_000_000_000,
     path: [id('3')],
   },
-  { kind: 'members', members: [] },
+  { kind: 'members', members: [], listCount: 2 },
   { kind: 'end', reason: 'the node is stopping' },
 ];
 const point = { lsn: 4, digest: '0123456789ab' };

@@ -36,14 +36,14 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a replica confirms what it has received, though it is not durable there',
     edits: [
       {
-        file: 'cluster/replication/log-receiver.ts',
+        file: 'cluster/replication/confirmation-sender.ts',
         from: '      const durableLsn = sink.end.lsn;',
         to: '      const durableLsn = Math.max(sink.end.lsn, this.received ?? 0);',
       },
       {
-        file: 'cluster/replication/log-receiver.ts',
-        from: '    if (bytes.buffer === this.#lastHeld) return;',
-        to: '    this.received = header.firstLsn + header.operationCount - 1; this.#notifier.ring();\n    if (bytes.buffer === this.#lastHeld) return;',
+        file: 'cluster/replication/stream-session.ts',
+        from: '    if (bytes.buffer === this.#lastChunk) return;',
+        to: '    this.confirmations.received = header.firstLsn + header.operationCount - 1; this.confirmations.confirm();\n    if (bytes.buffer === this.#lastChunk) return;',
       },
     ],
     plan: {
@@ -588,7 +588,7 @@ export const MUTANTS: readonly Mutant[] = [
       'a replica connects again from before its last group, and appends whatever comes as if it were new',
     edits: [
       {
-        file: 'cluster/replication/log-receiver.ts',
+        file: 'cluster/replication/stream-session.ts',
         from: '        await sink.commit(group);\n',
         to: '        await sink.commit(group);\n        this.#options.rewound = group[0].header.firstLsn - 1;\n',
       },
@@ -959,8 +959,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'cluster/step/step-lease.ts',
-        from: 'this.#coming = { start, lsn };',
-        to: 'this.#coming = { start: startNow(this.#clock), lsn };',
+        from: 'this.#pending = { start, lsn };',
+        to: 'this.#pending = { start: startNow(this.#clock), lsn };',
       },
     ],
     plan: { ...IN_STEP, operations: FEW, networkMs: 40, actions: [['rejoin', 1]] },
@@ -985,7 +985,11 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B34',
     story: 'a replica is in step before it shows what was answered before its lease',
     edits: [
-      { file: 'cluster/step/step-lease.ts', from: '|| shownLsn < this.#coming.lsn', to: '|| shownLsn < 0' },
+      {
+        file: 'cluster/step/step-lease.ts',
+        from: '|| visibleLsn < this.#pending.lsn',
+        to: '|| visibleLsn < 0',
+      },
     ],
     plan: { ...IN_STEP, operations: FEW },
     caughtAt: 1,

@@ -1,0 +1,18 @@
+import type { EpochHistory, LogPoint } from '../../protocol/epoch-history.ts';
+import type { FrameSource } from '../../storage/wal/wal.ts';
+
+/** Stores received frames. The sink is normally the committer, or the bare log while a snapshot downloads. */
+export interface LogSink {
+  /** The durable end of the sink's log. A new stream continues from this point. */
+  readonly end: LogPoint;
+  readonly history: EpochHistory;
+  /** The highest LSN that reads on this node can see. */
+  readonly visibleLsn: number;
+  /** False while this node has no consistent state. */
+  readonly isReady: boolean;
+  /** The number of client reads that this node has served. */
+  readonly readCount: number;
+  /** True if a client of this node is waiting for an operation that has not arrived yet. */
+  readonly isAwaited: boolean;
+  commit(sources: readonly FrameSource[]): Promise<unknown>;
+}

@@ -1,0 +1,225 @@
+import { type EpochRef, isWithinReach } from '../../protocol/epoch-history.ts';
+import { ShiplogError, isShiplogError } from '../../base/errors.ts';
+import { retryWhileDiskFull } from '../../env/disk/disk-full-retry.ts';
+import { KIB, LIMITS } from '../../base/limits.ts';
+import { checkOperations } from '../../protocol/operation-codec.ts';
+import { nextTurn, sleep } from '../../env/time/clock.ts';
+import type { TransportResponse } from '../../env/network/transport.ts';
+import type { Logger } from '../../env/observe/logger.ts';
+import type { Metrics } from '../../env/observe/metrics.ts';
+import type { FrameSource } from '../../storage/wal/wal.ts';
+import { type ControlFrame, type HelloFrame, StreamDecoder, type StreamRecord } from './stream-protocol.ts';
+import { ConfirmationSender, type ConfirmationSenderOptions } from './confirmation-sender.ts';
+import type { LogSink } from './log-sink.ts';
+import { SilenceTimer } from './silence-timer.ts';
+
+export interface StreamSessionOptions extends ConfirmationSenderOptions {
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+}
+
+/** The session stops reading the stream while more bytes than this wait for the sink. */
+const PENDING_BYTES_MAX = LIMITS.batchBytesMax;
+/** A node counts as busy if it serves this many reads within two turns of the event loop. */
+const BUSY_READS = 8;
+const PAUSE_MS = 8;
+/**
+ * A chunk of this size or more means that the replica is catching up, so the session does not pause after it.
+ */
+const SMALL_CHUNK_BYTES = 16 * KIB;
+
+/** Wraps an error of this node's own storage, which reconnecting cannot fix. */
+export class SinkFailure extends Error {}
+
+/**
+ * Handles one connection to the upstream: decodes the stream, and commits its frames to the sink in groups.
+ */
+export class StreamSession {
+  readonly confirmations: ConfirmationSender;
+  readonly #options: StreamSessionOptions;
+  readonly #response: TransportResponse;
+  readonly #connection: AbortController;
+  readonly #silence: SilenceTimer;
+  readonly #onControl: (control: ControlFrame) => void;
+  readonly #onProgress: () => void;
+  #streamId: string | undefined;
+  #pending: FrameSource[] = [];
+  /** The memory that the pending frames retain. A small frame retains the whole chunk in which it arrived. */
+  #pendingBytes = 0;
+  #lastChunk: ArrayBufferLike | undefined;
+  /** True if clients of the primary wait for replicas to confirm their writes. */
+  #isAwaited = true;
+  #hasPaused = false;
+  #isCommitting = false;
+  #committing: Promise<void> = Promise.resolve();
+  #sinkError: SinkFailure | ShiplogError | undefined;
+  /** Explains why this node has stopped reading the stream, such as a full disk. */
+  stallReason: string | undefined;
+
+  constructor(
+    options: StreamSessionOptions,
+    response: TransportResponse,
+    connection: AbortController,
+    silence: SilenceTimer,
+    onControl: (control: ControlFrame) => void,
+    onProgress: () => void,
+  ) {
+    this.#options = options;
+    this.confirmations = new ConfirmationSender(options, connection);
+    this.#response = response;
+    this.#connection = connection;
+    this.#silence = silence;
+    this.#onControl = onControl;
+    this.#onProgress = onProgress;
+  }
+
+  async run(): Promise<void> {
+    const decoder = new StreamDecoder();
+    try {
+      for await (const bytes of this.#response.body) {
+        this.#silence.noteData();
+        this.#options.metrics.streamBytesReceived.increment(bytes.length);
+        for (const record of decoder.push(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))) {
+          this.#handleRecord(record);
+        }
+        this.#startCommitting();
+        while (this.#pendingBytes > PENDING_BYTES_MAX && this.#isCommitting) await this.#committing;
+        if (this.#sinkError !== undefined) throw this.#sinkError;
+        if (bytes.length < SMALL_CHUNK_BYTES) await this.#pauseIfBusy();
+      }
+    } finally {
+      // Commit every complete frame, even if the connection broke right after the frame arrived.
+      while (this.#isCommitting) await this.#committing;
+      this.confirmations.close();
+    }
+    if (this.#sinkError !== undefined) throw this.#sinkError;
+    throw new ShiplogError('peer-protocol', 'the stream ended without an end frame');
+  }
+
+  #handleRecord(record: StreamRecord): void {
+    if (record.type === 'control' && record.control.kind === 'hello') {
+      return this.#handleHello(record.control);
+    }
+    // The hello frame identifies the upstream's cluster, so no other record is trusted before it.
+    if (this.#streamId === undefined) {
+      throw new ShiplogError('peer-protocol', 'the peer did not say hello first');
+    }
+    if (record.type === 'control') return this.#handleControl(record.control);
+    const { header, bytes } = record;
+    const control = checkOperations(
+      bytes.subarray(bytes.length - header.payloadBytes),
+      header.operationCount,
+    );
+    if (control?.kind === 'epoch-begin') refuseOutOfReach(control.epoch, this.#options.sink);
+    this.#pending.push({ type: 'frame', header, bytes, control });
+    if (bytes.buffer === this.#lastChunk) return;
+    this.#lastChunk = bytes.buffer;
+    this.#pendingBytes += bytes.buffer.byteLength;
+  }
+
+  #handleControl(control: ControlFrame): void {
+    if (control.kind === 'heartbeat') {
+      this.#isAwaited = control.isAwaited !== false;
+      this.confirmations.noteHeartbeat(control);
+    }
+    if (control.kind === 'lease') this.confirmations.noteGrant(control);
+    if (control.kind === 'everywhere') this.confirmations.minAppliedLsn = control.lsn;
+    this.#onControl(control);
+    // Count a member list only after `onControl` has started to save it, so that it is never confirmed too
+    // early.
+    if (control.kind === 'members') this.confirmations.listCount = control.listCount;
+  }
+
+  /** Starts sending confirmations. A hello frame that a proxy has duplicated is ignored. */
+  #handleHello(hello: HelloFrame): void {
+    if (hello.streamId === this.#streamId) return;
+    if (this.#streamId !== undefined) {
+      throw new ShiplogError('peer-protocol', 'the peer began another stream in the middle of one');
+    }
+    this.#onControl(hello);
+    this.confirmations.listCount = 1;
+    this.#streamId = hello.streamId;
+    void this.confirmations.run(hello.streamId);
+  }
+
+  #startCommitting(): void {
+    if (this.#isCommitting || this.#pending.length === 0 || this.#sinkError !== undefined) return;
+    this.#isCommitting = true;
+    this.#committing = this.#commitAll();
+  }
+
+  /** Commits groups until none is pending. The next group accumulates while the current group syncs. */
+  async #commitAll(): Promise<void> {
+    while (this.#pending.length > 0 && this.#sinkError === undefined) {
+      const group = this.#pending;
+      this.#pending = [];
+      this.#pendingBytes = 0;
+      await this.#commit(group);
+    }
+    // Clear the flag in the same turn as the last check, so that a frame that arrives later starts a new
+    // loop.
+    this.#isCommitting = false;
+  }
+
+  /**
+   * Pauses the stream for a few milliseconds if this node is busy with reads. Committing a single frame costs
+   * as much as about thirty reads, and a pause lets several frames share one commit. There is no pause while
+   * a client of the primary or of this node is waiting for replication.
+   */
+  async #pauseIfBusy(): Promise<void> {
+    const { clock, sink } = this.#options;
+    // The first chunk after a pause was already buffered before the pause, so do not pause again for it.
+    const hasPaused = this.#hasPaused;
+    this.#hasPaused = false;
+    if (hasPaused || this.#isAwaited || sink.isAwaited) return;
+    const readsBefore = sink.readCount;
+    await nextTurn(clock);
+    await nextTurn(clock);
+    if (sink.readCount - readsBefore < BUSY_READS) return;
+    await sleep(clock, PAUSE_MS);
+    this.#hasPaused = true;
+  }
+
+  async #commit(group: readonly FrameSource[]): Promise<void> {
+    const { sink, clock, logger } = this.#options;
+    try {
+      await retryWhileDiskFull({
+        clock,
+        attempt: async () => {
+          await sink.commit(group);
+          this.stallReason = undefined;
+          this.#onProgress();
+          this.confirmations.confirm();
+        },
+        onDiskFull: (error, isFirst) => {
+          if (this.#connection.signal.aborted) throw error;
+          // Not reading the stream applies back-pressure: the primary retains the log that this node cannot
+          // store yet.
+          if (isFirst) {
+            logger.warn('no disk space for the log; the stream waits', { retryMs: LIMITS.diskFullRetryMs });
+          }
+          this.stallReason = error.message;
+        },
+      });
+    } catch (error) {
+      const isPeersFault =
+        isShiplogError(error) && ['peer-protocol', 'history-diverged', 'disk-full'].includes(error.code);
+      this.#sinkError = isPeersFault ? error : new SinkFailure('the sink failed', { cause: error });
+      this.#connection.abort(this.#sinkError);
+    }
+  }
+}
+
+/**
+ * Refuses an implausibly high epoch number before this node stores it. Every later promotion would have to
+ * exceed that number, so a forged one could make promotion impossible.
+ */
+export function refuseOutOfReach({ number }: EpochRef, { history }: LogSink): void {
+  const known = history.current?.number ?? 0;
+  if (!isWithinReach(number, known)) {
+    throw new ShiplogError(
+      'peer-protocol',
+      `the peer speaks of epoch ${number}, this log is in epoch ${known}`,
+    );
+  }
+}
