@@ -1,6 +1,6 @@
 import { assert } from './errors.ts';
 
-/** Memory that bodies of all connections together may take. Whoever gets none is told so at once. */
+/** Limits the memory that the bodies of all connections take together. A request for more fails at once. */
 export class BodyBudget {
   readonly bytesMax: number;
   #usedBytes = 0;
@@ -13,14 +13,14 @@ export class BodyBudget {
     return this.#usedBytes;
   }
 
-  /** An empty reservation, to be grown. */
+  /** Creates an empty reservation, which the caller grows as the body arrives. */
   open(): BodyReservation {
     return new BodyReservation(this);
   }
 
   /**
-   * For reservations, and who gives back exactly what it took.
-   * @returns false, and nothing changed, where there is no more.
+   * Takes bytes from the budget, or returns them if `bytes` is negative. Prefer `open`, which keeps count.
+   * @returns false, without taking anything, if the budget has too little left.
    */
   take(bytes: number): boolean {
     if (bytes > 0 && this.#usedBytes + bytes > this.bytesMax) return false;
@@ -43,7 +43,9 @@ export class BodyReservation {
     return this.#bytes;
   }
 
-  /** Makes the share at least `bytes` large. False, and nothing changed, where the budget has no more. */
+  /**
+   * Grows the reservation to at least `bytes`. Returns false and changes nothing if the budget is too low.
+   */
   growTo(bytes: number): boolean {
     if (bytes <= this.#bytes) return true;
     if (!this.#budget.take(bytes - this.#bytes)) return false;
@@ -51,7 +53,7 @@ export class BodyReservation {
     return true;
   }
 
-  /** Makes the share exactly `bytes` large. False, and nothing changed, where the budget has no more. */
+  /** Sets the reservation to exactly `bytes`. Returns false and changes nothing if the budget is too low. */
   resizeTo(bytes: number): boolean {
     if (bytes > this.#bytes) return this.growTo(bytes);
     this.#budget.take(bytes - this.#bytes);
@@ -59,7 +61,7 @@ export class BodyReservation {
     return true;
   }
 
-  /** Gives everything back; doing it twice is harmless. */
+  /** Returns all reserved bytes to the budget. Calling it twice is harmless. */
   release(): void {
     this.#budget.take(-this.#bytes);
     this.#bytes = 0;

@@ -1,6 +1,6 @@
 /**
- * An error with a stable code; programs import it as `ShiplogError`. It knows no table of codes, so a client
- * stays small and understands the codes of later nodes. Nodes make theirs with errors.ts.
+ * An error with a stable code, which the package exports as `ShiplogError`. It does not load the table of
+ * codes, so the client stays small and accepts codes from newer nodes. Nodes use the subclass in errors.ts.
  */
 import type { ErrorCode } from './errors.ts';
 
@@ -14,7 +14,7 @@ export interface ErrorDetails {
 
 export class CodedError extends Error {
   readonly code: ErrorCode;
-  /** As over HTTP. */
+  /** The HTTP status of this error. */
   readonly status: number;
   readonly retryAfterS: number | undefined;
   readonly extra: Readonly<Record<string, unknown>>;

@@ -1,4 +1,4 @@
-/** Durations as people write them, everywhere: `500ms`, `30s`, `5 min`, `1.5h`, `7d`. */
+/** The milliseconds in each unit of a duration such as `500ms`, `30s`, `5 min`, `1.5h` or `7d`. */
 export const DURATION_UNITS: ReadonlyMap<string, number> = new Map([
   ['ms', 1],
   ['s', 1_000],
@@ -8,7 +8,10 @@ export const DURATION_UNITS: ReadonlyMap<string, number> = new Map([
   ['d', 86_400_000],
 ]);
 
-/** @returns milliseconds, which may have a fraction; or a hint, to be put behind what is expected. */
+/**
+ * @returns milliseconds, possibly fractional. For invalid text, returns a hint to append to the error
+ * message.
+ */
 export function parseDuration(text: string): number | string {
   const match = /^(\d{1,15}(?:\.\d{1,9})?) ?([A-Za-z]*)$/.exec(text);
   if (match === null) return '';

@@ -1,7 +1,6 @@
 /**
- * Three kinds of errors: a programmer's error asserts and crashes; an operating error is a
- * ShiplogError with a stable code and a cause; bad input is a ShiplogError with a 4xx code.
- * This table is the only place that knows how a code looks over HTTP.
+ * There are three kinds of errors. A programming error fails an assertion and crashes. An operating error is
+ * a `ShiplogError` with a stable code and a cause. Bad input is a `ShiplogError` with a 4xx status.
  */
 import { AssertionError } from 'node:assert';
 import { CodedError, isShiplogError, type ErrorDetails } from './coded-error.ts';
@@ -11,12 +10,12 @@ export { isShiplogError } from './coded-error.ts';
 interface ErrorKind {
   readonly status: number;
   readonly title: string;
-  /** True where the same request may succeed later without being changed, and was not carried out. */
+  /** True if the request was not executed and may succeed later unchanged. */
   readonly retryable: boolean;
 }
 
 export const ERROR_KINDS = {
-  // input
+  // These errors are caused by the request.
   'bad-request': { status: 400, title: 'The request is malformed', retryable: false },
   'bad-key': { status: 400, title: 'The key is not acceptable', retryable: false },
   'bad-json': { status: 400, title: 'The body is not the JSON that is expected', retryable: false },
@@ -94,7 +93,7 @@ export const ERROR_KINDS = {
   },
   'limit-reached': { status: 429, title: 'The counter is at its limit', retryable: true },
   'head-too-large': { status: 431, title: 'The request head is too large', retryable: false },
-  // state
+  // These errors are caused by the state of the node or the cluster.
   'not-ready': { status: 503, title: 'This node has no consistent state yet', retryable: true },
   'not-primary': { status: 503, title: 'This node is not the primary', retryable: true },
   'no-primary': { status: 503, title: 'The primary can not be reached', retryable: true },
@@ -140,7 +139,7 @@ export const ERROR_KINDS = {
   'disk-full': { status: 507, title: 'The disk is full', retryable: true },
   internal: { status: 500, title: 'The node failed', retryable: false },
   'peer-protocol': { status: 502, title: 'The peer sent something that does not fit', retryable: true },
-  // of the node itself: over HTTP the code is told, not the detail
+  // These errors are failures of the node itself. HTTP responses show the code, but not the message.
   'log-damaged': { status: 500, title: 'The log is damaged', retryable: false },
   'log-poisoned': {
     status: 500,
@@ -199,7 +198,7 @@ export function isPublicError(error: unknown): error is ShiplogError {
   return isShiplogError(error) && error.status !== 500 && !(error instanceof DiskFullError);
 }
 
-/** `bad-request` for a part of a request. The message shows the beginning of its text. */
+/** Creates a `bad-request` error for one part of a request, quoting the start of its text. */
 export function unexpectedText(name: string, text: string, expected: string): ShiplogError {
   return new ShiplogError(
     'bad-request',
@@ -208,8 +207,8 @@ export function unexpectedText(name: string, text: string, expected: string): Sh
 }
 
 /**
- * An error without a stack, which takes far longer than the answer: programs ask for keys that may not exist
- * all day.
+ * Creates an error without a stack trace, for routine outcomes such as a missing key. Capturing the stack
+ * would take far longer than serving the request.
  */
 export function expectedError(code: ErrorCode, message: string, details?: ErrorDetails): ShiplogError {
   const { stackTraceLimit } = Error;
@@ -219,12 +218,12 @@ export function expectedError(code: ErrorCode, message: string, details?: ErrorD
   return error;
 }
 
-/** For what can only be wrong if this program is wrong. Stays on in production: better down than wrong. */
+/** Checks for a programming error. Assertions stay on in production: a crash is better than wrong data. */
 export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new AssertionError({ message });
 }
 
-/** The `default:` of every switch over a union. */
+/** Call this in the `default:` of a switch over a union, so that the compiler reports a missing case. */
 export function unreachable(value: never): never {
   throw new AssertionError({ message: `unexpected ${JSON.stringify(value)}` });
 }

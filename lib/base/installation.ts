@@ -1,10 +1,7 @@
-/** A checkout runs its .ts files, an installed package what was compiled from them. */
+/** True in a git checkout, which runs .ts files. An installed package runs compiled .js files. */
 export const IS_CHECKOUT = import.meta.filename.endsWith('.ts');
 
-/**
- * What people type, for messages that tell them to: `npm start` and `bin/promote` are there in a checkout
- * only.
- */
+/** The commands that messages recommend. `npm start` and `bin/promote` exist only in a checkout. */
 export const COMMANDS = IS_CHECKOUT
   ? {
       promote: 'bin/promote',

@@ -1,19 +1,19 @@
 const HIGH = 0x1_0000_0000;
 
-/** Of fields whose values stay below 2^53, so that they are ordinary numbers here. */
+/** Writes a number below 2^53 as a little-endian u64. */
 export function writeU64(target: Buffer, value: number, offset: number): void {
   target.writeUInt32LE(value % HIGH, offset);
   target.writeUInt32LE(Math.floor(value / HIGH), offset + 4);
 }
 
-/** Returns NaN for a value that no version of this program writes. */
+/** Reads a little-endian u64. Returns NaN from 2^53 on, because Shiplog never writes such a value. */
 export function readU64(source: Buffer, offset: number): number {
   const high = source.readUInt32LE(offset + 4);
   if (high > 0x1f_ffff) return Number.NaN;
   return high * HIGH + source.readUInt32LE(offset);
 }
 
-/** A u32 as 8 hex digits: how checksums and chains are written for people, and over HTTP. */
+/** Formats a u32 as 8 hex digits, the form of checksums and chains in messages and over HTTP. */
 export function hex32(value: number): string {
   return value.toString(16).padStart(8, '0');
 }

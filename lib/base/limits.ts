@@ -1,4 +1,7 @@
-/** Every bound of the product in one place. `config` may narrow those that are settable. */
+/**
+ * The limits that clients can observe or that several modules share, with the defaults of those that are
+ * configurable. A limit that only one module needs is a constant in that module.
+ */
 import { assert } from './errors.ts';
 
 export const KIB = 1024;
@@ -8,134 +11,131 @@ export const GIB = 1024 * MIB;
 export const LIMITS = {
   keyBytesMax: 1 * KIB,
   valueBytesMax: 16 * MIB,
-  /** A batch closes here, unless its only operation is larger. */
+  /** The size limit of a batch. Only a batch of a single operation may be larger. */
   batchBytesMax: 4 * MIB,
-  /** A batch also closes here, so that one frame is one short store transaction. */
+  /** The most operations in a batch, so that applying one frame is a short store transaction. */
   batchOperationsMax: 4096,
   /**
-   * Body of a batch: one operation may have the largest key and value, with every byte escaped, as \\u0000
-   * is.
+   * The limit of a batch request's body. It fits the largest key and value with every byte escaped as \u0000.
    */
   batchBodyBytesMax: 6 * (16 * MIB + 1 * KIB) + KIB,
-  /** Keys that one request may read, and the bytes of their values, unless it is one value. */
+  /** The most keys, and bytes of values, that one request may read. A single value may be larger. */
   readKeysMax: 1024,
   readBytesMax: 16 * MIB,
-  /** Body of such a request. Escapes count as they are sent. */
+  /** The limit of a multi-key read's body, counted with its JSON escapes. */
   readBodyBytesMax: 8 * MIB,
-  /** Keys in one page of a list: unless the request says how many, and at most. */
+  /** The default and the maximum number of keys in one page of a listing. */
   listedKeys: 1_000,
   listedKeysMax: 10_000,
   /**
-   * An import is committed in batches that close here; one is on its way while the next one is gathered.
-   * Smaller batches are gathered faster than they are synced, so the import would wait for the disk.
+   * An import commits batches of this size, and fills the next one while the previous one syncs. Smaller
+   * batches fill faster than they sync, so the import would wait for the disk.
    */
   importBatchOperations: 4096,
   importBatchBytes: 1 * MIB,
-  /** The largest key and value with every byte escaped, as \\u0000 is. */
+  /** The limit of an import line. It fits the largest key and value with every byte escaped as \u0000. */
   importLineBytesMax: 6 * (16 * MIB + 1 * KIB) + 64,
-  /** Prefixes and keys of one watcher. */
+  /** The most prefixes and keys that one watcher may subscribe to. */
   watchedRangesMax: 100,
-  /** A watcher hears a position at least every 5 s, also from a busy node. */
+  /** A watcher receives a position at least every 5 s, even from a busy node. */
   watchHeartbeatMs: 4_500,
   /**
-   * Large pieces of answers that watchers have not read yet, all together. It takes the largest value with
-   * every byte escaped.
+   * The total memory for large events that watchers have not read yet. It fits the largest value with every
+   * byte escaped.
    */
   watchPiecesBytesMax: 128 * MIB,
-  /** Imports of which a node remembers how far they came. */
+  /** A node remembers the progress of this many imports. */
   importAccountsMax: 256,
-  /** Exports under way at once: each has a copy of the table on the disk. */
+  /** The most concurrent exports. Each keeps a copy of the table on disk. */
   exportsMax: 4,
-  /** Digests of the whole table under way at once, each in a thread. */
+  /** The most concurrent digests of the whole table. Each runs in its own thread. */
   digestsMax: 4,
   /** Largest frame that any node accepts from a file or a peer. */
   framePayloadBytesMax: 17 * MIB,
   frameOperationsMax: 1 << 20,
-  /** One document that a node sends to another: a control frame, a request or an answer. */
+  /** The size limit of a document between nodes: a control frame, a request or a response. */
   controlPayloadBytesMax: 1 * MIB,
-  /** What the log says of a repeatable request: a number for each operation of a batch, at most. */
+  /** The size limit of an idempotency record's outcome, which holds at most one number per operation. */
   answerOutcomeBytesMax: 256 * KIB,
-  /** How long a request can be repeated, and the answers that a node keeps for that. */
+  /** A node keeps idempotency records for this long, and at most this many of them. */
   idempotencyMs: 24 * 3_600_000,
   idempotencyKeysMax: 1_000_000,
   /** Writes that wait for the log. Above either bound, a write is refused with 503. */
   queueBytesMax: 64 * MIB,
   queueOperationsMax: 100_000,
   /**
-   * Bodies of all requests together. Above it, a request is refused with 503: before its body is read, if its
-   * length is announced.
+   * The total memory for request bodies. Above it, a request is refused with 503; if it announces its length,
+   * before its body is read.
    */
   requestBodiesBytesMax: 256 * MIB,
-  /** Of requests that only read: they may not keep writes out. */
+  /** The share of that memory for read-only requests, so that they can't crowd out writes. */
   readRequestBodiesBytesMax: 64 * MIB,
-  /** Heads and bodies of requests that came before their turn. */
+  /** The total memory for pipelined requests that wait behind earlier ones. */
   readAheadBytesMax: 32 * MIB,
   requestHeadBytesMax: 16 * KIB,
-  /** Each takes a hundred bytes of the heap, however short it is. HAProxy lets as many through. */
+  /** The most headers in a request, the same as in HAProxy. Each takes 100 bytes of heap, however short. */
   requestHeadersMax: 101,
-  /** More are closed as soon as they are open. */
+  /** Connections beyond this number are closed as soon as they are accepted. */
   connectionsMax: 10_000,
-  /**
-   * Requests under way, also those that wait for replicas or a position. Above it, a request is refused with
-   * 503.
-   */
+  /** The most requests in progress, including those that wait for replicas or a position. More get a 503. */
   waitingRequestsMax: 10_000,
   /** Visible operations that SQLite doesn't have yet; above it, appends wait for the applier. */
   unappliedBytesMax: 64 * MIB,
-  /** How long visible operations may gather before SQLite gets them. */
+  /** How long visible operations may accumulate before they are applied to SQLite. */
   applyDelayMs: 1_000,
   /** Log beyond the last checkpoint; above it, appends wait for the checkpointer. */
   uncheckpointedBytesMax: 256 * MIB,
-  /**
-   * The same while a copy of the table is being made, which no checkpoint can pass and which takes minutes
-   * where the table is large.
-   */
+  /** The higher limit that applies while a table copy blocks checkpoints, which can take minutes. */
   uncheckpointedBytesDuringCopyMax: 1024 * MIB,
   segmentBytes: 64 * MIB,
   segmentBytesMin: 64 * KIB,
   /** Frames kept in memory for followers at the tail, all followers together. */
   tailBytesMax: 8 * MIB,
-  /** One read or write of a stream; a follower holds at most one. */
+  /** The size of one read or write on a replication stream. Each follower buffers at most one. */
   streamChunkBytes: 64 * KIB,
-  /** Between two readings of the whole log and table. */
+  /** The pause between two scrubs of the whole log and table. */
   scrubIntervalMs: 6 * 3_600_000,
   retentionBytesMin: 256 * MIB,
   retentionMsMin: 10 * 60_000,
   retentionBytesMax: 4 * GIB,
   retentionMsMax: 24 * 3_600_000,
   /**
-   * Log for who is behind leaves so much of the disk free: what log, table and SQLite's own WAL may take
-   * until log is removed the next time.
+   * Log is retained for lagging replicas only while this much disk space is free. The log, the table and
+   * SQLite's WAL can grow by that much before retention runs again.
    */
   diskFreeBytesMin: GIB,
-  /** The same for log that is being read: a new replica would take one snapshot after the other. */
+  /**
+   * The lower threshold for log that is being read. Deleting it would send a new replica back to a snapshot.
+   */
   diskFreeBytesForReaders: 256 * MIB,
-  /** How often whoever found no room on the disk tries again. */
+  /** The interval between retries of a write that found the disk full. */
   diskFullRetryMs: 1_000,
-  /** Both ends of a stream send something at least this often … */
+  /** Both ends of a replication stream send something at least this often. */
   heartbeatIntervalMs: 1_000,
-  /** … and drop a peer that has sent nothing for so long. */
+  /** A node drops a connection on which the peer has sent nothing for this long. */
   peerSilentMs: 10_000,
-  /** Without a new heartbeat for so long, a replica may promise itself to a promotion. */
+  /** After this time without a heartbeat from the primary, a replica may vote for a promotion. */
   primarySilentMs: 3_000,
   forwardTimeoutMs: 5_000,
-  /** For replicas to confirm a write, and for a position to show, where a request says nothing else. */
+  /** The default timeouts for replicas to acknowledge a write, and for a position to become visible. */
   ackTimeoutMs: 5_000,
   positionWaitMs: 5_000,
-  /** At most, whatever a request says. */
+  /** The longest timeout that a request may ask for. */
   requestWaitMsMax: 60_000,
   headersTimeoutMs: 5_000,
-  /** Longer than load balancers keep theirs, so that they never reuse a connection we just closed. */
+  /**
+   * This exceeds the idle timeouts of load balancers, so they never reuse a connection that the node closed.
+   */
   keepAliveTimeoutMs: 75_000,
   /** A request body must make progress at least this often. */
   bodyIdleMs: 10_000,
-  /** An answer of which its client takes nothing for so long is given up, with the connection. */
+  /** If a client reads nothing of a response for this long, the node closes the connection. */
   answerIdleMs: 30_000,
   cleanStopMs: 10_000,
-  /** Rows that were read lately. */
+  /** The default size of the row cache. */
   cacheBytes: 64 * MIB,
   membersMax: 1_000,
-  /** Addresses of nodes that were members once. */
+  /** The most addresses of former members that a node remembers. */
   formerUrlsMax: 16,
 } as const;
 

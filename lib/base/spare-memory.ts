@@ -1,18 +1,18 @@
 /**
- * Buffers for large values that are used again. V8 collects its whole heap whenever some dozen megabytes of
- * new ones have been made.
+ * A pool of buffers for large values. Reusing them avoids the full garbage collection that V8 runs after
+ * every few dozen megabytes of new buffers.
  */
 export class SpareMemory {
   readonly #bytesMax: number;
   readonly #spare: Buffer[] = [];
   #spareBytes = 0;
 
-  /** @param bytesMax what it keeps at most. */
+  /** @param bytesMax the most memory that the pool keeps. */
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
-  /** From `bytes` up to twice as many, with anything in them. */
+  /** Returns an uninitialised buffer of at least `bytes`, and at most twice that size. */
   take(bytes: number): Buffer {
     const index = this.#spare.findLastIndex(({ length }) => length >= bytes && length <= 2 * bytes);
     if (index === -1) return Buffer.allocUnsafeSlow(bytes);
@@ -21,7 +21,7 @@ export class SpareMemory {
     return memory;
   }
 
-  /** Nobody may read or write there any more. The oldest ones make room. */
+  /** Returns a buffer to the pool; the caller must not use it again. A full pool drops its oldest buffers. */
   give(memory: Buffer): void {
     if (memory.length > this.#bytesMax) return;
     this.#spare.push(memory);
@@ -32,5 +32,5 @@ export class SpareMemory {
   }
 }
 
-/** They are looked through one by one. */
+/** The pool is searched linearly, so it keeps only this many buffers. */
 const COUNT_MAX = 128;

@@ -1,15 +1,15 @@
 import { crc32 } from 'node:zlib';
 
-/** Above it, calling into the runtime costs less than going character by character. */
+/** Longer texts are hashed by native code, which then costs less than a loop over the characters. */
 const SHORT_LENGTH_MAX = 64;
-/** UTF-8 of more bytes always has more than `SHORT_LENGTH_MAX` characters. */
+/** UTF-8 text of more bytes than this always has more than `SHORT_LENGTH_MAX` characters. */
 export const SHORT_TEXT_BYTES_MAX = 3 * SHORT_LENGTH_MAX;
 const MULTIPLIER = 0x9e3779b1;
 
 /**
- * Neighbours have neighbouring numbers: `scatter` comes last. The digests of all nodes are made of it, so it
- * stays as it is.
- * @param text a long one may come as UTF-8, which gives the same number.
+ * Mixes a text into a hash. Similar texts give similar results, so finish with `scatter`. Nodes of different
+ * releases compare digests built on this function, so it must never change.
+ * @param text a long text may be passed as UTF-8, which gives the same result.
  */
 export function mixText(seed: number, text: string | Uint8Array): number {
   if (typeof text !== 'string' || text.length > SHORT_LENGTH_MAX) return mixNumber(seed, crc32(text));

@@ -10,7 +10,7 @@ export function decodeUtf8(bytes: Buffer): Utf8Decoded {
     : { ok: false, index: firstInvalidIndex(bytes) };
 }
 
-/** Undefined where all of it is UTF-8. */
+/** Returns the index of the first byte that is not valid UTF-8, or undefined if all are valid. */
 export function firstNoUtf8(bytes: Buffer): number | undefined {
   return isUtf8(bytes) ? undefined : firstInvalidIndex(bytes);
 }
@@ -32,7 +32,7 @@ function firstInvalidIndex(bytes: Buffer): number {
   return index;
 }
 
-/** 0 for bytes that begin no sequence. */
+/** Returns the length of the sequence that this byte starts, or 0 if it can't start one. */
 function sequenceLength(lead: number): number {
   if (lead < 0x80) return 1;
   if (lead < 0xc2) return 0;
@@ -41,7 +41,10 @@ function sequenceLength(lead: number): number {
   return lead < 0xf5 ? 4 : 0;
 }
 
-/** Narrower than usual where it keeps out overlong forms, surrogates and what lies beyond U+10FFFF. */
+/**
+ * Returns the valid range of a second byte, which excludes overlong forms, surrogates and values above
+ * U+10FFFF.
+ */
 function secondByteRange(lead: number): readonly [number, number] {
   if (lead === 0xe0) return [0xa0, 0xbf];
   if (lead === 0xed) return [0x80, 0x9f];

@@ -1,6 +1,7 @@
 /**
- * The files of the console, by their paths below `/console/`: its page, and the modules that it imports. In a
- * checkout they lose their types here, so there is nothing to build. No request ever names a file to read.
+ * Loads the web console's page and the modules that it imports, keyed by their paths below `/console/`. In a
+ * checkout the types are stripped here, so no build step is needed. A request can never choose a file to
+ * read.
  */
 import { readFile } from 'node:fs/promises';
 import { createRequire, stripTypeScriptTypes } from 'node:module';
@@ -20,7 +21,7 @@ export async function readConsoleFiles(): Promise<ReadonlyMap<string, string>> {
     ['uplot.css', await ofUplot('uPlot.min.css')],
     ['uplot.js', await ofUplot('uPlot.esm.js')],
   ]);
-  // It grows while the loop runs.
+  // The loop adds each imported module to this set, and so visits it too.
   const modules = new Set(['client/console/main']);
   for (const name of modules) {
     const source = IS_CHECKOUT ? stripTypeScriptTypes(await own(`${name}.ts`)) : await own(`${name}.js`);

@@ -3,7 +3,9 @@ import type { Disk } from './disk/disk.ts';
 import type { Random } from './random.ts';
 import type { Transport } from './network/transport.ts';
 
-/** The outside world of one node. Replace these four and a cluster runs from one seed. */
+/**
+ * A node's access to the outside world. The simulation replaces all four parts to run a cluster from a seed.
+ */
 export interface Environment {
   readonly clock: Clock;
   readonly disk: Disk;

@@ -1,7 +1,7 @@
-/** Chance, as the rest of the program may see it. */
+/** The only source of randomness for a node, so that the simulation can seed it. */
 export interface Random {
   bytes(count: number): Buffer;
-  /** Uniform in [0, 1). */
+  /** Returns a uniformly distributed number in [0, 1). */
   uniform(): number;
 }
 

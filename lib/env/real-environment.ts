@@ -7,11 +7,11 @@ import type { TlsCredentials } from './network/tls-credentials.ts';
 
 export interface RealEnvironmentOptions {
   readonly connectTimeoutMs?: number;
-  /** See `RealTransportOptions`. */
+  /** Returns the TLS credentials for outgoing connections: see `RealTransportOptions`. */
   readonly tls?: () => TlsCredentials;
 }
 
-/** The machine this process runs on. Whoever makes it closes its transport. */
+/** Creates the environment of the real machine. The caller must close its transport. */
 export function createRealEnvironment(options: RealEnvironmentOptions = {}): Environment {
   const clock = new RealClock();
   return {

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import type { Random } from './random.ts';
 
 export class RealRandom implements Random {
-  /** From the system's cryptographic source: ids of clusters and epochs must never meet again. */
+  /** Uses the system's cryptographic source, because cluster and epoch ids must never collide. */
   bytes(count: number): Buffer {
     return randomBytes(count);
   }

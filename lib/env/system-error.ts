@@ -1,6 +1,6 @@
 /**
- * What the system said, in words that name the file. Node's own errors of calls on a descriptor are
- * just `EIO: i/o error, write`.
+ * Turns system errors into messages that name the file. For a call on a descriptor, Node only says
+ * `EIO: i/o error, write`.
  */
 import { constants } from 'node:os';
 import { DiskFullError } from '../base/errors.ts';
@@ -23,8 +23,8 @@ export class SystemError extends Error {
 }
 
 /**
- * `action` completes "can not …": `open for writing`.
- * @returns DiskFullError for ENOSPC and EDQUOT, else a SystemError.
+ * Wraps a system error in the message "can not <action> <path>: <reason>".
+ * @returns a DiskFullError for ENOSPC and EDQUOT, otherwise a SystemError.
  */
 export function describeSystemError(cause: NodeJS.ErrnoException, action: string, path: string): Error {
   if (isOutOfSpace(cause)) {
@@ -34,8 +34,8 @@ export function describeSystemError(cause: NodeJS.ErrnoException, action: string
 }
 
 /**
- * As describeSystemError, but never a DiskFullError: when a sync fails, whatever it says, the kernel has
- * dropped data that was written before. That does not get better when space comes back.
+ * Works like `describeSystemError`, but never returns a DiskFullError. After any failed sync the kernel has
+ * dropped written data, so a retry is unsafe even when space is free again.
  */
 export function describeSyncError(cause: NodeJS.ErrnoException, path: string): Error {
   return new SystemError(`can not sync ${path}: ${reasonOf(cause)}`, cause, path);
@@ -51,7 +51,7 @@ export function systemCodeOf({ code, errno }: NodeJS.ErrnoException): string | u
   return errno === -constants.errno.EDQUOT ? 'EDQUOT' : code;
 }
 
-/** Also for errors that come from Node without a description. */
+/** Returns whether a raw error from Node means a full disk or an exhausted quota. */
 export function isOutOfSpace(error: NodeJS.ErrnoException): boolean {
   const code = systemCodeOf(error);
   return code === 'ENOSPC' || code === 'EDQUOT';

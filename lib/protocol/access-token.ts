@@ -1,6 +1,6 @@
-/** Who may do what on a node that has tokens. */
+/** The scopes of access tokens, and which scope includes which. */
 
-/** From the one that may do most; `shiplog token new` makes them in this order. */
+/** The scopes, most powerful first. `shiplog token new` creates tokens in this order. */
 export const SCOPES = ['admin', 'replication', 'client-write', 'client-read', 'monitor'] as const;
 export type Scope = (typeof SCOPES)[number];
 
@@ -10,8 +10,7 @@ export interface AccessToken {
 }
 
 /**
- * Nodes read each other's status; whoever writes reads what was written. Whoever reads keys may know how the
- * node is.
+ * The scopes that each scope includes. Peers and writers may also read, and readers may also see the status.
  */
 const INCLUDED: Readonly<Record<Scope, readonly Scope[]>> = {
   admin: SCOPES,

@@ -1,17 +1,13 @@
 /**
- * What a node's table was at one LSN, in a few bytes: equal on two nodes where their tables are, and else
- * hardly ever.
+ * A short digest of a node's table at one LSN. Equal tables have equal digests, and collisions are very rare.
  */
 export interface DigestPoint {
   readonly lsn: number;
-  /** 12 hex digits. */
+  /** The digest as 12 hex digits. */
   readonly digest: string;
 }
 
-/**
- * What was found about a table, and at which LSN: the last one where it is sound, the first one where it is
- * not.
- */
+/** The result of checking a table. `lsn` is the last sound position, or the first damaged one. */
 export interface TableFinding {
   readonly isSound: boolean;
   readonly lsn: number;

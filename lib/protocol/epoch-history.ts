@@ -1,16 +1,19 @@
 /**
- * The epoch history says which epoch owns which LSNs. It is never trimmed, it travels in the log
- * (epoch-begin records), in the store and in every snapshot, and it alone decides where two
- * histories part (Kafka's KIP-101 and KIP-279 tell what happens when a watermark decides instead).
+ * The epoch history says which epoch owns which LSNs. It is never trimmed, and is stored in the log (as
+ * epoch-begin records), in the store and in every snapshot. It alone decides where two logs diverge; Kafka's
+ * KIP-101 and KIP-279 show what goes wrong if a watermark decides instead.
  */
 import { assert } from '../base/errors.ts';
 import { isId } from '../base/id.ts';
 import { type Position, POSITION_ZERO, epochTagOf } from './position.ts';
 
-/** Names one reign of one primary. Numbers can collide (two promotions at once); ids can't. */
+/**
+ * Identifies one term of one primary. Two concurrent promotions can pick the same number, but not the same
+ * id.
+ */
 export interface EpochRef {
   readonly number: number;
-  /** 128 random bits as 32 hex digits. */
+  /** The epoch's id: 128 random bits as 32 hex digits. */
   readonly id: string;
 }
 
@@ -20,12 +23,12 @@ export function isEpochRef(value: unknown): value is EpochRef {
 }
 
 /**
- * Each promotion takes the next number, also one that came to nothing. A number that is far beyond is made
- * up: after the highest that can be written no epoch could begin, and nobody be promoted, ever again.
+ * The largest plausible jump in epoch numbers. Each promotion attempt uses only one number. A forged huge
+ * number could exhaust the range, and then no node could ever be promoted again.
  */
 const EPOCH_LEAP_MAX = 1_000_000;
 
-/** Can a node that knows of epoch `knownNumber` believe that there is an epoch `number`? */
+/** Returns whether epoch `number` is plausible to a node whose latest known epoch is `knownNumber`. */
 export function isWithinReach(number: number, knownNumber: number): boolean {
   return number <= knownNumber + EPOCH_LEAP_MAX;
 }
@@ -35,7 +38,7 @@ export interface Epoch extends EpochRef {
   readonly firstLsn: number;
   /** Last LSN of the epoch, or null while it is open. */
   readonly lastLsn: number | null;
-  /** Chain at the end of the epoch, or null while it is open. */
+  /** The chain (rolling checksum) at the end of the epoch, or null while the epoch is open. */
   readonly endChain: number | null;
 }
 
@@ -50,7 +53,7 @@ export class EpochHistory {
   static readonly EMPTY = new EpochHistory([]);
 
   readonly epochs: readonly Epoch[];
-  /** Of each epoch: positions are made all the time, mostly of the last one. */
+  /** The tag of each epoch, precomputed because positions are built for every request. */
   readonly #tags: readonly string[];
 
   constructor(epochs: readonly Epoch[]) {
@@ -84,7 +87,7 @@ export class EpochHistory {
     return this.epochs[this.#indexAt(lsn)];
   }
 
-  /** -1 where no epoch has it. */
+  /** Returns the index of the epoch that contains `lsn`, or -1. */
   #indexAt(lsn: number): number {
     // Almost every question is about the current epoch, so look from the end.
     for (let index = this.epochs.length - 1; index >= 0; index -= 1) {
@@ -104,7 +107,7 @@ export class EpochHistory {
     return { epochNumber: this.epochs[index]!.number, epochTag: this.#tags[index]!, lsn };
   }
 
-  /** True where `position` lies in this history (or is the zero position). */
+  /** Returns true if `position` lies in this history, or is the zero position. */
   contains(position: Position): boolean {
     if (position.lsn === 0) return true;
     const epoch = this.epochAt(position.lsn);

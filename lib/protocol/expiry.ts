@@ -1,18 +1,20 @@
-/** What requests say of a key's deadline, and what becomes of it. */
+/** Parses the TTLs and deadlines that requests give for keys. */
 import { parseDuration } from '../base/duration.ts';
 import { ShiplogError, unexpectedText } from '../base/errors.ts';
 import { kindOf } from './json-document.ts';
 
-/** `keep`: the deadline that the key has. Without any, a write makes its key permanent. */
+/**
+ * A time to live, or `keep` to retain the key's deadline. A write without an expiry makes its key permanent.
+ */
 export type Expiry = { readonly ttlMs: number } | 'keep';
 
-/** A century: what is later is a mistake, and a date beyond year 9999 no clock can show. */
+/** A TTL above a century is a mistake, and could give a date beyond the year 9999. */
 const TTL_MS_MAX = 100 * 365 * 86_400_000;
 const EXPECTED = 'a duration like 500ms, 30s, 5min, 1.5h or 7d, or keep, or never';
 
 /**
- * Of a parameter `ttl`; undefined = never.
- * @param name for messages.
+ * Parses a `ttl` parameter. Returns undefined for `never`.
+ * @param name names the parameter in error messages.
  * @throws ShiplogError `bad-request`.
  */
 export function parseTtl(name: string, text: string): Expiry | undefined {
@@ -27,7 +29,7 @@ export function parseTtl(name: string, text: string): Expiry | undefined {
 }
 
 /**
- * Of a field `expires`, in ms since 1970.
+ * Parses an `expires` field into ms since 1970.
  * @throws ShiplogError `bad-request`.
  */
 export function parseDeadline(name: string, value: unknown): number {
@@ -42,5 +44,5 @@ export function parseDeadline(name: string, value: unknown): number {
   return ms;
 }
 
-/** Without a zone, a time would be another one on every machine. */
+/** The zone is required, because a local time would mean a different moment on each machine. */
 const ISO_TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)$/;

@@ -3,11 +3,11 @@
  *
  *   {"type":"header","format":1,"clusterId":"…","position":"1.c04d-42","keys":2}
  *   {"key":"a","value":"1"}                  in the order of the keys' bytes
- *   {"key":"b","value":"2"}                  protocol/row.ts tells what a line may have
+ *   {"key":"b","value":"2"}                  protocol/row.ts defines the fields
  *   {"type":"footer","count":2,"position":"1.c04d-42"}
  *
- * Without its last line it is not all. Where it is broken off, the last line is `{"type":"failed", …}`, or a
- * piece of one.
+ * An export without its footer is incomplete. An aborted export ends with `{"type":"failed", …}` or a partial
+ * line.
  */
 import { KIB } from '../base/limits.ts';
 import { type RowContent, type RowDocument, documentOf } from './row.ts';
@@ -18,16 +18,16 @@ export interface ExportHeader {
   readonly type: 'header';
   readonly format: number;
   readonly clusterId: string;
-  /** Of the whole content. */
+  /** The position of the table state that was exported. */
   readonly position: string;
-  /** In the whole table, also where `prefix` leaves only some of them. */
+  /** The number of keys in the whole table, even if `prefix` selects only some. */
   readonly keys: number;
   readonly prefix?: string;
 }
 
 export interface ExportFooter {
   readonly type: 'footer';
-  /** Lines between header and footer. */
+  /** The number of rows between the header and the footer. */
   readonly count: number;
   readonly position: string;
 }
@@ -38,12 +38,12 @@ export interface ExportFailure {
   readonly message: string;
 }
 
-/** Lines are gathered up to this; a single one may be longer. */
+/** Lines are collected into chunks of about this length. A single line may be longer. */
 const CHUNK_LENGTH = 64 * KIB;
 
 /**
- * The document from its header to its footer, in chunks of whole lines. Where the rows break off, all that
- * came before is given first.
+ * Yields the export from header to footer, in chunks of whole lines. If reading the rows fails, it yields the
+ * lines collected so far and then throws.
  */
 export async function* exportChunks(
   header: Omit<ExportHeader, 'type' | 'format'>,

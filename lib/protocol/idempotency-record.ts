@@ -1,7 +1,7 @@
 /**
- * The first answer to a request that bears an idempotency key, as the log and the table keep it: a repeat
- * gets it again. LSNs are counted back from the answer's own, which stands behind what the request has
- * written.
+ * An idempotency record stores the outcome of a request with an idempotency key, so that a retry gets the
+ * same response. The record follows the request's writes in the log, so their LSNs can be counted back from
+ * its own. The outcome is one of:
  *
  *   ''                                  a put or a delete, written
  *   {"count":"5"}                       an increment, written
@@ -12,11 +12,11 @@
  */
 import type { AnswerOperation } from './operation.ts';
 
-/** A request that may come again. */
+/** Identifies a request that has an idempotency key, and may therefore be retried. */
 export type IdempotentRequest = Pick<AnswerOperation, 'requestId' | 'fingerprint'>;
 
 export interface IdempotencyRecord extends Omit<AnswerOperation, 'kind' | 'requestId'> {
-  /** Of the answer itself. */
+  /** The LSN of the record itself. */
   readonly lsn: number;
 }
 

@@ -1,7 +1,4 @@
-/**
- * Counters: a value that is a whole number, written in decimal, can be added to. The log gets the result as a
- * put.
- */
+/** Counters: a value that is a decimal integer can be incremented. The log records the result as a put. */
 import { type ErrorCode, isShiplogError, unexpectedText } from '../base/errors.ts';
 import { parseTtl } from './expiry.ts';
 import type { PutOperation } from './operation.ts';
@@ -10,17 +7,17 @@ import type { RowContent } from './row.ts';
 export interface Increment {
   readonly kind: 'increment';
   readonly key: string;
-  /** May be negative. */
+  /** The amount to add. It may be negative. */
   readonly by: bigint;
-  /** An increment beyond it is refused; a decrement never is. */
+  /** An increment that would exceed this limit is refused. A decrement is never refused. */
   readonly max?: bigint | undefined;
-  /** How long the key lives, where this makes it: later increments leave its deadline. */
+  /** The TTL of the key if this increment creates it. Later increments keep the deadline. */
   readonly ttlMs?: number | undefined;
-  /** As `ttlMs`, but a counter that has no deadline also starts again from 0, and gets one. */
+  /** Works like `ttlMs`, but also resets a counter without a deadline to 0 and gives it one. */
   readonly windowMs?: number | undefined;
 }
 
-/** Why a counter stays as it is. */
+/** The reason why an increment was refused. */
 export interface CountRefusal {
   readonly code: Extract<ErrorCode, 'not-a-number' | 'out-of-range' | 'limit-reached'>;
   readonly message: string;
@@ -29,10 +26,10 @@ export interface CountRefusal {
 
 const COUNT_MAX = 2n ** 63n - 1n;
 export const COUNT_EXPECTED = 'a whole number from -9223372036854775807 to 9223372036854775807';
-/** The longest that there is. */
+/** The longest text that a counter can have. */
 export const LONGEST_COUNT = String(-COUNT_MAX);
 
-/** @returns undefined where the text is no number as this program writes them, or out of range. */
+/** Returns undefined unless the text is a canonical decimal integer within the range of counters. */
 export function parseCount(text: string): bigint | undefined {
   if (text.length > LONGEST_COUNT.length || !NUMBER.test(text)) return undefined;
   const count = BigInt(text);
@@ -42,8 +39,8 @@ export function parseCount(text: string): bigint | undefined {
 export const WINDOW_EXPECTED = 'a duration from 1ms to 36500d, like 30s, 5min or 7d';
 
 /**
- * Reads the length of a window, in ms.
- * @param name for the message.
+ * Parses the length of a counter's window into ms.
+ * @param name names the parameter in error messages.
  * @throws ShiplogError `bad-request`.
  */
 export function parseWindow(name: string, text: string): number {
@@ -57,7 +54,10 @@ export function parseWindow(name: string, text: string): number {
   throw unexpectedText(name, text, WINDOW_EXPECTED);
 }
 
-/** @param present what the key holds; undefined where there is no such key: it counts from 0. */
+/**
+ * Computes the put that an increment results in, or the reason for refusing it.
+ * @param present the key's current row. A missing key counts from 0.
+ */
 export function incremented(
   { key, by, max, ttlMs, windowMs }: Increment,
   present: RowContent | undefined,

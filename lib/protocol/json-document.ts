@@ -1,4 +1,4 @@
-/** JSON that clients send: objects of a known shape, and nothing else. */
+/** Parses and validates the JSON bodies that clients send. */
 import { ShiplogError } from '../base/errors.ts';
 import { KIB, LIMITS } from '../base/limits.ts';
 import { decodeUtf8 } from '../base/utf8.ts';
@@ -7,19 +7,19 @@ export type JsonObject = Readonly<Record<string, unknown>>;
 
 const SHAPE_CHECK_BYTES_MIN = 4 * KIB;
 
-/** What a document has at most. */
+/** Limits on the structure of a JSON document. */
 export interface DocumentShape {
-  /** Levels of nesting. */
+  /** The deepest level of nesting. */
   readonly depthMax: number;
-  /** Fields and elements, all together. */
+  /** The total number of object fields and array elements. */
   readonly entriesMax: number;
 }
 
 /**
- * Reads a document that has to be an object. `what` names it in messages.
- * @param shape What has more fields is refused before it is built: a few megabytes of brackets would become
- * hundreds of megabytes of objects. What lies deeper comes out empty, so that whoever expects a string there
- * can say so. A short document can't hold enough of either to be worth a look.
+ * Parses a JSON document that must be an object. `what` names it in error messages.
+ * @param shape limits the document before it is parsed, because a few megabytes of brackets would become
+ * hundreds of megabytes of objects. Too many entries are refused. Values nested too deeply are emptied, so
+ * that the caller can still report their wrong type. Short documents skip this check.
  * @throws ShiplogError `bad-utf8`, `bad-json`.
  */
 export function parseJsonObject(bytes: Buffer, what: string, shape: DocumentShape): JsonObject {
@@ -64,7 +64,7 @@ export function checkFields(object: JsonObject, known: readonly string[], what: 
 }
 
 /**
- * A value that came as a JSON string.
+ * Validates a value from a JSON body, and returns it as a string.
  * @throws ShiplogError `bad-request`, `bad-utf8`, `value-too-large`.
  */
 export function checkValue(value: unknown, where: string): string {
@@ -83,8 +83,8 @@ export function checkValue(value: unknown, where: string): string {
 }
 
 /**
- * A key that came as a JSON string.
- * @param where the field, for messages.
+ * Validates a key from a JSON body, and returns it as a string.
+ * @param where names the field in error messages.
  * @throws ShiplogError `bad-key`.
  */
 export function checkKey(key: unknown, where: string): string {
@@ -115,7 +115,7 @@ export function valueTooLarge(got: string): ShiplogError {
   );
 }
 
-/** For messages. */
+/** Describes the type of a JSON value for an error message, such as "an array". */
 export function kindOf(parsed: unknown): string {
   if (parsed === undefined) return 'missing';
   if (parsed === null) return 'null';
@@ -123,7 +123,7 @@ export function kindOf(parsed: unknown): string {
   return typeof parsed === 'object' ? 'an object' : `a ${typeof parsed}`;
 }
 
-/** The parser's words without the text around the place, which may be long, and may be secret. */
+/** Returns the JSON parser's message without its quote of the input, which may be long or secret. */
 export function complaintOf(error: unknown): string {
   return (error as Error).message.replace(/, "?\.{0,3}"[^]* is not valid JSON$/, '').slice(0, 200);
 }
@@ -136,19 +136,19 @@ const CLOSING_BRACKET = 0x5d;
 const OPENING_BRACE = 0x7b;
 const CLOSING_BRACE = 0x7d;
 /**
- * For each field or element, beside what stands between quotation marks: a number or a gap of a hundred
- * megabytes would keep everybody waiting.
+ * The bytes outside strings that are allowed per entry. Parsing 100 MB of digits or white space would block
+ * the event loop.
  */
 const LOOSE_BYTES_PER_ENTRY = 128;
 /**
- * What is looked at byte by byte before the next quotation mark is searched for: a search for each takes
- * longer where they are close.
+ * This many bytes of a string are scanned in a loop before `indexOf` is used, which is slower for short
+ * strings.
  */
 const NEAR_BYTES = 64;
 
 /**
- * The document without what lies too deep; undefined where it has too much else. What is no JSON at all may
- * be judged either way: the parser has the last word.
+ * Returns the document with too deeply nested values emptied, or undefined if it exceeds the other limits.
+ * Invalid JSON may pass, because the parser rejects it afterwards.
  */
 function withinShape(bytes: Buffer, { depthMax, entriesMax }: DocumentShape): Buffer | undefined {
   const kept: Buffer[] = [];
@@ -180,7 +180,7 @@ function withinShape(bytes: Buffer, { depthMax, entriesMax }: DocumentShape): Bu
   return kept.length === 0 ? bytes : Buffer.concat([...kept, bytes.subarray(keptFrom)]);
 }
 
-/** Index of the bracket that closes the one at `start`, or of the end. */
+/** Returns the index of the bracket that closes the one at `start`, or the length if there is none. */
 function endOfNested(bytes: Buffer, start: number): number {
   let depth = 0;
   for (let index = start; index < bytes.length; index += 1) {
@@ -193,14 +193,14 @@ function endOfNested(bytes: Buffer, start: number): number {
   return bytes.length;
 }
 
-/** Index of the quote that ends the string which begins at `start`, or of the end. */
+/** Returns the index of the quote that closes the string at `start`, or the length if there is none. */
 function endOfString(bytes: Buffer, start: number): number {
   let index = start + 1;
   for (;;) {
     for (const nearIndex = Math.min(index + NEAR_BYTES, bytes.length); index < nearIndex; index += 1) {
       const byte = bytes[index];
       if (byte === QUOTE) return index;
-      // What it escapes is no end.
+      // Skip the escaped character, which may be a quote.
       if (byte === BACKSLASH) index += 1;
     }
     const quote = bytes.indexOf(QUOTE, index);

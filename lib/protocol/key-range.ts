@@ -1,32 +1,31 @@
-/** Which keys a listing is of. Keys are ordered by their bytes, and a range is one stretch of that order. */
+/** Selects the keys of a listing. Keys are ordered by their UTF-8 bytes. */
 export interface KeyRange {
-  /** Only keys that begin with it. */
+  /** Only keys that start with this prefix are selected. */
   readonly prefix?: string;
-  /** The first key that is meant; the same whatever the direction. */
+  /** The inclusive lower bound, also in a reverse listing. */
   readonly from?: string;
-  /** The first key that is not meant any more. */
+  /** The exclusive upper bound. */
   readonly before?: string;
 }
 
-/** Where a page begins: after the last key of the page before, in the direction of travel. */
+/** The range of one page. `after` is the last key of the previous page, in the listing's direction. */
 export interface PageRange extends KeyRange {
   readonly after?: string;
   readonly isReverse?: boolean;
-  /** Keys that go on with it behind the prefix are folded into one entry, which ends with it. */
+  /** Keys that contain this delimiter after the prefix are folded into one entry, which ends with it. */
   readonly delimiter?: string;
 }
 
-/**
- * What is told of a key. Keys alone stand side by side in their index; the rest stands wherever the key was
- * first written.
- */
+/** How much a listing returns for each key. `key` is cheapest, because it reads only the index. */
 export type KeyDetail = 'key' | 'position' | 'value';
 
-/** UTF-8, or bytes that no UTF-8 text can hold: those stand behind or before all keys that begin alike. */
+/**
+ * A key range as bytes. A bound may be invalid UTF-8, so that it sorts after all keys with a given prefix.
+ */
 export interface KeyBounds {
-  /** The first one that is meant. */
+  /** The inclusive lower bound. */
   readonly low: Uint8Array;
-  /** The first one that is not. */
+  /** The exclusive upper bound. */
   readonly high: Uint8Array;
 }
 
@@ -51,14 +50,14 @@ export function boundsOf({
   };
 }
 
-/** What a key is folded into; undefined where it stands for itself. */
+/** Returns the common prefix into which a key is folded, or undefined if the key is listed by itself. */
 export function foldedKey(key: string, prefix: string, delimiter: string | undefined): string | undefined {
   if (delimiter === undefined || !key.startsWith(prefix)) return undefined;
   const index = key.indexOf(delimiter, prefix.length);
   return index === -1 ? undefined : key.slice(0, index + delimiter.length);
 }
 
-/** Behind all keys that begin with `text`, and before all others that follow. */
+/** Returns a bound that sorts directly after all keys that start with `text`. */
 export function behindAll(text: string): Buffer {
   return Buffer.concat([Buffer.from(text), NEVER_IN_UTF8]);
 }

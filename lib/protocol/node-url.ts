@@ -1,4 +1,4 @@
-/** The address of a node, without a trailing slash; undefined where the text is none. */
+/** Normalises a node's URL to its origin. Returns undefined unless the text is a plain http(s) origin. */
 export function parseNodeUrl(text: string): string | undefined {
   if (!URL.canParse(text)) return undefined;
   const url = new URL(text);

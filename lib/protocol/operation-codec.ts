@@ -1,7 +1,6 @@
 /**
- * Operations as bytes: the payload of a frame, in the log, between nodes and in memory. lib/storage/wal/FORMAT.md
- * draws them. On their way from a request to the table they stay bytes; objects are made of them only where
- * somebody looks at them.
+ * Encodes and decodes operations as the payload of a frame; lib/storage/wal/FORMAT.md shows the layout. The
+ * log, replication and the pending rows all use this form, and decode it to objects only on demand.
  */
 import { isUtf8 } from 'node:buffer';
 import { assert, unreachable } from '../base/errors.ts';
@@ -73,13 +72,13 @@ export function encodedSize(operation: Operation): number {
   }
 }
 
-/** Puts without conditions and deadlines, as the log will hold them. */
+/** Unconditional puts without deadlines, already encoded as a log payload. */
 export interface EncodedPuts {
   readonly payload: Buffer;
   readonly operationCount: number;
 }
 
-/** A payload of operations, one after another. */
+/** Encodes operations back to back into a new payload. */
 export function encodeOperations(operations: readonly Operation[]): Buffer {
   const payload = Buffer.allocUnsafe(
     operations.reduce((size, operation) => size + encodedSize(operation), 0),
@@ -160,11 +159,11 @@ export function encodeOperation(operation: Operation, target: Buffer, offset: nu
   }
 }
 
-/** Some bytes of a larger buffer. */
+/** A range of bytes within a larger buffer. */
 export interface ByteRange {
   readonly bytes: Buffer;
   readonly start: number;
-  /** Exclusive. */
+  /** The offset just after the last byte. */
   readonly end: number;
 }
 
@@ -184,8 +183,8 @@ export function encodedPutSize(key: ByteRange, value: ByteRange, expiresAtMs: nu
 }
 
 /**
- * Writes a put of a key and a value that are there as UTF-8 already, as `encodeOperation` would.
- * @returns the offset after it.
+ * Works like `encodeOperation` for a put whose key and value are UTF-8 bytes already.
+ * @returns the offset after the put.
  */
 export function encodePut(
   key: ByteRange,
@@ -212,7 +211,7 @@ export function encodePut(
   return keyStart + keyBytes + valueBytes;
 }
 
-/** For a put without a deadline whose key and value stand behind the header already. */
+/** Writes only the header of a put without a deadline. Its key and value must already follow in `target`. */
 export function encodePutHeader(target: Buffer, offset: number, keyBytes: number, valueBytes: number): void {
   encodeDataHeader(target, offset, { kind: KIND_PUT, flags: 0, keyBytes, valueBytes });
 }
@@ -239,7 +238,7 @@ function encodeDataHeader(
   target.writeUInt32LE(valueBytes, offset + 4);
 }
 
-/** Above it, calling into the runtime costs less than going byte by byte. */
+/** Above these lengths, a native call is faster than a loop over the bytes. */
 const SHORT_BYTES_MAX = 64;
 const SHORT_TEXT_MAX = 12;
 
@@ -251,7 +250,7 @@ export function copyBytes({ bytes, start, end }: ByteRange, target: Buffer, offs
   for (let from = start, to = offset; from < end; from += 1, to += 1) target[to] = bytes[from]!;
 }
 
-/** @returns the number of bytes. */
+/** Writes text as UTF-8, and returns the number of bytes written. */
 function writeText(text: string, target: Buffer, offset: number): number {
   if (text.length > SHORT_TEXT_MAX) return target.write(text, offset);
   for (let index = 0; index < text.length; index += 1) {
@@ -277,23 +276,26 @@ export class OperationFormatError extends Error {
   }
 }
 
-/** Goes through the operations of a payload, and tells of each where it stands. */
+/**
+ * Iterates over the operations of a payload without decoding them, and exposes the offsets of the current
+ * one.
+ */
 export class OperationCursor {
   #bytes: Buffer;
   #length: number;
   kind = 0;
   flags = 0;
-  /** Where its header begins. */
+  /** The offset of the current operation's header. */
   start = 0;
   keyStart = 0;
-  /** Also the end of the key. */
+  /** The offset of the value, which is also the end of the key. */
   valueStart = 0;
-  /** Also the end of the value, and where the next one begins. */
+  /** The end of the value, which is also the offset of the next operation. */
   end: number;
 
   /**
-   * @param start where an operation begins.
-   * @param end behind the last one.
+   * @param start the offset of the first operation.
+   * @param end the offset just after the last operation.
    */
   constructor(bytes: Buffer, start = 0, end: number = bytes.length) {
     this.#bytes = bytes;
@@ -301,21 +303,22 @@ export class OperationCursor {
     this.end = start;
   }
 
-  /** Continues with the same bytes in another buffer. */
+  /** Switches the cursor to another buffer that holds the same bytes. */
   reset(bytes: Buffer): void {
     this.#bytes = bytes;
     this.#length = bytes.length;
   }
 
-  /** @param offset where an operation begins. */
+  /** Moves the cursor to the operation that starts at `offset`. */
   goTo(offset: number): void {
     this.end = offset;
     this.next();
   }
 
   /**
-   * @returns false behind the last one.
-   * @throws OperationFormatError where one is cut off.
+   * Moves to the next operation.
+   * @returns false after the last operation.
+   * @throws OperationFormatError if the operation is truncated.
    */
   next(): boolean {
     const bytes = this.#bytes;
@@ -347,7 +350,7 @@ export class OperationCursor {
     return (this.flags & FLAG_EXPIRY) === 0 ? null : expiryAt(this.#bytes, this.start);
   }
 
-  /** Whether it deletes a key because that has expired: see `NO_REQUEST`. */
+  /** True for a delete that the primary wrote because the key expired: see `NO_REQUEST`. */
   get isExpiry(): boolean {
     return (
       this.kind === KIND_DELETE &&
@@ -356,27 +359,27 @@ export class OperationCursor {
     );
   }
 
-  /** What a node has to know to take it: see `write-level`. */
+  /** The write level that a node must support to apply this operation: see `write-level.ts`. */
   get writeLevel(): number {
     if (this.isAnswer) return WRITE_KINDS.answers.level;
     return (this.flags & FLAG_EXPIRY) === 0 ? FIRST_WRITE_LEVEL : WRITE_KINDS.expiry.level;
   }
 
-  /** Then the id of the request stands in place of the key, and the rest in place of the value. */
+  /** True for an idempotency record. Its key is the request id; its value is the fingerprint and outcome. */
   get isAnswer(): boolean {
     return this.kind === KIND_ANSWER;
   }
 
-  /** Whether it is a put or a delete: anything else has neither key nor value. */
+  /** True for a put or a delete, the only operations that change rows. */
   get isData(): boolean {
     return this.kind === KIND_PUT || this.kind === KIND_DELETE;
   }
 }
 
 /**
- * Whether a payload is exactly a list of so many operations that this version knows.
- * @returns the control record, if it is one: that is always alone.
- * @throws OperationFormatError: unknown kinds and flags are refused, never guessed.
+ * Checks that a payload consists of exactly `count` valid operations.
+ * @returns the control record, if the payload is one. A control record is always alone.
+ * @throws OperationFormatError also for unknown kinds and flags.
  */
 export function checkOperations(payload: Buffer, count: number): ControlOperation | undefined {
   const cursor = new OperationCursor(payload);
@@ -460,7 +463,7 @@ function checkAnswer(payload: Buffer, { flags, keyStart, valueStart, end }: Oper
   }
 }
 
-/** Of the answer at which the cursor stands. */
+/** Decodes the idempotency record at the cursor. */
 export function decodeAnswer(
   payload: Buffer,
   { keyStart, valueStart, end }: OperationCursor,
@@ -498,7 +501,7 @@ function decodeData(
       ? { kind: 'put' as const, key, value: payload.toString('utf8', valueStart, end) }
       : { kind: 'delete' as const, key }),
     ...((flags & FLAG_EXPIRY) !== 0 && { expiresAtMs: expiryAt(payload, start) }),
-    // It stands right before the key.
+    // The request id directly precedes the key.
     ...((flags & FLAG_REQUEST_ID) !== 0 && { requestId: payload.toString('hex', keyStart - 16, keyStart) }),
   };
 }

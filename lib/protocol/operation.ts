@@ -1,4 +1,4 @@
-/** What the log can say. Everything else about a write (who, when answered) is not history. */
+/** The operations that the log records. It does not record who sent a write or when it was acknowledged. */
 import type { EpochRef, LogPoint } from './epoch-history.ts';
 
 export interface PutOperation {
@@ -14,7 +14,7 @@ export interface PutOperation {
 export interface DeleteOperation {
   readonly kind: 'delete';
   readonly key: string;
-  /** `NO_REQUEST` where the key has expired. */
+  /** `NO_REQUEST` if the primary deleted the key because it expired. */
   readonly requestId?: string;
 }
 
@@ -22,16 +22,16 @@ export interface DeleteOperation {
 export const NO_REQUEST = '0'.repeat(32);
 
 /**
- * The answer to a request that may come again, in the frame of what it has written. Alone where nothing was
- * written.
+ * An idempotency record in the log. It shares a frame with the request's writes, or stands alone if the
+ * request wrote nothing.
  */
 export interface AnswerOperation {
   readonly kind: 'answer';
-  /** Of the request: 32 hex digits, made of its idempotency key. */
+  /** The request's id: 32 hex digits derived from its idempotency key. */
   readonly requestId: string;
-  /** 16 hex digits: another request under the same key has another one. */
+  /** A hash of the request in 16 hex digits. It detects a different request that reuses the key. */
   readonly fingerprint: string;
-  /** As `protocol/idempotency-record` writes it. */
+  /** The request's outcome, in the format that `idempotency-record.ts` describes. */
   readonly outcome: string;
 }
 
@@ -44,21 +44,21 @@ export interface EpochBeginOperation {
   readonly epoch: EpochRef;
   /** The epoch that this one continues, or null for the first of a cluster. */
   readonly parent: EpochRef | null;
-  /** Where the parent ended: the LSN before this record's own, and the chain there. */
+  /** The end of the parent epoch: the LSN just before this record, and the chain at that LSN. */
   readonly parentEnd: LogPoint;
-  /** Operations that a forced promotion was told it may give up; null = unknown, 0 = none. */
+  /** How many operations the operator allowed a forced promotion to lose. Null means an unknown number. */
   readonly acceptedLoss: number | null;
 }
 
 /** The last record of an epoch that was handed over: after it this log takes no write. */
 export interface EpochEndOperation {
   readonly kind: 'epoch-end';
-  /** Node id (32 hex digits) of the one that may open the next epoch. */
+  /** The id of the node that may open the next epoch, as 32 hex digits. */
   readonly targetNodeId: string;
   readonly nextEpoch: EpochRef;
 }
 
-/** What clients can ask for. */
+/** The operations that change rows. */
 export type DataOperation = PutOperation | DeleteOperation;
 export type ControlOperation = EpochBeginOperation | EpochEndOperation;
 export type Operation = DataOperation | AnswerOperation | ControlOperation;
@@ -70,7 +70,7 @@ export interface Batch {
   readonly epochNumber: number;
   /** Wall clock of the primary when the batch was closed, in ms. */
   readonly wallMs: number;
-  /** Chain at the end of the frame. */
+  /** The log's chain (rolling checksum) at the end of this batch. */
   readonly chain: number;
   /** The operations as operation-codec.ts writes them. */
   readonly payload: Buffer;

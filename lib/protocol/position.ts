@@ -19,7 +19,7 @@ export function formatPosition(position: Position): string {
   return `${position.epochNumber}.${position.epochTag}-${position.lsn}`;
 }
 
-/** Returns undefined where the text is not a position: the caller knows how to complain. */
+/** Returns undefined if the text is not a position. The caller reports the error. */
 export function parsePosition(text: string): Position | undefined {
   const match = POSITION_PATTERN.exec(text);
   if (match === null) return undefined;

@@ -1,7 +1,7 @@
 /** Errors as RFC 9457 documents, for both ends of the wire. */
 import { ERROR_KINDS, ShiplogError, isErrorCode } from '../base/errors.ts';
 
-/** One line of JSON. `detail` stands in for the message where that is not for clients. */
+/** Formats an error as one line of JSON. Pass `detail` if clients must not see the error's message. */
 export function problemText(error: ShiplogError, detail: string = error.message): string {
   const { title, status } = ERROR_KINDS[error.code];
   return JSON.stringify({
@@ -15,8 +15,9 @@ export function problemText(error: ShiplogError, detail: string = error.message)
 }
 
 /**
- * The error that a peer answered with; `peer-protocol` where the body is no problem document, or of a
- * code that this version doesn't know, with the `status` in `extra`. `retryAfter` is the header of that name.
+ * Converts a peer's error response into an error. If the body is no problem document or has an unknown code,
+ * the result is `peer-protocol`, with the status in `extra`.
+ * @param retryAfter the response's Retry-After header.
  */
 export function errorFromProblem(status: number, body: Uint8Array, retryAfter?: string): ShiplogError {
   const text = Buffer.from(body).toString('utf8');
@@ -37,7 +38,7 @@ export function errorFromProblem(status: number, body: Uint8Array, retryAfter?: 
       });
     }
   } catch {
-    // Not JSON: some proxy answered, or something that isn't Shiplog. Said below.
+    // The body is not JSON, so a proxy or another program answered. The error below reports that.
   }
   return new ShiplogError(
     'peer-protocol',

@@ -1,46 +1,48 @@
-/** What `POST /promote` is asked, and what it answers while it runs: one JSON document a line. */
+/** The request of `POST /promote`, and the events that it streams back as lines of JSON. */
 import type { EpochRef } from './epoch-history.ts';
 import { ShiplogError } from '../base/errors.ts';
 
 export interface PromoteOptions {
-  /** Override what makes a failover refuse, within `acceptLoss`. */
+  /** If true, the promotion overrides the checks that would refuse a failover, within `acceptLoss`. */
   readonly force: boolean;
   /**
-   * Most operations that may be given up, counted from the highest position that anyone announced. A number
-   * covers none that can't be counted.
+   * The most operations that may be lost, counted from the highest position that any node announced. If the
+   * loss can't be counted, only `unknown` accepts it.
    */
   readonly acceptLoss: number | 'unknown' | null;
-  /** Say what would happen, and do nothing. */
+  /** If true, the node only reports the plan and changes nothing. */
   readonly isDryRun: boolean;
-  /** What somebody agreed to: anything riskier is refused. Absent where any kind will do. */
+  /**
+   * The kind of promotion that the operator confirmed. A riskier kind is refused. If absent, any is allowed.
+   */
   readonly expectKind?: PromotionKind | undefined;
 }
 
-/** In the order of what may be lost: `none`, `switchover`, `failover`, `forced`. */
+/** The kinds by rising risk of data loss are `none`, `switchover`, `failover` and `forced`. */
 export type PromotionKind = 'switchover' | 'failover' | 'forced' | 'none';
 
 export interface PlannedMember {
   readonly nodeId: string;
   readonly name: string;
   readonly url: string;
-  /** Null where it did not answer. */
+  /** The member's role, or null if the member did not respond. */
   readonly role: string | null;
   readonly state: string | null;
   readonly position: string | null;
-  /** Operations that the target has and it lacks (negative: it has more); null where not comparable. */
+  /** How many operations this member is behind the target (negative if ahead). Null if not comparable. */
   readonly behindTarget: number | null;
 }
 
 export interface PromotionPlan {
-  /** `none`: the target is the primary already. */
+  /** The kind is `none` if the target is the primary already. */
   readonly kind: PromotionKind;
   readonly target: PlannedMember;
   readonly primary: PlannedMember | null;
   /** All members, target and primary included. */
   readonly members: readonly PlannedMember[];
-  /** What stands against it; null = nothing that can be seen from here. */
+  /** Why the promotion would be refused, or null if the planning node sees no reason. */
   readonly refusal: PromotionRefusal | null;
-  /** What the operator should know, e.g. which acknowledged writes may be given up. */
+  /** Warnings for the operator, such as which acknowledged writes may be lost. */
   readonly warnings: readonly string[];
 }
 
@@ -49,7 +51,7 @@ export interface PromotionRefusal {
   readonly message: string;
   /** URL of the node that should be promoted instead. */
   readonly betterUrl: string | null;
-  /** Exact command that goes on: on the better node, or with the override. */
+  /** The exact command to try next: a promotion of the better node, or one with an override. */
   readonly command: string | null;
 }
 
@@ -64,7 +66,7 @@ export interface PromotionOutcome {
   readonly position: string;
   readonly nodeId: string;
   readonly url: string;
-  /** Positions that are known to be given up: after the first, through the second. */
+  /** The range of operations that is known to be lost, or null if there is none. */
   readonly lost: {
     readonly afterPosition: string;
     readonly throughPosition: string;

@@ -1,6 +1,6 @@
 /**
- * What clients ask for: operations of the log, and such whose result the primary works out when it carries
- * them out.
+ * The operations that clients request: plain puts and deletes, and derived operations, which the primary
+ * turns into a put when it executes them.
  */
 import { ShiplogError } from '../base/errors.ts';
 import { type Expiry, parseDeadline, parseTtl } from './expiry.ts';
@@ -10,7 +10,7 @@ import { type JsonObject, kindOf } from './json-document.ts';
 import type { DataOperation, PutOperation } from './operation.ts';
 import type { RowContent } from './row.ts';
 
-/** A put whose deadline depends on when it happens, or on the one that its key has. */
+/** A put whose deadline depends on the time of execution, or on the key's current deadline. */
 export interface TimedPut {
   readonly kind: 'timed-put';
   readonly key: string;
@@ -22,7 +22,7 @@ export interface TimedPut {
 export interface Touch {
   readonly kind: 'touch';
   readonly key: string;
-  /** Undefined = never. */
+  /** The new expiry. Undefined makes the key permanent. */
   readonly expiry: Expiry | undefined;
 }
 
@@ -39,7 +39,7 @@ export function isDerived(operation: RequestedOperation): operation is DerivedOp
   return operation.kind !== 'put' && operation.kind !== 'delete';
 }
 
-/** Whether a deadline that this sets gets into the log. */
+/** Returns whether this operation can write a new deadline to the log. */
 export function setsDeadline(operation: RequestedOperation): boolean {
   if (operation.kind === 'put') return operation.expiresAtMs !== undefined;
   if (operation.kind === 'increment') return (operation.ttlMs ?? operation.windowMs) !== undefined;
@@ -51,8 +51,9 @@ export function setsDeadline(operation: RequestedOperation): boolean {
 }
 
 /**
- * @param present what the key holds.
- * @returns the put that the log gets; undefined where there is no key to touch.
+ * Computes the put that a derived operation writes to the log.
+ * @param present returns the key's current row.
+ * @returns the put, a refusal of an increment, or undefined for a touch of a missing key.
  */
 export function derive(
   wanted: DerivedOperation,
@@ -83,12 +84,12 @@ function putOf(
     : { kind: 'put', key, value };
 }
 
-/** By which fields JSON says when a key expires. */
+/** The JSON fields that set a key's expiry. */
 export const EXPIRY_FIELDS = ['ttl', 'expires'] as const;
 
 /**
- * A put of which `fields` say when its key expires.
- * @param where for messages, with a dot behind it.
+ * Builds a put with the expiry from a JSON object's `ttl` or `expires` field.
+ * @param where prefixes the field names in error messages, and ends with a dot.
  * @throws ShiplogError `bad-request`.
  */
 export function putIn(
@@ -119,8 +120,8 @@ export function putIn(
 }
 
 /**
- * An operation that takes about as much room as what is to come of this one; the value of a key that is
- * touched is not known yet.
+ * Returns a placeholder for estimating the encoded size of an operation before it is executed. For a touch it
+ * is too small, because the key's value is not known yet.
  */
 export function standInFor(wanted: RequestedOperation): DataOperation {
   if (!isDerived(wanted)) return wanted;

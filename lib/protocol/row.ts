@@ -1,6 +1,5 @@
 /**
- * What a row of the table is. Whoever stores, copies, compares or prints whole rows does it by what stands
- * here.
+ * Defines a row of the table. All code that stores, copies, compares or prints whole rows uses this file.
  *
  *   field         in the log (storage/wal/FORMAT.md)   column          in exports and salvage files
  *   key           key                          key             "key"
@@ -8,7 +7,7 @@
  *   lsn           its place                    lsn
  *   expiresAtMs   expiry, absent = never       expires_at_ms   "expires":"2026-12-23T10:30:00.000Z", absent = never
  *
- * Bytes of a row have four more homes: protocol/operation-codec (log), storage/table/row-cache (memory),
+ * Four other modules encode a row's fields: protocol/operation-codec (log), storage/table/row-cache (memory),
  * storage/table/table-digest (SHA-256) and storage/sqlite/schema (SQLite).
  */
 import type { PutOperation } from './operation.ts';
@@ -26,20 +25,20 @@ export interface KeyedRow extends StoredRow {
   readonly key: string;
 }
 
-/** On its way into the table, where a long value stays UTF-8: see `mixText`. */
+/** A row that is being written. A long value stays UTF-8 bytes, to save decoding it: see `mixText`. */
 export type WrittenRow = Omit<KeyedRow, 'value'> & { readonly value: string | Uint8Array };
 
-/** The row that a put leaves behind. */
+/** Returns the row that a put creates. */
 export function rowOf({ key, value, expiresAtMs }: PutOperation, lsn: number): KeyedRow {
   return { key, value, lsn, expiresAtMs: expiresAtMs ?? null };
 }
 
-/** For a SELECT that gives a StoredRow. */
+/** The column list of a SELECT that returns a `StoredRow`. */
 export const ROW_FIELDS = 'value, lsn, expires_at_ms AS expiresAtMs';
-/** For a SELECT that gives a KeyedRow. */
+/** The column list of a SELECT that returns a `KeyedRow`. */
 export const KEYED_ROW_FIELDS = `key, ${ROW_FIELDS}`;
 
-/** For an INSERT, in the order of `columnsOf`. */
+/** The columns of an INSERT, in the order of `columnsOf`. */
 export const ROW_COLUMNS = ['key', 'value', 'lsn', 'expires_at_ms'] as const;
 
 export function columnsOf({
@@ -52,21 +51,21 @@ export function columnsOf({
 }
 
 /**
- * A number that is hardly ever the same for two rows, and never 0. Nodes of different releases compare sums
- * of it.
+ * Returns a 32-bit hash of a row that is never 0. Nodes of different releases compare sums of these hashes,
+ * so the function must never change.
  */
 export function digestOfRow({ key, value, lsn, expiresAtMs }: WrittenRow): number {
   const ofLsn = mixNumber(lsn, lsn / 2 ** 32);
   const ofKey = mixNumber(mixText(ofLsn, key), key.length);
   const ofValue = mixText(ofKey, value);
-  // Releases that know no deadlines have the same number for a row without one.
+  // A row without a deadline hashes as it does in releases that have no deadlines.
   const ofAll =
     expiresAtMs === null ? ofValue : mixNumber(mixNumber(ofValue, expiresAtMs), expiresAtMs / 2 ** 32);
-  // Neighbours must not have neighbouring numbers: they are added up.
+  // The hashes are summed, so similar rows must not have similar hashes.
   return scatter(ofAll) || 1;
 }
 
-/** What exports and salvage files say of a row. */
+/** A row as exports and salvage files write it. */
 export interface RowDocument {
   readonly key: string;
   readonly value: string;
@@ -74,14 +73,14 @@ export interface RowDocument {
   readonly expires?: string;
 }
 
-/** Of a row, or of the put that makes one. */
+/** The fields that a row and the put that creates it have in common. */
 export type RowContent = Pick<KeyedRow, 'key' | 'value'> & { readonly expiresAtMs?: number | null };
 
 export function documentOf({ key, value, expiresAtMs }: RowContent): RowDocument {
   return { key, value, ...(typeof expiresAtMs === 'number' && { expires: formatDeadline(expiresAtMs) }) };
 }
 
-/** The last one that a date can name. */
+/** The latest time that a `Date` can represent. */
 const DATE_MS_MAX = 8.64e15;
 
 export function formatDeadline(expiresAtMs: number): string {

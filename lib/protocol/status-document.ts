@@ -4,8 +4,8 @@ import type { EpochHistory, EpochRef } from './epoch-history.ts';
 export type NodeRole = 'primary' | 'replica';
 
 /**
- * Why reads may show less than was answered: a replica is behind, or a primary hears of no replica, and
- * another one may have taken its place.
+ * Why reads may miss acknowledged writes. `behind`: this replica lags. `alone`: this primary has no contact
+ * with any replica, so another node may have replaced it.
  */
 export type StepDoubt = 'behind' | 'alone';
 
@@ -14,9 +14,9 @@ export interface NodeStatus {
   readonly name: string;
   readonly nodeId: string;
   readonly version: string;
-  /** `primary` only where writes are taken, or wait for a handover. */
+  /** The role is `primary` only if the node accepts writes, or holds them during a handover. */
   readonly role: NodeRole;
-  /** One word for what the node is doing: see role/. */
+  /** The state of the node's role machine, as one word. */
   readonly state: string;
   readonly url: string;
   readonly dataDirectory: string;
@@ -30,42 +30,42 @@ export interface NodeStatus {
     readonly applied: string;
     readonly checkpointed: string;
   };
-  /** Do reads here show all that was answered at `ack=step`? */
+  /** True if reads on this node show every write that was acknowledged at `ack=step`. */
   readonly inStep: boolean;
-  /** Why not, or why a primary may have been replaced while it could ask nobody. */
+  /** Why reads on this node may be stale, or null if there is no such doubt. */
   readonly doubt: StepDoubt | null;
   readonly uptimeMs: number;
-  /** On a replica. */
+  /** The connection to the node that this replica follows. Null on a primary. */
   readonly upstream: UpstreamStatus | null;
   readonly members: readonly MemberStatus[];
   readonly followers: readonly FollowerStatus[];
   /** Long work that is under way: bootstrap, snapshot, replay. */
   readonly tasks: readonly TaskStatus[];
-  /** Durable promise to a promotion that has not come to its end. */
+  /** The vote that this node has durably cast for a promotion that has not finished yet. */
   readonly promise: PromiseStatus | null;
-  /** Why this node takes no part any more, until it has rejoined: fenced or diverged. */
+  /** Why this node is fenced or diverged. It then takes no part in the cluster until it has rejoined. */
   readonly fence: FenceStatus | null;
-  /** Is the table what the log made of it? */
+  /** Whether the table's rows match what the log has written. */
   readonly table: TableStatus & { readonly reason: string | null };
-  /** Names of files with operations that a failover left behind, waiting for somebody to decide. */
+  /** The names of salvage files: operations that a failover set aside for an operator to review. */
   readonly salvage: readonly string[];
   readonly log: { readonly segments: number; readonly bytes: number; readonly firstLsn: number };
   readonly disk: DiskStatus;
-  /** Keys that were read and written here since the start. */
+  /** The number of keys read and written on this node since its start. */
   readonly counts: { readonly reads: number; readonly writes: number };
 }
 
 export interface DiskStatus {
-  /** By the table and the log. */
+  /** The bytes that the table and the log use. */
   readonly usedBytes: number;
-  /** Null where the disk has not said. */
+  /** The free disk space, or null if it could not be measured. */
   readonly freeBytes: number | null;
 }
 
 export interface TableStatus {
-  /** `unchecked`: nothing could be compared yet. That is not to say that it is sound. */
+  /** `unchecked` means that no check has finished yet. It does not imply that the table is sound. */
   readonly verdict: 'sound' | 'damaged' | 'unchecked';
-  /** Where it was found: the last position that was sound, the first one that was not. */
+  /** The last position at which the table was sound, or the first at which it was damaged. */
   readonly position: string | null;
 }
 
@@ -77,23 +77,23 @@ export interface PromiseStatus {
 
 export interface FenceStatus {
   /**
-   * `superseded`: another epoch was opened. `conflict`: one with an equal number. `lost-data`: a peer has
-   * more of this node's own epoch. `diverged`: an operator has to decide.
+   * `superseded`: a later epoch exists. `conflict`: another epoch has the same number. `lost-data`: a peer
+   * has more of this node's own epoch. `diverged`: the logs differ, and an operator must decide.
    */
   readonly kind: 'superseded' | 'conflict' | 'lost-data' | 'diverged';
   readonly reason: string;
-  /** The upstream belongs to another cluster: nothing is to be set aside. */
+  /** True if the upstream belongs to another cluster. The node then sets no operations aside. */
   readonly isForeign?: boolean;
 }
 
 export interface UpstreamStatus {
   readonly url: string;
   readonly connected: boolean;
-  /** The primary's durable position, as the last heartbeat told. */
+  /** The primary's durable position according to its last heartbeat. */
   readonly primaryPosition: string | null;
   readonly lagOperations: number | null;
   readonly lagMs: number | null;
-  /** Why this node does not follow, or takes nothing of what comes. */
+  /** Why this replica is not following its upstream, or is refusing what it receives. */
   readonly lastError: string | null;
 }
 
@@ -101,7 +101,7 @@ export interface MemberStatus {
   readonly nodeId: string;
   readonly name: string;
   readonly url: string;
-  /** True once every replica knows it: from then on it counts for acknowledgements. */
+  /** True once every replica knows this member. From then on it counts for acknowledgements. */
   readonly isSettled?: boolean;
 }
 
@@ -109,7 +109,7 @@ export interface FollowerStatus {
   readonly nodeId: string;
   readonly name: string;
   readonly connected: boolean;
-  /** Writes at `ack=step` wait for it. */
+  /** True if writes at `ack=step` wait for this follower. */
   readonly inStep: boolean;
   readonly sent: string;
   readonly durable: string;
@@ -117,7 +117,7 @@ export interface FollowerStatus {
   readonly lagOperations: number;
   readonly lagBytes: number;
   readonly lagMs: number;
-  /** As it says itself. */
+  /** The state of the follower's table, as the follower reports it. */
   readonly table: TableStatus;
 }
 

@@ -1,4 +1,4 @@
-/** Something that happens again and again, and those who wait for the next time. */
+/** A repeating event: `fire` wakes all callers that wait in `next`. See README.md for the related classes. */
 export class Broadcast {
   #waiters = new Set<() => void>();
   readonly #listeners: (() => void)[] = [];
@@ -7,7 +7,7 @@ export class Broadcast {
     return this.#waiters.size;
   }
 
-  /** Calls back every time from now on. */
+  /** Registers a listener that runs on every `fire`. */
   listen(listener: () => void): void {
     this.#listeners.push(listener);
   }
@@ -20,7 +20,7 @@ export class Broadcast {
     for (const wake of waiters) wake();
   }
 
-  /** Resolves the next time; rejects with the signal's reason when aborted first. */
+  /** Resolves at the next `fire`. Rejects with the signal's reason if the signal aborts first. */
   next(signal?: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       if (signal?.aborted === true) {

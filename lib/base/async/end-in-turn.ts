@@ -1,7 +1,6 @@
 /**
- * Ends one thing after the other, also where one of them can't be ended: on a broken disk that is no reason
- * to leave the others open.
- * @throws the first error, once all have had their turn.
+ * Runs shutdown steps in order, and continues after a failure: a broken disk must not leave the rest open.
+ * @throws the first error, after all steps have run.
  */
 export async function endInTurn(ends: readonly (() => unknown)[]): Promise<void> {
   const failures: unknown[] = [];

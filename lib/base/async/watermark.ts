@@ -1,4 +1,4 @@
-/** An LSN that only rises, and those who wait for it. Waiting is event-driven, never polled. */
+/** An LSN that only rises. Callers can wait until it reaches a value, without polling. */
 import { assert } from '../errors.ts';
 
 interface Waiter {
@@ -25,7 +25,7 @@ export class Watermark {
     return this.#waiters.length;
   }
 
-  /** Raises the mark and wakes those whose LSN is reached. */
+  /** Raises the mark and wakes the waiters whose LSN it has reached. */
   advance(lsn: number): void {
     assert(lsn >= this.#lsn, `${this.name} would fall from ${this.#lsn} to ${lsn}`);
     if (lsn === this.#lsn) return;

@@ -2,16 +2,19 @@ import { LIMITS } from '../../base/limits.ts';
 import { type Transport, type TransportRequest, type TransportResponse, readBody } from './transport.ts';
 
 /**
- * A transport whose requests bear an access token. While tokens are replaced, nodes know different ones: each
- * peer is shown the one that it took last, and where it refuses that, the next one.
+ * A transport that adds an access token to each request. During a token rotation, peers know different
+ * tokens. Each peer gets the token that it last accepted, and the next one after a 401.
  */
 export class BearerTransport implements Transport {
   readonly #transport: Transport;
   readonly #tokens: () => readonly string[];
-  /** By peer, how often it has refused one. */
+  /** The number of 401 responses from each peer, which selects the token to send. */
   readonly #refusals = new Map<string, number>();
 
-  /** `tokens` is asked for each request; without any, nothing is shown. */
+  /**
+   * @param tokens is called for each request. If it returns no token, the request has no Authorization
+   * header.
+   */
   constructor(transport: Transport, tokens: () => readonly string[]) {
     this.#transport = transport;
     this.#tokens = tokens;
@@ -20,7 +23,7 @@ export class BearerTransport implements Transport {
   async request(baseUrl: string, request: TransportRequest): Promise<TransportResponse> {
     const tokens = this.#tokens();
     if (tokens.length === 0) return this.#transport.request(baseUrl, request);
-    // A body that flows can't be sent again; nobody has looked at any other.
+    // A streamed body can't be sent again. Retrying any other is safe, because a 401 means that nothing ran.
     const triesMax = request.body === undefined || request.body instanceof Uint8Array ? tokens.length : 1;
     for (let tries = 1; ; tries += 1) {
       const refusals = this.#refusals.get(baseUrl) ?? 0;
@@ -30,7 +33,7 @@ export class BearerTransport implements Transport {
         headers: { ...request.headers, authorization },
       });
       if (response.status !== 401) return response;
-      // A peer may name addresses without end.
+      // Bound the map, because a peer can announce any number of addresses.
       if (this.#refusals.size >= LIMITS.membersMax) this.#refusals.clear();
       this.#refusals.set(baseUrl, refusals + 1);
       if (tries === triesMax) return response;

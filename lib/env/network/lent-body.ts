@@ -1,9 +1,9 @@
 /**
- * The body of a long answer, read past node:http. That makes two buffers for each 64 KiB, and with a heap
- * like a node's, collecting them took as much time as all the rest of a transfer.
+ * Reads the body of a long response directly from the socket. node:http allocates two buffers for each 64
+ * KiB, and on a large heap collecting them takes as long as the rest of the transfer.
  *
- *   socket ─▶ one buffer for all reads ─┬─▶ node:http, up to the head of the answer and what came with it
- *                                       └─▶ two buffers by turns: one is lent to the reader, the other one fills
+ *   socket ─▶ one buffer for all reads ─┬─▶ node:http, up to the response head and what arrived with it
+ *                                       └─▶ two alternating buffers: the reader borrows one, the other fills
  */
 import type { IncomingMessage } from 'node:http';
 import { type NetConnectOpts, type Socket, connect } from 'node:net';
@@ -18,13 +18,13 @@ export class LentBody implements AsyncIterator<Uint8Array> {
   #filling: Buffer = Buffer.allocUnsafeSlow(CHUNK_BYTES);
   #lent: Buffer = Buffer.allocUnsafeSlow(CHUNK_BYTES);
   #filledBytes = 0;
-  /** What is still to come. Undefined while node:http has the connection. */
+  /** The bytes of the body that have not arrived yet. Undefined while node:http still reads the socket. */
   #missingBytes: number | undefined;
   #isPaused = false;
   #lost: Error | undefined;
   #wake: () => void = () => {};
 
-  /** Makes the connection for a request whose answer may be taken. */
+  /** Opens the connection for a request whose response body `take` may read. */
   connect(options: NetConnectOpts): Socket {
     const socket: Socket = connect({
       ...options,
@@ -32,7 +32,7 @@ export class LentBody implements AsyncIterator<Uint8Array> {
         buffer: this.#read,
         callback: (count): boolean => {
           const bytes = this.#read.subarray(0, count);
-          // node:http keeps what it is given.
+          // Copy the bytes, because node:http keeps the buffer that it gets.
           if (this.#missingBytes === undefined) return socket.push(Buffer.from(bytes));
           return this.#take(bytes);
         },
@@ -43,14 +43,14 @@ export class LentBody implements AsyncIterator<Uint8Array> {
   }
 
   /**
-   * Takes the body from node:http. Called when the head is there, before anybody reads.
-   * @returns false where nobody knows its length: then it stays where it is.
+   * Takes over the body from node:http. Call it when the head has arrived, before the body is read.
+   * @returns false if the response has no Content-Length; node:http then keeps the body.
    */
   take(message: IncomingMessage): boolean {
     const length = message.headers['content-length'];
     if (length === undefined) return false;
     this.#missingBytes = Number(length);
-    // What came together with the head, before anything is read from the socket again.
+    // node:http emits the body bytes that arrived with the head before the socket is read again.
     message.on('data', (bytes: Buffer) => void this.#take(bytes));
     message.once('error', (error) => this.#end(error));
     message.once('close', () =>
@@ -62,7 +62,7 @@ export class LentBody implements AsyncIterator<Uint8Array> {
   async next(): Promise<IteratorResult<Uint8Array>> {
     while (this.#filledBytes === 0) {
       if (this.#missingBytes === 0) {
-        // node:http, which has not seen all of it, could not use the connection again.
+        // node:http has not seen the whole response, so it can't reuse the connection.
         this.#socket?.destroy();
         return { done: true, value: undefined };
       }
@@ -79,7 +79,7 @@ export class LentBody implements AsyncIterator<Uint8Array> {
     return { done: false, value: chunk };
   }
 
-  /** @returns whether there is room for as much again. */
+  /** Appends bytes to the filling buffer, and returns whether another full read would fit. */
   #take(bytes: Buffer): boolean {
     assert(this.#filledBytes + bytes.length <= CHUNK_BYTES, 'a paused connection was read');
     const count = Math.min(bytes.length, this.#missingBytes!);

@@ -1,6 +1,6 @@
 import { ShiplogError } from '../../base/errors.ts';
 
-/** What a server reports that could not begin to listen, in words that say what to do. */
+/** Converts a server's `listen` error into a message that says what to do. */
 export function listenError(error: NodeJS.ErrnoException, host: string, port: number): ShiplogError {
   switch (error.code) {
     case 'EADDRINUSE':

@@ -1,6 +1,6 @@
 /**
- * Node's HTTP without `import`: for the list of its exports Node would load its WebSocket client, too, which
- * is a third of the time that a short command takes. Types are imported as ever.
+ * Loads Node's HTTP modules without `import`, which would also load the WebSocket client. That takes a third
+ * of a short command's run time. Type imports are not affected.
  */
 export const http = process.getBuiltinModule('node:http');
 export const https = process.getBuiltinModule('node:https');

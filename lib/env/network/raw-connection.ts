@@ -1,23 +1,25 @@
 /**
- * A TCP connection as it is, for who speaks a protocol by hand: a load generator must cost less than
- * what it measures, and every layer costs. Only TLS can't be left out where the node speaks HTTPS.
+ * A bare TCP or TLS connection, for callers that implement HTTP themselves. The load generator uses it,
+ * because it must cost less than the node that it measures.
  */
 export interface RawConnection {
   /**
-   * Sent in this order, where possible with one call of the system. The bytes must stay as they are until
-   * they are on their way.
+   * Sends the buffers in order, with one system call if possible. They must not change until they are sent.
    */
   write(buffers: readonly Uint8Array[]): void;
-  /** No handler is called any more. */
+  /** Closes the connection. No handler is called afterwards. */
   close(): void;
 }
 
 export interface RawHandlers {
-  /** What has arrived. The memory is used again after the call. */
+  /** Receives incoming bytes. The buffer is reused after the call. */
   readonly onBytes: (bytes: Buffer) => void;
-  /** Once, when the connection is gone for any reason but `close`. */
+  /** Called once if the connection ends for any reason other than `close`. */
   readonly onLost: (error: Error) => void;
 }
 
-/** @throws TransportError where there is no connection. */
+/**
+ * Opens a raw connection to a node.
+ * @throws TransportError if connecting fails.
+ */
 export type RawConnect = (baseUrl: string, handlers: RawHandlers) => Promise<RawConnection>;

@@ -8,12 +8,12 @@ import { NO_TLS, type TlsCredentials } from './tls-credentials.ts';
 import { TransportError } from './transport.ts';
 
 const CONNECT_TIMEOUT_MS = 3_000;
-/** Many small answers, or a piece of a large one. */
+/** One read of this size takes many small responses, or part of a large one. */
 const READ_BUFFER_BYTES = 16 * 1024;
 
 /**
- * @param tls asked once, before the first connection to an https:// URL. It may throw. Default: the system's
- * CAs alone.
+ * @param tls is called once, before the first https:// connection, and may throw. By default only the
+ * system's CAs are trusted.
  */
 export function realRawConnect(clock: Clock, tls: () => TlsCredentials = () => NO_TLS): RawConnect {
   let context: SecureContext | undefined;
@@ -46,7 +46,7 @@ class RealRawConnection implements RawConnection {
   readonly #opening = Promise.withResolvers<void>();
   #isClosed = false;
 
-  /** @param context for TLS; without it the connection is plain. */
+  /** @param context the TLS context, or undefined for a plain TCP connection. */
   constructor(baseUrl: string, { onBytes, onLost }: RawHandlers, context: SecureContext | undefined) {
     const url = new URL(baseUrl);
     // A URL writes an IPv6 address in brackets, a socket wants it without.
@@ -70,7 +70,7 @@ class RealRawConnection implements RawConnection {
         ? connect(options)
         : connectSecurely({ ...options, servername: serverNameOf(host), secureContext: context });
     let failure: Error | undefined;
-    // Whoever has not proved its name is sent nothing.
+    // With TLS, send nothing until the server's certificate has been verified.
     this.#socket.once(context === undefined ? 'connect' : 'secureConnect', () => this.#opening.resolve());
     this.#socket.on('error', (error) => (failure = error));
     this.#socket.once('close', () => {
@@ -78,7 +78,7 @@ class RealRawConnection implements RawConnection {
       this.#opening.reject(reason);
       if (!this.#isClosed) onLost(reason);
     });
-    // Whoever closes before there is a connection does not wait for it.
+    // A caller that closes early never awaits `opened`, so avoid an unhandled rejection.
     this.opened.catch(() => {});
   }
 

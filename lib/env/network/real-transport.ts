@@ -1,11 +1,12 @@
 /**
- * Requests between nodes over node:http and node:https. A server that can't prove its name is asked nothing.
+ * Sends requests between nodes over node:http and node:https. Over TLS, nothing is sent until the server's
+ * certificate is verified.
  *
- * Both bodies flow at the same time and either may be endless: the log arrives in a response that
- * never ends, confirmations leave in a request that never ends. So a response is handed over as soon
- * as its head is here, and the request goes on behind it.
+ * Both bodies stream at the same time, and either may be endless: the log arrives in an endless response
+ * while acknowledgements leave in an endless request. A response is therefore returned as soon as its head
+ * arrives, and the request body continues.
  *
- * No time-out but the one for connecting: whoever waits knows better how long, and has `signal`.
+ * Only connecting has a timeout here. Callers set their own deadlines through `signal`.
  */
 import type { AgentOptions, ClientRequest, IncomingMessage } from 'node:http';
 import type { Agent as SecureAgent, RequestOptions } from 'node:https';
@@ -27,8 +28,8 @@ import {
 /** Connections kept for the next request, per peer. */
 const IDLE_CONNECTIONS_MAX = 16;
 /**
- * Below the 75 s of a node. Without a limit of its own Node's agent does not heed the server's, and a write
- * could meet its close.
+ * This is below a node's keep-alive timeout of 75 s, so that a write never races with the server's close.
+ * Node's agent honours the server's timeout only if it has one of its own.
  */
 const IDLE_MS_MAX = 60_000;
 
@@ -37,11 +38,11 @@ const CONNECT_TIMEOUT_MS = 3_000;
 
 export interface RealTransportOptions {
   readonly clock: Clock;
-  /** Name look-up and handshakes together. Default: 3 s. */
+  /** The timeout for DNS lookup and the TCP and TLS handshakes together. Default: 3 s. */
   readonly connectTimeoutMs?: number;
   /**
-   * Asked for each request to an https:// URL, and may throw; another object is for new connections. Default:
-   * the system's CAs alone.
+   * Called for each https:// request, and may throw. A different object takes effect for new connections. By
+   * default only the system's CAs are trusted.
    */
   readonly tls?: () => TlsCredentials;
 }
@@ -52,9 +53,9 @@ export class RealTransport implements Transport {
   readonly #connectTimeoutMs: number;
   readonly #tls: () => TlsCredentials;
   readonly #agent = new http.Agent(AGENT_OPTIONS);
-  /** For answers of which nothing is read ahead: a socket that holds a byte reads no more. */
+  /** The agent for `leavesUnread` requests. Its sockets stop reading as soon as they have buffered a byte. */
   readonly #unhurriedAgent = new http.Agent({ ...AGENT_OPTIONS, readableHighWaterMark: 1 } as AgentOptions);
-  /** For the credentials that it was made with. */
+  /** The HTTPS agent, and the credentials that it was created with. */
   #secureAgent: { readonly agent: SecureAgent; readonly credentials: TlsCredentials } | undefined;
   readonly #exchanges = new Set<Exchange>();
   #isClosed = false;
@@ -71,7 +72,7 @@ export class RealTransport implements Transport {
     if (request.signal?.aborted === true) throw notSent(baseUrl, label, request.signal.reason);
 
     const isSecure = baseUrl.startsWith('https:');
-    // What comes over TLS is made anew by decrypting it: there is nothing to be had.
+    // Decrypting allocates new buffers anyway, so lending would gain nothing over TLS.
     const lent = request.borrowsBody === true && !isSecure ? new LentBody() : undefined;
     const agent = isSecure
       ? this.#agentOf(this.#tls())
@@ -104,7 +105,7 @@ export class RealTransport implements Transport {
     return await exchange.response;
   }
 
-  /** Breaks off what is under way; resolves when all connections are gone. */
+  /** Aborts all running requests, and resolves when all connections are closed. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.all(
@@ -117,7 +118,7 @@ export class RealTransport implements Transport {
 
   #agentOf(credentials: TlsCredentials): SecureAgent {
     if (this.#secureAgent?.credentials !== credentials) {
-      // What the one before has open is used to its end; its idle connections are closed by their peers.
+      // The previous agent's requests run to their end, and the peers close its idle connections.
       this.#secureAgent = {
         agent: new https.Agent({ ...AGENT_OPTIONS, secureContext: contextOf(credentials) }),
         credentials,
@@ -132,7 +133,7 @@ const AGENT_OPTIONS = {
   // Endless streams hold their connections for ever: any limit per peer would let them starve the rest.
   maxSockets: Infinity,
   maxFreeSockets: IDLE_CONNECTIONS_MAX,
-  // Of idle connections alone: those in use only hear of it.
+  // This timeout closes only idle connections. Those in use just emit an event.
   timeout: IDLE_MS_MAX,
 } as const;
 
@@ -141,7 +142,7 @@ const WITHOUT_ANSWER =
 
 /** One request and its response, from the first byte to the last of both. */
 class Exchange {
-  /** The head of the answer. */
+  /** Resolves when the head of the response has arrived. */
   readonly response: Promise<TransportResponse>;
 
   readonly #label: string;
@@ -152,7 +153,7 @@ class Exchange {
   #isRequestComplete = false;
   #isAnswered = false;
   #connectTimer: Timer | undefined;
-  /** Why this side broke it off: says more than the `socket hang up` that follows. */
+  /** Why this side aborted the exchange. It says more than the `socket hang up` that follows. */
   #brokenOffBy: unknown;
 
   constructor(label: string, outgoing: ClientRequest, request: TransportRequest, lent: LentBody | undefined) {
@@ -162,7 +163,7 @@ class Exchange {
     this.response = this.#incoming.promise;
 
     outgoing.on('socket', (socket) => {
-      // A request to a server that has not proved its name yet stays here.
+      // Over TLS, the request leaves only after the server's certificate has been verified.
       if (socket.connecting) {
         socket.once(outgoing.protocol === 'https:' ? 'secureConnect' : 'connect', () => this.#connected());
       } else {
@@ -170,7 +171,7 @@ class Exchange {
       }
     });
     outgoing.on('response', (message) => this.#incoming.resolve(this.#accept(message)));
-    // After the head has arrived this changes nothing; the body reports its own end.
+    // Once the head has arrived this rejection has no effect, and the body reports the error.
     outgoing.on('error', (error) => this.#incoming.reject(this.describe(error)));
     outgoing.once('close', () => {
       this.#connectTimer?.cancel();
@@ -202,8 +203,8 @@ class Exchange {
         return;
       }
       this.#outgoing.once('close', resolve);
-      // Where the response happens to end in this same turn, Node takes its own listener off the socket
-      // before the error comes, which would then end the process.
+      // If the response ends in this same turn, Node removes its error listener from the socket. The
+      // unhandled error would then end the process.
       this.#outgoing.socket?.on('error', () => {});
       if (this.#isConnected && !(this.#isAnswered && this.#isRequestComplete)) this.#takeBack();
       this.#outgoing.destroy(this.describe(reason));
@@ -211,16 +212,15 @@ class Exchange {
   }
 
   /**
-   * A socket that is closed leaves the kernel with what the peer has not taken yet. After a break in the
-   * network that would arrive minutes later, when a client has long been told to look what became of its
-   * write, and has looked. A reset drops it.
+   * Resets the connection, so that the kernel drops unsent bytes. After a normal close and a network outage,
+   * they could arrive minutes later and execute a write that the client has already found missing.
    */
   #takeBack(): void {
     const socket: (Socket & { resetAndClosing?: boolean }) | null = this.#outgoing.socket;
-    // After an end a reset fails.
+    // A reset fails once the socket has been ended.
     if (socket === null || socket.writableEnded) return;
     if (socket instanceof TLSSocket) resetAtClose(socket);
-    // What Node's own `resetAndDestroy` sets, which would first wait until all is sent.
+    // Set the flag of Node's `resetAndDestroy` directly, because that method first waits until all is sent.
     else socket.resetAndClosing = true;
   }
 
@@ -235,7 +235,10 @@ class Exchange {
     });
   }
 
-  /** A server that expects TLS goes so, and says nothing. Node calls it a `socket hang up`. */
+  /**
+   * Detects a TLS server that received plain HTTP: it closes without a reply, which Node calls
+   * `socket hang up`.
+   */
   #isWithoutAnswer(cause: unknown): boolean {
     const { code } = (cause ?? {}) as NodeJS.ErrnoException;
     return (
@@ -253,7 +256,7 @@ class Exchange {
   #accept(message: IncomingMessage): TransportResponse {
     this.#isAnswered = true;
     message.once('end', () => {
-      // The peer has said all it had to say. To go on sending would hold the connection for ever.
+      // The response is complete. Continuing to send would hold the connection forever.
       if (!this.#isRequestComplete) {
         void this.breakOff(new Error('the peer answered without reading the whole request'));
       }
@@ -274,17 +277,16 @@ class Exchange {
       this.#isRequestComplete = true;
       this.#outgoing.end(body);
     } else {
-      // The peer shall see the head now, not together with a first chunk that may be minutes away.
+      // Send the head now, because the first chunk of the body may be minutes away.
       this.#outgoing.flushHeaders();
       void this.#pump(body[Symbol.asyncIterator]());
     }
   }
 
-  /** Never rejects: a source that fails breaks the exchange off. */
+  /** Streams the request body. It never rejects: a failing source aborts the exchange. */
   async #pump(source: AsyncIterator<Uint8Array>): Promise<void> {
     const outgoing = this.#outgoing;
-    // When the exchange ends first, the source may be in the middle of a wait without end: tell it,
-    // but don't wait for it.
+    // If the exchange ends first, close the source. Do not await that, because the source may wait forever.
     outgoing.once('close', () => {
       if (!this.#isRequestComplete) source.return?.().catch(() => {});
     });
@@ -318,18 +320,15 @@ class Exchange {
   }
 }
 
-/**
- * A TCP connection as Node has it inside. `close` and `reset` call back when it is closed; a reset that fails
- * does not.
- */
+/** Node's internal TCP handle. `close` and `reset` call back once it is closed; a failed reset never does. */
 interface TcpHandle {
   close: (done?: () => void) => void;
   readonly reset: (done?: () => void) => number;
 }
 
 /**
- * TLS has no reset, but the connection below it, which it closes in the end. Where a Node does not show that
- * one, it is closed as ever.
+ * Makes a TLS socket reset its underlying TCP connection when it closes. If this Node version hides the TCP
+ * handle, the socket closes normally.
  */
 function resetAtClose(socket: TLSSocket): void {
   const tcp = (socket as { _handle?: { _parent?: Partial<TcpHandle> } | null })._handle?._parent;
@@ -351,7 +350,7 @@ class ResponseBody implements AsyncIterable<Uint8Array> {
     this.#message = message;
     this.#chunks = chunks;
     this.#exchange = exchange;
-    // A break between two reads is reported by the next read; unheard, it would end the process.
+    // The next read reports an error between two reads. Without a listener, the error would end the process.
     message.on('error', () => {});
   }
 
@@ -377,7 +376,10 @@ class ResponseBody implements AsyncIterable<Uint8Array> {
   }
 }
 
-/** @throws Error where the URL is not one this transport can reach. */
+/**
+ * Builds the address options of a request.
+ * @throws Error if the URL is not a valid http:// or https:// URL.
+ */
 function addressOf(baseUrl: string, target: string): RequestOptions {
   assert(target.startsWith('/'), `target ${target} does not begin with /`);
   const url = URL.parse(baseUrl);
@@ -392,15 +394,15 @@ function addressOf(baseUrl: string, target: string): RequestOptions {
   return {
     protocol: url.protocol,
     hostname,
-    // What the certificate has to be for, whatever the headers say.
+    // The certificate must match the URL's host, whatever the Host header says.
     servername: serverNameOf(hostname),
     port: url.port === '' ? (url.protocol === 'https:' ? 443 : 80) : Number(url.port),
-    // As it came: URL would normalise a key that contains `..` or a bare `%`.
+    // Append the target unparsed, because `URL` would normalise a key that contains `..` or a bare `%`.
     path: url.pathname.replace(/\/$/, '') + target,
   };
 }
 
-/** A body whose length nobody named is chunked, also where Node would not expect one (GET). */
+/** Adds the framing header. A streamed body is chunked even for GET, where Node would not expect a body. */
 function headersOf({ body, headers }: TransportRequest): Record<string, string> {
   if (body === undefined || 'content-length' in headers) return headers;
   if (body instanceof Uint8Array) return { ...headers, 'content-length': String(body.length) };

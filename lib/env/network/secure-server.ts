@@ -1,4 +1,4 @@
-/** A server of node:http behind TLS, and nothing else: there is no plain HTTP on its port. */
+/** Creates the HTTPS server. Its port does not accept plain HTTP. */
 import type { ServerOptions } from 'node:http';
 import type { Server } from 'node:https';
 import type { SecureContextOptions } from 'node:tls';
@@ -7,27 +7,27 @@ import { assert } from '../../base/errors.ts';
 import { https } from './node-http.ts';
 import type { TlsCredentials } from './tls-credentials.ts';
 
-/** @param options of the server of node:http that it is otherwise. */
+/** @param options the same options that a plain node:http server would get. */
 export function createSecureServer(options: ServerOptions, credentials: TlsCredentials): Server {
   const server = https.createServer({
     ...options,
     ...contextOf(credentials),
-    // As node:http has it: who has said all it has to say can still be answered.
+    // As in node:http, a client that has closed its sending side can still get its response.
     allowHalfOpen: true,
-    // Until then there is no head to wait for.
+    // The timeout for the request head starts only after the handshake, so the handshake needs its own.
     handshakeTimeout: options.headersTimeout,
     requestCert: credentials.clientCas !== undefined,
-    // By the application, which knows what each request needs (see certificate-guard.ts): probes can't always
-    // show a certificate, and an answer says why a client is refused, which a failed handshake does not.
+    // The application checks client certificates per request (see certificate-guard.ts). Health probes may
+    // have none, and a response can explain a refusal, which a failed handshake can't.
     rejectUnauthorized: false,
   });
-  // node:https would hand it on as if it were bad HTTP, to be answered.
+  // Just close after a TLS error. node:https would treat it as bad HTTP and try to respond.
   return server
     .removeAllListeners('tlsClientError')
     .on('tlsClientError', (_error, socket) => socket.destroy());
 }
 
-/** For new connections. */
+/** Replaces the server's credentials. Open connections keep the old ones. */
 export function replaceCredentials(server: Server, credentials: TlsCredentials): void {
   server.setSecureContext(contextOf(credentials));
 }

@@ -1,13 +1,12 @@
 /**
- * What is common to all who talk TLS to a server: whom they believe, what they show, and how they say what is
- * wrong.
+ * The parts that all TLS clients share: the trusted CAs, the client certificate and readable error messages.
  */
 import { isIP } from 'node:net';
 import { type SecureContext, createSecureContext, getCACertificates } from 'node:tls';
 import { messageOf } from '../../base/errors.ts';
 import type { TlsCredentials } from './tls-credentials.ts';
 
-/** Costly: made once for all connections with these credentials. */
+/** Creates the TLS context. This is expensive, so share it among all connections with these credentials. */
 export function contextOf({ identity, serverCas }: TlsCredentials): SecureContext {
   // The system's list may name a CA several times.
   const ca = [...new Set(getCACertificates('system')), ...(serverCas === undefined ? [] : [serverCas])];
@@ -17,14 +16,14 @@ export function contextOf({ identity, serverCas }: TlsCredentials): SecureContex
   });
 }
 
-/** What the server is told that it is asked for: an address is no name that could be sent. */
+/** Returns the server name for SNI. It is empty for an IP address, which SNI does not allow. */
 export function serverNameOf(host: string): string {
   return isIP(host) === 0 ? host : '';
 }
 
 const UNKNOWN_CA =
   'no trusted CA has signed its certificate; to trust another CA, name its file in caFile (SHIPLOG_CA_FILE)';
-/** What OpenSSL and Node say of it takes a specialist. */
+/** Plain explanations for the TLS error codes of OpenSSL and Node. */
 const TLS_REASONS: Readonly<Record<string, string>> = {
   DEPTH_ZERO_SELF_SIGNED_CERT: UNKNOWN_CA,
   SELF_SIGNED_CERT_IN_CHAIN: UNKNOWN_CA,
@@ -34,11 +33,11 @@ const TLS_REASONS: Readonly<Record<string, string>> = {
   EPROTO: 'it speaks no known version of TLS, or plain HTTP (then its URL begins with http://)',
 };
 
-/** Why there is no connection, or no longer one. */
+/** Explains in plain words why a connection failed or was lost. */
 export function reasonOf(cause: unknown): string {
   const tlsReason = TLS_REASONS[(cause as NodeJS.ErrnoException | undefined)?.code ?? ''];
   if (tlsReason !== undefined) return tlsReason;
-  // Several addresses of one name, and none of them answered: the message of the sum is empty.
+  // If all addresses of a name fail, Node throws an AggregateError with an empty message.
   if (cause instanceof AggregateError && cause.message === '') return cause.errors.map(messageOf).join('; ');
   return messageOf(cause);
 }

@@ -1,15 +1,15 @@
 /** What a process needs to encrypt its connections, in PEM. */
 export interface TlsCredentials {
-  /** What it shows: to clients, and to servers that ask for it. */
+  /** The certificate and key that this process presents to clients, and to servers that ask for one. */
   readonly identity: TlsIdentity | undefined;
-  /** The CAs that it believes servers by, beside the system's. */
+  /** The CAs that are trusted for server certificates, in addition to the system's. */
   readonly serverCas: string | undefined;
-  /** The CAs that it believes clients by; without any, no client is asked for a certificate. */
+  /** The CAs that are trusted for client certificates. Without any, clients are not asked for one. */
   readonly clientCas: string | undefined;
 }
 
 export interface TlsIdentity {
-  /** The certificate, then those between it and its CA. */
+  /** The certificate, followed by the intermediate certificates up to its CA. */
   readonly certificates: string;
   readonly key: string;
 }

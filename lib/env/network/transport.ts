@@ -1,42 +1,42 @@
 /**
- * Requests between nodes, in one shape for both sides. Bodies are pulled: whoever writes waits
- * until the reader has room, so back-pressure needs no further words.
+ * Requests between nodes, in one shape for the client and the server side. Bodies are async iterables that
+ * the reader pulls, which provides backpressure.
  */
 export interface TransportRequest {
   readonly method: string;
   /** Path and query, percent-encoded. */
   readonly target: string;
-  /** Names in lower case. */
+  /** The request's headers, with names in lower case. */
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: Uint8Array | AsyncIterable<Uint8Array>;
   /** Client side: aborts the exchange. Server side: aborted when the peer is gone. */
   readonly signal?: AbortSignal;
   /**
-   * Client side, for answers of many megabytes: a chunk of the answer is only lent, its memory is used again
-   * once the next one is asked for.
+   * If true, each chunk of the response is valid only until the next is requested. A client sets it to save
+   * allocations on responses of many megabytes.
    */
   readonly borrowsBody?: true;
   /**
-   * Client side, for answers in many small pieces: what comes before it is asked for stays with the system,
-   * and is then read at once.
+   * If true, unrequested response bytes stay in the kernel and are later read in one call. A client sets it
+   * for responses in many small pieces.
    */
   readonly leavesUnread?: true;
 }
 
 export interface TransportResponse {
   readonly status: number;
-  /** Names in lower case. */
+  /** The response's headers, with names in lower case. */
   readonly headers: Readonly<Record<string, string>>;
   /**
-   * Leaving a `for await` over it early drops the connection. On the server side, and where the request says
-   * so, the memory of a chunk may be used again once the next one is asked for.
+   * The response body. Leaving a `for await` over it early drops the connection. On the server side, and with
+   * `borrowsBody`, a chunk is valid only until the next is requested.
    */
   readonly body: AsyncIterable<Uint8Array>;
   /** Server side: when aborted, the connection is dropped even while the peer reads nothing. */
   readonly abort?: AbortSignal;
 }
 
-/** The client side. */
+/** The client side of requests between nodes. */
 export interface Transport {
   /**
    * Resolves with the head of the answer.
@@ -46,11 +46,11 @@ export interface Transport {
   close(): Promise<void>;
 }
 
-/** The server side: http/ adapts Koa to it, a simulation calls it directly. */
+/** The server side of requests between nodes. http/ adapts Koa to it; the simulation calls it directly. */
 export type TransportHandler = (request: TransportRequest) => Promise<TransportResponse>;
 
 export class TransportError extends Error {
-  /** False only where it is certain that no byte of the request left this node. */
+  /** False only if it is certain that no byte of the request left this node. */
   readonly mayHaveArrived: boolean;
   /** True if the request used TLS, or if the peer behaved like a TLS server that received plain HTTP. */
   readonly involvesTls: boolean;
@@ -63,12 +63,12 @@ export class TransportError extends Error {
   }
 }
 
-/** Of a request's target. */
+/** Parses the query of a request target. */
 export function queryOf(target: string): URLSearchParams {
   return new URLSearchParams(target.split('?')[1] ?? '');
 }
 
-/** A body of so many pieces; empty without any. */
+/** Returns a body that yields the given chunks. */
 export async function* bodyOf(...chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
   yield* chunks;
 }

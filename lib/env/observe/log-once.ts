@@ -1,10 +1,7 @@
 import { messageOf } from '../../base/errors.ts';
 import type { LogFields, Logger } from './logger.ts';
 
-/**
- * What goes wrong each time that something is tried again. It is logged once, until it works or goes wrong in
- * another way.
- */
+/** Logs the failure of a repeated action only once, until the action succeeds or fails in a different way. */
 export class LogOnce {
   readonly #logger: Logger;
   readonly #message: string;
@@ -16,7 +13,7 @@ export class LogOnce {
     this.#message = message;
   }
 
-  /** What went wrong the last time. Undefined where it works. */
+  /** The message of the last failure, or undefined if the action has succeeded since. */
   get reason(): string | undefined {
     return this.#reason;
   }
@@ -24,14 +21,14 @@ export class LogOnce {
   note(error: unknown, fields: LogFields = {}): void {
     const reason = messageOf(error);
     this.#reason = reason;
-    // How much room there is on a disk, for instance, may be another number each time.
+    // Ignore numbers when comparing messages, since values such as free disk space change each time.
     const kind = reason.replaceAll(/\d+/g, '0');
     if (kind === this.#kind) return;
     this.#kind = kind;
     this.#logger.warn(this.#message, { ...fields, reason });
   }
 
-  /** It works: what goes wrong from here on is logged again. */
+  /** Records a success, so that the next failure is logged again. */
   end(): void {
     this.#kind = undefined;
     this.#reason = undefined;

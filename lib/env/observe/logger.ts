@@ -3,7 +3,7 @@
  * behind it, in winston-logger.ts.
  */
 export type LogFields = Readonly<Record<string, string | number | boolean | null | undefined>> & {
-  /** Every line has these already. */
+  /** These names are reserved, because every log line already has them. */
   readonly [Taken in 'time' | 'level' | 'node' | 'message']?: never;
 };
 

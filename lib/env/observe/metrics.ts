@@ -24,43 +24,38 @@ export interface Metrics {
   readonly rowsEvicted: Counter;
   /** Makes the histogram of one kind of data call: from its start until its answer is ready. */
   callSeconds(call: string): BulkHistogram;
-  /** Writes answered 503 because a bound was reached. */
+  /** Counts writes that were refused with 503 because a limit was reached. */
   readonly writesRefused: Counter;
   readonly batchOperations: Histogram;
   readonly groupBytes: Histogram;
-  /** One write and its sync, in seconds. */
+  /** The duration of one log write and its sync, in seconds. */
   readonly syncSeconds: Histogram;
-  /** One store transaction, in seconds. */
+  /** The duration of one store transaction, in seconds. */
   readonly applySeconds: Histogram;
   readonly checkpointSeconds: Histogram;
   readonly streamBytesSent: Counter;
   readonly streamBytesReceived: Counter;
   readonly streamReconnects: Counter;
   readonly snapshotsServed: Counter;
-  /** Names the function that is asked for all gauges whenever the metrics are read. */
+  /** Sets the function that supplies the gauges on each scrape. */
   readGaugesFrom(read: () => NodeGauges): void;
-  /** Names the function that is asked for the counts of HTTP requests whenever the metrics are read. */
+  /** Sets the function that supplies the HTTP request counts on each scrape. */
   readRequestsFrom(read: () => RequestCounts): void;
-  /**
-   * Names the function that is asked when the certificate of this process ends; undefined where it has none.
-   */
+  /** Sets the function that supplies the expiry of this process's certificate, or undefined without one. */
   readCertificateExpiryFrom(read: () => Date | undefined): void;
   /** The whole registry in Prometheus' text format. */
   text(): Promise<string>;
   readonly contentType: string;
 }
 
-/** Since the start. */
+/** The counts of HTTP requests and connections since the node's start. */
 export interface RequestCounts {
-  /** Answered in front of Koa. */
+  /** The requests that the fast path has served without Koa. */
   readonly fastRequests: number;
   readonly koaRequests: number;
   /** How often a connection left the fast path for Koa, by reason: a bounded set. */
   readonly handOvers: ReadonlyMap<string, number>;
-  /**
-   * Closed as soon as they were open: too many, all together or of one address, or no file descriptors for
-   * them.
-   */
+  /** The connections closed at once because of a connection limit or a lack of file descriptors. */
   readonly refusedConnections: number;
 }
 
@@ -77,30 +72,30 @@ export interface NodeGauges {
   readonly unappliedBytes: number;
   readonly logBytes: number;
   readonly segmentCount: number;
-  /** Null until they are counted. */
+  /** The number of keys, or null until they have been counted. */
   readonly keyCount: number | null;
   readonly tableBytes: number;
   readonly salvageFileCount: number;
-  /** By table and log. */
+  /** The bytes that the table and the log use. */
   readonly diskUsedBytes: number;
-  /** Null where the disk has not said. */
+  /** The free disk space, or null if it could not be measured. */
   readonly diskFreeBytes: number | null;
   readonly requestBodyBytes: number;
-  /** Null while nothing could be checked. */
+  /** Whether the table is sound, or null until a check has finished. */
   readonly isTableSound: boolean | null;
-  /** Null where no node ever is. */
+  /** Whether this node is in step, or null if being in step does not apply to it. */
   readonly isInStep: boolean | null;
-  /** On a replica: behind the primary, as its last heartbeat told. */
+  /** How far a replica is behind the position in the primary's last heartbeat. */
   readonly upstreamLagOperations: number | null;
   readonly upstreamLagSeconds: number | null;
-  /** Labels are node names: a bounded set. */
+  /** The gauges of each follower. They are labelled by node name, so the number of series is bounded. */
   readonly followers: readonly FollowerGauges[];
 }
 
 export interface FollowerGauges {
   readonly name: string;
   readonly connected: boolean;
-  /** Null of one that has not been heard of yet. */
+  /** The follower's lag, or null until the follower has reported its position. */
   readonly lagOperations: number | null;
   readonly lagBytes: number | null;
   readonly lagSeconds: number | null;

@@ -21,7 +21,7 @@ export function registerHistograms(
     type: 'histogram',
     values: [...series].flatMap(([labels, histogram]) => histogram.samples(name, labels)),
   });
-  // A registry asks its metrics for no more than this.
+  // The registry uses only a metric's `name` and `get`.
   registry.registerMetric({ name, get } as unknown as Metric);
   return (labels) => series.set(labels, new PlainHistogram(bounds)).get(labels)!;
 }

@@ -6,7 +6,7 @@
 const UNPRINTABLE =
   /[\u0000-\u001f\u007f-\u009f\u061c\u200e\u200f\u2028\u2029\u202a-\u202e\u2066-\u2069\ufeff]/g;
 
-/** Each such character becomes `\uXXXX`, which is also what JSON calls it. */
+/** Replaces each unprintable character with its JSON escape, `\uXXXX`. */
 export function printable(text: string): string {
   return text.replace(
     UNPRINTABLE,

@@ -1,26 +1,26 @@
 /**
- * The metrics of one node. Every node has a registry of its own, as several may live in one process.
- * What only matters when somebody looks (watermarks, queues, followers, the process) is read when the
- * metrics are read; what has to be caught in the act (counters, histograms) is recorded as it happens.
+ * The metrics of one node. Each node has its own registry, because several may run in one process. Gauges
+ * (watermarks, queues, followers, the process) are read on each scrape. Counters and histograms are recorded
+ * as events happen.
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { Counter, Gauge, Registry } from 'prom-client';
 import type { Metrics, NodeGauges, RequestCounts } from './metrics.ts';
 import { registerHistograms } from './plain-histograms.ts';
 
-/** What is needed of env's Clock; observe knows env as little as env knows observe. */
+/** The part of `Clock` that the metrics need. */
 export interface MonotonicClock {
   monotonicMs(): number;
 }
 
 export interface PrometheusMetricsOptions {
   readonly clock: MonotonicClock;
-  /** Also event-loop delay, memory and CPU of this process. Default: true. */
+  /** Whether to export the event-loop delay, memory and CPU time of this process too. Default: true. */
   readonly defaultMetrics?: boolean;
 }
 
 export interface PrometheusMetrics extends Metrics {
-  /** Stops watching the event loop. */
+  /** Stops monitoring the event loop. */
   close(): void;
 }
 
@@ -28,7 +28,7 @@ export function createMetrics(options: PrometheusMetricsOptions): PrometheusMetr
   const registry = new Registry();
   const registers = [registry];
   const counter = (name: string, help: string) => {
-    // Some are counted a hundred thousand times a second, and read every fifteen.
+    // Count in a plain number: some counters rise 100,000 times a second, and are read only on a scrape.
     const plain = { total: 0, increment: (count = 1): void => void (plain.total += count) };
     const collect = (): void => {
       shown.reset();
@@ -136,7 +136,7 @@ export function createMetrics(options: PrometheusMetricsOptions): PrometheusMetr
 const COUNT_BUCKETS = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 2048, 4096];
 /** 256 B to 16 MiB: from one small operation to the largest one. */
 const BYTE_BUCKETS = [8, 10, 12, 14, 16, 18, 20, 22, 24].map((exponent) => 2 ** exponent);
-/** From a fast disk's cache to a disk that is about to die. */
+/** These buckets range from a sync into a fast disk's cache to one on a failing disk. */
 const SHORT_BUCKETS_S = [
   0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
 ];
@@ -148,7 +148,7 @@ function uptimeGauge(registry: Registry, clock: MonotonicClock): () => void {
   return () => uptime.set((clock.monotonicMs() - startedMs) / 1000);
 }
 
-/** @returns the function that brings all gauges to the state it is given. */
+/** Registers the node's gauges, and returns a function that sets them all. */
 function nodeGauges(registry: Registry): (node: NodeGauges) => void {
   const isPrimary = gauge(
     registry,
@@ -262,7 +262,7 @@ function nodeGauges(registry: Registry): (node: NodeGauges) => void {
   };
 }
 
-/** Counted by the listener itself, in plain numbers: those cost nothing on the way of a request. */
+/** Registers the request counters. The listener counts in plain numbers, which cost a request nothing. */
 function requestCounters(registry: Registry): (counts: RequestCounts) => void {
   const registers = [registry];
   const requests = new Counter({
@@ -315,7 +315,7 @@ function followerGauges(registry: Registry): (followers: NodeGauges['followers']
   );
 
   return (followers) => {
-    // Afresh each time, so that a follower that was forgotten does not stay for ever.
+    // Reset on each scrape, so that the series of a removed follower disappear.
     for (const each of [connected, lagOperations, lagBytes, lagSeconds, tableSound]) each.reset();
     for (const follower of followers) {
       const labels = { follower: follower.name };
@@ -328,10 +328,10 @@ function followerGauges(registry: Registry): (followers: NodeGauges['followers']
   };
 }
 
-/** How often the event loop is asked whether it is late. */
+/** The interval at which the event-loop delay is sampled. */
 const EVENT_LOOP_RESOLUTION_MS = 20;
 
-/** prom-client's own set can't be stopped, so it would outlive its node. */
+/** Exports process metrics. prom-client's default metrics can't be stopped, and would outlive the node. */
 class ProcessGauges {
   readonly #eventLoopDelay: ReturnType<typeof monitorEventLoopDelay>;
   readonly #delayMedian: Gauge;
@@ -394,7 +394,7 @@ class ProcessGauges {
     this.#eventLoopDelay.disable();
   }
 
-  /** Node reports the time between two looks, which without any delay is the resolution. */
+  /** Node reports the time between two samples, so subtract the sampling interval to get the delay. */
   #delaySeconds(nanoseconds: number): number {
     return this.#eventLoopDelay.count === 0
       ? 0
@@ -406,7 +406,7 @@ function gauge(registry: Registry, name: string, help: string): Gauge {
   return new Gauge({ name, help, registers: [registry] });
 }
 
-/** A value that is not known is absent: 0 would say that there is no lag. */
+/** Removes the gauge if its value is unknown, because 0 would claim, for instance, that there is no lag. */
 function setOrRemove(gauge: Gauge, value: number | null): void {
   if (value === null) gauge.remove();
   else gauge.set(value);

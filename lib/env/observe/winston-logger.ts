@@ -1,4 +1,4 @@
-/** The logger of one node: lines for eyes or lines of JSON, on standard error unless told otherwise. */
+/** The logger of one node. It writes human-readable lines or JSON lines, by default to standard error. */
 import { Writable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import pc from 'picocolors';
@@ -10,7 +10,7 @@ export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 export type LogFormat = 'human' | 'json';
 
 export interface LoggerOptions {
-  /** Lines below it are dropped. */
+  /** Lines below this level are dropped. */
   readonly level: LogLevel;
   readonly format: LogFormat;
   /** Name of the node, on every line. */
@@ -23,8 +23,8 @@ export interface NodeLogger {
   readonly logger: Logger;
   setLevel(level: LogLevel): void;
   /**
-   * Resolves when the destination has taken every line. Wait for it before the process ends: winston
-   * hands lines on later, and an exit loses those under way. Lines logged after it are dropped.
+   * Resolves when the destination has accepted every line. Await it before the process exits, because winston
+   * writes asynchronously. Lines logged after this call are dropped.
    */
   close(): Promise<void>;
 }
@@ -43,7 +43,7 @@ export function createLogger(options: LoggerOptions): NodeLogger {
 
   let closing: Promise<void> | undefined;
   const log = (level: LogLevel, message: string, fields: LogFields = {}): void => {
-    // Asked first, so that a debug line nobody wants costs next to nothing.
+    // Check the level first, so that a disabled debug line costs almost nothing.
     if (closing !== undefined || !backend.isLevelEnabled(level)) return;
     backend.log({ level, message, node: options.name, fields });
   };
@@ -60,7 +60,7 @@ export function createLogger(options: LoggerOptions): NodeLogger {
     },
     close: () => {
       closing ??= (async () => {
-        // The logger feeds the transport, the transport the sink: each is ended when the one before is empty.
+        // End the stages in order: the logger, then its transport once that has drained, then the sink.
         transport.once('finish', () => sink.end());
         backend.end();
         await finished(sink);
@@ -70,7 +70,7 @@ export function createLogger(options: LoggerOptions): NodeLogger {
   };
 }
 
-/** What winston carries from `log` to the formats. */
+/** The entry that winston passes from `log` to the formats. */
 interface LogEntry {
   readonly level: LogLevel;
   readonly message: string;
@@ -81,20 +81,20 @@ interface LogEntry {
 
 /** Hands lines on to `destination` at once, and finishes when the last one has been taken. */
 function sinkInto(destination: Writable): Writable {
-  // A reader that went away (`shiplog serve 2>&1 | head`) must not end the node, and there is no other
-  // place to complain: from then on its lines go nowhere.
+  // Ignore write errors: a closed pipe (`shiplog serve 2>&1 | head`) must not end the node, and there is
+  // nowhere else to report it.
   const onError = (): void => {};
   destination.on('error', onError);
   return new Writable({
     decodeStrings: false,
     write: (line: string, _encoding, next) => {
-      // Without waiting for the line before it: standard error takes a line at once on Linux, so the
-      // last words before a crash get out.
+      // Do not wait for the previous line. On Linux standard error is synchronous, so the last lines before a
+      // crash get out.
       destination.write(line);
       next();
     },
     final: (done) => {
-      // Streams call back in order: when this nothing is taken, so is all before it.
+      // Write callbacks run in order, so this empty write completes after all earlier lines.
       destination.write('', () => {
         destination.off('error', onError);
         done();
@@ -105,7 +105,9 @@ function sinkInto(destination: Writable): Writable {
 
 const COLORS = { debug: 'gray', info: 'green', warn: 'yellow', error: 'red' } as const;
 
-/** `2026-05-01T12:00:00.000Z info  primary  the stream is open follower=replica lagMs=12` */
+/**
+ * Formats lines like `2026-05-01T12:00:00.000Z info  primary  the stream is open follower=replica lagMs=12`.
+ */
 function humanLine(withColor: boolean): winston.Logform.Format {
   const colors = pc.createColors(withColor);
   return winston.format.printf((info) => {
@@ -118,7 +120,7 @@ function humanLine(withColor: boolean): winston.Logform.Format {
   });
 }
 
-/** Quoted where it would otherwise be unclear where the value ends. */
+/** Formats a field's value, and quotes it if its end would otherwise be unclear. */
 function readableValue(value: string | number | boolean | null): string {
   const text = String(value);
   return printable(typeof value === 'string' && !/^[^\s"=\\]+$/.test(text) ? JSON.stringify(text) : text);
@@ -129,10 +131,10 @@ function jsonLine(): winston.Logform.Format {
     const { level, message, timestamp, node, fields } = info as unknown as LogEntry;
     const line: Record<string, unknown> = { time: timestamp, level, node, message };
     for (const [name, value] of presentFields(fields)) {
-      // A field must not stand in for the time or the level of its line.
+      // A field must not overwrite the time or the level of its line.
       line[Object.hasOwn(line, name) ? `fields.${name}` : name] = value;
     }
-    // JSON leaves C1 controls and line separators as they are; terminals and line readers don't.
+    // JSON does not escape C1 controls and line separators, but terminals and line readers interpret them.
     return printable(JSON.stringify(line));
   });
 }

@@ -1,7 +1,7 @@
 /**
- * Time, as the rest of the program may see it. Time-outs use the monotonic side only; wall-clock
- * time is data (it is written down and shown). The monotonic clock stands still while the machine is
- * suspended: see `SuspendDetector`.
+ * The only source of time for a node, so that the simulation can control it. Timeouts use the monotonic
+ * clock; wall-clock time is only stored and shown. The monotonic clock stops while the machine is suspended:
+ * see `SuspendDetector`.
  */
 export interface Clock {
   /** Milliseconds, fractional, since some fixed moment; never goes back. */
@@ -25,7 +25,7 @@ export interface Deadline {
   readonly cancel: () => void;
 }
 
-/** Aborts after `delayMs` with what `reason` gives by then, unless it is cancelled first. */
+/** Returns a signal that aborts with `reason()` after `delayMs`, unless the deadline is cancelled first. */
 export function deadlineAfter(clock: Clock, delayMs: number, reason: () => Error): Deadline {
   const controller = new AbortController();
   const timer = clock.setTimer(delayMs, () => controller.abort(reason()));

@@ -2,12 +2,13 @@ import type { Clock } from './clock.ts';
 import { SharedTimer, type TimedWaiter } from './shared-timer.ts';
 
 /**
- * For a loop that waits until there is something to do, and goes on by itself when it has waited long enough.
+ * Lets a single loop sleep until it is notified of work or a timeout passes. A notification is lost if the
+ * loop is not waiting, so the loop must check for work before it calls `next`.
  */
 export class Notifier implements TimedWaiter {
   deadlineMs = 0;
   readonly #clock: Clock;
-  /** Stays set when the bell rings: to set another one for each wait would cost more than the rest. */
+  /** The timer stays armed after a notification, because arming one for each wait would cost the most. */
   readonly #timer: SharedTimer<Notifier>;
   #wake: ((isRung: boolean) => void) | undefined;
 
@@ -22,12 +23,12 @@ export class Notifier implements TimedWaiter {
     );
   }
 
-  /** Nothing where nobody waits. */
+  /** Wakes the waiting loop. Does nothing if the loop is not waiting. */
   ring(): void {
     this.#end(true);
   }
 
-  /** Resolves to true when it rings, or to false after `timeoutMs`. */
+  /** Resolves to true on the next notification, or to false after `timeoutMs`. */
   next(timeoutMs: number): Promise<boolean> {
     this.deadlineMs = this.#clock.monotonicMs() + Math.max(0, timeoutMs);
     return new Promise((resolve) => {
@@ -36,7 +37,7 @@ export class Notifier implements TimedWaiter {
     });
   }
 
-  /** Rings for the last time, and leaves no timer behind. */
+  /** Wakes the waiting loop and cancels the timer. */
   close(): void {
     this.#timer.cancel();
     this.ring();

@@ -1,7 +1,6 @@
 /**
- * The clock by which clients are cut. Those who came together are also late together, and to cut hundreds of
- * them at once would keep everybody else waiting: so of the timers that are due, each turn of the event loop
- * calls back one.
+ * A clock that runs at most one due timer in each turn of the event loop. Clients that connect together also
+ * time out together, and disconnecting hundreds at once would stall all other requests.
  */
 import type { Clock, Timer } from './clock.ts';
 
@@ -44,7 +43,7 @@ export class PacedClock implements Clock {
     this.#clock.defer(callback);
   }
 
-  /** Calls back behind the timers that are due, as one of them. */
+  /** Queues a callback behind the timers that are already due. */
   inTurn(callback: () => void): void {
     this.#due.push(callback);
     if (this.#due.length === 1) this.#clock.defer(this.#callNext);

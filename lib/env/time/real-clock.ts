@@ -5,7 +5,7 @@ import type { Clock, Timer } from './clock.ts';
 const NODE_TIMER_MS_MAX = 2 ** 31 - 1;
 
 export class RealClock implements Clock {
-  /** The global one is a getter, and every data call asks twice. */
+  /** The global `performance` is a getter, so cache it: every data call reads the clock twice. */
   readonly #performance = performance;
 
   monotonicMs(): number {
@@ -50,7 +50,7 @@ class RealTimer implements Timer {
   }
 
   #fire(): void {
-    // Node counts in whole milliseconds and may be a fraction early; the contract says never.
+    // Node's timers may fire a fraction of a millisecond early, which `Clock.setTimer` rules out.
     if (performance.now() < this.#deadlineMs) this.#timeout = this.#arm();
     else this.#callback();
   }

@@ -1,11 +1,11 @@
 /**
- * One timer for many who wait, of whom hardly any ever waits to the end. It is set for the earliest deadline
- * that there was then.
+ * One timer for the deadlines of many waiters, most of which finish in time. It is armed for the earliest
+ * deadline, so a waiter that finishes costs no timer call.
  */
 import type { Clock, Timer } from './clock.ts';
 
 export interface TimedWaiter {
-  /** As of the monotonic clock. */
+  /** The waiter's deadline on the monotonic clock. */
   readonly deadlineMs: number;
 }
 
@@ -16,8 +16,8 @@ export class SharedTimer<Waiter extends TimedWaiter> {
   #next: { readonly timer: Timer; readonly atMs: number } | undefined;
 
   /**
-   * @param waiters all who wait now.
-   * @param onLate told of those whose deadline has passed, maybe of none; they are to wait no longer.
+   * @param waiters returns all current waiters.
+   * @param onLate receives the waiters whose deadline has passed, possibly none, and must remove them.
    */
   constructor(clock: Clock, waiters: () => Iterable<Waiter>, onLate: (late: readonly Waiter[]) => void) {
     this.#clock = clock;
@@ -25,7 +25,7 @@ export class SharedTimer<Waiter extends TimedWaiter> {
     this.#onLate = onLate;
   }
 
-  /** To be called with the deadline of each that begins to wait. */
+  /** Makes sure that the timer fires by `deadlineMs`. Call it for each new waiter. */
   watch(deadlineMs: number): void {
     if (this.#next !== undefined && this.#next.atMs <= deadlineMs) return;
     this.cancel();
@@ -35,7 +35,7 @@ export class SharedTimer<Waiter extends TimedWaiter> {
     };
   }
 
-  /** Nobody waits any more. */
+  /** Cancels the timer. Call it when no waiters remain. */
   cancel(): void {
     this.#next?.timer.cancel();
     this.#next = undefined;

@@ -1,5 +1,5 @@
 /**
- * Tells a suspend of the machine from a wall clock that was set.
+ * Distinguishes a suspend of the machine from an adjustment of the wall clock.
  *
  *                         monotonic clock   wall clock   time since boot
  *   suspend               stands still      goes on      goes on

@@ -5,8 +5,8 @@ const RETRY_MS = 100;
 const RETRIES_MS_MAX = 10_000;
 
 /**
- * For long work that can wait where others are in a hurry: tries again while the node is overloaded.
- * @throws as `attempt`, after a while or once the signal is aborted.
+ * Retries `attempt` while it fails with `overloaded`, for background work that can yield to clients.
+ * @throws the error of `attempt`: any other at once, `overloaded` after 10 s or once the signal aborts.
  */
 export async function whileOverloaded<Result>(
   clock: Clock,
