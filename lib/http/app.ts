@@ -1,10 +1,10 @@
 /**
- * The Koa application: translates between HTTP and a node, decides nothing.
+ * The Koa application. It translates between HTTP and the node, which makes all decisions about data.
  *
  *   answers ▶ admission ▶ router ▶ one route
  *      │          │           └─ no route: unrouted (404, 405)
- *      │          └─ target, Host, Expect, certificate, access token, and who may change data
- *      └─ errors become problem documents; an answer before the end of a body closes with care
+ *      │          └─ checks target, Host, Expect, certificate, access token and the origin of writes
+ *      └─ turns errors into problem documents; closes the connection if a body is left unread
  */
 import { createRequire } from 'node:module';
 import type * as KoaRouter from '@koa/router';
@@ -30,22 +30,22 @@ import { assertScopes } from './access/route-scopes.ts';
 import { WriteGuard } from './access/write-guard.ts';
 
 /**
- * By `require`: what the package has for `import` imports Node's HTTP in the way that costs a twentieth of a
- * start (env/network/node-http).
+ * The router is loaded with `require`. Its ES module build imports node:http in a way that adds 5% to the
+ * start-up time (see env/network/node-http.ts).
  */
 const { Router } = createRequire(import.meta.url)('@koa/router') as typeof KoaRouter;
 
 export interface AppOptions extends Omit<RouteOptions, 'bodyIdleMs' | 'stallMs' | 'lingerMs'> {
   /**
-   * The node's own names, as `name` or `name:port`: advertised host, listen host and whatever the
-   * operator adds. Loopback names need no mention.
+   * The node's own host names, as `name` or `name:port`: the advertised host, the listen host and any that
+   * the operator adds. Loopback names are always allowed.
    */
   readonly allowedHosts?: readonly string[];
-  /** A body that brings next to nothing for so long is given up. */
+  /** A request is aborted if its body makes almost no progress for this long. */
   readonly bodyIdleMs?: number;
   /**
-   * A large answer of which nothing is taken for so long is given up. The system says so late: when a third
-   * of its buffer is empty, which may have 4 MiB.
+   * A large response is aborted if the client reads nothing for this long. The kernel reports progress late:
+   * only when a third of its buffer, which can hold 4 MiB, is free.
    */
   readonly answerIdleMs?: number;
   readonly lingerMs?: number;

@@ -118,7 +118,7 @@ for (const isFast of [false, true]) {
       await changing.stop();
     });
 
-    it('carries nothing out that has waited until its token was gone', async () => {
+    it('does not execute a request whose token was revoked while it waited', async () => {
       const changing = await TestServer.start({ isFast, tokens: TOKENS });
       const [admin, , writer] = TOKENS;
       const shown = Promise.withResolvers<void>();

@@ -265,7 +265,7 @@ describe('request bodies', () => {
     });
   });
 
-  it('that nobody asked for are read no further than needed, and the answer still arrives', async () => {
+  it('that the route does not use are read no further than needed, and the answer still arrives', async () => {
     await start({ app: { lingerMs: 100 } });
     await server.post('/set/k', 'v');
     const client = await server.open();

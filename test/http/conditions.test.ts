@@ -2,7 +2,7 @@ import { expect } from 'chai';
 
 import { isShiplogError } from '../../lib/base/errors.ts';
 import type { Position } from '../../lib/protocol/position.ts';
-import { formatETag, judgeRead, writeConditionOf } from '../../lib/http/request/conditions.ts';
+import { formatETag, evaluateRead, writeConditionOf } from '../../lib/http/request/conditions.ts';
 
 const POSITION: Position = { epochNumber: 1, epochTag: 'c04d', lsn: 42 };
 
@@ -52,25 +52,25 @@ describe('conditions of writes', () => {
 
 describe('conditions of reads', () => {
   it('find a copy in the same form still good', () => {
-    expect(judgeRead({ 'if-none-match': '"1.c04d-42"' }, POSITION, 'text')).to.equal('not-modified');
-    expect(judgeRead({ 'if-none-match': '"x", W/"1.c04d-42+json"' }, POSITION, 'json')).to.equal(
+    expect(evaluateRead({ 'if-none-match': '"1.c04d-42"' }, POSITION, 'text')).to.equal('not-modified');
+    expect(evaluateRead({ 'if-none-match': '"x", W/"1.c04d-42+json"' }, POSITION, 'json')).to.equal(
       'not-modified',
     );
-    expect(judgeRead({ 'if-none-match': '"1.c04d-42-gzip"' }, POSITION, 'text')).to.equal('not-modified');
-    expect(judgeRead({ 'if-none-match': '*' }, POSITION, 'text')).to.equal('not-modified');
+    expect(evaluateRead({ 'if-none-match': '"1.c04d-42-gzip"' }, POSITION, 'text')).to.equal('not-modified');
+    expect(evaluateRead({ 'if-none-match': '*' }, POSITION, 'text')).to.equal('not-modified');
   });
 
   it('send the value where the copy is older or in the other form', () => {
-    expect(judgeRead({ 'if-none-match': '"1.c04d-41"' }, POSITION, 'text')).to.equal('send');
-    expect(judgeRead({ 'if-none-match': '"1.c04d-42"' }, POSITION, 'json')).to.equal('send');
-    expect(judgeRead({}, POSITION, 'json')).to.equal('send');
+    expect(evaluateRead({ 'if-none-match': '"1.c04d-41"' }, POSITION, 'text')).to.equal('send');
+    expect(evaluateRead({ 'if-none-match': '"1.c04d-42"' }, POSITION, 'json')).to.equal('send');
+    expect(evaluateRead({}, POSITION, 'json')).to.equal('send');
   });
 
   it('take If-Match in either form, before If-None-Match', () => {
-    expect(judgeRead({ 'if-match': '"1.c04d-42+json"' }, POSITION, 'text')).to.equal('send');
-    expect(judgeRead({ 'if-match': 'W/"1.c04d-42"' }, POSITION, 'text')).to.equal('send');
-    expect(judgeRead({ 'if-match': '*' }, POSITION, 'text')).to.equal('send');
-    expect(judgeRead({ 'if-match': '"1.c04d-41"', 'if-none-match': '*' }, POSITION, 'text')).to.equal(
+    expect(evaluateRead({ 'if-match': '"1.c04d-42+json"' }, POSITION, 'text')).to.equal('send');
+    expect(evaluateRead({ 'if-match': 'W/"1.c04d-42"' }, POSITION, 'text')).to.equal('send');
+    expect(evaluateRead({ 'if-match': '*' }, POSITION, 'text')).to.equal('send');
+    expect(evaluateRead({ 'if-match': '"1.c04d-41"', 'if-none-match': '*' }, POSITION, 'text')).to.equal(
       'precondition-failed',
     );
   });

@@ -30,7 +30,7 @@ describe('the data routes', () => {
       expect(response.headers.get('shiplog-position')).to.equal('1.c04d-42');
     });
 
-    it('answer a JSON string to who asks for JSON', async () => {
+    it('answer with a JSON string if the client asks for JSON', async () => {
       await server.post('/set/key', 'value');
       const response = await server.fetch('/get/key', { headers: { accept: 'application/json' } });
       expect(response.status).to.equal(200);
@@ -441,7 +441,7 @@ describe('the data routes', () => {
     expect(server.node.rows.get('k2')!.value === value).to.equal(true);
   });
 
-  it('keep large answers that nobody reads within a budget, and drop who does not read', async () => {
+  it('keep unread large answers within a budget, and drop clients that do not read', async () => {
     await server.stop();
     const largeAnswers = new BodyBudget(40 * MIB);
     server = await TestServer.start({

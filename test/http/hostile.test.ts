@@ -90,7 +90,7 @@ describe('hostile requests', () => {
     });
   });
 
-  it('carries out nothing that follows an answer which ended the connection', async () => {
+  it('executes nothing that follows an answer which ended the connection', async () => {
     const client = await server.open();
     await client.send(`POST /set/%zz HTTP/1.1\r\n${HOST}Content-Length: 10\r\n\r\nabc`);
     rawProblemOf(await client.answer(), 400, 'bad-key');
@@ -214,7 +214,7 @@ describe('hostile requests', () => {
       await dribble;
     });
 
-    it('carries nothing out whose head it has given up, also if the rest comes then', async () => {
+    it('does not execute a request whose head timed out, even if the rest arrives', async () => {
       const client = await server.open();
       await client.send(`POST /set/late HTTP/1.1\r\n${HOST}Content-Length: 1\r\n`);
       rawProblemOf(await client.answer(), 408, 'head-timeout');

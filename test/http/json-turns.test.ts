@@ -45,7 +45,7 @@ describe('large values as JSON', () => {
     });
   }
 
-  it('need no room where the client has them already', async () => {
+  it('need no memory if the client has them cached', async () => {
     const headers = { accept: 'application/json' };
     const etag = (await server.fetch('/get/k', { method: 'HEAD', headers })).headers.get('etag')!;
     largeAnswers.take(7_000_000);
@@ -59,7 +59,7 @@ describe('large values as JSON', () => {
     expect(statuses).to.deep.equal([503, 304, 412]);
   });
 
-  it('are not made to tell their length', async () => {
+  it('are not encoded only to report their length', async () => {
     const answer = await server.fetch('/get/k', { method: 'HEAD', headers: { accept: 'application/json' } });
     expect([
       answer.status,

@@ -145,7 +145,7 @@ describe('HttpListener', () => {
     await server.stop();
   });
 
-  it('leaves half of its connections to others than the one who has most, and counts what it refuses', async () => {
+  it('limits one address to half of the connections, and counts refusals', async () => {
     const server = await TestServer.start({ limits: { connectionsMax: 4 } });
     const greedy = await Promise.all([server.open(), server.open()]);
     const third = await server.open();
@@ -199,7 +199,7 @@ describe('HttpListener', () => {
     await server.stop();
   });
 
-  it('carries out nothing that comes on a connection after a request that was one too many', async () => {
+  it('executes nothing that follows a request refused for overload', async () => {
     const server = await TestServer.start({ isFast: false, limits: { waitingRequestsMax: 2 } });
     const release = holdWrites(server);
     const others = await Promise.all([server.open(), server.open()]);
@@ -341,7 +341,7 @@ describe('HttpListener', () => {
       }
     });
 
-    it('answers what comes on a connection that was not told that it ends', async () => {
+    it('answers a further request on a connection that was promised keep-alive', async () => {
       const server = await TestServer.start();
       await server.post('/set/big', 'x'.repeat(7_000_000));
       const reader = await server.open();
@@ -363,7 +363,7 @@ describe('HttpListener', () => {
       for (const client of [reader, writer]) client.close();
     });
 
-    it('carries out nothing that comes on a connection after its last request', async () => {
+    it('executes nothing that follows the last request of a connection', async () => {
       const server = await TestServer.start({ isFast: false });
       const release = holdWrites(server);
       const client = await server.open();

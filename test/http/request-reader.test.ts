@@ -56,7 +56,7 @@ describe('RequestReader', () => {
     }
   });
 
-  it('begins where it is told to, and keeps what it framed when its bytes change', () => {
+  it('starts at the given index, and keeps a parsed head when the input is overwritten', () => {
     const first = `${GET}${HOST}\r\n`;
     const bytes = Buffer.from(`${first}${SET}${HOST}${LENGTH}\r\nhello`, 'latin1');
     const request = reader().next(bytes, first.length) as DataRequest;

@@ -90,7 +90,7 @@ describe('a node that speaks HTTPS', () => {
     expect((await half.answer())!.body).to.equal('value');
   });
 
-  it('has nothing for who speaks plain HTTP, or takes too long for a handshake', async () => {
+  it('drops clients that speak plain HTTP or take too long for the handshake', async () => {
     server = await TestServer.start({ tls, limits: { headersTimeoutMs: 200 } });
     const plain = await RawClient.open(server.port);
     await plain.send(GET);
@@ -141,7 +141,7 @@ describe('a node that speaks HTTPS', () => {
       }
     });
 
-    it('lets nobody do more than look whether it is there who shows none, or none that counts', async () => {
+    it('allows only health checks to a client without a valid certificate', async () => {
       const reader = 'URI:urn:shiplog:scope:client-read';
       const cases: Readonly<Record<string, ConnectionOptions>> = {
         none: {},
@@ -177,7 +177,7 @@ describe('a node that speaks HTTPS', () => {
       }
     });
 
-    it('takes no session any more of who has a certificate that has ended since', async () => {
+    it('refuses a resumed session whose certificate has expired', async () => {
       await server.stop();
       const clock = new RunningClock();
       server = await TestServer.start({ tls: { ...tls, clientCas: ca.certificate }, clock });

@@ -1,4 +1,6 @@
-/** Judges who a request comes from: by the token in its Authorization header, and by what its route needs. */
+/**
+ * Authorizes requests by comparing the token in the Authorization header with the scope that the route needs.
+ */
 import { hash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 
@@ -8,12 +10,12 @@ import { scopeOf } from './route-scopes.ts';
 
 export class AccessGuard {
   /**
-   * By the digest of their secret, so that a request costs the same however many there are. How long a
-   * look-up takes tells something of digests at most, from which no secret follows.
+   * The tokens, indexed by the digest of their secret, so that a look-up takes the same time for any number
+   * of tokens. Its timing can leak information only about digests, which do not reveal a secret.
    */
   readonly #tokens: ReadonlyMap<string, readonly AccessToken[]> | undefined;
 
-  /** @param tokens undefined where this node has none: then everything is open. */
+  /** @param tokens undefined if the node has no tokens; every request is then allowed. */
   constructor(tokens: readonly AccessToken[] | undefined) {
     this.#tokens = tokens === undefined ? undefined : Map.groupBy(tokens, ({ secret }) => digestOf(secret));
   }
@@ -39,7 +41,7 @@ export class AccessGuard {
     );
   }
 
-  /** Of a request that the application has let in, after which only the route is left of its URL. */
+  /** Checks again a request that was already admitted. Admission has replaced its `url` with the route. */
   allowsStill({ method, url, headers }: IncomingMessage): boolean {
     try {
       this.check(headers.authorization, scopeOf(method!, url!) ?? 'open');

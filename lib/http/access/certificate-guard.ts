@@ -1,8 +1,7 @@
 /**
- * Bounds what a connection may be used for, by the certificate that its client has shown: that names scopes,
- * as URIs among its alternative names. It grants nothing by itself; a token is asked for all the same. The
- * subject's name or department would be simpler to fill in, but other CAs use those, too, with another
- * meaning.
+ * Limits a connection to the scopes that its client certificate lists as URIs in its subject alternative
+ * names. A certificate grants nothing by itself: the request still needs a token. The subject's name or unit
+ * would be simpler to fill in, but other CAs use those fields with other meanings.
  */
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -14,7 +13,7 @@ import type { Clock } from '../../env/time/clock.ts';
 const SCOPE_URI = 'URI:urn:shiplog:scope:';
 
 export class CertificateGuard {
-  /** Read once for each connection. */
+  /** Caches each connection's scopes, so that its certificate is parsed only once. */
   readonly #scopes = new WeakMap<Socket, readonly Scope[]>();
   readonly #clock: Clock;
 
@@ -45,13 +44,14 @@ export class CertificateGuard {
 }
 
 function scopesIn(socket: Socket, nowMs: number): readonly Scope[] {
-  // A session that is resumed counts as authorized also where there was no certificate.
+  // `authorized` is not enough: a resumed TLS session reports it even if the client sent no certificate.
   if (!(socket instanceof TLSSocket) || !socket.authorized) return [];
   const certificate = socket.getPeerX509Certificate();
-  // It may have ended since the session began that is resumed here: nobody looks at it again.
+  // TLS does not verify the certificate again when it resumes a session, so check here that it has not
+  // expired.
   if (certificate === undefined || certificate.validToDate.getTime() < nowMs) return [];
   const names = certificate.subjectAltName ?? '';
-  // Whatever could be taken for the end of a name stands between quotation marks, and is none of ours.
+  // Node quotes any name that contains a separator. Our URIs never do, so drop quoted text before splitting.
   const uris = names.replaceAll(/"(?:[^"\\]|\\.)*"/g, '').split(', ');
   return SCOPES.filter((scope) => uris.includes(SCOPE_URI + scope));
 }

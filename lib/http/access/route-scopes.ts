@@ -1,10 +1,10 @@
-/** What each route needs, where a node has tokens: the one table. `open` is for whoever can connect. */
+/** The table of the scope that each route needs on a node with tokens. An `open` route needs no token. */
 import type { Router } from '@koa/router';
 
 import type { Scope } from '../../protocol/access-token.ts';
 import { assert } from '../../base/errors.ts';
 
-/** Routes are those of `RequestTarget`; GET stands for HEAD, too. */
+/** Keys are a method and a `RequestTarget.route`. GET also covers HEAD. */
 export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
   'GET /': 'client-read',
   'GET /get/': 'client-read',
@@ -12,10 +12,10 @@ export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
   'GET /keys': 'client-read',
   'GET /watch': 'client-read',
   'GET /export': 'client-read',
-  // The same rows as an export: a backup needs no more than to read.
+  // A snapshot has the same rows as an export, so a backup needs only read access.
   'GET /snapshot': 'client-read',
 
-  // How the node is, and how its cluster: no key and no value.
+  // These routes describe the node and its cluster, and reveal no keys or values.
   'GET /status': 'monitor',
   'GET /metrics': 'monitor',
 
@@ -29,13 +29,13 @@ export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
   'POST /import': 'client-write',
   'GET /import': 'client-write',
 
-  // Yes or no, for probes that can't bear a token.
+  // These routes answer only yes or no, for health checks that cannot send a token.
   'GET /healthz': 'open',
   'GET /readyz': 'open',
   'GET /primary': 'open',
   'GET /replica': 'open',
 
-  // The page that asks for a token.
+  // The console's files are open, because the console is the page that asks for a token.
   'GET /console/': 'open',
 
   'GET /wal': 'replication',
@@ -49,13 +49,13 @@ export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
   'POST /rejoin': 'admin',
 };
 
-/** Undefined where there is no such route. */
+/** Returns the scope that a route needs, or undefined if there is no such route. */
 export function scopeOf(method: string, route: string): Scope | 'open' | undefined {
   const name = `${method === 'HEAD' ? 'GET' : method} ${route}`;
   return Object.hasOwn(ROUTE_SCOPES, name) ? ROUTE_SCOPES[name] : undefined;
 }
 
-/** A route that nobody thought of must not be open by oversight. */
+/** Asserts that every route is in the table, so that a new route cannot be open by accident. */
 export function assertScopes<State>(router: Router<State>): void {
   for (const { path, methods } of router.stack) {
     for (const method of methods) {

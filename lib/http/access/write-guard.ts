@@ -1,7 +1,7 @@
 /**
- * Keeps web pages from changing data. A browser sends requests wherever a page asks it to, loopback
- * included; what gives them away is their Origin, Sec-Fetch-Site and, after DNS rebinding, a Host that
- * is none of ours.
+ * Keeps foreign web pages from changing data. A browser sends requests wherever a page asks, even to
+ * loopback. The guard recognizes such requests by their Origin or Sec-Fetch-Site header or, after DNS
+ * rebinding, by a Host that is not this node's.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 
@@ -20,7 +20,8 @@ export class WriteGuard {
   }
 
   /**
-   * @param authority of a target in absolute form, which counts instead of the Host header.
+   * Checks that a write does not come from a foreign page.
+   * @param authority the host of a target in absolute form, which takes precedence over the Host header.
    * @throws ShiplogError `foreign-host` or `foreign-origin`.
    */
   check(headers: IncomingHttpHeaders, authority: string | undefined): void {

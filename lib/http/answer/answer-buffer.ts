@@ -1,4 +1,4 @@
-/** Where answers become bytes, as node:http would write them. All connections of a listener share it. */
+/** Serializes responses exactly as node:http would. All connections of a listener share one buffer. */
 import { KIB } from '../../base/limits.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { formatDeadline } from '../../protocol/row.ts';
@@ -11,29 +11,34 @@ import { headOf } from './problem.ts';
 
 /** The sending side of a connection. */
 export interface Outlet {
-  /** The bytes may change when this returns. */
+  /** Sends a range of bytes. The caller may overwrite them as soon as this method returns. */
   write(bytes: Buffer, start: number, end: number): void;
 }
 
-/** With so much it is sent without being told to. */
+/** The buffer flushes itself when it holds this many bytes. */
 const FULL_BYTES = 32 * KIB;
 const ETAG_BEGINNING = `\r\n${ETAG_HEADER}: "`;
 
 export class AnswerBuffer {
   readonly #keepAliveS: number;
-  /** There is always room for a head and a body that are not large. */
+  /**
+   * The buffer is sized so that, below `FULL_BYTES`, another head and body always fit unless they are large.
+   */
   readonly #writer = new ByteWriter(Buffer.allocUnsafeSlow(2 * FULL_BYTES + 2 * LARGE_ANSWER_BYTES));
-  /** Each reaches up to the next one. */
+  /** The buffer's ranges, each with its connection. A range ends where the next one starts. */
   #pieces: { readonly outlet: Outlet; readonly start: number }[] = [];
   #second = Number.NaN;
-  /** What node:http adds to a head, and the empty line. */
+  /** The Date and Connection headers that node:http would add, followed by the empty line. */
   #endings!: Readonly<Record<'open' | 'last', Buffer>>;
 
   constructor(keepAliveTimeoutMs: number) {
     this.#keepAliveS = Math.floor(keepAliveTimeoutMs / 1_000);
   }
 
-  /** @param isLast the connection ends with this answer */
+  /**
+   * Appends a response for a connection.
+   * @param isLast whether the connection closes after this response.
+   */
   add(outlet: Outlet, answer: DataAnswer, hasBody: boolean, isLast: boolean): void {
     if (this.#pieces.at(-1)?.outlet !== outlet) this.#pieces.push({ outlet, start: this.#writer.end });
     if (answer instanceof UsualAnswer) this.#addHead(answer);
@@ -43,7 +48,7 @@ export class AnswerBuffer {
     if (this.#writer.end >= FULL_BYTES) this.flush();
   }
 
-  /** Sends what all connections have added. */
+  /** Sends the buffered responses of all connections. */
   flush(): void {
     const pieces = this.#pieces;
     for (let index = 0; index < pieces.length; index += 1) {
@@ -55,7 +60,10 @@ export class AnswerBuffer {
     this.#writer.end = 0;
   }
 
-  /** For all answers from here on: to ask for the time costs as much as to write it. */
+  /**
+   * Sets the Date header for the following responses. Reading the clock for each response would cost too
+   * much.
+   */
   setDate(wallMs: number): void {
     const second = Math.floor(wallMs / 1_000);
     if (second === this.#second) return;
@@ -83,7 +91,10 @@ export class AnswerBuffer {
     if (kind.status !== 304) writer.addDecimal(body.end - body.start);
   }
 
-  /** What is large leaves from where it stands. */
+  /**
+   * Appends bytes to the buffer. A large range is written directly to the connection instead, to avoid a
+   * copy.
+   */
   #addRange(outlet: Outlet, range: ByteRange): void {
     if (range.end - range.start < LARGE_ANSWER_BYTES) return this.#writer.addRange(range);
     this.flush();

@@ -6,15 +6,15 @@ const DOT = 0x2e;
 const DASH = 0x2d;
 
 /**
- * Puts answers together without making strings: V8 keeps the text of each number for a while, and LSNs are
- * all different.
+ * Writes responses into a buffer without creating strings. V8 caches the string of each converted number for
+ * a while, which only wastes memory for LSNs, since they never repeat.
  */
 export class ByteWriter implements ByteRange {
   readonly bytes: Buffer;
   readonly start = 0;
   end = 0;
 
-  /** @param bytes have room for all that will be added. */
+  /** @param bytes must be large enough for everything that will be added. */
   constructor(bytes: Buffer) {
     this.bytes = bytes;
   }
@@ -29,14 +29,14 @@ export class ByteWriter implements ByteRange {
     this.end += range.end - range.start;
   }
 
-  /** For a few characters. */
+  /** Appends a short ASCII string, character by character. */
   addAscii(text: string): void {
     const { bytes, end } = this;
     for (let index = 0; index < text.length; index += 1) bytes[end + index] = text.charCodeAt(index);
     this.end = end + text.length;
   }
 
-  /** As `formatPosition`. */
+  /** Appends a position in the same format as `formatPosition`. */
   addPosition({ epochNumber, epochTag, lsn }: Position): void {
     this.addDecimal(epochNumber);
     this.bytes[this.end++] = DOT;
@@ -46,7 +46,7 @@ export class ByteWriter implements ByteRange {
   }
 
   addDecimal(value: number): void {
-    // Arithmetic on 32 bits takes a fraction of the time.
+    // The loop below uses 32-bit arithmetic, which is much faster, so larger numbers take the slow path.
     if (value >= 2 ** 31) return this.addAscii(String(value));
     const { bytes, end: start } = this;
     let end = start + 1;

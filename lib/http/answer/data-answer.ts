@@ -1,6 +1,4 @@
-/**
- * What data calls are answered with: the one place that knows the names, the order and the form of it all.
- */
+/** Builds the responses to data calls, and defines the names, order and format of their headers. */
 import type { BodyBudget, BodyReservation } from '../../base/body-budget.ts';
 import { type ShiplogError, expectedError, isShiplogError } from '../../base/errors.ts';
 import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
@@ -15,17 +13,16 @@ import { headOf, problemOf } from './problem.ts';
 
 export interface DataAnswer {
   readonly status: number;
-  /** In the order in which they are sent, the length of the body among them. */
+  /** The headers in the order in which they are sent, including Content-Length. */
   readonly headers: Readonly<Record<string, string>>;
   readonly body: ByteRange;
   /**
-   * What a large body has taken of the memory for such: to be released once it is sent, or nobody is left to
-   * read it.
+   * A large body's reservation in the memory budget. Release it once the body is sent or the client has left.
    */
   readonly memory?: BodyReservation | undefined;
 }
 
-/** Of every answer to a data request. */
+/** Every response to a data request has these headers. */
 export const DATA_HEADERS = {
   Vary: 'Accept',
   'Cache-Control': 'no-cache, no-transform',
@@ -44,13 +41,18 @@ const CONTENT_TYPES: Readonly<Record<ValueFormat, string>> = {
   json: 'application/json',
 };
 
-/** What the answers of one kind have in common. */
+/** The parts that all responses of one kind share, serialized in advance. */
 export interface AnswerKind {
   readonly status: number;
   readonly format: ValueFormat;
-  /** Those behind the ones that differ, but for the length. Without a type there is no body. */
+  /**
+   * The fixed headers that follow the variable ones, except Content-Length. No Content-Type means no body.
+   */
   readonly headers: Readonly<Record<string, string>>;
-  /** The head as bytes: up to the position, and from those headers up to the length. */
+  /**
+   * `beginning` is the head up to the position's value. `end` runs from `headers` up to Content-Length's
+   * value.
+   */
   readonly beginning: Buffer;
   readonly end: Buffer;
 }
@@ -60,21 +62,21 @@ export const FOUND = {
   json: kindOf(200, 'json', CONTENT_TYPES.json),
 } as const;
 export const NOT_MODIFIED = { text: kindOf(304, 'text'), json: kindOf(304, 'json') } as const;
-/** By what was reached: there are no more of them than replicas. */
+/** Caches the response kinds of writes by ack level. The number of replicas bounds the number of levels. */
 const WRITTEN: Readonly<Record<ValueFormat, Map<ReachedAck, AnswerKind>>> = {
   text: new Map(),
   json: new Map(),
 };
 
-/** What nearly all requests get. `AnswerBuffer` writes the same headers without making strings of them. */
+/** The response to nearly all requests. `AnswerBuffer` writes the same headers without creating strings. */
 export class UsualAnswer implements DataAnswer {
   readonly kind: AnswerKind;
   readonly position: Position;
-  /** Of the key's last write; undefined where that has none yet. */
+  /** The position of the key's last write, sent as the ETag. Undefined if the response has no ETag. */
   readonly keyPosition: Position | undefined;
   readonly body: ByteRange;
   readonly memory: BodyReservation | undefined;
-  /** The key's deadline; null = never, or nothing is said of it. */
+  /** When the key expires. Null if it never does, or if this response does not report the expiry. */
   readonly expiresAtMs: number | null;
 
   constructor(
@@ -112,9 +114,9 @@ export class UsualAnswer implements DataAnswer {
 }
 
 /**
- * The answer to a write names its own position, though later ones may be visible: a failover could lose those
- * and keep this write, and whoever hands the position back would hear that it is lost. A write that is not
- * synced has none yet.
+ * Returns the position to report for a write: the write's own, even if later ones are visible. A failover
+ * could keep this write and lose the later ones, and a client holding a later position would wrongly get
+ * `position-lost`. A write that is not synced has no position yet, so it reports the visible one.
  */
 export function positionAfterWrite(
   { position }: { readonly position: Position | null },
@@ -124,15 +126,16 @@ export function positionAfterWrite(
 }
 
 /**
- * The same for a write that is stored, though the answer is an error: whoever hands an earlier position to a
- * replica would take its answer for a confirmation of this write.
+ * Returns the position to report with an error. If the write is stored despite the error, that is the write's
+ * own position. With an earlier one, a client could mistake a replica's response for a confirmation of the
+ * write.
  */
 export function positionAfterProblem(error: unknown, visible: Position): Position {
   const isStored = isShiplogError(error, 'ack-timeout') || isShiplogError(error, 'not-shown-yet');
   return (isStored ? parsePosition(String(error.extra['position'])) : undefined) ?? visible;
 }
 
-/** @param result of a put or a delete; only a put leaves a key that has an ETag. */
+/** Builds the response to a put or a delete. Only a put's response has an ETag. */
 export function writtenAnswer(
   result: { readonly position: Position | null; readonly ack: ReachedAck },
   isPut: boolean,
@@ -146,14 +149,15 @@ export function writtenAnswer(
   );
 }
 
-/** Says nothing but that a put is on the primary's disk. */
+/** Builds the response to a plain put that is synced on the primary (`ack=local`). */
 export function putAnswer(position: Position): DataAnswer {
   return new UsualAnswer(PUT, position, position, OK);
 }
 
 /**
- * @param count what an increment has made of the value; as JSON it is a string, as in an answer to `/get`:
- * many programs would round a number.
+ * Builds the response to an increment.
+ * @param count the new value. In JSON it is a string, as for `/get`, because many parsers round large
+ * numbers.
  */
 export function countedAnswer(
   result: { readonly position: Position | null; readonly ack: ReachedAck },
@@ -174,7 +178,7 @@ export function writtenKind(ack: ReachedAck, format: ValueFormat): AnswerKind {
   return WRITTEN[format].get(ack)!;
 }
 
-/** Of a `putAnswer`; else undefined. */
+/** Returns the position of a response that `putAnswer` built, or undefined for any other response. */
 export function positionOfPut(answer: DataAnswer): Position | undefined {
   return answer instanceof UsualAnswer &&
     answer.body === OK &&
@@ -192,13 +196,13 @@ export function withHeader(
   return { status, headers: { ...headers, [name]: value }, body, memory };
 }
 
-/** Says where it is the first answer to a request that has come again. */
+/** Adds `Shiplog-Replayed` if the request is a retry that was answered from its idempotency record. */
 export function withReplay(answer: DataAnswer, { isReplayed }: { readonly isReplayed?: true }): DataAnswer {
   return isReplayed === true ? withHeader(answer, REPLAYED_HEADER, 'true') : answer;
 }
 
 /**
- * What a read of many keys gets.
+ * Builds the response to a read of many keys.
  * @throws ShiplogError `overloaded`.
  */
 export function documentAnswer(
@@ -211,7 +215,10 @@ export function documentAnswer(
   return new UsualAnswer(FOUND[format], position, undefined, body, reserveIfLarge(largeAnswers, body));
 }
 
-/** @param before headers that were known by the time at which it failed. */
+/**
+ * Builds an error response.
+ * @param before the headers that were already determined when the request failed.
+ */
 export function problemAnswer(
   error: unknown,
   visible: Position,
@@ -232,7 +239,7 @@ export function problemAnswer(
   };
 }
 
-/** The condition of a request does not hold. */
+/** Builds the 412 response for a request whose condition does not hold. */
 export function preconditionFailed(
   current: Position | null,
   format: ValueFormat,
@@ -263,8 +270,8 @@ const MISSING = kindOf(NO_KEY.status, 'text', NO_KEY.headers['Content-Type']);
 const [BEFORE_KEY, BEHIND_KEY] = NO_KEY.body.split(MARK).map((text) => Buffer.from(text)) as [Buffer, Buffer];
 
 /**
- * What `noSuchKey` would be answered with. Programs ask all day for keys that may not exist, so the text is
- * made once.
+ * Builds the same response as the error `noSuchKey`, but from a template, because reads of missing keys are
+ * common.
  */
 export function missingAnswer(key: ByteRange, visible: Position): DataAnswer {
   const { bytes, start, end } = key;

@@ -3,7 +3,7 @@ import { type ByteRange, copyBytes, textOf } from '../../protocol/operation-code
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 const SPACE = 0x20;
-/** Above it, the parser's own way costs less than going byte by byte. */
+/** Above this size, `JSON.stringify` is faster than scanning the bytes here. */
 const SHORT_BYTES_MAX = 512;
 
 export function rangeOf(source: string | Buffer): ByteRange {
@@ -11,7 +11,9 @@ export function rangeOf(source: string | Buffer): ByteRange {
   return { bytes, start: 0, end: bytes.length };
 }
 
-/** A value as a JSON string. Most are short, and need no escape: of those no string is made. */
+/**
+ * Encodes a value as a JSON string. A short value that needs no escapes is copied without creating a string.
+ */
 export function jsonOf(value: ByteRange | string): ByteRange {
   if (typeof value === 'string') return rangeOf(JSON.stringify(value));
   const { start, end } = value;
@@ -23,7 +25,7 @@ export function jsonOf(value: ByteRange | string): ByteRange {
   return rangeOf(json);
 }
 
-/** Whether it looks different within a JSON string. */
+/** Returns whether any byte would have to be escaped in a JSON string. */
 export function needsEscape({ bytes, start, end }: ByteRange): boolean {
   for (let index = start; index < end; index += 1) {
     const byte = bytes[index]!;

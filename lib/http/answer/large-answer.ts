@@ -1,6 +1,6 @@
 /**
- * Values too large to be left to the socket's buffer. A client that asks for many of them and never
- * reads would fill the memory otherwise: they are counted against a budget until they are sent.
+ * Counts large responses against a memory budget until they are sent. Otherwise a client that requests many
+ * large values and never reads them could exhaust the node's memory.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { KIB } from '../../base/limits.ts';
@@ -10,12 +10,12 @@ import type { Client } from '../request/client.ts';
 import type { BodyBudget, BodyReservation } from '../../base/body-budget.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 
-/** From so many on. */
+/** A response body of at least this size counts as large. */
 export const LARGE_ANSWER_BYTES = 64 * KIB;
 
 /**
- * JSON of the largest value takes most of a second: who asks for many at once must not keep everybody waiting
- * for all of them.
+ * Waits for a turn to encode a large value. Encoding the largest value as JSON takes most of a second, so
+ * many such requests must not run back to back and block other clients.
  */
 export async function untilTurn(client: Client, clock: PacedClock): Promise<void> {
   await new Promise<void>((resolve) => clock.inTurn(resolve));
@@ -23,27 +23,28 @@ export async function untilTurn(client: Client, clock: PacedClock): Promise<void
 }
 
 /**
- * In JSON, a character can take six bytes. Asked before it is made, which takes far longer.
+ * Checks, before the expensive encoding, that the value's JSON would fit the budget at six bytes per
+ * character.
  * @throws ShiplogError `overloaded`.
  */
-export function checkRoomForJson({ usedBytes, bytesMax }: BodyBudget, length: number): void {
-  if (usedBytes > 0 && usedBytes + JSON_BYTES_MAX * length > bytesMax) throw noRoom();
+export function checkJsonBudget({ usedBytes, bytesMax }: BodyBudget, length: number): void {
+  if (usedBytes > 0 && usedBytes + JSON_BYTES_MAX * length > bytesMax) throw overBudget();
 }
 
 /**
- * @returns undefined for what is not large.
+ * Reserves memory for a large body, and returns undefined for a small one.
  * @throws ShiplogError `overloaded`.
  */
 export function reserveIfLarge(budget: BodyBudget, { start, end }: ByteRange): BodyReservation | undefined {
   if (end - start < LARGE_ANSWER_BYTES) return undefined;
   const reservation = budget.open();
-  if (!reservation.growTo(end - start)) throw noRoom();
+  if (!reservation.growTo(end - start)) throw overBudget();
   return reservation;
 }
 
 const JSON_BYTES_MAX = 6;
 
-function noRoom(): ShiplogError {
+function overBudget(): ShiplogError {
   return new ShiplogError(
     'overloaded',
     'answers that their clients do not read fill the memory that is set aside for them; try again shortly',

@@ -3,14 +3,16 @@ import { problemText } from '../../protocol/problem.ts';
 import { http } from '../../env/network/node-http.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 
-/** An error as it goes over the wire: RFC 9457, one line, newline at the end. */
+/** An error response. Its body is an RFC 9457 problem document on one line, followed by a newline. */
 export interface Problem {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string;
 }
 
-/** What an internal error was is for the log: clients learn where to look, never paths or stacks. */
+/**
+ * Converts an error to a response. Details of internal errors, such as paths and stacks, go only to the log.
+ */
 export function problemOf(error: unknown): Problem {
   const known = asKnown(error);
   const { retryAfterS, status } = known;
@@ -28,7 +30,7 @@ export function problemOf(error: unknown): Problem {
 }
 
 function asKnown(error: unknown): ShiplogError {
-  // The disk's own message names a file.
+  // Replace the error's message, because it contains a file path.
   if (error instanceof DiskFullError) {
     return new ShiplogError('disk-full', FULL_DISK_DETAIL, { retryAfterS: error.retryAfterS });
   }
@@ -36,8 +38,7 @@ function asKnown(error: unknown): ShiplogError {
 }
 
 /**
- * Clients learn nothing of this node's own failures but that there was one. The log names neither key nor
- * value: the route tells enough.
+ * Logs an internal error, whose details clients never see. The log line names the route, but no key or value.
  */
 export function logIfInternal(
   logger: Logger,
@@ -54,7 +55,9 @@ export function logIfInternal(
   }
 }
 
-/** A problem as a whole answer, for where there is no response object. The connection ends with it. */
+/**
+ * Serializes an error as a whole HTTP response that closes the connection, for use without a response object.
+ */
 export function problemAsHttp(error: unknown): string {
   const { status, headers, body } = problemOf(error);
   return (
@@ -66,7 +69,7 @@ export function problemAsHttp(error: unknown): string {
 const INTERNAL_DETAIL = 'an internal error; the log of this node says more';
 const FULL_DISK_DETAIL = 'this node has no room on its disk to write that down; its log names the file';
 
-/** Writes the head of an answer, all but the end of its last line. */
+/** Serializes a response's status line and headers, without the last line break. */
 export function headOf({ status, headers }: Omit<Problem, 'body'>): string {
   let text = `HTTP/1.1 ${status} ${http.STATUS_CODES[status] ?? 'Error'}`;
   for (const name in headers) text += `\r\n${name}: ${headers[name]}`;

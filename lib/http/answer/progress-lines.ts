@@ -1,6 +1,6 @@
 /**
- * An answer that grows while work goes on. Its head goes out with its first line: what fails before that has
- * a status of its own.
+ * Streams the progress of a long operation as JSON lines. The response head is sent with the first line, so a
+ * failure before that line still gets its own HTTP status.
  */
 import { type Position, formatPosition } from '../../protocol/position.ts';
 import type { Clock } from '../../env/time/clock.ts';
@@ -12,10 +12,10 @@ import { type StampedRequest, noteDoubt, stepStamp } from './step-stamp.ts';
 
 export const NDJSON_TYPE = 'application/x-ndjson';
 
-/** Between two lines of progress. */
+/** The minimum time between two progress lines. */
 const INTERVAL_MS = 1_000;
 
-/** A line's own fields. The position is that of the last write so far. */
+/** The fields of a progress line. `position` is that of the latest write. */
 export type Progress = { readonly position: Position } & Readonly<Record<string, unknown>>;
 
 export interface ProgressLinesOptions {
@@ -48,7 +48,7 @@ export class ProgressLines {
     const { node, request, clock } = this.#options;
     noteDoubt(request, node.step);
     const nowMs = clock.monotonicMs();
-    // A client that does not read yet gets the next one.
+    // Skip this line if the client has not read the previous one, or if it is too soon.
     if (this.#writing !== undefined || nowMs - this.#shownMs < INTERVAL_MS) return;
     this.#shownMs = nowMs;
     this.#writing = this.#write({ type: 'progress', ...progress }).finally(() => {
@@ -62,7 +62,10 @@ export class ProgressLines {
     this.#ctx.res.end();
   }
 
-  /** Each line has a stamp of its own: the primary may be cut off long after the head has left. */
+  /**
+   * Writes a line with its own step stamp, because the primary may become isolated long after the head was
+   * sent.
+   */
   #write(progress: Progress): Promise<unknown> {
     const { node, request } = this.#options;
     const position = formatPosition(progress.position);

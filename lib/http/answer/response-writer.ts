@@ -3,38 +3,35 @@ import type { ServerResponse } from 'node:http';
 import { KIB } from '../../base/limits.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
 
-/**
- * Of an answer that grows while its client reads it: nginx and others would hold it back until they have some
- * kilobytes.
- */
+/** This header stops nginx and similar proxies from buffering a streamed response. */
 export const UNBUFFERED = { 'X-Accel-Buffering': 'no' } as const;
 
 const SLICE_BYTES = 256 * KIB;
 
-/** A client that takes nothing of a slice for so long is dropped. */
+/** A client that does not accept a slice of the response within `stallMs` is disconnected. */
 export interface StallBound {
   readonly clock: Clock;
   readonly stallMs: number;
 }
 
 /**
- * Writes a response as fast as its client takes it, and waits until the kernel has taken each slice: whatever
- * a client does or fails to do, one slice is all that waits for it in this process. (`write` returning true
- * only says that Node's own buffer has room.)
+ * Writes a response as fast as its client reads it. The writer waits until the kernel has accepted each
+ * slice, so this process buffers at most one slice for a slow client. (A true result of `write` would only
+ * mean that Node's own buffer is not full.)
  */
 export class ResponseWriter {
   readonly #res: ServerResponse;
   readonly #bound: StallBound | undefined;
   #wake: () => void = () => {};
 
-  /** @param bound undefined for those who have rules of their own */
+  /** @param bound undefined if the caller enforces its own timeout. */
   constructor(res: ServerResponse, bound?: StallBound) {
     this.#res = res;
     this.#bound = bound;
     res.once('close', () => this.#wake());
   }
 
-  /** Resolves to false once the connection is gone. */
+  /** Writes the bytes. Resolves to false if the connection has closed. */
   async write(bytes: Uint8Array): Promise<boolean> {
     for (let offset = 0; offset < bytes.length && !this.#res.destroyed; offset += SLICE_BYTES) {
       const timer: Timer | undefined = this.#bound?.clock.setTimer(this.#bound.stallMs, () =>

@@ -1,6 +1,6 @@
 /**
- * Decides what an answer says in `Shiplog-Step`: that its data may be old, or that a failover may lose its
- * write. Every answer to a call for data is stamped by this rule at the moment it leaves.
+ * Decides a response's `Shiplog-Step` header, which warns that the data may be stale or that a failover may
+ * lose the write. Every response to a data call is stamped by this rule at the moment it is sent.
  */
 import type { StepDoubt } from '../../protocol/status-document.ts';
 import type { StepReadsApi } from '../../cluster/step/step-reads-api.ts';
@@ -10,7 +10,10 @@ export interface StampedRequest {
   readonly isRead: boolean;
   /** The read asked for `read=step`, and the node was still in step after it had read. */
   isVerified: boolean;
-  /** The node's doubt when it last read or wrote for this request. It may have recovered since. */
+  /**
+   * Why the node was not in step when it last read or wrote for this request, if so. It may have recovered
+   * since.
+   */
   earlierDoubt: StepDoubt | undefined;
 }
 
@@ -22,7 +25,7 @@ export function stepStamp(request: StampedRequest, step: StepReadsApi): StepDoub
   return doubt === 'behind' && !request.isRead ? undefined : doubt;
 }
 
-/** Records the node's doubt at the moment at which it reads or writes for the request. */
+/** Records whether the node is in step at the moment it reads or writes for the request. */
 export function noteDoubt(request: StampedRequest, step: StepReadsApi): void {
   request.earlierDoubt = step.doubt;
 }

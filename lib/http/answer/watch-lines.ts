@@ -1,4 +1,4 @@
-/** The events of a watch as text: a line of JSON each, or the same as server-sent events. */
+/** Formats the events of a watch as JSON lines or as server-sent events. */
 import { formatPosition } from '../../protocol/position.ts';
 import { formatDeadline } from '../../protocol/row.ts';
 import type { StepDoubt } from '../../protocol/status-document.ts';
@@ -9,7 +9,7 @@ import { NDJSON_TYPE } from './progress-lines.ts';
 export interface WatchFormat {
   readonly contentType: string;
   readonly event: (json: string, position: string | undefined) => string;
-  /** @param line a problem document with its newline. */
+  /** Formats an error. `line` is a problem document with its trailing newline. */
   readonly problem: (line: string) => string;
 }
 
@@ -42,7 +42,10 @@ export function problemAsEvent(problem: Problem, accept: string | undefined): Pr
   };
 }
 
-/** @param doubt goes into the line: a node that is cut off must not look like one that has every change. */
+/**
+ * Formats one event. The line includes `doubt`, so that an isolated node does not appear to have every
+ * change.
+ */
 export function watchLine(
   format: WatchFormat,
   { key, value, expiresAtMs, deleted, position }: WatchEvent,

@@ -1,6 +1,6 @@
 import type { NodeStatus } from '../../protocol/status-document.ts';
 
-/** `GET /`: what this is and what it can be asked, on one screen. */
+/** Returns the text of `GET /`: a one-screen summary of the node and its API. */
 export function welcomePage({ name, role, version, url }: NodeStatus): string {
   return `Shiplog ${version}, a replicated key-value store over HTTP.
 This is ${name}, a ${role}, at ${url}

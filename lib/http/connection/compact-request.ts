@@ -1,42 +1,45 @@
 import { KIB } from '../../base/limits.ts';
 import { http } from '../../env/network/node-http.ts';
 
-/** Larger pieces are kept as they came: of them, the object around each is the smaller part. */
+/** Chunks of this size or larger are kept as they are, because their object overhead is negligible. */
 const SMALL_BYTES = 1 * KIB;
 const CAPACITY_MIN = 256;
-/** What a piece counts for when more is read, however small it is: each takes its time. */
-const PIECE_BYTES = 256;
+/**
+ * For backpressure, every chunk counts as at least this many bytes, because even a tiny one costs CPU time.
+ */
+const CHUNK_COST_BYTES = 256;
 
 /**
- * A request whose body takes about as much memory as it has bytes while nobody reads it. Node keeps the
- * pieces in which it came, and counts their bytes alone: of a body in chunks of one byte, 64 KiB would be 20
- * MB. So behind the first piece that waits, small ones are put together.
+ * A request whose unread body takes about as much memory as it has bytes. Node keeps each received chunk as
+ * an object but counts only its bytes, so 64 KiB in one-byte chunks would take 20 MB. This class merges the
+ * small chunks that arrive while an earlier one is still unread.
  */
 export class CompactRequest extends http.IncomingMessage {
   #gathered: Buffer = EMPTY;
   #gatheredBytes = 0;
-  #gatheredPieces = 0;
+  #gatheredChunks = 0;
 
   /**
-   * Called by Node's parser.
-   * @returns false to have no more for now.
+   * Receives a chunk from Node's parser.
+   * @returns false to pause the input.
    */
   override push(chunk: Buffer | null, encoding?: BufferEncoding): boolean {
-    // Whoever waits for a body is told of its first piece, and then reads.
+    // The first chunk is never held back, because it wakes the body's reader, whose `read` then gets the
+    // rest.
     if (chunk !== null && chunk.length < SMALL_BYTES && this.readableLength > 0) {
       this.#gather(chunk);
       return (
-        this.readableLength + Math.max(this.#gatheredBytes, PIECE_BYTES * this.#gatheredPieces) <
+        this.readableLength + Math.max(this.#gatheredBytes, CHUNK_COST_BYTES * this.#gatheredChunks) <
         this.readableHighWaterMark
       );
     }
-    this.#passOn();
+    this.#flush();
     return super.push(chunk, encoding);
   }
 
   override read(size?: number): unknown {
-    // With 0 it is only asked for more.
-    if (size !== 0) this.#passOn();
+    // `read(0)` only asks the source for more data and consumes nothing.
+    if (size !== 0) this.#flush();
     return super.read(size);
   }
 
@@ -49,15 +52,15 @@ export class CompactRequest extends http.IncomingMessage {
     }
     chunk.copy(this.#gathered, this.#gatheredBytes);
     this.#gatheredBytes = bytes;
-    this.#gatheredPieces += 1;
+    this.#gatheredChunks += 1;
   }
 
-  #passOn(): void {
+  #flush(): void {
     if (this.#gatheredBytes === 0) return;
     const gathered = this.#gathered.subarray(0, this.#gatheredBytes);
     this.#gathered = EMPTY;
     this.#gatheredBytes = 0;
-    this.#gatheredPieces = 0;
+    this.#gatheredChunks = 0;
     super.push(gathered);
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Which connections are closed as soon as they are open. All of those are counted, and the log says now and
- * then that there are some.
+ * Decides which new connections are closed immediately because a limit is reached. Every refusal is counted,
+ * and each reason is logged at most once a minute.
  */
 import type { Socket } from 'node:net';
 
@@ -10,7 +10,10 @@ import type { LogFields, Logger } from '../../env/observe/logger.ts';
 import { descriptorOf } from './node-insides.ts';
 
 const LOG_INTERVAL_MS = 60_000;
-/** For files and for connections to other nodes; an eighth where the limit is low. */
+/**
+ * This many descriptors are reserved for files and peer connections, or an eighth of the limit if that is
+ * fewer.
+ */
 const DESCRIPTORS_KEPT = 64;
 
 const MESSAGES = {
@@ -29,9 +32,7 @@ export class ConnectionCaps {
   readonly #loggedMs = new Map<keyof typeof MESSAGES, number>();
   #refusedCount = 0;
 
-  /**
-   * @param perAddressMax has to leave room for a load balancer, behind which all clients have one address.
-   */
+  /** @param perAddressMax must be high enough for a load balancer, whose clients all share one address. */
   constructor(options: { readonly clock: Clock; readonly logger: Logger }, perAddressMax: number) {
     this.#options = options;
     this.#perAddressMax = perAddressMax;
@@ -42,14 +43,14 @@ export class ConnectionCaps {
   }
 
   /**
-   * Counts a connection until it is closed.
-   * @returns false where it is refused.
+   * Admits a connection, and counts it against its address until it closes.
+   * @returns false if the connection is refused.
    */
   admit(socket: Socket): boolean {
     if (!isWithinDescriptorCap(socket, this.#descriptorLimit)) {
       return this.refuse('descriptors', { descriptorLimit: this.#descriptorLimit });
     }
-    // Undefined where it is gone already.
+    // `remoteAddress` is undefined if the connection has already closed.
     const origin = originOf(socket.remoteAddress ?? '');
     const count = this.#byOrigin.get(origin) ?? 0;
     if (count >= this.#perAddressMax) return this.refuse('address', { address: socket.remoteAddress });
@@ -73,15 +74,18 @@ export class ConnectionCaps {
 }
 
 /**
- * If connections could take all descriptors, the next ones would be closed below Node, which neither counts
- * them nor says so. The system gives a connection the lowest number that is free: a high one says that nearly
- * all are taken.
+ * Returns whether enough file descriptors remain free. If connections used them all, libuv would drop further
+ * connections without a count or a log line. The kernel assigns the lowest free descriptor, so a high number
+ * means that nearly all are in use.
  */
 export function isWithinDescriptorCap(socket: Socket, limit = Infinity): boolean {
   return descriptorOf(socket) < limit - Math.min(DESCRIPTORS_KEPT, Math.ceil(limit / 8));
 }
 
-/** Whoever has one IPv6 address has all of its network, 2^64 of them: they count as one. */
+/**
+ * Returns the key under which an address is counted. An IPv6 client controls a whole /64, so that counts as
+ * one.
+ */
 export function originOf(address: string): string {
   const mapped = /^::ffff:([\d.]+)$/.exec(address)?.[1];
   if (mapped !== undefined) return mapped;

@@ -1,91 +1,120 @@
 /**
- * One connection of this program's own reader.
+ * One connection on the fast path.
  *
- *   bytes ─▶ RequestReader ─▶ DataCalls ─▶ answers, in the order of the requests
- *                      └───▶ anything else: lent to node:http, as soon as all before it is answered, until that is done with it
+ *   bytes ─▶ RequestReader ─▶ DataCalls ─▶ responses, in the order of the requests
+ *                      └───▶ any other request: node:http, once all earlier requests are answered
  *
- * What it holds is bounded: it reads on only while the system takes its answers, and fewer than `PENDING_MAX`
- * requests wait.
+ * A connection's memory is bounded: it reads only while the kernel accepts its responses and fewer than
+ * `PENDING_MAX` requests are waiting.
  */
 import type { Socket } from 'node:net';
 
 import type { BodyReservation } from '../../base/body-budget.ts';
+import type { SpareMemory } from '../../base/spare-memory.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
+import type { AnswerBuffer } from '../answer/answer-buffer.ts';
 import type { DataAnswer } from '../answer/data-answer.ts';
 import type { DataRequest, Requester } from '../data/data-request.ts';
-import { RequestReader } from '../request/request-reader.ts';
-import type { FastPath, FastPathHost, HandOverReason } from './fast-path.ts';
+import type { GatheredReads } from '../data/gathered-reads.ts';
+import { type KnownHeads, RequestReader } from '../request/request-reader.ts';
+import type { FastPathHost } from './fast-path-host.ts';
+import type { HandOverReason } from './hand-over-reasons.ts';
 import { destroyAfter } from './lingering-close.ts';
-import { SocketOutlet } from './node-insides.ts';
+import { type InputBuffer, SocketOutlet } from './node-insides.ts';
 
 export const PENDING_MAX = 256;
-/** A head in more pieces than this is not worth being put together here. */
-const PIECES_MAX = 16;
-/** Beyond what clients are told, as in node:http: the last request may be on its way. */
+/** If a request head arrives in more chunks than this, the connection is handed over to node:http. */
+const HEAD_CHUNKS_MAX = 16;
+/**
+ * An idle connection stays open this much longer than advertised, as in node:http, since a request may be in
+ * transit.
+ */
 const KEEP_ALIVE_EXTRA_MS = 1_000;
-/** For a client to read its last answers while it still sends. */
+/**
+ * How long a closing connection stays open, so that a client that is still sending can read its last
+ * responses.
+ */
 const LINGER_MS = 1_000;
+
+/** What a connection needs from the `FastPath` that owns it: shared buffers, and callbacks for its events. */
+export interface ConnectionOwner {
+  readonly host: FastPathHost;
+  readonly input: InputBuffer;
+  readonly answers: AnswerBuffer;
+  readonly reads: GatheredReads;
+  readonly spare: SpareMemory;
+  readonly heads: KnownHeads;
+  noteRequest(): void;
+  noteAnswer(): void;
+  noteGone(connection: FastConnection, pending: number): void;
+  handOver(
+    connection: FastConnection,
+    socket: Socket,
+    state: { reason: HandOverReason; rest: Buffer; hasEnded: boolean },
+  ): void;
+}
 
 export class FastConnection implements Requester {
   readonly access: () => AccessGuard;
   readonly #socket: Socket;
-  readonly #path: FastPath;
+  readonly #path: ConnectionOwner;
   readonly #host: FastPathHost;
   readonly #reader: RequestReader;
-  /** What is received then goes to the socket's stream. */
+  /** Stops reading into the shared buffer, and directs further input to the socket's own stream. */
   readonly #endInput: () => void;
   readonly #outlet: SocketOutlet;
-  /** Received and not taken yet. */
+  /** The bytes that were received but not yet consumed as requests. */
   #rest: Buffer = EMPTY;
-  #restPieces = 0;
-  /** Where `#rest` stands, with room for all of its request. */
+  #restChunks = 0;
+  /** The buffer that holds `#rest`, if one was allocated for the whole of an incomplete request. */
   #memory: Buffer | undefined;
   /**
-   * Of the request that `#rest` is the beginning of; 0 where that is not known, undefined where it is none.
+   * The full size of the incomplete request in `#rest`: 0 if not yet known, undefined if there is no such
+   * request.
    */
   #wantedBytes: number | undefined;
-  /** That request, where its body is counted in the budget. */
+  /** The incomplete request, if its body is already counted in the memory budget. */
   #reservedFor: DataRequest | undefined;
-  /** Whose answers are not on their way yet, in their order. */
+  /** The requests whose responses have not been sent yet, in order of arrival. */
   readonly #pending: DataRequest[] = [];
-  /** Of large answers that the system has not taken yet. */
+  /** The memory reservations of large responses that the kernel has not yet accepted. */
   readonly #largeAnswers: BodyReservation[] = [];
   #isProceedPlanned = false;
-  /** Why it is handed over once everything before is answered. */
-  #leaving: HandOverReason | undefined;
-  /** Reads no more, and ends when all that came is answered. */
+  /** If set, the connection goes to node:http for this reason, once all earlier requests are answered. */
+  #handOverReason: HandOverReason | undefined;
+  /** The connection has stopped reading, and ends when all received requests are answered. */
   #isClosing = false;
-  /** Has taken its last request; what the client still sends is dropped. */
-  #isDeaf = false;
-  /** Has sent its last answer. */
+  /** The connection has accepted its last request, and drops any further input. */
+  #isDiscardingInput = false;
+  /** The connection has sent its last response. */
   #isEnding = false;
-  /** The client sends nothing more. */
+  /** The client has closed its sending side. */
   #hasEnded = false;
   #isGone = false;
   readonly #goneListeners = new Set<() => void>();
-  #hasSpoken: boolean;
+  #hasSentData: boolean;
   #wasActive = false;
   #wasPartial = false;
   #idleSinceMs: number;
-  #isReadingLimited = false;
+  #hasWriteTimeout = false;
 
-  /** @param hasSpoken it has brought requests before */
-  constructor(socket: Socket, path: FastPath, nowMs: number, hasSpoken: boolean) {
+  /** @param hasSentData whether the client has already sent requests on this connection. */
+  constructor(socket: Socket, path: ConnectionOwner, nowMs: number, hasSentData: boolean) {
     this.access = path.host.access;
     this.#socket = socket;
     this.#path = path;
     this.#host = path.host;
     this.#reader = new RequestReader(path.host.limits.headBytesMax, this, path.host.guard, path.heads);
     this.#idleSinceMs = nowMs;
-    this.#hasSpoken = hasSpoken;
+    this.#hasSentData = hasSentData;
     this.#outlet = new SocketOutlet(socket, this.#onDrain);
     for (const [event, listener] of this.#listeners()) socket.on(event, listener);
     this.#endInput = path.input.open(socket, this.#onData);
   }
 
   /**
-   * For those who let it wait, it is gone with its last byte, as in node:http; what is under way then is
-   * answered.
+   * Whether the client has left. As in node:http, a half-close counts as leaving for requests that still wait
+   * to start. Requests that have started are answered.
    */
   get isGone(): boolean {
     return this.#isGone || this.#hasEnded;
@@ -97,22 +126,24 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * Looks for what takes too long. Never too early: what has happened since the last tick counts as just now.
-   * @returns true where the connection was given away or ended, which takes far longer than to look.
+   * Checks the connection's timeouts. Activity since the last tick counts as happening now, so no timeout
+   * fires early.
+   * @returns true if the connection was handed over or closed, which costs far more than the check.
    */
   tick(nowMs: number): boolean {
     const isPartial = this.#wantedBytes !== undefined;
     const isStuck = isPartial && this.#wasPartial && !this.#wasActive;
     this.#wasPartial = isPartial;
-    this.#limitReading(this.#outlet.isBusy);
+    this.#setWriteTimeout(this.#outlet.isBusy);
     if (this.#wasActive || this.#isBusy() || this.#outlet.isBusy) {
       this.#wasActive = false;
       this.#idleSinceMs = nowMs;
       return false;
     }
     if (isStuck) {
-      // node:http has a time-out for heads, and the application one for bodies.
-      this.#leave('slow');
+      // Hand a stalled request over: node:http has a timeout for heads, and the Koa application has one for
+      // bodies.
+      this.#requestHandOver('slow');
       return true;
     }
     if (isPartial || nowMs - this.#idleSinceMs < this.#timeoutMs) return false;
@@ -120,12 +151,12 @@ export class FastConnection implements Requester {
     return true;
   }
 
-  /** Answers what has come, then ends. */
+  /** Answers the requests received so far, then closes the connection. */
   close(): void {
     this.#isClosing = true;
     this.#socket.pause();
-    // The client has been told that it may go on.
-    if (this.#outlet.isBusy && !this.#isDeaf) this.#leave('closing');
+    // The buffered responses already say keep-alive, so the client may send more. node:http handles that.
+    if (this.#outlet.isBusy && !this.#isDiscardingInput) this.#requestHandOver('closing');
     else this.#proceed();
   }
 
@@ -137,30 +168,33 @@ export class FastConnection implements Requester {
     return this.#pending.length > 0;
   }
 
-  /** Something has come that can't be taken yet. */
-  #isHeldUp(): boolean {
+  /** Returns whether received bytes are waiting because the connection cannot accept another request yet. */
+  #hasBlockedInput(): boolean {
     return this.#rest.length > 0 && this.#wantedBytes === undefined;
   }
 
-  /** For a connection without a request. */
+  /** The timeout of a connection that has no request in progress. */
   get #timeoutMs(): number {
     const { headersTimeoutMs, keepAliveTimeoutMs } = this.#host.limits;
-    return this.#hasSpoken ? keepAliveTimeoutMs + KEEP_ALIVE_EXTRA_MS : headersTimeoutMs;
+    return this.#hasSentData ? keepAliveTimeoutMs + KEEP_ALIVE_EXTRA_MS : headersTimeoutMs;
   }
 
-  /** The bytes of `chunk` are valid until this returns. The answers leave at the end of the turn. */
+  /**
+   * Handles input. `chunk` is valid only until this returns. Responses are sent at the end of the event-loop
+   * turn.
+   */
   readonly #onData = (chunk: Buffer): void => {
-    if (this.#isDeaf) return;
-    this.#hasSpoken = true;
+    if (this.#isDiscardingInput) return;
+    this.#hasSentData = true;
     this.#wantedBytes = undefined;
-    this.#restPieces += 1;
+    this.#restChunks += 1;
     const bytes = this.#rest.length === 0 ? chunk : this.#joined(chunk);
     const rest = this.#mayTake() ? this.#takeRequests(bytes) : bytes;
     this.#keep(rest, bytes !== chunk);
-    if (this.#isHeldUp() || this.#leaving !== undefined) this.#proceed();
+    if (this.#hasBlockedInput() || this.#handOverReason !== undefined) this.#proceed();
   };
 
-  /** `#rest` and what follows it. Of a long body each piece is copied once. */
+  /** Returns `#rest` followed by `chunk`. With `#memory`, each chunk of a long body is copied only once. */
   #joined(chunk: Buffer): Buffer {
     const length = this.#rest.length + chunk.length;
     if (this.#memory === undefined || length > this.#memory.length) return Buffer.concat([this.#rest, chunk]);
@@ -168,7 +202,10 @@ export class FastConnection implements Requester {
     return this.#memory.subarray(0, length);
   }
 
-  /** @param isOwn its bytes do not change when this returns */
+  /**
+   * Keeps the unconsumed bytes for later.
+   * @param isOwn whether `rest` stays valid after this call, so that it needs no copy.
+   */
   #keep(rest: Buffer, isOwn: boolean): void {
     const wantedBytes = this.#wantedBytes ?? 0;
     if (
@@ -191,8 +228,8 @@ export class FastConnection implements Requester {
     if (this.#isEnding) return this.#socket.destroySoon();
     this.#proceed();
     this.#hasEnded = true;
-    this.#tellGone();
-    if (this.#rest.length > 0) this.#leave('half-closed');
+    this.#notifyGone();
+    if (this.#rest.length > 0) this.#requestHandOver('half-closed');
     else this.close();
   };
 
@@ -201,7 +238,7 @@ export class FastConnection implements Requester {
     this.#proceed();
   };
 
-  readonly #onUnread = (): void => {
+  readonly #onWriteTimeout = (): void => {
     this.#host.pacedClock.inTurn(() => {
       if (!this.#isGone && this.#outlet.isBusy) this.#socket.destroy();
     });
@@ -213,13 +250,13 @@ export class FastConnection implements Requester {
     this.#isGone = true;
     this.#rest = EMPTY;
     this.#memory = undefined;
-    this.#giveBack(this.#reservedFor);
+    this.#releaseBody(this.#reservedFor);
     this.#releaseLargeAnswers();
     this.#path.noteGone(this, this.#pending.length);
-    this.#tellGone();
+    this.#notifyGone();
   };
 
-  #tellGone(): void {
+  #notifyGone(): void {
     for (const listener of this.#goneListeners) listener();
     this.#goneListeners.clear();
   }
@@ -229,40 +266,42 @@ export class FastConnection implements Requester {
       ['data', this.#onData],
       ['end', this.#onEnd],
       ['drain', this.#onDrain],
-      ['timeout', this.#onUnread],
+      ['timeout', this.#onWriteTimeout],
       ['error', this.#onError],
       ['close', this.#onClose],
     ];
   }
 
   /**
-   * While answers wait for the client to read. The socket sees it when any of their bytes are taken, and
-   * begins anew.
+   * Turns on or off the timeout for a client that does not read its responses. The socket restarts the timer
+   * whenever the client accepts any bytes.
    */
-  #limitReading(isLimited: boolean): void {
-    if (isLimited === this.#isReadingLimited) return;
-    this.#isReadingLimited = isLimited;
-    this.#socket.setTimeout(isLimited ? this.#host.limits.answerIdleMs : 0);
+  #setWriteTimeout(isEnabled: boolean): void {
+    if (isEnabled === this.#hasWriteTimeout) return;
+    this.#hasWriteTimeout = isEnabled;
+    this.#socket.setTimeout(isEnabled ? this.#host.limits.answerIdleMs : 0);
   }
 
-  #leave(reason: HandOverReason): void {
-    this.#leaving ??= reason;
+  #requestHandOver(reason: HandOverReason): void {
+    this.#handOverReason ??= reason;
     this.#proceed();
   }
 
-  /** Does what can be done now: takes requests; then reads on, waits, leaves or ends. */
+  /**
+   * Advances the connection: accepts waiting requests, then resumes reading, pauses, hands over or closes.
+   */
   #proceed(): void {
     if (this.#isGone || this.#isEnding || this.#socket.destroyed) return;
     this.#path.reads.execute();
-    if (this.#isHeldUp() && this.#mayTake()) this.#keep(this.#takeRequests(this.#rest), true);
-    if (this.#isClosing || this.#leaving !== undefined) this.#path.answers.flush();
-    if (this.#isClosing && !this.#isBusy() && this.#rest.length > 0) this.#leaving ??= 'closing';
-    if (this.#leaving !== undefined) {
+    if (this.#hasBlockedInput() && this.#mayTake()) this.#keep(this.#takeRequests(this.#rest), true);
+    if (this.#isClosing || this.#handOverReason !== undefined) this.#path.answers.flush();
+    if (this.#isClosing && !this.#isBusy() && this.#rest.length > 0) this.#handOverReason ??= 'closing';
+    if (this.#handOverReason !== undefined) {
       if (this.#isBusy() || this.#outlet.isBusy) this.#socket.pause();
-      else this.#handOver(this.#leaving);
+      else this.#handOver(this.#handOverReason);
     } else if (this.#isClosing) {
       if (!this.#isBusy()) this.#end();
-    } else if (this.#outlet.isBusy || this.#isHeldUp()) {
+    } else if (this.#outlet.isBusy || this.#hasBlockedInput()) {
       this.#socket.pause();
     } else if (this.#socket.isPaused()) {
       this.#socket.resume();
@@ -270,22 +309,24 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * As in lingering-close: a connection that is closed with unread bytes takes answers with it that the
-   * client has not read. There may be such bytes where it was paused, while the last answers were made.
+   * Closes the connection. A paused socket may hold unread input, and closing it then would reset the
+   * connection and discard responses that the client has not read. Such a socket lingers; see
+   * lingering-close.ts.
    */
   #end(): void {
     if (!this.#socket.isPaused() || this.#hasEnded) return this.#socket.destroySoon();
-    this.#isDeaf = this.#isEnding = true;
-    // Not before the last answer is out: a client that reads slowly has `answerIdleMs` for that.
+    this.#isDiscardingInput = this.#isEnding = true;
+    // Start the linger timer only after the last response is sent: a slow reader gets `answerIdleMs` for
+    // that.
     this.#socket.end(() => destroyAfter(this.#socket, this.#host.pacedClock, LINGER_MS));
     this.#socket.resume();
   }
 
   #mayTake(): boolean {
-    return this.#leaving === undefined && this.#pending.length < PENDING_MAX && !this.#outlet.isBusy;
+    return this.#handOverReason === undefined && this.#pending.length < PENDING_MAX && !this.#outlet.isBusy;
   }
 
-  /** @returns what is left. */
+  /** Accepts as many requests as possible, and returns the unconsumed bytes. */
   #takeRequests(bytes: Buffer): Buffer {
     let index = 0;
     do {
@@ -295,40 +336,41 @@ export class FastConnection implements Requester {
     } while (index < bytes.length && this.#mayTake());
     if (index === 0) return bytes;
     this.#wasActive = true;
-    this.#restPieces = index === bytes.length ? 0 : 1;
+    this.#restChunks = index === bytes.length ? 0 : 1;
     return index === bytes.length ? EMPTY : bytes.subarray(index);
   }
 
-  /** @returns where the next one begins; undefined where this one is not to be taken, not here or not yet. */
+  /** Accepts one request and returns its end index, or undefined if it has to wait or go to node:http. */
   #takeRequest(bytes: Buffer, index: number): number | undefined {
     const request = this.#reader.next(bytes, index);
     if (request === 'partial') {
       this.#wantedBytes = 0;
-      if (this.#restPieces > PIECES_MAX) this.#leaving = 'slow';
+      if (this.#restChunks > HEAD_CHUNKS_MAX) this.#handOverReason = 'slow';
       return undefined;
     }
     if (typeof request === 'string') {
-      this.#leaving = request;
+      this.#handOverReason = request;
       return undefined;
     }
     const { calls, isFull } = this.#host;
-    // It has to show what those before it do, which the client will know as done by then.
+    // A pipelined request must see the effects of earlier ones, so it waits unless it can queue behind them.
     if (this.#isBusy() && !(this.#pending.at(-1)!.isQueued && calls.mayQueue(request))) return undefined;
     const isWhole = request.end <= bytes.length;
-    this.#leaving = isFull() ? 'overload' : this.#reserve(request) ? undefined : 'memory';
-    // Whoever refuses by the head does so before the body is there.
-    if (!isWhole && !calls.takesBody(request)) this.#leaving ??= 'refused';
-    if (this.#leaving !== undefined) return undefined;
+    this.#handOverReason = isFull() ? 'overload' : this.#reserve(request) ? undefined : 'memory';
+    // A request that may be refused by its head goes to node:http, which refuses it without waiting for the
+    // body.
+    if (!isWhole && !calls.takesBody(request)) this.#handOverReason ??= 'refused';
+    if (this.#handOverReason !== undefined) return undefined;
     if (!isWhole) {
       this.#wantedBytes = request.end - index;
       return undefined;
     }
-    if (request.head.isLast) this.#isDeaf = this.#isClosing = true;
+    if (request.head.isLast) this.#isDiscardingInput = this.#isClosing = true;
     this.#reservedFor = undefined;
     this.#pending.push(request);
     this.#path.noteRequest();
-    // A read waits for those of other connections, unless it is pipelined. Writes begin at once: their group
-    // may close in this turn.
+    // A GET that is not pipelined is batched with those of other connections. Writes start immediately,
+    // because their commit group may close in this turn.
     if (
       request.head.route === '/get/' &&
       this.#rest.length === 0 &&
@@ -342,25 +384,32 @@ export class FastConnection implements Requester {
     return request.end;
   }
 
-  /** Also for a body that is not all here yet: until it is handed over it is in memory. */
+  /**
+   * Counts a request's body in the memory budget, even if it is incomplete. Returns false if the budget is
+   * full.
+   */
   #reserve(request: DataRequest): boolean {
     if (request.bodyBytes === 0 || this.#reservedFor !== undefined) return true;
     if (this.#host.calls.budgetOf(request.call).take(request.bodyBytes)) this.#reservedFor = request;
     return this.#reservedFor !== undefined;
   }
 
-  #giveBack(request: DataRequest | undefined): void {
+  #releaseBody(request: DataRequest | undefined): void {
     if (request !== undefined && request.bodyBytes > 0) {
       this.#host.calls.budgetOf(request.call).take(-request.bodyBytes);
     }
   }
 
-  /** Only answers to queued writes can come before their turn. Their bodies are short, and do not change. */
+  /**
+   * Receives a request's response, and sends responses in request order. Only those of queued writes can
+   * arrive out of order, and they are safe to keep because their bodies are short and immutable.
+   */
   onAnswer(request: DataRequest, answer: DataAnswer | undefined): void {
-    // Not before the answer, also where the connection is gone by then: so long, the value is in memory.
-    this.#giveBack(request);
+    // The body stays in memory until the request is answered, even after a disconnect, so release it only
+    // now.
+    this.#releaseBody(request);
     if (this.#isGone) return answer?.memory?.release();
-    // Its client has left while it waited.
+    // There is no response if the client left while the request was waiting.
     if (answer === undefined) return void this.#socket.destroy();
     request.answer = answer;
     while (this.#isBusy() && this.#pending[0]!.answer !== undefined) {
@@ -393,9 +442,9 @@ export class FastConnection implements Requester {
 
   #handOver(reason: HandOverReason): void {
     this.#isGone = true;
-    this.#giveBack(this.#reservedFor);
+    this.#releaseBody(this.#reservedFor);
     this.#releaseLargeAnswers();
-    this.#limitReading(false);
+    this.#setWriteTimeout(false);
     this.#endInput();
     for (const [event, listener] of this.#listeners()) this.#socket.off(event, listener);
     this.#path.handOver(this, this.#socket, { reason, rest: this.#rest, hasEnded: this.#hasEnded });

@@ -1,75 +1,32 @@
 /**
- * The fast path in front of Koa: takes every connection first, and answers data calls itself. Of anything
- * else it lends the connection to node:http, and takes it back when that has answered. So nothing is refused
- * here but what a call refuses.
+ * The fast path in front of Koa. It receives every connection first, and answers data calls itself. For any
+ * other request it lends the connection to node:http, and takes it back after the response. So the fast path
+ * never rejects a request itself; only the data calls do.
  */
 import type { Socket } from 'node:net';
 
 import { MIB } from '../../base/limits.ts';
 import { SpareMemory } from '../../base/spare-memory.ts';
-import type { Clock } from '../../env/time/clock.ts';
-import type { AccessGuard } from '../access/access-guard.ts';
-import type { WriteGuard } from '../access/write-guard.ts';
 import { AnswerBuffer } from '../answer/answer-buffer.ts';
-import type { DataCalls } from '../data/data-calls.ts';
 import { GatheredReads } from '../data/gathered-reads.ts';
-import { FOREIGN_REASONS, type ForeignReason, type KnownHeads } from '../request/request-reader.ts';
-import { FastConnection } from './fast-connection.ts';
-import type { ListenerLimits } from './listener.ts';
+import type { KnownHeads } from '../request/request-reader.ts';
+import { type ConnectionOwner, FastConnection } from './fast-connection.ts';
+import type { FastPathHost } from './fast-path-host.ts';
+import { HAND_OVER_REASONS, type HandOverReason } from './hand-over-reasons.ts';
 import { InputBuffer, lend } from './node-insides.ts';
-import type { PacedClock } from '../../env/time/paced-clock.ts';
 
-/** What the fast path and the application behind Koa share. */
-export interface FastPathOptions {
-  readonly calls: DataCalls;
-  /** The present one: it may change with the configuration. */
-  readonly guard: () => WriteGuard;
-  /** Likewise. */
-  readonly access: () => AccessGuard;
-}
-
-/** With what the listener lends. */
-export interface FastPathHost extends FastPathOptions {
-  readonly clock: Clock;
-  /** For clients that have to go. */
-  readonly pacedClock: PacedClock;
-  readonly limits: ListenerLimits;
-  /** Gives a connection to node:http. */
-  readonly accept: (socket: Socket) => void;
-  /** As many requests wait for their answers as may, everywhere in this listener. */
-  readonly isFull: () => boolean;
-  /** A connection is gone. */
-  readonly onProgress: () => void;
-}
-
-const OWN_REASONS = [
-  /** Too many requests wait: who is told so is node:http's business. */
-  'overload',
-  /** The memory for bodies is used up. */
-  'memory',
-  /** It may be refused before its body is there. */
-  'refused',
-  /** A request that takes its time, or comes in many pieces. */
-  'slow',
-  'half-closed',
-  'closing',
-] as const;
-
-const HAND_OVER_REASONS = [...FOREIGN_REASONS, ...OWN_REASONS] as const;
-export type HandOverReason = ForeignReason | (typeof OWN_REASONS)[number];
-
-export class FastPath {
+export class FastPath implements ConnectionOwner {
   readonly host: FastPathHost;
   /** All connections receive into one buffer, and answer through another. */
   readonly input = new InputBuffer();
   readonly answers: AnswerBuffer;
   readonly reads: GatheredReads;
-  /** For requests that come in pieces. */
+  /** Reusable buffers for requests that arrive in several chunks. */
   readonly spare = new SpareMemory(8 * MIB);
   readonly heads: KnownHeads = new Map();
   readonly handOvers = new Map<HandOverReason, number>(HAND_OVER_REASONS.map((reason) => [reason, 0]));
   readonly #connections = new Set<FastConnection>();
-  /** What takes a connection back that was handed over. */
+  /** For each socket lent to node:http, the function that takes it back. */
   readonly #lent = new WeakMap<Socket, () => boolean>();
   #isTurnPlanned = false;
   #requestCount = 0;
@@ -83,12 +40,12 @@ export class FastPath {
     this.reads = new GatheredReads(host.calls);
   }
 
-  /** Requests that it has answered or will. */
+  /** The number of requests that the fast path has accepted so far. */
   get requestCount(): number {
     return this.#requestCount;
   }
 
-  /** Requests that wait for their answers. */
+  /** The number of accepted requests that are not answered yet. */
   get pendingCount(): number {
     return this.#pendingCount;
   }
@@ -97,13 +54,13 @@ export class FastPath {
     return this.#connections.size;
   }
 
-  take(socket: Socket, hasSpoken = false): void {
+  take(socket: Socket, hasSentData = false): void {
     if (this.#isClosing) return this.host.accept(socket);
-    this.#connections.add(new FastConnection(socket, this, this.host.clock.monotonicMs(), hasSpoken));
+    this.#connections.add(new FastConnection(socket, this, this.host.clock.monotonicMs(), hasSentData));
     if (!this.#isTicking) this.#planTick();
   }
 
-  /** Lets every connection answer what it has taken, and end. */
+  /** Makes every connection answer its accepted requests and then close. */
   close(): void {
     this.#isClosing = true;
     for (const connection of this.#connections) connection.close();
@@ -116,7 +73,7 @@ export class FastPath {
   noteRequest(): void {
     this.#requestCount += 1;
     this.#pendingCount += 1;
-    // Before whatever this request defers, which may take long.
+    // Schedule the flush first, so that it runs before any slow work that this request defers.
     this.#planEndOfTurn();
   }
 
@@ -126,8 +83,8 @@ export class FastPath {
   }
 
   /**
-   * When the system has said all that it has to say now. Answers then leave close together: a client with
-   * many connections is woken once.
+   * Schedules the batched reads and the flush for the end of this event-loop turn. Responses then leave
+   * together, so a client with many connections wakes only once.
    */
   #planEndOfTurn(): void {
     if (this.#isTurnPlanned) return;
@@ -146,7 +103,7 @@ export class FastPath {
     this.host.onProgress();
   }
 
-  /** Gives a connection away; `rest` is what was received and not taken. */
+  /** Lends a connection to node:http. `rest` holds the bytes that were received but not consumed. */
   handOver(
     connection: FastConnection,
     socket: Socket,
@@ -157,7 +114,7 @@ export class FastPath {
     if (!hasEnded && rest.length > 0) socket.unshift(rest);
     this.#lent.set(socket, lend(socket, this.host.accept));
     if (hasEnded) {
-      // A stream that has ended takes nothing back.
+      // An ended stream does not allow `unshift`, so replay its last events directly.
       socket.emit('data', rest);
       socket.emit('end');
     } else {
@@ -166,7 +123,7 @@ export class FastPath {
     this.noteGone(connection, 0);
   }
 
-  /** A connection that was handed over has been answered: whatever comes next may be for this path again. */
+  /** Takes a lent connection back after node:http has answered, since its next request may be a data call. */
   takeBack(socket: Socket): void {
     if (!this.#isClosing && this.#lent.get(socket)?.() === true) this.take(socket, true);
   }
@@ -180,8 +137,8 @@ export class FastPath {
   }
 
   /**
-   * Some at a time, and one that has to go: many that are given away in one turn would hold up everybody
-   * else.
+   * Checks the connections' timeouts, a few in each turn. It also yields after each handover or close,
+   * because many of those in one turn would delay other clients.
    */
   #tick(connections: Iterator<FastConnection>): void {
     const nowMs = this.host.clock.monotonicMs();

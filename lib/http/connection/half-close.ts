@@ -5,7 +5,7 @@
  *
  * - A stream that may be silent for long would hold its place until a write to it fails.
  * - A replica closes a forwarded write only when it has given up on it.
- * - A request that waits to begin could be carried out long after its client has given up.
+ * - A request that waits to begin could be executed long after its client has given up.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 
@@ -22,10 +22,10 @@ const SILENT_STREAM_ROUTES: ReadonlySet<string> = new Set(['/watch', '/wal', '/s
 
 /**
  * Ends the connection when its client stops sending, if this request must not outlive its client.
- * @param res the answer whose turn has come.
+ * @param res the response of the request that is about to start.
  * @param node undefined for a listener that serves no node.
  */
-export function watchHalfClose(res: ServerResponse, node: DataNode | undefined): void {
+export function handleHalfClose(res: ServerResponse, node: DataNode | undefined): void {
   // The application replaces `url` with the route, so the target is read before it runs.
   const { socket, method, url, headers } = res.req;
   const onEnd = (): void => {
@@ -48,7 +48,7 @@ function needsClient({ method, url, headers }: ReceivedHead, node: DataNode | un
     const isRead = method === 'GET' || method === 'HEAD' || target.route === '/mget';
     return isDataTarget(target) && !isRead && isAwaitingPrimary(node);
   } catch {
-    // The application meets the same error, and answers with it.
+    // The application will hit the same error and report it to the client.
     return false;
   }
 }
@@ -56,7 +56,7 @@ function needsClient({ method, url, headers }: ReceivedHead, node: DataNode | un
 function isAwaitingPrimary(node: DataNode): boolean {
   const route = node.routing.writeRoute();
   if (!(route instanceof Promise)) return false;
-  // The request has a promise of its own, which reports the failure.
+  // The request awaits the route separately, and reports any failure there.
   route.catch(() => {});
   return true;
 }

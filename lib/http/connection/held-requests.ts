@@ -1,7 +1,8 @@
 /**
- * Requests that came before their turn, each behind another one of its connection. Node has read them and
- * keeps them, many times as large as they came. So a connection is read no further while it has many, or
- * where there is no memory for them; and where all together have too many, the one with the most is cut.
+ * Bounds the pipelined requests that wait behind an earlier request on their connection. Node has already
+ * parsed them, and they take many times their wire size in memory. A connection is paused while it has too
+ * many, or while they exceed the memory budget. If the total count exceeds its limit, the connection with the
+ * most is closed.
  */
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
@@ -9,27 +10,30 @@ import type { Socket } from 'node:net';
 import { BodyBudget } from '../../base/body-budget.ts';
 import { announcesBody } from '../request/request-body.ts';
 
-/** Of one connection. What comes with them in the same bytes is taken as well. */
+/**
+ * A connection is paused above this many held requests. Requests in the chunk already read are still
+ * accepted.
+ */
 const COUNT_MAX = 256;
-/** Of one connection, whatever the others do. */
-const SHARE = 16;
-/** Of a header's name or value, in the heap. */
+/** A connection with at most this many held requests is never closed because of the total limit. */
+const GUARANTEED_COUNT = 16;
+/** The estimated heap size of one header name or value. */
 const HEADER_PART_BYTES = 64;
 
 interface Held {
   count: number;
-  /** For which there was no room. */
-  bulkyCount: number;
+  /** The number of held requests that did not fit in the memory budget. */
+  overBudgetCount: number;
 }
 
 export class HeldRequests {
   readonly #totalMax: number;
   /**
-   * Not that of all bodies: nobody has judged yet whether they may send any, and whoever finds no room here
-   * is only read later.
+   * This budget is separate from the one for request bodies, because held requests are not authorized yet.
+   * Exceeding it only pauses a connection.
    */
   readonly #memory: BodyBudget;
-  /** Until the connection closes, also where it has none at the moment. */
+  /** A connection's entry stays until the connection closes, even while it has no held requests. */
   readonly #bySocket = new Map<Socket, Held>();
   #total = 0;
 
@@ -38,33 +42,33 @@ export class HeldRequests {
     this.#memory = new BodyBudget(bytesMax);
   }
 
-  /** @returns what is to be called when its turn has come, or its connection is gone. */
+  /** Counts a held request. Call the returned function when the request starts or its connection closes. */
   add(request: IncomingMessage): () => void {
     const { socket } = request;
-    const held = this.#bySocket.get(socket) ?? this.#watch(socket);
+    const held = this.#bySocket.get(socket) ?? this.#track(socket);
     const memory = this.#memory.open();
-    const isBulky = !memory.growTo(keptBytes(request));
+    const isOverBudget = !memory.growTo(keptBytes(request));
     held.count += 1;
-    if (isBulky) held.bulkyCount += 1;
+    if (isOverBudget) held.overBudgetCount += 1;
     this.#total += 1;
-    if (this.#total > this.#totalMax) this.#cutLargest();
+    if (this.#total > this.#totalMax) this.#closeLargest();
     if (!mayRead(held)) socket.pause();
     return () => {
       memory.release();
-      this.#remove(socket, isBulky);
+      this.#remove(socket, isOverBudget);
     };
   }
 
-  #remove(socket: Socket, isBulky: boolean): void {
+  #remove(socket: Socket, isOverBudget: boolean): void {
     const held = this.#bySocket.get(socket);
     if (held === undefined) return;
     held.count -= 1;
-    if (isBulky) held.bulkyCount -= 1;
+    if (isOverBudget) held.overBudgetCount -= 1;
     this.#total -= 1;
     if (mayRead(held)) socket.resume();
   }
 
-  /** Nothing more comes of what it sends: it may as well be read. */
+  /** Stops limiting a connection whose further input is discarded anyway, and resumes reading it. */
   release(socket: Socket): void {
     const held = this.#bySocket.get(socket);
     if (held === undefined) return;
@@ -72,25 +76,25 @@ export class HeldRequests {
     socket.resume();
   }
 
-  #watch(socket: Socket): Held {
-    const held: Held = { count: 0, bulkyCount: 0 };
+  #track(socket: Socket): Held {
+    const held: Held = { count: 0, overBudgetCount: 0 };
     this.#bySocket.set(socket, held);
     socket.once('close', () => this.#forget(socket));
-    // Node reads on by itself whenever a request has come as a whole, or an answer is out.
+    // Node resumes the socket by itself after each complete request and each response, so pause it again.
     socket.on('resume', () => {
       if (this.#bySocket.has(socket) && !mayRead(held)) socket.pause();
     });
     return held;
   }
 
-  #cutLargest(): void {
+  #closeLargest(): void {
     let largest: Socket | undefined;
-    let countMax = SHARE;
+    let countMax = GUARANTEED_COUNT;
     for (const [socket, { count }] of this.#bySocket) {
       if (count > countMax) [largest, countMax] = [socket, count];
     }
     if (largest === undefined) return;
-    // It closes in a later turn only.
+    // The socket's `close` event comes in a later turn, so take its requests off the total now.
     this.#forget(largest);
     largest.destroy();
   }
@@ -101,7 +105,7 @@ export class HeldRequests {
   }
 }
 
-/** What Node keeps of it while nobody reads its body. */
+/** Estimates the memory that Node holds for a request whose body is not being read. */
 function keptBytes(request: IncomingMessage): number {
   const { headers, rawHeaders, readableHighWaterMark } = request;
   const bodyBytes = announcesBody(request)
@@ -110,6 +114,6 @@ function keptBytes(request: IncomingMessage): number {
   return rawHeaders.length * HEADER_PART_BYTES + bodyBytes;
 }
 
-function mayRead({ count, bulkyCount }: Held): boolean {
-  return count <= COUNT_MAX && bulkyCount === 0;
+function mayRead({ count, overBudgetCount }: Held): boolean {
+  return count <= COUNT_MAX && overBudgetCount === 0;
 }

@@ -1,18 +1,18 @@
-/** Requests whose answer is not out yet, and which of them came over one connection. */
+/** Tracks the requests that are not fully answered yet, grouped by connection. */
 import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 
 export class InFlightRequests {
-  /** In the order in which they came. */
+  /** Each connection's responses, in the order of their requests. */
   readonly #bySocket = new Map<Socket, ServerResponse[]>();
   readonly #givenUp = new WeakSet<Socket>();
 
-  /** Of each connection. The first is worked at; the others wait for their turn. */
+  /** One queue for each connection. Its first request is being handled, and the others wait behind it. */
   get queues(): readonly (readonly ServerResponse[])[] {
     return [...this.#bySocket.values()];
   }
 
-  /** What comes or goes later does not change the list. */
+  /** Returns a copy of a connection's queue, which later requests and responses do not change. */
   over(socket: Socket): readonly ServerResponse[] {
     return [...(this.#bySocket.get(socket) ?? [])];
   }
@@ -21,7 +21,7 @@ export class InFlightRequests {
     return this.#bySocket.size;
   }
 
-  /** The last answer of this connection is decided: nothing may come of what it still sends. */
+  /** Records that a connection's last response is decided, so any further requests on it must be ignored. */
   giveUp(socket: Socket): void {
     this.#givenUp.add(socket);
   }
@@ -31,8 +31,8 @@ export class InFlightRequests {
   }
 
   /**
-   * Until its answer is closed.
-   * @returns the one before it over the same connection, where that is in flight.
+   * Tracks a request until its response closes.
+   * @returns the previous response on the same connection, if that is still in flight.
    */
   add(res: ServerResponse): ServerResponse | undefined {
     const { socket } = res.req;

@@ -1,8 +1,8 @@
 /**
- * Answers that come before the end of the request. To close a socket that still holds unread bytes makes the
- * kernel send a reset, and a reset makes the client's kernel throw away an answer that was not read yet. So:
- * answer, close our half, read on for a while and drop what comes, then close (RFC 9112, 9.6). Requests that
- * follow over such a connection wait for that answer's end, which is the connection's.
+ * Closes a connection safely after responding to a request that has not fully arrived. Closing a socket with
+ * unread input makes the kernel send a reset, and the client's kernel then discards the unread response. So
+ * the server responds, closes its sending side, discards input for a while, and only then closes (RFC 9112,
+ * 9.6). Requests pipelined behind that response never start.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -37,8 +37,8 @@ export function answerAndClose(
 }
 
 /**
- * For an answer that is complete: gives the rest of the request a while to end, so that the connection can be
- * used again, then drops it.
+ * Discards the rest of a request that is already answered, so that the connection can be reused. If the
+ * request does not end within `lingerMs`, the connection is destroyed.
  */
 export function drainAfter(req: IncomingMessage, { clock, lingerMs }: Lingering): void {
   const { socket } = req;
@@ -48,7 +48,7 @@ export function drainAfter(req: IncomingMessage, { clock, lingerMs }: Lingering)
   req.resume();
 }
 
-/** Destroys a connection that has not closed by then. */
+/** Destroys a connection unless it closes within `delayMs`. */
 export function destroyAfter(socket: Socket, clock: Clock, delayMs: number): void {
   const timer = clock.setTimer(delayMs, () => socket.destroy());
   socket.once('close', () => timer.cancel());

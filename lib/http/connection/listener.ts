@@ -1,6 +1,6 @@
 /**
- * The one place that listens. Bounds what a connection may do before there is a request to judge:
- * how long a head may take and be, how many connections there are, and how much may come before its turn.
+ * Owns the listening socket, and enforces the limits that apply before the application sees a request: the
+ * size and duration of a head, the number of connections, and the number of pipelined requests.
  */
 import { once } from 'node:events';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
@@ -18,10 +18,12 @@ import type { RequestCounts } from '../../env/observe/metrics.ts';
 import type { CertificateGuard } from '../access/certificate-guard.ts';
 import { CompactRequest } from './compact-request.ts';
 import { ConnectionCaps } from './connection-caps.ts';
-import { FastPath, type FastPathOptions } from './fast-path.ts';
-import { watchHalfClose } from './half-close.ts';
+import type { FastPathOptions } from './fast-path-host.ts';
+import { FastPath } from './fast-path.ts';
+import { handleHalfClose } from './half-close.ts';
 import { HeldRequests } from './held-requests.ts';
 import { InFlightRequests } from './in-flight-requests.ts';
+import { DEFAULT_LIMITS, type ListenerLimits } from './listener-limits.ts';
 import { allowHalfOpen } from './node-insides.ts';
 import type { OpenStreams } from './open-streams.ts';
 import { PacedClock } from '../../env/time/paced-clock.ts';
@@ -33,60 +35,44 @@ import { UnreadableRequests } from './unreadable-requests.ts';
 
 export interface ListenerOptions {
   readonly host: string;
-  /** 0 = any free one. */
+  /** The port to listen on; 0 picks any free port. */
   readonly port: number;
-  /** `app.callback()`; answers every request itself, failures included. */
+  /** Koa's `app.callback()`. It must answer every request itself, even if the request fails. */
   readonly handler: (req: IncomingMessage, res: ServerResponse) => Promise<void>;
   readonly streams: OpenStreams;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly limits?: Partial<ListenerLimits>;
-  /** With an identity, this port speaks HTTPS and nothing else. */
+  /** If these credentials include an identity, the port accepts only HTTPS. */
   readonly tls?: TlsCredentials;
-  /** The application's, where clients are asked for certificates. */
+  /** The application's certificate guard, if clients must present certificates. */
   readonly certificates?: CertificateGuard | undefined;
-  /** Default: every request goes to the handler. */
+  /** Enables the fast path. Without it, every request goes to `handler`. */
   readonly fast?: FastPathOptions;
 }
 
-const DEFAULT_LIMITS = {
-  connectionsMax: LIMITS.connectionsMax,
-  /** Requests that are worked at, streams included; and as many that came before their turn. */
-  waitingRequestsMax: LIMITS.waitingRequestsMax,
-  /** Of requests that came before their turn, all together. */
-  readAheadBytesMax: LIMITS.readAheadBytesMax,
-  headBytesMax: LIMITS.requestHeadBytesMax,
-  /** Also for a new connection that says nothing. */
-  headersTimeoutMs: LIMITS.headersTimeoutMs,
-  keepAliveTimeoutMs: LIMITS.keepAliveTimeoutMs,
-  /** For a client that takes nothing of its answer. */
-  answerIdleMs: LIMITS.answerIdleMs,
-};
-
-export interface ListenerLimits extends Readonly<Record<keyof typeof DEFAULT_LIMITS, number>> {
-  /** From one address, or one IPv6 network; default: half of them all. */
-  readonly connectionsPerAddressMax?: number | undefined;
-}
-
 export interface CloseOptions {
-  /** After this, connections are cut. */
+  /** Connections that are still open after this time are destroyed. */
   readonly graceMs: number;
   /**
-   * Called once when nothing but streams is in flight: the place to end them properly. Whatever is
-   * still open then hears it by its signal.
+   * Called once, when only streams remain in flight, so that the caller can end them cleanly. Streams that
+   * are still open afterwards are aborted through their signals.
    */
   readonly endStreams?: () => void;
 }
 
 export class HttpListener {
   readonly #server: Server;
-  /** The same, where it speaks HTTPS. */
+  /** The same object as `#server` if the listener uses HTTPS, otherwise undefined. */
   readonly #secureServer: SecureServer | undefined;
-  /** Below TLS. The server itself does not know those whose handshake is under way. */
+  /**
+   * The TCP sockets beneath TLS. They are tracked here because the server cannot close those still in a
+   * handshake.
+   */
   readonly #rawSockets = new Set<Socket>();
   readonly #options: ListenerOptions;
   readonly #limits: ListenerLimits;
-  /** For whoever is too slow. */
+  /** Spreads out the timeouts of slow clients, so that many at once do not block the event loop. */
   readonly #pacedClock: PacedClock;
   readonly #inFlight = new InFlightRequests();
   readonly #held: HeldRequests;
@@ -116,11 +102,11 @@ export class HttpListener {
       insecureHTTPParser: false,
       maxHeaderSize: this.#limits.headBytesMax,
       headersTimeout: this.#limits.headersTimeoutMs,
-      // Bodies have bounds of their own, by route; a stream may take for ever.
+      // Each route limits its own request body, and a stream may run for ever.
       requestTimeout: 0,
       keepAliveTimeout: this.#limits.keepAliveTimeoutMs,
       connectionsCheckingInterval: Math.min(1_000, this.#limits.headersTimeoutMs),
-      // Judged by the application, which answers with a problem document.
+      // The application checks the Host header itself, so that it can answer with a problem document.
       requireHostHeader: false,
       noDelay: true,
     };
@@ -141,7 +127,8 @@ export class HttpListener {
     this.#server.on('drop', () =>
       this.#caps.refuse('total', { connectionsMax: this.#limits.connectionsMax }),
     );
-    // Node would write `100 Continue` by itself; here it is written when the body is really wanted.
+    // With these listeners, Node does not send `100 Continue` itself. The route sends it when it reads the
+    // body.
     for (const event of ['request', 'checkContinue', 'checkExpectation'] as const) {
       this.#server.on(event, (req: IncomingMessage, res: ServerResponse) => this.#handle(req, res));
     }
@@ -149,11 +136,11 @@ export class HttpListener {
     this.#server.on('clientError', (error: NodeJS.ErrnoException, socket: Socket) =>
       this.#unreadable.refuse(error, socket),
     );
-    if (options.fast !== undefined) this.#fast = this.#putInFront(options.fast);
+    if (options.fast !== undefined) this.#fast = this.#installFastPath(options.fast);
     this.#capConnections();
   }
 
-  /** Requests whose answer is not out yet. */
+  /** The number of requests that are not fully answered yet. */
   get inFlightCount(): number {
     return this.#inFlight.queues.flat().length + (this.#fast?.pendingCount ?? 0);
   }
@@ -164,7 +151,7 @@ export class HttpListener {
     );
   }
 
-  /** Since the start. */
+  /** The request and connection counters since the listener started. */
   get counts(): RequestCounts {
     return {
       fastRequests: this.#fast?.requestCount ?? 0,
@@ -175,8 +162,8 @@ export class HttpListener {
   }
 
   /**
-   * @throws ShiplogError `port-in-use`, `no-such-address`, or `bad-config` where the port is not for this
-   * user.
+   * @throws ShiplogError `port-in-use`, `no-such-address`, or `bad-config` if this user may not bind the
+   * port.
    */
   async listen(): Promise<{ readonly host: string; readonly port: number }> {
     const { host, port } = this.#options;
@@ -192,14 +179,14 @@ export class HttpListener {
     return { host: address.address, port: address.port };
   }
 
-  /** From here on new connections are encrypted with these. */
+  /** Uses these TLS credentials for new connections. Existing connections keep theirs. */
   replaceCredentials(credentials: TlsCredentials): void {
     if (this.#secureServer !== undefined) replaceCredentials(this.#secureServer, credentials);
   }
 
   /**
-   * Breaks off requests that are not allowed any more and have not arrived as a whole: a body may take as
-   * long as its client likes.
+   * Aborts incomplete requests that are no longer authorized. Otherwise a client could keep its access by
+   * sending a body slowly.
    */
   cutUnless(isAllowed: (request: IncomingMessage) => boolean): void {
     for (const res of this.#inFlight.queues.flat()) {
@@ -208,42 +195,46 @@ export class HttpListener {
   }
 
   /**
-   * Stops accepting, finishes what is in flight, then ends the streams; resolves when the last
-   * connection is closed. What isn't done within the grace is cut.
+   * Stops accepting connections, finishes the requests in flight, then ends the streams. Resolves when the
+   * last connection is closed. Connections that outlast `graceMs` are destroyed.
    */
   async close({ graceMs, endStreams }: CloseOptions): Promise<void> {
     if (this.#closing) return;
     this.#closing = true;
     const { clock, streams } = this.#options;
     const closed = new Promise<void>((resolve) => this.#server.close(() => resolve()));
-    // Only there: it ends the connection, and with it whatever else was asked there.
+    // Only a connection's last response gets `Connection: close`; on an earlier one it would drop the later
+    // requests.
     for (const res of this.#inFlight.queues.map((queue) => queue.at(-1)!)) {
-      // Whose head is out already has not told its client: what that one still asks is answered, as the last.
+      // If the head is already sent, the client expects keep-alive. Its next request then becomes the last
+      // one.
       if (!res.headersSent) this.#makeLast(res);
     }
 
     this.#fast?.close();
     streams.endWrites();
 
-    const cut = clock.setTimer(graceMs, () => this.#cutConnections());
+    const cut = clock.setTimer(graceMs, () => this.#destroyConnections());
     await this.#until(() => this.#hasOnlyStreams());
     endStreams?.();
     streams.end();
     await this.#until(() => this.#inFlight.connectionCount === 0);
     cut.cancel();
-    // Left are connections without a request: their clients have nothing to lose.
-    this.#cutConnections();
+    // The remaining connections have no request in flight, so closing them loses nothing.
+    this.#destroyConnections();
     await closed;
   }
 
-  #cutConnections(): void {
+  #destroyConnections(): void {
     this.#fast?.destroyAll();
     this.#server.closeAllConnections();
     for (const socket of this.#rawSockets) socket.destroy();
   }
 
-  /** Connections still count as those of the server, which also bounds their number. */
-  #putInFront(options: FastPathOptions): FastPath {
+  /**
+   * Routes new connections to the fast path first. The server still counts them against its connection limit.
+   */
+  #installFastPath(options: FastPathOptions): FastPath {
     const event = this.#secureServer === undefined ? 'connection' : 'secureConnection';
     const [accept] = this.#server.listeners(event) as ((this: Server, socket: Socket) => void)[];
     const fast = new FastPath({
@@ -257,14 +248,18 @@ export class HttpListener {
     });
     const { certificates } = this.#options;
     this.#server.removeAllListeners(event).on(event, (socket: Socket) => {
-      // Whose certificate is for all hot requests: those are then not held against it one by one.
+      // The fast path does not check certificates for each request, so it gets only connections whose
+      // certificate allows all data calls.
       if (certificates?.allows(socket, 'client-write') ?? true) fast.take(socket);
       else accept!.call(this.#server, socket);
     });
     return fast;
   }
 
-  /** Before anybody else looks at a connection: also a handshake takes its time. */
+  /**
+   * Applies the connection limits before any other listener runs, so a refused connection costs no TLS
+   * handshake.
+   */
   #capConnections(): void {
     const listeners = this.#server.listeners('connection') as ((this: Server, socket: Socket) => void)[];
     this.#server.removeAllListeners('connection').on('connection', (socket: Socket) => {
@@ -274,10 +269,10 @@ export class HttpListener {
   }
 
   #handle(req: IncomingMessage, res: ServerResponse): void {
-    // The client is told that a head came too late, or that the connection ends: nothing may come of what it
-    // sends then.
+    // The client has been told that its head timed out or that the connection closes, so ignore later
+    // requests.
     if (this.#inFlight.isGivenUp(req.socket)) {
-      // It has to be read, so that its client reads the last answers, but no more requests are made of it.
+      // Keep reading, so that the client is not reset before it reads the last responses, but stop parsing.
       req.socket.removeAllListeners('data').on('data', () => {});
       this.#held.release(req.socket);
       return;
@@ -286,8 +281,8 @@ export class HttpListener {
     this.#unreadable.noteHead(req.socket);
     const isFull = this.#isFull();
     const before = this.#inFlight.add(res);
-    // Called when nothing has moved for so long. Streams have rules of their own; an answer may take its time
-    // to come.
+    // Drop a client that stops reading its response. Streams have their own rules, and a response that is not
+    // ready yet does not count.
     res.setTimeout(this.#limits.answerIdleMs, () => {
       this.#pacedClock.inTurn(() => {
         if (!this.#options.streams.has(res) && (res.socket?.writableLength ?? 0) > 0) res.destroy();
@@ -300,8 +295,8 @@ export class HttpListener {
         this.#fast?.takeBack(socket);
       }
     });
-    // Node drops what comes in the same bytes as a request for another protocol, and would take up in the
-    // middle of the next one.
+    // Close after an Upgrade request: Node drops the rest of that chunk, and could resume parsing in the
+    // middle of the next request.
     if (this.#closing || req.headers.upgrade !== undefined) this.#makeLast(res);
     if (before !== undefined) return this.#handleAfter(before, req, res);
     if (!isFull) return this.#begin(req, res);
@@ -317,7 +312,7 @@ export class HttpListener {
   }
 
   #begin(req: IncomingMessage, res: ServerResponse): void {
-    watchHalfClose(res, this.#options.fast?.calls.node);
+    handleHalfClose(res, this.#options.fast?.calls.node);
     void this.#options.handler(req, res);
   }
 
@@ -327,8 +322,8 @@ export class HttpListener {
   }
 
   /**
-   * Requests of one connection happen one after another (RFC 9112, 9.3.2): what was pipelined behind a write
-   * has to see it.
+   * Starts a pipelined request after the previous one has finished (RFC 9112, 9.3.2), so that a request
+   * behind a write sees that write.
    */
   #handleAfter(before: ServerResponse, req: IncomingMessage, res: ServerResponse): void {
     const endWait = this.#held.add(req);
@@ -336,13 +331,14 @@ export class HttpListener {
       endWait();
       if (!req.socket.destroyed) this.#begin(req, res);
     };
-    // What has no body may be answered at once: a thousand of them in one turn would hold up everybody else.
+    // Requests without a body can finish immediately, so defer them: a thousand in one turn would delay other
+    // clients.
     before.once('close', () => (announcesBody(req) ? proceed() : this.#options.clock.defer(proceed)));
   }
 
   /**
-   * Node leaves a connection to whoever takes its CONNECT, and tells nobody there any more that it is gone:
-   * so it goes at once.
+   * Destroys a connection that sent CONNECT. Node detaches such a connection from the server and no longer
+   * closes its earlier responses, so this method closes them.
    */
   #refuseTunnel(socket: Socket): void {
     socket.destroy();
@@ -352,9 +348,10 @@ export class HttpListener {
     }
   }
 
-  /** What waits behind a stream waits for its end. */
+  /** Returns whether only streams without writes remain. Requests pipelined behind a stream do not count. */
   #hasOnlyStreams(): boolean {
-    // Each of its connections has something to answer: the others end when the listener begins to close.
+    // During shutdown, idle fast-path connections are already closed, so each remaining one has a request to
+    // answer.
     if (this.#fast !== undefined && this.#fast.connectionCount > 0) return false;
     return this.#inFlight.queues.every(
       ([res]) => this.#options.streams.has(res!) && !this.#options.streams.hasWrites(res!),
@@ -372,7 +369,7 @@ export class HttpListener {
 }
 
 /**
- * Connections that wait to be accepted; the kernel has a bound of its own. With Node's 511, a burst waits for
- * seconds.
+ * The length of the accept queue, which the kernel may cap. With Node's default of 511, a burst of
+ * connections waits for seconds.
  */
 const BACKLOG = 4_096;

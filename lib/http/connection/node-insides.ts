@@ -1,7 +1,6 @@
 /**
- * All that reaches past what Node documents, to make connections cheaper. It holds for Node 24, and each part
- * looks first whether it is so: where a version is made differently, the documented way is taken, which is
- * slower and does the same.
+ * Uses undocumented parts of Node 24 to make connections cheaper. Each optimization first checks that the
+ * internals look as expected, and otherwise falls back to the slower, documented API.
  */
 import { writeSync } from 'node:fs';
 import type { Server } from 'node:http';
@@ -11,67 +10,69 @@ import { TLSSocket } from 'node:tls';
 import { KIB } from '../../base/limits.ts';
 import type { Outlet } from '../answer/answer-buffer.ts';
 
-/** What is used here of a socket's insides. */
-interface SocketInsides {
+/** The private members of a socket that this module uses. */
+interface SocketInternals {
   [name: symbol]: unknown;
   readonly _handle?: { readonly useUserBuffer?: (buffer: Buffer) => void; readonly fd?: number } | null;
-  /** Of the server of node:http that has the connection. */
+  /** The HTTP parser, while a node:http server owns the connection. */
   readonly parser?: { readonly finish?: () => unknown } | null;
-  /** The answer that is being sent. */
+  /** The response that node:http is currently sending on this socket. */
   readonly _httpMessage?: unknown;
 }
 
-function insidesOf(socket: Socket): SocketInsides {
-  return socket as unknown as SocketInsides;
+function internalsOf(socket: Socket): SocketInternals {
+  return socket as unknown as SocketInternals;
 }
 
-/** Below 0 where the connection is gone already, where it is not known, and on Windows. */
+/** Returns a socket's file descriptor. It is negative if the socket is closed or has none, as on Windows. */
 export function descriptorOf(socket: Socket): number {
-  return insidesOf(socket)._handle?.fd ?? -1;
+  return internalsOf(socket)._handle?.fd ?? -1;
 }
 
 // ——— reading ———
 
-/** As much as libuv would have it. */
+/** The size of the shared read buffer, which matches libuv's default read size. */
 const SIZE_BYTES = 64 * KIB;
-/** Requests are rarely longer. */
+/** Views of the read buffer are cached up to this length; requests are rarely longer. */
 const KEPT_VIEW_BYTES_MAX = 4 * KIB;
 
 /**
- * Told that `length` bytes stand in the buffer, from the first on.
+ * Called when `length` bytes have been read into the start of the buffer.
  * @returns false to stop reading.
  */
 type OnRead = (length: number) => boolean;
 
 /**
- * The memory that many sockets receive into. For every chunk Node makes a buffer of 64 KiB, cuts it to size
- * and wraps it, which costs an eighth of what a short request does. The option `onread` of net.Socket avoids
- * that: the system reads into the caller's own buffer. A server has no such option for the sockets that it
- * accepts, so they are given here what the constructor would have made of it. That has private names, which a
- * socket tells that is made with the option.
+ * One read buffer that many sockets share. By default Node allocates, trims and wraps a 64 KiB buffer for
+ * every chunk, which is an eighth of the cost of a short request. The `onread` option of net.Socket avoids
+ * that, but a server cannot set it for accepted sockets. So this class sets the option's private fields
+ * directly, and finds their symbols by inspecting a socket that was created with the option.
  */
 export class InputBuffer {
   readonly #bytes = Buffer.allocUnsafeSlow(SIZE_BYTES);
-  /** By length: what comes always begins with the first byte, and most requests are as long as one before. */
+  /**
+   * Cached views of the buffer, indexed by length. Input always starts at byte 0, and request lengths often
+   * repeat.
+   */
   readonly #views: Buffer[] = [];
 
   /**
-   * From here on `socket` gives what it receives to `onBytes` instead of its stream; the bytes are valid
-   * until that returns. Where that can't be, and for what is put back, it tells of `data` as ever.
-   * @returns what gives further bytes to the stream.
+   * Directs the socket's input to `onBytes` instead of its stream. The bytes are valid only during that call.
+   * The socket still emits `data` for unshifted bytes, and for all input if the optimization is unavailable.
+   * @returns a function that directs input to the stream again.
    */
   open(socket: Socket, onBytes: (bytes: Buffer) => void): () => void {
-    const insides = insidesOf(socket);
-    if (NAMES === undefined || insides._handle?.useUserBuffer === undefined) return () => {};
+    const internals = internalsOf(socket);
+    if (NAMES === undefined || internals._handle?.useUserBuffer === undefined) return () => {};
     const { buffer, onRead } = NAMES;
-    const setOnRead = (listener: OnRead): void => void (insides[onRead] = listener);
+    const setOnRead = (listener: OnRead): void => void (internals[onRead] = listener);
     setOnRead((length) => {
       onBytes(this.#view(length));
       return true;
     });
-    if (insides[buffer] !== this.#bytes) {
-      insides[buffer] = this.#bytes;
-      insides._handle.useUserBuffer(this.#bytes);
+    if (internals[buffer] !== this.#bytes) {
+      internals[buffer] = this.#bytes;
+      internals._handle.useUserBuffer(this.#bytes);
     }
     return () => setOnRead((length) => socket.push(Buffer.from(this.#view(length))));
   }
@@ -84,13 +85,15 @@ export class InputBuffer {
 
 const NAMES = namesOfOnRead();
 
-/** Undefined where a socket does not show them. */
+/**
+ * Finds the private symbols that store a socket's `onread` option. Returns undefined if this Node has none.
+ */
 function namesOfOnRead(): { readonly buffer: symbol; readonly onRead: symbol } | undefined {
   const option = { buffer: Buffer.alloc(1), callback: () => true };
   const socket = new Socket({ onread: option });
-  const insides = insidesOf(socket);
+  const internals = internalsOf(socket);
   const nameOf = (value: unknown): symbol | undefined =>
-    Object.getOwnPropertySymbols(socket).find((name) => insides[name] === value);
+    Object.getOwnPropertySymbols(socket).find((name) => internals[name] === value);
   const buffer = nameOf(option.buffer);
   const onRead = nameOf(option.callback);
   return buffer === undefined || onRead === undefined ? undefined : { buffer, onRead };
@@ -99,9 +102,9 @@ function namesOfOnRead(): { readonly buffer: symbol; readonly onRead: symbol } |
 // ——— writing ———
 
 /**
- * Writes to a socket's descriptor: the stream's own bookkeeping costs a tenth of what a short request does.
- * The stream gets a copy of what the system does not take at once, and all that follows until that has left.
- * With TLS, and on Windows, it gets everything.
+ * Writes directly to a socket's descriptor, because the stream's bookkeeping is a tenth of the cost of a
+ * short request. Bytes that the kernel does not accept at once are copied to the stream, as are all later
+ * writes until the stream has drained. With TLS, and on Windows, all writes use the stream.
  */
 export class SocketOutlet implements Outlet {
   readonly #socket: Socket;
@@ -109,7 +112,10 @@ export class SocketOutlet implements Outlet {
   readonly #descriptor: number;
   readonly #onWritten: (() => void) | undefined;
 
-  /** @param onDrain called when it is not busy any more. Of TLS the stream's `drain` says so. */
+  /**
+   * @param onDrain called when the outlet is no longer busy. With TLS, use the socket's `drain` event
+   * instead.
+   */
   constructor(socket: Socket, onDrain: () => void) {
     this.#socket = socket;
     this.#isEncrypted = socket instanceof TLSSocket;
@@ -118,8 +124,8 @@ export class SocketOutlet implements Outlet {
   }
 
   /**
-   * The client has to read first. TLS takes no write at once, so there the stream's own bound counts, until
-   * it ends.
+   * Whether output is waiting for the client to read. TLS never completes a write synchronously, so an open
+   * TLS socket counts as busy only above its high-water mark.
    */
   get isBusy(): boolean {
     return this.#isEncrypted && !this.#socket.writableEnded
@@ -129,13 +135,13 @@ export class SocketOutlet implements Outlet {
 
   write(bytes: Buffer, start: number, end: number): void {
     const socket = this.#socket;
-    // Its descriptor may belong to a file by now.
+    // A destroyed socket's descriptor may already have been reused for a file.
     if (socket.destroyed) return;
     const isIdle = socket.writableLength === 0;
     const taken = isIdle && this.#descriptor >= 0 ? this.#writeAtOnce(bytes, start, end) : 0;
     if (start + taken === end) return;
     const rest = bytes.subarray(start + taken, end);
-    // An idle stream encrypts the bytes before `write` returns.
+    // An idle TLS stream encrypts the bytes before `write` returns, so it needs no copy.
     socket.write(isIdle && this.#isEncrypted ? rest : Buffer.from(rest), this.#onWritten);
   }
 
@@ -143,7 +149,7 @@ export class SocketOutlet implements Outlet {
     try {
       return writeSync(this.#descriptor, bytes, start, end - start);
     } catch {
-      // The system has no room, or the connection is broken: the stream waits, or says so.
+      // The kernel's buffer is full or the connection is broken. The stream then waits, or reports the error.
       return 0;
     }
   }
@@ -151,15 +157,15 @@ export class SocketOutlet implements Outlet {
 
 // ——— node:http ———
 
-/** Has the server finish its answers when a client closes its sending side. By default it drops them. */
+/** Makes the server finish its responses when a client closes its sending side. By default it drops them. */
 export function allowHalfOpen(server: Server): void {
   Object.assign(server, { httpAllowHalfOpen: true });
 }
 
 /**
- * Gives a connection to a server of node:http, as if it had accepted it.
- * @returns what takes it back. That works between two requests: it returns false, and changes nothing, where
- * another one has begun, and where this Node does not say so.
+ * Gives a connection to a node:http server, as if the server had accepted it.
+ * @returns a function that takes the connection back between two requests. That function returns false and
+ * changes nothing if another request has begun, or if this Node does not expose its parser.
  */
 export function lend(socket: Socket, accept: (socket: Socket) => void): () => boolean {
   const before = listenersOf(socket);
@@ -168,12 +174,12 @@ export function lend(socket: Socket, accept: (socket: Socket) => void): () => bo
     ([event, listener]) => !before.some((each) => each[0] === event && each[1] === listener),
   );
   return () => {
-    const { parser, _httpMessage: answer } = insidesOf(socket);
+    const { parser, _httpMessage: answer } = internalsOf(socket);
     if (parser?.finish === undefined || answer != null || !socket.readable || !socket.writable) return false;
-    // A parser that is in the middle of a request has an error for that, and can go on all the same.
+    // In the middle of a request, `finish` returns an error but leaves the parser usable.
     if (parser.finish() !== undefined) return false;
     for (const [event, listener] of added) socket.off(event, listener);
-    // The server takes this for the end of the connection, and lets its parser go.
+    // Calling the server's `close` listeners makes it treat the connection as ended and free its parser.
     for (const [event, listener] of added) if (event === 'close') listener.call(socket);
     socket.setTimeout(0);
     return true;

@@ -4,14 +4,16 @@ import { ShiplogError } from '../../base/errors.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 
 /**
- * The answers that have no end of their own. The listener finishes everything else before it asks these to
- * end; each hears of that, and of a client that left, by the signal it was given. Its reason is what a
- * request fails with that has no answer yet.
+ * Tracks streaming responses, which do not end by themselves. At shutdown the listener finishes all other
+ * requests before it ends these. Each stream gets a signal that aborts at shutdown or when its client leaves.
+ * A request that has not responded yet fails with the signal's reason.
  */
 export class OpenStreams {
-  /** Told of each that is opened: whoever waits for all other answers need not wait for this one any more. */
+  /** Called when a stream opens, so that a closing listener stops waiting for that response. */
   onOpened: () => void = () => {};
-  /** Those over which clients' writes come end with the requests, while the node still takes writes. */
+  /**
+   * The open streams. Those that carry clients' writes are ended first, while the node still takes writes.
+   */
   readonly #open = new Map<
     ServerResponse,
     { readonly controller: AbortController; readonly hasWrites: boolean }
@@ -28,17 +30,18 @@ export class OpenStreams {
     return [...this.#open.keys()];
   }
 
-  /** True where it has work to finish before the node stops. */
+  /** Returns whether the stream carries writes, which have to finish before the node stops. */
   hasWrites(res: ServerResponse): boolean {
     return this.#open.get(res)?.hasWrites === true;
   }
 
-  /** Counts `res` as a stream until its connection is done with it. */
+  /** Registers `res` as a stream until it closes, and returns the signal that tells it to end. */
   open(res: ServerResponse, { hasWrites = false }: { readonly hasWrites?: boolean } = {}): AbortSignal {
     const controller = new AbortController();
-    // It may have waited for a position since it was let in.
+    // Check access again: the request's token may have been revoked while it waited for a position.
     if (!this.#isAllowed(res.req)) res.destroy();
-    // Its `close` has been: nothing would take it from the list.
+    // Do not register a destroyed response: its `close` event may have passed, so its entry would never be
+    // removed.
     if (res.destroyed) {
       controller.abort(new ClientGoneError());
       return controller.signal;
@@ -53,19 +56,21 @@ export class OpenStreams {
     return controller.signal;
   }
 
-  /** Breaks off those whose requests are not allowed any more, also where they are opened later. */
+  /**
+   * Destroys the streams that are no longer authorized, and applies the same check to streams opened later.
+   */
   cutUnless(isAllowed: (request: IncomingMessage) => boolean): void {
     this.#isAllowed = isAllowed;
     for (const res of this.responses()) if (!isAllowed(res.req)) res.destroy();
   }
 
-  /** Asks those over which writes come to take no more of them, and to end when all are answered. */
+  /** Tells the streams that carry writes to accept no more, and to end once all their writes are answered. */
   endWrites(): void {
     this.#areWritesEnded = true;
     for (const { controller, hasWrites } of this.#open.values()) if (hasWrites) controller.abort(stopping());
   }
 
-  /** Asks all streams to end, those that are opened later too. */
+  /** Tells all streams to end, including any that open later. */
   end(): void {
     this.#ended = true;
     for (const { controller } of this.#open.values()) controller.abort(stopping());

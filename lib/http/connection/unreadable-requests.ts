@@ -1,6 +1,6 @@
 /**
- * What Node can't read as a request: bytes that are no HTTP, and heads that are too large, or late. A
- * connection that brings such a thing is told so once, and ends.
+ * Handles input that Node cannot parse as a request: invalid HTTP, and heads that are too large or too slow.
+ * The client gets one error response, and then the connection closes.
  */
 import type { Socket } from 'node:net';
 
@@ -11,7 +11,7 @@ import type { InFlightRequests } from './in-flight-requests.ts';
 import type { PacedClock } from '../../env/time/paced-clock.ts';
 import { problemAsHttp } from '../answer/problem.ts';
 import { destroyAfter } from './lingering-close.ts';
-import type { ListenerLimits } from './listener.ts';
+import type { ListenerLimits } from './listener-limits.ts';
 
 export interface UnreadableRequestsOptions {
   readonly inFlight: InFlightRequests;
@@ -19,44 +19,47 @@ export interface UnreadableRequestsOptions {
   readonly limits: ListenerLimits;
 }
 
-/** Long enough for the answer to be read. */
+/** How long the connection stays open so that the client can read the error response. */
 const LINGER_MS = 1_000;
 
 export class UnreadableRequests {
   readonly #options: UnreadableRequestsOptions;
   readonly #refused = new WeakSet<Socket>();
-  /** Until the head is there that took its time while nobody read it. */
+  /** Extended deadlines for heads that timed out while this node had paused their sockets. */
   readonly #lateHeads = new WeakMap<Socket, Timer>();
 
   constructor(options: UnreadableRequestsOptions) {
     this.#options = options;
   }
 
-  /** A head has come as a whole. */
+  /** Cancels a socket's extended deadline, because its request head is now complete. */
   noteHead(socket: Socket): void {
     this.#lateHeads.get(socket)?.cancel();
   }
 
-  /** @param error as Node's server reports it. */
+  /** Handles a `clientError` of Node's server. */
   refuse(error: NodeJS.ErrnoException, socket: Socket): void {
     if (this.#refused.has(socket)) return;
     if (error.code === 'ERR_HTTP_REQUEST_TIMEOUT' && socket.isPaused()) {
-      this.#giveTimeAnew(error, socket);
+      this.#extendDeadline(error, socket);
       return;
     }
     this.#refused.add(socket);
     const { inFlight, pacedClock } = this.#options;
-    // The last answer does not depend on what comes behind its request, but on the rest of the request
-    // itself.
+    // If the connection's last response is already decided and its request is complete, later bytes do not
+    // matter.
     if (inFlight.isGivenUp(socket) && inFlight.over(socket).every((res) => res.req.complete)) return;
     inFlight.giveUp(socket);
-    // Node looks for heads that are late once in a second, and tells of all that it finds.
+    // Node reports all timed-out heads together once a second, so spread the responses over several turns.
     if (error.code === 'ERR_HTTP_REQUEST_TIMEOUT') pacedClock.inTurn(() => this.#answer(error, socket));
     else this.#answer(error, socket);
   }
 
-  /** No head is late of which this node did not read the rest. Node tells of it only once. */
-  #giveTimeAnew(error: NodeJS.ErrnoException, socket: Socket): void {
+  /**
+   * Restarts the head timeout when a paused socket resumes, because the delay was not the client's fault.
+   * Node reports a timeout only once, so this method sets its own timer.
+   */
+  #extendDeadline(error: NodeJS.ErrnoException, socket: Socket): void {
     const { pacedClock, limits } = this.#options;
     socket.once('resume', () => {
       const timer = pacedClock.setTimer(limits.headersTimeoutMs, () => this.refuse(error, socket));
@@ -65,15 +68,15 @@ export class UnreadableRequests {
     });
   }
 
-  /** In its turn: an answer must never be taken for that of an earlier request. */
+  /** Sends the error after all earlier responses, so that the client cannot mistake it for one of them. */
   #answer(error: NodeJS.ErrnoException, socket: Socket): void {
     if (error.code === 'ECONNRESET' || socket.bytesRead === 0) {
-      // Gone, or one that connected and never said a word: nothing to answer.
+      // The client has left or never sent a byte, so there is nothing to answer.
       socket.destroy();
       return;
     }
     if (!socket.writable) {
-      // Has its last answer already (see lingering-close), and time to read it.
+      // The last response is already sent (see lingering-close.ts). Give the client time to read it.
       destroyAfter(socket, this.#options.pacedClock, LINGER_MS);
       return;
     }

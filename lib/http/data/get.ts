@@ -12,8 +12,8 @@ import {
   preconditionFailed,
 } from '../answer/data-answer.ts';
 import { jsonOf, rangeOf } from '../answer/json-value.ts';
-import { LARGE_ANSWER_BYTES, checkRoomForJson, reserveIfLarge, untilTurn } from '../answer/large-answer.ts';
-import { judgeRead } from '../request/conditions.ts';
+import { LARGE_ANSWER_BYTES, checkJsonBudget, reserveIfLarge, untilTurn } from '../answer/large-answer.ts';
+import { evaluateRead } from '../request/conditions.ts';
 import type { CallContext, DataRequest } from './data-request.ts';
 import { isFresh, untilEverywhere, untilShown } from './until-shown.ts';
 
@@ -77,7 +77,7 @@ function answerWith(
   const { method, headers, format, isConditional } = request.head;
   if (row === undefined) return missingAnswer(request.key, visible);
   const { value, position, expiresAtMs = null } = row;
-  const verdict = isConditional ? judgeRead(headers, position, format) : 'send';
+  const verdict = isConditional ? evaluateRead(headers, position, format) : 'send';
   if (verdict === 'not-modified') {
     return new UsualAnswer(NOT_MODIFIED[format], visible, position, NO_BODY, undefined, expiresAtMs);
   }
@@ -89,7 +89,7 @@ function answerWith(
       return unmeasured(new UsualAnswer(FOUND.json, visible, position, NO_BODY, undefined, expiresAtMs));
     }
     if (!hasTurn) return readAfter(untilTurn(request.requester, calls.clock), request, calls, true);
-    checkRoomForJson(calls.largeAnswers, length);
+    checkJsonBudget(calls.largeAnswers, length);
   }
   const body = format === 'json' ? jsonOf(value) : typeof value === 'string' ? rangeOf(value) : value;
   return new UsualAnswer(

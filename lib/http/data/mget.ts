@@ -6,7 +6,7 @@ import { formatPosition } from '../../protocol/position.ts';
 import { formatDeadline } from '../../protocol/row.ts';
 import type { ReadResult, Reads } from '../../data/read-api.ts';
 import { type DataAnswer, documentAnswer } from '../answer/data-answer.ts';
-import { LARGE_ANSWER_BYTES, checkRoomForJson, untilTurn } from '../answer/large-answer.ts';
+import { LARGE_ANSWER_BYTES, checkJsonBudget, untilTurn } from '../answer/large-answer.ts';
 import { type DocumentShape, checkKey } from '../../protocol/json-document.ts';
 import type { CallContext, DataRequest } from './data-request.ts';
 import { ENTRIES_PER_ITEM, boundsOf, checkEach, listOf } from './many-keys.ts';
@@ -36,7 +36,7 @@ function answerWith(
     if (!hasTurn) {
       return untilTurn(request.requester, clock).then(() => answerWith(keys, request, calls, true));
     }
-    checkRoomForJson(largeAnswers, length);
+    checkJsonBudget(largeAnswers, length);
   }
   const position = node.reads.visiblePosition();
   const waiting = keys

@@ -1,4 +1,4 @@
-/** Judges the head of every request before anything acts on it. */
+/** Validates and authorizes the head of every request before any route runs. */
 import type { IncomingMessage } from 'node:http';
 
 import { ShiplogError, unexpectedText } from '../../base/errors.ts';
@@ -24,9 +24,9 @@ export function admission({ access, certificates }: RouteOptions, writes: WriteG
       ctx.state.isAmbiguous = true;
       throw error;
     }
-    // From here on only the route is a URL to Koa; what it would make of a key is nobody's business.
+    // Koa sees only the route as the URL, so that it cannot decode or normalize the key.
     ctx.url = target.route;
-    // What has no route is nobody's: it is answered 404 or 405.
+    // An unknown route needs no scope, because it is answered with 404 or 405.
     const needed = scopeOf(ctx.method, target.route) ?? 'open';
     certificates?.check(req.socket, needed);
     ctx.state.access = access;
@@ -36,7 +36,7 @@ export function admission({ access, certificates }: RouteOptions, writes: WriteG
   };
 }
 
-/** Node keeps the first of several Host headers; a proxy in front of it may have believed the last. */
+/** Refuses duplicate Host headers: Node uses the first, but a proxy in front may have used the last. */
 function checkHostCount(req: IncomingMessage): void {
   const count = req.headersDistinct['host']?.length ?? 0;
   if (count > 1) throw new ShiplogError('bad-request', `the request has ${count} Host headers, expected one`);
@@ -46,7 +46,8 @@ function checkHostCount(req: IncomingMessage): void {
 }
 
 /**
- * What two readers could take for two different lengths, nobody gets to read. Node refuses most of it itself.
+ * Refuses requests whose length two parsers could read differently (request smuggling). Node refuses most
+ * itself.
  */
 function checkFraming(req: IncomingMessage): void {
   const coding = req.headers['transfer-encoding'];

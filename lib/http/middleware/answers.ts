@@ -1,4 +1,7 @@
-/** The outermost middleware: whatever happens inside, one proper answer goes out. */
+/**
+ * The outermost middleware. It turns any error into a problem response, so that each request is answered
+ * once.
+ */
 import { formatPosition } from '../../protocol/position.ts';
 import type { NodeApi } from '../../node/node-api.ts';
 import { ETAG_HEADER, POSITION_HEADER, positionAfterProblem } from '../answer/data-answer.ts';
@@ -24,7 +27,8 @@ export function answers(options: RouteOptions): HttpMiddleware {
         );
       }
       if (error instanceof ClientGoneError || ctx.res.headersSent) {
-        // Nobody left to tell, or half an answer is out: only the end of the connection can tell the truth.
+        // The client has left, or part of the response is already sent. Only closing the connection can
+        // signal the error.
         ctx.respond = false;
         ctx.res.destroy();
         return;
@@ -50,8 +54,8 @@ function showProblem(ctx: HttpContext, error: unknown, node: NodeApi): void {
   ctx.respond = true;
   ctx.status = problem.status;
   ctx.set(problem.headers);
-  // It was that of a representation which is not sent after all. A failed condition does name the current
-  // one.
+  // Remove the ETag of the value that is no longer being sent. A 412 keeps it, to name the key's current
+  // version.
   if (problem.status !== 412) ctx.remove(ETAG_HEADER);
   ctx.body = problem.body;
   if (target !== undefined && isDataTarget(target)) {

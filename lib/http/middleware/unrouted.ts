@@ -3,7 +3,7 @@ import type { RouterContext } from '@koa/router';
 import { ShiplogError } from '../../base/errors.ts';
 import type { HttpContext } from '../http-context.ts';
 
-/** Behind the router: what reaches this had no route, or none for its method. */
+/** Runs after the router, and refuses requests for an unknown route (404) or with a wrong method (405). */
 export function unrouted(ctx: HttpContext): never {
   const matched = (ctx as unknown as Partial<RouterContext>).matched ?? [];
   const path = JSON.stringify(ctx.state.target.raw.replace(/\?[^]*/, '').slice(0, 100));

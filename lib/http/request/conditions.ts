@@ -1,10 +1,10 @@
 /**
- * ETags and the conditions made of them. A key's ETag is the position of its last write; its JSON form
- * is another representation and therefore has another ETag, with a suffix. Clients may hand back
- * either: both name the same write. An ETag that isn't ours names no write and so never matches.
+ * Formats ETags and evaluates conditional requests. A key's ETag is the position of its last write. The JSON
+ * representation has the same ETag with a suffix. Clients may send back either, since both name the same
+ * write. An ETag in any other format never matches.
  *
- * A proxy that compresses answers marks their ETags as weak, or adds the name of the compression. They still
- * name the write, and a write is all that a condition here is about: so they count in `If-Match`, too.
+ * A compressing proxy marks ETags as weak or appends the name of the compression. Such ETags still identify
+ * the write, so they match in `If-Match` too.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 
@@ -17,7 +17,10 @@ export function formatETag(position: Position, format: ValueFormat): string {
   return `"${formatPosition(position)}${format === 'json' ? JSON_SUFFIX : ''}"`;
 }
 
-/** @throws ShiplogError `bad-request` where a header is not a list of ETags. */
+/**
+ * Parses a write's `If-Match` and `If-None-Match` headers.
+ * @throws ShiplogError `bad-request` if a header is not a list of ETags.
+ */
 export function writeConditionOf(headers: IncomingHttpHeaders): WriteCondition {
   const ifMatch = headers['if-match'];
   const ifNoneMatch = headers['if-none-match'];
@@ -33,11 +36,11 @@ export function writeConditionOf(headers: IncomingHttpHeaders): WriteCondition {
 export type ReadVerdict = 'send' | 'not-modified' | 'precondition-failed';
 
 /**
- * Judges a read of a key that exists. `If-None-Match` asks whether the client's copy is still good, so
- * there the ETag of the other form does not count: a copy in the other form is none of this one.
- * @throws ShiplogError `bad-request` where a header is not a list of ETags.
+ * Evaluates the conditions of a read of an existing key. `If-None-Match` validates a cached copy, so it
+ * matches only the ETag of the requested format.
+ * @throws ShiplogError `bad-request` if a header is not a list of ETags.
  */
-export function judgeRead(
+export function evaluateRead(
   headers: IncomingHttpHeaders,
   position: Position,
   format: ValueFormat,
@@ -59,16 +62,17 @@ export function judgeRead(
 }
 
 export const JSON_SUFFIX = '+json';
-/** Of a write without such headers. */
+/** The condition of a write that has neither `If-Match` nor `If-None-Match`. */
 export const UNCONDITIONAL: WriteCondition = {};
-/** As Apache, Caddy and Jetty add it, inside the quotes. */
+/** The suffix that Apache, Caddy and Jetty add inside an ETag's quotes when they compress a response. */
 const COMPRESSION_SUFFIX = /--?(?:gzip|br|zstd|deflate)$/;
 
-/** What stands between the quotes of each, as this node has sent it. */
+/** Parses a list of ETags, and strips their quotes and any marks that a proxy has added. */
 function parseETags(header: string, text: string): '*' | readonly string[] {
   if (text.trim() === '*') return '*';
   const tags: string[] = [];
-  // One element or none, then a comma or the end. Sticky, so that whatever else stands there is noticed.
+  // Matches an optional ETag followed by a comma or the end. The sticky flag keeps it from skipping invalid
+  // text.
   const element = /[ \t]*(?:(?:W\/)?"([\x21\x23-\x7e\x80-\xff]*)"[ \t]*)?(?:,|$)/y;
   while (element.lastIndex < text.length) {
     const at = element.lastIndex;

@@ -1,4 +1,4 @@
-/** What an increment asks for beside its key. */
+/** Parses the parameters of an increment. */
 import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import { parseTtl } from '../../protocol/expiry.ts';
 import { COUNT_EXPECTED, type Increment, parseCount, parseWindow } from '../../protocol/increment.ts';
@@ -6,7 +6,7 @@ import type { Query } from './query.ts';
 
 export type Counting = Omit<Increment, 'kind' | 'key'>;
 
-/** The names of its parameters. */
+/** The names of the query parameters that only an increment takes. */
 export const COUNTING_PARAMETERS = ['by', 'max', 'ttl', 'window'] as const;
 
 /** @throws ShiplogError `bad-request`. */
@@ -20,8 +20,8 @@ export function countingOf(query: Query): Counting {
 }
 
 /**
- * Reads how long the counter lives.
- * @param where stands before a parameter's name in messages.
+ * Parses the counter's lifetime from `ttl` or `window`.
+ * @param where a prefix for the parameter's name in error messages.
  * @throws ShiplogError `bad-request`.
  */
 export function lifetimeIn(
@@ -43,7 +43,7 @@ export function lifetimeIn(
   return expiry === undefined ? {} : { ttlMs: expiry.ttlMs };
 }
 
-/** @param name for the message. */
+/** Parses an integer parameter. `name` appears in the error message. */
 export function countIn(name: string, text: string): bigint {
   const count = parseCount(text);
   if (count === undefined) throw unexpectedText(name, text, COUNT_EXPECTED);

@@ -1,25 +1,25 @@
 /**
- * The value in a body that calls itself a form. curl calls every body of `-d` so, whether it was encoded or
- * typed:
+ * Extracts the value from a body with the content type of a form. curl sends every `-d` body with that type,
+ * whether it is URL-encoded or typed by hand:
  *
- *   value=a+b%26c              encoded: the one field of a form
- *   value=10:00+01:00          typed after `value=`: encoders leave no colon, so the plus is a plus
- *   hello                      typed
- *   a%20b                      no `value=`: stored as it is, even if it looks encoded
- *   value=10\nname=x\n         a file that happens to begin like our field: refused, since either reading may be wrong
+ *   value=a+b%26c          an encoded form with one field, which is decoded
+ *   value=10:00+01:00      typed by hand, because encoders escape a colon; the plus stays a plus
+ *   hello                  typed by hand, and stored as it is
+ *   a%20b                  stored as it is, because it lacks `value=`
+ *   value=10\nname=x\n     refused, because it may be a form or a file that happens to begin like one
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { percentDecode } from './percent.ts';
 
 /**
- * The bytes of the text.
- * @throws ShiplogError `bad-form` saying what is wrong, and what to do.
+ * Returns the bytes of the value in a form body.
+ * @throws ShiplogError `bad-form`, with the cause and a remedy.
  */
 export function textInForm(body: Buffer): Buffer {
   if (body.toString('latin1', 0, FIELD.length) !== FIELD) return body;
   const field = body.subarray(FIELD.length);
-  // A shell takes the last line end from $(…), and `curl -d @FILE` takes all: what ends with one was sent as
-  // it is.
+  // A shell strips the final newline from $(…), and `curl -d @FILE` strips all newlines. So a body that ends
+  // with one is probably a raw file and not a form.
   if (LINE_ENDS.includes(field.at(-1))) {
     throw badForm(
       'the body begins with value= as a form does, ' +
@@ -49,7 +49,10 @@ export function textInForm(body: Buffer): Buffer {
 
 const FIELD = 'value=';
 const LINE_ENDS: readonly (number | undefined)[] = [0x0a, 0x0d];
-/** Encoders write letters, digits and escapes, some of them a few signs more. */
+/**
+ * Matches a character that no form encoder leaves unescaped. A field that has one was typed, so it is not
+ * decoded.
+ */
 const NOT_OF_ENCODERS = /[^\w.~*!'()%+-]/;
 
 function badForm(what: string): ShiplogError {

@@ -1,11 +1,11 @@
-/** What a Host header, an Origin or the authority of a URL names. */
+/** The host and port in a Host header, an Origin header or a URL. */
 export interface HostName {
-  /** In lower case; IPv6 addresses in brackets. */
+  /** The host name in lower case. An IPv6 address keeps its brackets. */
   readonly name: string;
   readonly port: string | undefined;
 }
 
-/** Undefined for anything but `name` or `name:port`. */
+/** Parses `name` or `name:port`, and returns undefined for anything else. */
 export function parseHostName(text: string): HostName | undefined {
   const match = /^(\[[0-9a-f:.]+\]|[\w.~-]+)(?::(\d{0,5}))?$/i.exec(text);
   return match === null

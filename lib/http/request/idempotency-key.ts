@@ -1,11 +1,11 @@
 /**
- * `Idempotency-Key`: the client may send the request again, and it is carried out once. What tells it from
- * another request under the same key is all that decides on what is written; how durable that has to be may
- * change from one attempt to the next.
+ * Handles `Idempotency-Key`, which lets a client retry a write without executing it twice. A fingerprint
+ * detects a different request under the same key. It covers everything that determines what is written, but
+ * not the ack level, which may change between attempts.
  *
- * A key comes bare, or in quotes as a String of RFC 8941, and both spellings are the same key. The log has
- * the id of the spelling that was sent, where nodes up to 0.10.2 also store and find it. So a request carries
- * the id of the other spelling as an alias.
+ * A key is sent either bare or quoted as an RFC 8941 String, and both spellings are the same key. The log
+ * stores the id of the spelling that was sent, as releases up to 0.10.2 expect. So a request also carries the
+ * id of the other spelling as an alias.
  */
 import { createHash, hash } from 'node:crypto';
 import { ShiplogError } from '../../base/errors.ts';
@@ -15,7 +15,7 @@ export const IDEMPOTENCY_HEADER = 'idempotency-key';
 export const IDEMPOTENCY_KEY_LENGTH_MAX = 255;
 const BARE_KEY = /^[\x21-\x7e]{1,255}$/;
 const QUOTED_KEY = /^"(?:[\x20\x21\x23-\x5b\x5d-\x7e]|\\["\\]){1,255}"$/;
-/** Hex digits. */
+/** The lengths of the request id and of the fingerprint, in hex digits. */
 const ID_LENGTH = 32;
 const FINGERPRINT_LENGTH = 16;
 
@@ -34,8 +34,8 @@ export function checkIdempotencyKey({ idempotencyKey: key }: Pick<KeyedRequest, 
 }
 
 /**
- * Undefined where it does not have such a key.
- * @param content what it wants to be written, and where.
+ * Returns the request's id and fingerprint, or undefined if it has no idempotency key.
+ * @param content the keys and values that the request writes.
  */
 export function idempotentRequestOf(
   { head, idempotencyKey }: KeyedRequest,
@@ -55,7 +55,7 @@ export function idempotentRequestOf(
   };
 }
 
-/** For printable ASCII, the strings of JSON are those of RFC 8941. */
+/** Quotes a bare key, or unquotes a quoted one. For printable ASCII, JSON strings equal those of RFC 8941. */
 function otherSpellingOf(key: string): string | undefined {
   if (!QUOTED_KEY.test(key)) return JSON.stringify(key);
   const bare = JSON.parse(key) as string;

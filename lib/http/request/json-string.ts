@@ -3,11 +3,11 @@ import { complaintOf, kindOf } from '../../protocol/json-document.ts';
 import { KIB, MIB } from '../../base/limits.ts';
 
 /**
- * Reads a body that must be exactly one JSON string.
- * @throws ShiplogError `bad-json` saying what stands where; `bad-utf8` for a lone surrogate.
+ * Parses a body that must be exactly one JSON string.
+ * @throws ShiplogError `bad-json` with the position of the fault; `bad-utf8` for a lone surrogate.
  */
 export function parseJsonString(text: string): string {
-  if (text.length > OTHERS_LENGTH_MAX) refuseOthers(text.slice(0, OTHERS_LENGTH_MAX));
+  if (text.length > NON_STRING_LENGTH_MAX) refuseNonString(text.slice(0, NON_STRING_LENGTH_MAX));
   let parsed: unknown;
   try {
     parsed = JSON.parse(text);
@@ -30,10 +30,10 @@ export function parseJsonString(text: string): string {
 }
 
 /**
- * Megabytes of brackets would become most of a gigabyte of objects: what is no string, and long, is not
- * parsed only to be named.
+ * Refuses a long body that does not start with a string, without parsing it. Parsing megabytes of brackets
+ * would create most of a gigabyte of objects.
  */
-function refuseOthers(beginning: string): void {
+function refuseNonString(beginning: string): void {
   const first = beginning[skipSpace(beginning, 0)];
   if (first === '"') return;
   if (first === '{' || first === '[') throw noString(first === '{' ? 'an object' : 'an array');
@@ -54,16 +54,18 @@ function noString(kind: string): ShiplogError {
   );
 }
 
-const OTHERS_LENGTH_MAX = 4 * KIB;
-/** A search for the fault takes far longer than the parser does. */
+const NON_STRING_LENGTH_MAX = 4 * KIB;
+/**
+ * Longer bodies get only the parser's own error message, because `diagnose` is much slower than the parser.
+ */
 const DIAGNOSED_LENGTH_MAX = MIB;
 const EXAMPLE = '"value"';
 const TYPOGRAPHIC_QUOTES = '“”„‟«»';
 const SINGLE_QUOTES = "'‘’`";
 
 /**
- * Finds what is wrong with something that should have been a JSON string. JSON.parse words its
- * complaints for programmers and often leaves out where.
+ * Explains why a text is not a JSON string. The messages of `JSON.parse` are cryptic and often lack the
+ * position.
  */
 function diagnose(text: string): string {
   const start = skipSpace(text, 0);
@@ -99,7 +101,7 @@ function diagnose(text: string): string {
   );
 }
 
-/** Index after the closing quote, or what is wrong inside. */
+/** Returns the index after the closing quote, or a message that describes the fault in the string. */
 function endOfString(text: string, start: number): number | string {
   for (let index = start + 1; index < text.length; index += 1) {
     const char = text[index]!;

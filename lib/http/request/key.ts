@@ -5,13 +5,12 @@ import { percentDecode } from './percent.ts';
 import { firstNoUtf8 } from '../../base/utf8.ts';
 
 /**
- * Decodes a key, once and strictly. `a/b` and `a%2Fb` are the same key; `..`, `__proto__`, NUL and
- * emoji are keys like any other. Bytes that should have been escaped are taken as they are, so that
- * `curl localhost:4455/get/café` works.
- *
- * @param raw everything after the route.
- * @returns the same where there is nothing to decode.
- * @throws ShiplogError `bad-key` saying what is wrong and where.
+ * Percent-decodes a key strictly, exactly once. `a/b` and `a%2Fb` are the same key; `..`, `__proto__`, NUL
+ * and emoji are ordinary keys. Unescaped non-ASCII bytes are accepted, so that `curl localhost:4455/get/café`
+ * works.
+ * @param raw the path after the route.
+ * @returns `raw` itself if there is nothing to decode.
+ * @throws ShiplogError `bad-key` with the fault and its position.
  */
 export function decodeKey(raw: ByteRange): ByteRange {
   const { bytes: encoded, start, end } = raw;
@@ -46,7 +45,7 @@ export function decodeKey(raw: ByteRange): ByteRange {
   return { bytes, start: 0, end: bytes.length };
 }
 
-/** Encodes a key so that it can stand behind `/get/`. Slashes stay readable where that is safe. */
+/** Encodes a key for use in a URL path. Slashes stay unescaped unless the key has a `.` or `..` segment. */
 export function encodeKey(key: string): string {
   return escapeDotSegments(encodeKeepingSlashes(key));
 }
@@ -68,7 +67,7 @@ export function escapeDotSegments(encodedKey: string): string {
 
 const DOT_SEGMENT = /(?:^|\/)(?:\.|%2e){1,2}(?:\/|$)/i;
 
-/** Needs no decoding, and is short enough as it is. */
+/** Returns whether a key needs no decoding and is within the length limit. */
 function isPlain({ bytes, start, end }: ByteRange): boolean {
   if (end - start > LIMITS.keyBytesMax) return false;
   let index = start;

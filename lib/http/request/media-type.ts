@@ -1,8 +1,8 @@
-/** What `Content-Type` and `Accept` say. */
+/** Parses the `Content-Type` and `Accept` headers. */
 
 /**
- * `type/subtype` in lower case, and the charset where one is given. What can't be parsed has an essence that
- * nobody knows.
+ * Returns `type/subtype` in lower case, and the charset if there is one. A malformed header is not an error;
+ * its `essence` just matches no known type.
  */
 export function parseMediaType(header: string): {
   readonly essence: string;
@@ -18,9 +18,9 @@ export function parseMediaType(header: string): {
 export type ValueFormat = 'text' | 'json';
 
 /**
- * Chooses how a value is shown. JSON only where the client prefers it; text in every other case, also where
- * the client accepts neither: a plain value is more use than a 406. Between equal weights the more specific
- * range wins, then the one named first.
+ * Chooses a value's response format. JSON is used only if the client prefers it. Otherwise the format is
+ * text, even if the client accepts neither, because a plain value is more useful than a 406. With equal
+ * weights, the more specific range wins, then the one named first.
  */
 export function negotiateFormat(accept = '*/*'): ValueFormat {
   if (accept === '*/*') return 'text';
@@ -31,26 +31,26 @@ export function negotiateFormat(accept = '*/*'): ValueFormat {
   const json = bestMatch(ranges, ['application/json', 'application/*', '*/*']);
   const text = bestMatch(ranges, ['text/plain', 'text/*', '*/*']);
   return json.weight > 0 &&
-    (json.weight - text.weight || text.vagueness - json.vagueness || text.order - json.order) > 0
+    (json.weight - text.weight || text.generality - json.generality || text.order - json.order) > 0
     ? 'json'
     : 'text';
 }
 
 /**
- * The most specific range decides about a type, whatever weight others give it (RFC 9110, 12.5.1).
- * @param names the most specific first
+ * Finds the most specific range that matches a type; only that range's weight counts (RFC 9110, 12.5.1).
+ * @param names the ranges that match the type, the most specific first.
  */
 function bestMatch(
   ranges: readonly (readonly string[])[],
   names: readonly string[],
-): Record<'weight' | 'vagueness' | 'order', number> {
-  for (const [vagueness, name] of names.entries()) {
+): Record<'weight' | 'generality' | 'order', number> {
+  for (const [generality, name] of names.entries()) {
     const order = ranges.findIndex(([range]) => range!.trim() === name);
     if (order === -1) continue;
     const weights = ranges[order]!.flatMap(
       (parameter) => /^\s*q\s*=\s*([01](?:\.\d*)?)\s*$/.exec(parameter)?.[1] ?? [],
     );
-    return { weight: Math.min(1, Number(weights.at(-1) ?? 1)), vagueness, order };
+    return { weight: Math.min(1, Number(weights.at(-1) ?? 1)), generality, order };
   }
-  return { weight: 0, vagueness: names.length, order: ranges.length };
+  return { weight: 0, generality: names.length, order: ranges.length };
 }

@@ -1,4 +1,4 @@
-/** What a data request asks for beside its key: how durable a write has to be, and how fresh the node. */
+/** Parses the parameters that data requests share: a write's durability, and how fresh the node has to be. */
 import type { IncomingHttpHeaders } from 'node:http';
 
 import { ACK_LEVEL_EXPECTED, parseAckLevel } from '../../protocol/ack-level.ts';
@@ -9,10 +9,10 @@ import type { WriteDurability } from '../../data/write-api.ts';
 import type { Query } from './query.ts';
 
 export interface Freshness {
-  /** The node has to show this position first. */
+  /** The request waits until the node has reached this position. */
   readonly min: Position | undefined;
   readonly waitMs: number;
-  /** It has to show all that was answered. */
+  /** True for `read=step`: the read must reflect every write that was acknowledged before it. */
   readonly isSure: boolean;
 }
 
@@ -20,12 +20,13 @@ export interface DataParameters extends Freshness {
   readonly durability: WriteDurability;
 }
 
-/** Those that all reads, and all writes, take. */
+/** The query parameters that every read accepts, and those that every write accepts. */
 export const READ_PARAMETERS = ['min', 'wait', 'read'];
 export const WRITE_PARAMETERS = ['min', 'wait', 'ack', 'timeout'];
 
 /**
- * @param known all parameters of the route.
+ * Parses and validates a data request's parameters.
+ * @param known the names of all parameters that the route accepts.
  * @throws ShiplogError `unknown-parameter`, `bad-request`.
  */
 export function parametersOf(

@@ -1,10 +1,10 @@
-/** Strict percent-decoding, on bytes: whether they are UTF-8 is the caller's question. */
+/** Percent-decodes bytes strictly. The caller has to check that the result is UTF-8. */
 export type PercentDecoded =
   | { readonly ok: true; readonly bytes: Buffer }
-  /** `index` is that of the `%` which two hex digits do not follow; `escape` is what stands there. */
+  /** `index` is the position of the `%` that lacks two hex digits, and `escape` is the text found there. */
   | { readonly ok: false; readonly index: number; readonly escape: string };
 
-/** @param plusIsSpace as in forms; in a path a plus is a plus. */
+/** Decodes `%XX` escapes. Set `plusIsSpace` for forms; in a path, a plus is literal. */
 export function percentDecode(encoded: Buffer, options: { readonly plusIsSpace: boolean }): PercentDecoded {
   const bytes = Buffer.allocUnsafe(encoded.length);
   let length = 0;

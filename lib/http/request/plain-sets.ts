@@ -1,10 +1,9 @@
 /**
- * Turns the body of a batch that only sets keys into the bytes of the log, without making a string or an
- * object:
+ * Encodes a batch of plain sets directly into the log's format, without creating strings or objects:
  *
  *   {"operations":[{"set":"key","value":"text"}, …]}      with any white space, and any escape but \u
  *
- * It refuses nothing. Whatever else a body has, or is wrong with it, is left to data/batch and `JSON.parse`.
+ * For any other body, valid or not, the scanner returns undefined, and the caller uses `JSON.parse`.
  */
 import { LIMITS } from '../../base/limits.ts';
 import {
@@ -18,7 +17,7 @@ import {
 const SPACE = 0x20;
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
-/** A space stands for any white space, or none. */
+/** The fixed parts of the JSON. A space in these patterns matches any amount of white space, or none. */
 const [BEGINNING, BEFORE_KEY, BEFORE_VALUE, BETWEEN, END] = [
   ' { "operations" : [',
   ' { "set" : "',
@@ -26,7 +25,7 @@ const [BEGINNING, BEFORE_KEY, BEFORE_VALUE, BETWEEN, END] = [
   ' } ,',
   ' } ] } ',
 ].map((text) => Buffer.from(text)) as [Buffer, Buffer, Buffer, Buffer, Buffer];
-/** By the letter behind a backslash, the byte that is meant. */
+/** Maps the character after a backslash to the byte that the escape stands for. */
 const ESCAPES = new Map(
   Object.entries({ '"': '"', '\\': '\\', '/': '/', b: '\b', f: '\f', n: '\n', r: '\r', t: '\t' }).map(
     ([letter, meant]) => [letter.charCodeAt(0), meant.charCodeAt(0)],
@@ -41,7 +40,7 @@ export function plainSetsIn(body: ByteRange): EncodedPuts | undefined {
 
 class Scanner {
   readonly #body: ByteRange;
-  /** A put is shorter than its JSON. */
+  /** The encoded puts. A buffer of the body's size is enough, because a put is shorter than its JSON. */
   readonly #payload: Buffer;
   #index: number;
   #length = 0;
@@ -71,7 +70,7 @@ class Scanner {
     return undefined;
   }
 
-  /** @returns false, and stays, where something else stands here. */
+  /** Advances past `expected`. Returns false, without advancing, if the input does not match. */
   #skip(expected: Buffer): boolean {
     const { bytes, end } = this.#body;
     let index = this.#index;
@@ -85,8 +84,8 @@ class Scanner {
   }
 
   /**
-   * Goes behind the closing quote.
-   * @returns the number of bytes; -1 where it can't.
+   * Copies a JSON string to the payload, and advances past its closing quote.
+   * @returns the number of bytes copied, or -1 if the string is invalid or has a `\u` escape.
    */
   #copyString(): number {
     const { bytes, end } = this.#body;

@@ -1,18 +1,17 @@
 /**
- * The parameters of a request. Whatever reads one throws a ShiplogError that says what stands there, and what
- * was expected.
+ * Parses a request's query string. An invalid parameter causes a ShiplogError that states the given and the
+ * expected value.
  */
 import { parseDuration } from '../../base/duration.ts';
 import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 
-/** Which keys a request means. */
+/** The query parameters that select a range of keys. */
 export const RANGE_PARAMETERS = ['prefix', 'from', 'before'] as const;
 
 export class Query extends Map<string, string> {
   /**
-   * @param encoded what follows the question mark. A name that comes twice is refused: which one counts would
-   * be a guess.
+   * Parses the text after the question mark. A repeated name is refused, because either value could be meant.
    */
   constructor(encoded: string) {
     super();
@@ -25,7 +24,7 @@ export class Query extends Map<string, string> {
     }
   }
 
-  /** Undefined where there is no such parameter. */
+  /** Returns a parameter that must match `pattern`, or undefined if it is absent. */
   matching(name: string, pattern: RegExp, expected: string): string | undefined {
     const text = this.get(name);
     if (text !== undefined && !pattern.test(text)) throw unexpectedText(name, text, expected);
@@ -36,7 +35,7 @@ export class Query extends Map<string, string> {
     return (this.matching(name, /^(?:true|false)$/, 'true or false') ?? String(fallback)) === 'true';
   }
 
-  /** In whole milliseconds. */
+  /** Returns a duration parameter, rounded up to whole milliseconds, or undefined if it is absent. */
   durationMs(name: string, msMax = Infinity): number | undefined {
     const text = this.get(name);
     if (text === undefined) return undefined;
@@ -48,7 +47,10 @@ export class Query extends Map<string, string> {
     return Math.ceil(ms);
   }
 
-  /** Those of the parameters that are there. Each is a key or a part of one. */
+  /**
+   * Returns those of the named parameters that are present, and checks each against the length limit for
+   * keys.
+   */
   keyTexts<Name extends string>(names: readonly Name[]): Partial<Record<Name, string>> {
     const present = names.filter((name) => this.has(name));
     for (const name of present) {
@@ -75,7 +77,7 @@ function decodeField(field: string): string {
   }
 }
 
-/** For messages: quoted, on one line, never long. */
+/** Quotes a text for an error message, on one line and truncated to 60 characters. */
 export function quoted(text: string): string {
   return JSON.stringify(text.length > 60 ? `${text.slice(0, 60)}…` : text);
 }

@@ -1,6 +1,6 @@
 /**
- * Reads a whole request body into memory that was reserved before. The bytes go into one growing
- * buffer: kept as the chunks they came in, sixteen million one-byte chunks would take gigabytes.
+ * Reads a whole request body into reserved memory. The bytes are copied into one growing buffer, because
+ * sixteen million one-byte chunks would take gigabytes as separate objects.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 
@@ -14,22 +14,25 @@ import { RequestChunks } from './request-chunks.ts';
 export interface RequestBodyOptions {
   readonly reservation: BodyReservation;
   readonly clock: Clock;
-  /** In each period of this length the body has to end, or to bring its share: see `PERIODS_MAX`. */
+  /** In each period of this length, the body must end or deliver its share of bytes; see `PERIODS_MAX`. */
   readonly idleMs: number;
 }
 
-/** Memory is set aside for all that is announced, so it has to come within so many periods. */
+/**
+ * A body must arrive within this many idle periods, because memory is reserved for its whole announced
+ * length.
+ */
 const PERIODS_MAX = 60;
 
-/** True where the head announces a body, of whatever length but zero. */
+/** Returns whether the headers announce a chunked body or a length other than zero. */
 export function announcesBody(req: IncomingMessage): boolean {
   const length = req.headers['content-length'];
   return (length !== undefined && length !== '0') || req.headers['transfer-encoding'] !== undefined;
 }
 
 /**
- * Resolves with the body. What is refused by its announced length is refused before `100 Continue`
- * and before a byte is read; after a rejection the rest of the body is still unread.
+ * Reads the whole body. If its announced length is too large, it is refused before `100 Continue` is sent and
+ * before a byte is read. After a rejection, the rest of the body remains unread.
  * @throws ShiplogError `length-required`, `value-too-large`, `overloaded` or `body-timeout`; ClientGoneError.
  */
 export async function readRequestBody(
@@ -48,7 +51,7 @@ export async function readRequestBody(
   return await collect(req, announcedBytes, options);
 }
 
-/** Undefined where the body is chunked and its length is unknown. */
+/** Returns the Content-Length, or undefined for a chunked body. */
 function announcedLength(req: IncomingMessage): number | undefined {
   const length = req.headers['content-length'];
   if (length !== undefined) return Number(length);
@@ -86,11 +89,11 @@ async function collect(
       const newSize = size + chunk.length;
       if (newSize > bytesMax) throw tooLarge(`more than ${bytesMax} bytes`);
       if (size === 0 && newSize === announcedBytes) {
-        // The usual case: all of it in one piece, which is taken as it is.
+        // Usually the whole body arrives in one chunk, which needs no copy.
         buffer = chunk;
       } else if (newSize > buffer.length) {
-        // What is announced is set aside, but taken only as it comes: a thousand clients may announce much
-        // and send a byte.
+        // The announced length is reserved in the budget, but memory is allocated only as bytes arrive. A
+        // thousand clients could each announce a large body and send one byte.
         const capacity = Math.min(announcedBytes ?? bytesMax, Math.max(newSize, 2 * buffer.length, 4 * KIB));
         if (!reservation.growTo(capacity)) throw outOfBudget();
         const grown = Buffer.allocUnsafeSlow(capacity);

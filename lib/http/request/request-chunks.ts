@@ -1,6 +1,4 @@
-/**
- * A request body, pulled chunk by chunk: while nobody asks, the socket is paused and the client has to wait.
- */
+/** Reads a request body chunk by chunk. The socket is paused between reads, which makes the client wait. */
 import type { IncomingMessage } from 'node:http';
 
 import { ShiplogError } from '../../base/errors.ts';
@@ -9,15 +7,15 @@ import type { Clock } from '../../env/time/clock.ts';
 
 export interface RequestChunksOptions {
   readonly clock: Clock;
-  /** While it is waited for, the body has to end in such a period, or to bring `progressBytesMin`. */
+  /** In each such period of waiting, the body must end or deliver `progressBytesMin` bytes. */
   readonly idleMs: number;
   readonly progressBytesMin?: number;
 }
 
-/** Below this, a body does not arrive but dribbles. */
+/** A body that delivers fewer bytes than this in one idle period times out. */
 const PROGRESS_BYTES_MIN = 1 * KIB;
 
-/** Thrown where the client left before its body was here: there is nobody to answer. */
+/** Thrown if the client disconnects before its request is complete. No response can be sent. */
 export class ClientGoneError extends Error {
   constructor() {
     super('the client closed the connection before its request was complete');
@@ -47,8 +45,8 @@ export class RequestChunks {
   }
 
   /**
-   * Undefined at the end.
-   * @throws ClientGoneError, ShiplogError `body-timeout`, or what `stop` was called with.
+   * Returns the next chunk, or undefined at the end of the body.
+   * @throws ClientGoneError, ShiplogError `body-timeout`, or the reason given to `stop`.
    */
   async next(): Promise<Buffer | undefined> {
     while (this.#queue.length === 0 && !this.#hasEnded && this.#failure === undefined) await this.#more();
@@ -58,7 +56,10 @@ export class RequestChunks {
     return undefined;
   }
 
-  /** Reads no more, and says so to who waits. What the client still sends is somebody else's business. */
+  /**
+   * Stops reading, and makes a pending `next` throw `reason`. The caller has to deal with the rest of the
+   * body.
+   */
   stop(reason: Error): void {
     this.#failure ??= reason;
     this.#queue.length = 0;

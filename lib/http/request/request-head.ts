@@ -15,22 +15,22 @@ import { IDEMPOTENCY_HEADER } from './idempotency-key.ts';
 import { type BodyKind, bodyKindOf } from './value.ts';
 
 /**
- * A data request without its key and body. What they mean is worked out when somebody asks, and once: a
- * client sends the same head again and again, and a connection that notices keeps this one. Each part throws
- * a ShiplogError where it can't be understood.
+ * The head of a data request, without its key and body. Each part is parsed on first use and then cached,
+ * because clients repeat the same head and the fast path reuses this object. A getter throws a ShiplogError
+ * if its part is invalid.
  */
 export class RequestHead {
   readonly method: string;
   readonly route: string;
-  /** From the question mark on, still encoded; empty where there is none. */
+  /** The query string with its question mark, still encoded, or an empty string. */
   readonly search: string;
-  /** Names in lower case. */
+  /** The request's headers, with names in lower case. */
   readonly headers: IncomingHttpHeaders;
   readonly isConditional: boolean;
-  /** Its connection ends with its answer. */
+  /** True if the request has `Connection: close`. */
   readonly isLast: boolean;
   readonly idempotencyKey: string | undefined;
-  /** Parameters that only this call has. */
+  /** The names of the query parameters that are specific to this call. */
   readonly #ownParameters: readonly string[];
   #query: Query | undefined;
   #reading: DataParameters | undefined;
@@ -42,7 +42,7 @@ export class RequestHead {
   #bodyKind: BodyKind | undefined;
   #forwardedHeaders: Readonly<Record<string, string>> | undefined;
   #terms: string | undefined;
-  /** The last guards that let it in. */
+  /** The guards that last accepted this head. A check runs again only if its guard has been replaced. */
   #admittedBy: AccessGuard | undefined;
   #allowedBy: WriteGuard | undefined;
 
@@ -71,7 +71,7 @@ export class RequestHead {
   }
 
   /**
-   * Of a request whose target names no host.
+   * Checks the Host and Origin of a write. The request's target must not be in absolute form.
    * @throws ShiplogError `foreign-host` or `foreign-origin`.
    */
   checkOrigin(guard: WriteGuard): void {
@@ -85,7 +85,7 @@ export class RequestHead {
     return (this.#query ??= new Query(this.search.slice(1)));
   }
 
-  /** What a read asks for beside its key. */
+  /** The request's parameters, validated for a read. */
   get reading(): DataParameters {
     return (this.#reading ??= parametersOf(this.query, this.headers, [
       ...READ_PARAMETERS,
@@ -93,7 +93,7 @@ export class RequestHead {
     ]));
   }
 
-  /** What a write asks for beside key, value and condition. */
+  /** The request's parameters, validated for a write. */
   get writing(): DataParameters {
     return (this.#writing ??= parametersOf(this.query, this.headers, [
       ...WRITE_PARAMETERS,
@@ -101,18 +101,18 @@ export class RequestHead {
     ]));
   }
 
-  /** What becomes of the key's deadline with this write; undefined = the key never expires. */
+  /** The expiry that this write gives the key, or undefined if the key should never expire. */
   get expiry(): Expiry | undefined {
     this.#expiry ??= parseTtl('ttl', this.query.get('ttl') ?? 'never') ?? 'never';
     return this.#expiry === 'never' ? undefined : this.#expiry;
   }
 
-  /** What an increment asks for beside its key. */
+  /** The parameters of an increment. */
   get counting(): Counting {
     return (this.#counting ??= countingOf(this.query));
   }
 
-  /** All in the head that decides what a write stores, as the elements of a JSON array. */
+  /** The parts of the head that determine what a write stores, as JSON array elements for its fingerprint. */
   get terms(): string {
     const own = (name: string): string[] => (this.query.has(name) ? [`${name}=${this.query.get(name)}`] : []);
     return (this.#terms ??= JSON.stringify([
@@ -122,7 +122,7 @@ export class RequestHead {
     ]).slice(1, -1));
   }
 
-  /** In which a value is wanted. */
+  /** The format in which the client wants the value. */
   get format(): ValueFormat {
     return (this.#format ??= negotiateFormat(this.headers.accept));
   }
@@ -135,7 +135,7 @@ export class RequestHead {
     return (this.#bodyKind ??= bodyKindOf(this.headers));
   }
 
-  /** What goes on to the primary where this node is a replica. */
+  /** The headers that a replica sends to the primary when it forwards this write. */
   get forwardedHeaders(): Readonly<Record<string, string>> {
     return (this.#forwardedHeaders ??= forwardedHeadersOf(this.headers));
   }

@@ -1,14 +1,14 @@
 /**
- * Frames requests for data calls among the bytes of a socket:
+ * The fast path's HTTP parser. It finds the requests for data calls in a socket's input:
  *
  *   request = method " " route [ key ] [ "?" query ] " HTTP/1.1" CRLF *field CRLF [ body ]
  *   field   = name ":" *( SP / HTAB ) value *( SP / HTAB ) CRLF
  *   body    = as many bytes as Content-Length says
  *
- * It takes whatever it can frame beyond doubt, exactly as Node's parser would. What could be read in two
- * ways, however harmless, is left to node:http: other line ends, folded lines, lengths that are written
- * strangely or come twice, chunked bodies, upgrades. So no request can be smuggled past either. What a
- * request means is not asked here.
+ * The reader accepts only requests whose framing is unambiguous, and frames them exactly as Node's parser
+ * would. It leaves everything else to node:http: other line endings, folded lines, unusual or repeated
+ * lengths, chunked bodies and upgrades. So the two parsers never disagree, which rules out request smuggling
+ * between them. The reader does not interpret keys, parameters or bodies.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 
@@ -20,7 +20,7 @@ import { type DataCall, DataRequest, type Requester } from '../data/data-request
 import { IDEMPOTENCY_KEY_LENGTH_MAX } from './idempotency-key.ts';
 import { RequestHead } from './request-head.ts';
 
-/** Why a request is not framed here, or not let in: those who refuse it have their home behind node:http. */
+/** The reasons why the reader leaves a request to node:http, which then serves or refuses it. */
 export const FOREIGN_REASONS = [
   'method',
   'target',
@@ -29,7 +29,7 @@ export const FOREIGN_REASONS = [
   'host',
   'connection',
   'length',
-  /** No access token, or not one for this. */
+  /** The access token is missing, unknown or lacks the scope. */
   'token',
   'large-head',
   'large-body',
@@ -40,21 +40,24 @@ export const HEAD_BYTES_MAX = 8 * KIB;
 export const BODY_BYTES_MAX = 1 * MIB;
 
 /**
- * Heads that any connection has brought lately, by their text: a program sends few different ones, though its
- * bodies have many lengths.
+ * A cache of recently parsed heads, shared by all connections and indexed by their text. A program sends few
+ * different heads, although each body length makes another one.
  */
-export type KnownHeads = Map<string, Remembered>;
+export type KnownHeads = Map<string, CachedHead>;
 const KNOWN_HEADS_MAX = 512;
 
-/** Of one connection: a client sends the same fields with every request, so the last ones are remembered. */
+/**
+ * Parses the requests of one connection. It remembers the last heads, because clients usually repeat their
+ * headers.
+ */
 export class RequestReader {
   readonly #headBytesMax: number;
   readonly #requester: Requester;
-  /** The present one: there is another when the configuration changes. */
+  /** Returns the current write guard, which a configuration reload may replace. */
   readonly #guard: () => WriteGuard;
   readonly #known: KnownHeads;
-  /** By the beginning of their requests. */
-  readonly #remembered: (Remembered | undefined)[] = [];
+  /** The last head for each method and route, indexed by `Start.index`. */
+  readonly #remembered: (CachedHead | undefined)[] = [];
 
   constructor(
     headBytesMax: number,
@@ -69,8 +72,8 @@ export class RequestReader {
   }
 
   /**
-   * @param bytes of the connection; the request begins at `index`. Its body may end beyond them.
-   * @returns `partial` where more bytes may make a request of it.
+   * Parses the request that begins at `index`. Its body may extend beyond the end of `bytes`.
+   * @returns the request; `partial` if the head is incomplete; or the reason to leave it to node:http.
    */
   next(bytes: Buffer, index: number): DataRequest | ForeignReason | 'partial' {
     const start = startAt(bytes, index);
@@ -101,31 +104,31 @@ export class RequestReader {
       bodyStart,
       bodyStart + fields.bodyBytes,
     );
-    if (remembered.behindName !== undefined) {
+    if (remembered.afterIdempotencyKey !== undefined) {
       request.idempotencyKey = bytes.toString(
         'latin1',
         keyEnd + remembered.rest.length,
-        bodyStart - remembered.behindName.length,
+        bodyStart - remembered.afterIdempotencyKey.length,
       );
     }
     return request;
   }
 
-  /** What stands between the key and the body. */
+  /** Parses the part of the head after the key: the query, the HTTP version and the headers. */
   #readRest(
     bytes: Buffer,
     index: number,
     keyEnd: number,
     start: Start,
-  ): Remembered | ForeignReason | 'partial' {
+  ): CachedHead | ForeignReason | 'partial' {
     const searchEnd = bytes[keyEnd] === QUESTION_MARK ? endOf(IN_QUERY, bytes, keyEnd) : keyEnd;
     if (searchEnd === bytes.length) return this.#unfinished(bytes, index);
     if (bytes[searchEnd] !== SPACE) return 'target';
     const fieldsStart = searchEnd + VERSION.length;
-    if (!standsAt(bytes, searchEnd, VERSION)) {
+    if (!matchesAt(bytes, searchEnd, VERSION)) {
       return fieldsStart > bytes.length ? this.#unfinished(bytes, index) : 'version';
     }
-    // The empty line may be all there is.
+    // Start the search at the request line's CRLF, because a request may have no headers.
     const lastLineEnd = bytes.indexOf(EMPTY_LINE, fieldsStart - CRLF.length);
     if (lastLineEnd === -1) return this.#unfinished(bytes, index);
     const end = lastLineEnd + EMPTY_LINE.length;
@@ -133,21 +136,22 @@ export class RequestReader {
     const text = bytes.toString('latin1', keyEnd, end);
     const named = IDEMPOTENCY_KEY.exec(text);
     const rest = named === null ? text : text.slice(0, named.index + named[1]!.length);
-    const behindName = named === null ? undefined : text.slice(named.index + named[0].length);
-    const name = `${start.text}\n${rest}\n${behindName ?? ''}`;
+    const afterIdempotencyKey = named === null ? undefined : text.slice(named.index + named[0].length);
+    const name = `${start.text}\n${rest}\n${afterIdempotencyKey ?? ''}`;
     const known = this.#known.get(name);
     if (known !== undefined) return known;
 
     const before = this.#remembered[start.index]?.fields;
     const fields =
-      before !== undefined && standsAt(bytes, fieldsStart, before.bytes)
+      before !== undefined && matchesAt(bytes, fieldsStart, before.bytes)
         ? before
         : parseFields(bytes.subarray(fieldsStart, end), start.takesBody);
     if (typeof fields === 'string') return fields;
     const head = new RequestHead(start.method, start.call, text.slice(0, searchEnd - keyEnd), fields.headers);
     const read = {
       rest: Buffer.from(rest, 'latin1'),
-      behindName: behindName === undefined ? undefined : Buffer.from(behindName, 'latin1'),
+      afterIdempotencyKey:
+        afterIdempotencyKey === undefined ? undefined : Buffer.from(afterIdempotencyKey, 'latin1'),
       head,
       fields,
     };
@@ -168,7 +172,7 @@ export class RequestReader {
     }
   }
 
-  /** The end of a head is not there. */
+  /** Decides whether an unrecognized or incomplete head could still become a data request with more bytes. */
   #unfinished(bytes: Buffer, index: number): ForeignReason | 'partial' {
     if (bytes.length - index > this.#headBytesMax) return 'large-head';
     const beginning = bytes.toString('latin1', index, index + START_LENGTH_MAX);
@@ -177,7 +181,7 @@ export class RequestReader {
   }
 }
 
-/** How the requests for a call begin. */
+/** The method and route with which the requests for a data call begin. */
 interface Start {
   readonly index: number;
   readonly call: DataCall;
@@ -211,7 +215,9 @@ const QUESTION_MARK = 0x3f;
 const VERSION = Buffer.from(' HTTP/1.1\r\n');
 const CRLF = Buffer.from('\r\n');
 const EMPTY_LINE = Buffer.from('\r\n\r\n');
-/** By byte, whether it may be there. What is not ASCII has to be escaped: node:http says so. */
+/**
+ * These tables mark the bytes allowed in each part of a request. Like node:http, they refuse non-ASCII bytes.
+ */
 const IN_KEY = allBut('?#');
 const IN_QUERY = allBut('#');
 const VISIBLE = allBut('');
@@ -223,53 +229,55 @@ function allBut(characters: string): Uint8Array {
 }
 
 function startAt(bytes: Buffer, index: number): Start | undefined {
-  for (const each of STARTS) if (standsAt(bytes, index, each.bytes)) return each;
+  for (const each of STARTS) if (matchesAt(bytes, index, each.bytes)) return each;
   return undefined;
 }
 
-function standsAt(bytes: Buffer, index: number, expected: Buffer): boolean {
+function matchesAt(bytes: Buffer, index: number, expected: Buffer): boolean {
   if (index + expected.length > bytes.length) return false;
   for (let at = 0; at < expected.length; at += 1) if (bytes[index + at] !== expected[at]) return false;
   return true;
 }
 
-/** @returns the first index from `index` on whose byte is not in `set`, or their end. */
+/** Returns the index of the first byte at or after `index` that is not in `set`, or the length of `bytes`. */
 function endOf(set: Uint8Array, bytes: Buffer, index: number): number {
   let at = index;
   while (at < bytes.length && set[bytes[at]!] === 1) at += 1;
   return at;
 }
 
-interface Remembered {
+interface CachedHead {
   /**
-   * From the end of the key to the beginning of the body, or to the value of `Idempotency-Key`: that is
-   * another one in each request.
+   * The head's bytes from the end of the key to the body. If there is an `Idempotency-Key`, they stop before
+   * its value, which differs in each request.
    */
   readonly rest: Buffer;
-  /** From the end of that value on. */
-  readonly behindName: Buffer | undefined;
+  /** The head's bytes after the value of `Idempotency-Key`, or undefined if there is no such header. */
+  readonly afterIdempotencyKey: Buffer | undefined;
   readonly head: RequestHead;
   readonly fields: Fields;
 }
 
 const IDEMPOTENCY_KEY = /(\r\nidempotency-key:[ \t]*)[\x21-\x7e]{1,255}(?=\r\n)/i;
 
-/** @returns where the body begins; -1 where the head is another one. */
+/** Compares the input with a remembered head. Returns the index of the body, or -1 if the heads differ. */
 function endOfHead(
   bytes: Buffer,
   keyEnd: number,
-  { rest, behindName }: Pick<Remembered, 'rest' | 'behindName'>,
+  { rest, afterIdempotencyKey }: Pick<CachedHead, 'rest' | 'afterIdempotencyKey'>,
 ): number {
-  if (!standsAt(bytes, keyEnd, rest)) return -1;
+  if (!matchesAt(bytes, keyEnd, rest)) return -1;
   const valueStart = keyEnd + rest.length;
-  if (behindName === undefined) return valueStart;
+  if (afterIdempotencyKey === undefined) return valueStart;
   const valueEnd = endOf(VISIBLE, bytes, valueStart);
   const isKey = valueEnd > valueStart && valueEnd - valueStart <= IDEMPOTENCY_KEY_LENGTH_MAX;
-  return isKey && standsAt(bytes, valueEnd, behindName) ? valueEnd + behindName.length : -1;
+  return isKey && matchesAt(bytes, valueEnd, afterIdempotencyKey)
+    ? valueEnd + afterIdempotencyKey.length
+    : -1;
 }
 
 interface Fields {
-  /** All lines and the empty one. */
+  /** The raw header lines, including the final empty line. */
   readonly bytes: Buffer;
   readonly headers: IncomingHttpHeaders;
   readonly bodyBytes: number;
@@ -278,7 +286,7 @@ interface Fields {
 const FIELD =
   /^([!#$%&'*+.^_`|~0-9A-Za-z-]+):[ \t]*([\x21-\x7e\x80-\xff](?:[\t\x20-\x7e\x80-\xff]*[\x21-\x7e\x80-\xff])?)?[ \t]*$/;
 const LENGTH = /^(?:0|[1-9]\d{0,8})$/;
-/** Fields that change how a request or what follows it is read. */
+/** These headers change how a request or the bytes after it are framed, so node:http has to handle them. */
 const FRAMING: ReadonlySet<string> = new Set([
   'transfer-encoding',
   'expect',
@@ -286,10 +294,10 @@ const FRAMING: ReadonlySet<string> = new Set([
   'proxy-connection',
   'http2-settings',
 ]);
-/** Fields that may come several times, and mean nothing here. */
+/** These headers may be repeated, because the data calls ignore them. */
 const REPEATED = /^(?:x-.*|cookie|via|forwarded)$/;
 
-/** @param bytes the lines of the fields and the empty one */
+/** Parses the header lines in `bytes`, which end with the empty line. */
 function parseFields(bytes: Buffer, takesBody: boolean): Fields | ForeignReason {
   const headers: Record<string, string> = Object.create(null) as Record<string, string>;
   const text = bytes.toString('latin1', 0, bytes.length - EMPTY_LINE.length);
@@ -304,7 +312,7 @@ function parseFields(bytes: Buffer, takesBody: boolean): Fields | ForeignReason 
       if (REPEATED.test(name)) continue;
       return 'field';
     }
-    // A string of its own: a part of another one keeps all of that.
+    // Copy the value, because a V8 substring would keep the whole head's text in memory.
     headers[name] = Buffer.from(match[2] ?? '', 'latin1').toString('latin1');
   }
 

@@ -1,7 +1,6 @@
 /**
- * The request target as it came over the wire. Keys may hold any byte, so nothing between the wire
- * and key.ts may decode, normalise or guess: Koa and its router only ever see `route`, from which
- * the key has been cut off.
+ * Splits the raw request target into route, key and query. Keys may hold any byte, so no code before key.ts
+ * may decode or normalize them. Koa and its router see only `route`, which does not include the key.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { parseHostName } from './host-name.ts';
@@ -9,19 +8,26 @@ import { escapeDotSegments } from './key.ts';
 import { quoted } from './query.ts';
 
 export interface RequestTarget {
-  /** Path and query, still encoded, without scheme and authority: fit to be sent on. */
+  /**
+   * The path and query, still encoded, without scheme and authority. A replica can forward this unchanged.
+   */
   readonly raw: string;
-  /** What the router matches: the path, or the prefix alone where a key or a name follows it. */
+  /**
+   * The path that the router matches. If a key or a name follows the route, this is only the prefix, like
+   * `/get/`.
+   */
   readonly route: string;
-  /** The key, still percent-encoded, one character per byte; undefined where the path carries none. */
+  /** The key, still percent-encoded, one character per byte. Undefined if the route takes no key. */
   readonly rawKey: string | undefined;
-  /** From the question mark on, still encoded; empty where there is none. */
+  /** The query string with its question mark, still encoded, or an empty string. */
   readonly search: string;
-  /** `host:port` of a target in absolute form; it counts instead of the Host header (RFC 9112, 3.2.2). */
+  /**
+   * The `host:port` of a target in absolute form. It takes precedence over the Host header (RFC 9112, 3.2.2).
+   */
   readonly authority: string | undefined;
 }
 
-/** @throws ShiplogError `bad-request` where the target is neither a path nor an http URL. */
+/** @throws ShiplogError `bad-request` if the target is neither a path nor an http URL. */
 export function parseRequestTarget(target: string): RequestTarget {
   if (target.charCodeAt(0) === SLASH) return fromPath(target, undefined);
 
@@ -42,7 +48,7 @@ export function parseRequestTarget(target: string): RequestTarget {
   return fromPath(rest.startsWith('/') ? rest : `/${rest}`, authority);
 }
 
-/** True for the calls whose answers carry a position. */
+/** Returns whether the target is a data call, whose response carries a position. */
 export function isDataTarget(target: RequestTarget): boolean {
   return target.rawKey !== undefined || BULK_ROUTES.has(target.route);
 }
@@ -57,7 +63,7 @@ export function targetForRedirect(target: string): string {
 
 const SLASH = 0x2f;
 const DATA_ROUTES: ReadonlySet<string> = new Set(['/get/', '/set/', '/del/', '/touch/', '/incr/']);
-/** Many keys in one request. */
+/** The routes that handle many keys in one request. */
 const BULK_ROUTES: ReadonlySet<string> = new Set([
   '/batch',
   '/mget',
@@ -90,6 +96,7 @@ function fromPath(raw: string, authority: string | undefined): RequestTarget {
 function routeOf(path: string): string {
   if (path.startsWith(PEER_ROUTE)) return PEER_ROUTE;
   if (path.startsWith(CONSOLE_ROUTE)) return CONSOLE_ROUTE;
-  // Koa parses its URL again, with url.parse as soon as it finds an odd character: keep those away from it.
+  // Koa reparses the URL with the legacy `url.parse` if it has unusual characters, so map such paths to a
+  // dummy route.
   return /^[\w./~-]*$/.test(path) ? path : '/%';
 }

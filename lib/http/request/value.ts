@@ -1,6 +1,6 @@
 /**
- * The value from a request body. What the body is, its headers say; they are judged before a byte of
- * it is read, so that a refusal comes before the upload.
+ * Extracts the value from a request body. The headers determine the body's format, and are checked before the
+ * body is read, so that an unsupported upload is refused early.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 
@@ -17,7 +17,10 @@ import { quoted } from './query.ts';
 
 export type BodyKind = 'json' | 'form' | 'text';
 
-/** @throws ShiplogError `unsupported-media-type` for anything that could only be guessed at. */
+/**
+ * Returns the body's format according to its headers.
+ * @throws ShiplogError `unsupported-media-type` for compression, multipart, or a charset other than UTF-8.
+ */
 export function bodyKindOf(headers: IncomingHttpHeaders): BodyKind {
   const encoding = headers['content-encoding'];
   if (encoding !== undefined && encoding.trim().toLowerCase() !== 'identity') {
@@ -74,11 +77,11 @@ export function decodeValue(kind: BodyKind, body: Buffer): string {
 }
 
 /**
- * The value as UTF-8 of a body that stands among other bytes.
- * @throws ShiplogError as `decodeValue`.
+ * Returns the value in a body as UTF-8 bytes. The result may share the body's memory.
+ * @throws the same errors as `decodeValue`.
  */
 export function valueBytesOf(kind: BodyKind, body: ByteRange): ByteRange {
-  // Most bodies are the value: then nothing is decoded, nor copied.
+  // Usually the body is the value itself, and needs no decoding or copy.
   if (
     kind === 'text' &&
     body.end - body.start <= LIMITS.valueBytesMax &&

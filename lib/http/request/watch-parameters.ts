@@ -1,4 +1,4 @@
-/** What `GET /watch` asks for. */
+/** Parses the parameters of `GET /watch`. */
 import type { IncomingHttpHeaders } from 'node:http';
 
 import { ShiplogError } from '../../base/errors.ts';
@@ -10,9 +10,11 @@ import { Query } from './query.ts';
 
 export interface WatchParameters extends WatchRequest {
   readonly freshness: Freshness;
-  /** The answer ends with the batch in which it has so many changes … */
+  /**
+   * The response ends after the batch that brings the number of changes to this limit. It may be Infinity.
+   */
   readonly limit: number;
-  /** … or when no change has come for so long. Both may be Infinity. */
+  /** The response ends when no change has arrived for this long. It may be Infinity. */
   readonly quietMs: number;
 }
 
@@ -30,26 +32,35 @@ export function watchParametersOf(query: string, headers: IncomingHttpHeaders): 
         `expected at most ${LIMITS.watchedRangesMax}`,
     );
   }
-  const asked = new Query(other.join('&'));
-  const freshness = parametersOf(asked, headers, [...READ_PARAMETERS, 'after', 'initial', 'values', 'limit']);
-  const limit = asked.matching('limit', /^[1-9]\d{0,14}$/, 'a number from 1 on');
+  const parameters = new Query(other.join('&'));
+  const freshness = parametersOf(parameters, headers, [
+    ...READ_PARAMETERS,
+    'after',
+    'initial',
+    'values',
+    'limit',
+  ]);
+  const limit = parameters.matching('limit', /^[1-9]\d{0,14}$/, 'a number from 1 on');
   return {
     prefixes: prefix
       .map((field) => new Query(field).get('prefix')!)
       .map((text) => text && checkKey(text, 'prefix')),
     keys: key.map((field) => checkKey(new Query(field).get('key'), 'key')),
-    start: startOf(asked, headers['last-event-id']),
-    hasValues: asked.flag('values', true),
+    start: startOf(parameters, headers['last-event-id']),
+    hasValues: parameters.flag('values', true),
     freshness,
     limit: Number(limit ?? Number.POSITIVE_INFINITY),
-    quietMs: asked.has('wait') ? freshness.waitMs : Number.POSITIVE_INFINITY,
+    quietMs: parameters.has('wait') ? freshness.waitMs : Number.POSITIVE_INFINITY,
   };
 }
 
-/** An EventSource comes back with its first URL, so its last event counts more than the query. */
-function startOf(asked: Query, lastEventId: string | string[] | undefined): WatchRequest['start'] {
-  const after = asked.get('after');
-  const isInitial = asked.flag('initial');
+/**
+ * Decides where a watch starts. `Last-Event-ID` overrides the query, because an EventSource reuses its first
+ * URL.
+ */
+function startOf(parameters: Query, lastEventId: string | string[] | undefined): WatchRequest['start'] {
+  const after = parameters.get('after');
+  const isInitial = parameters.flag('initial');
   if (isInitial && after !== undefined) {
     throw new ShiplogError('bad-request', "initial and after don't go together: the rows are those of now");
   }

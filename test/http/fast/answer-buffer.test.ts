@@ -57,7 +57,7 @@ describe('AnswerBuffer', () => {
     }
   });
 
-  it('sends when it is told to, with the date that it was told', () => {
+  it('sends on flush, with the date that was set', () => {
     const outlet = new Recorder();
     buffer.add(outlet, found('one'), true, false);
     expect(outlet.writes).to.deep.equal([]);

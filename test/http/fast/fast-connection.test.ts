@@ -6,7 +6,7 @@ import { ERROR_KINDS, type ErrorCode, ShiplogError } from '../../../lib/base/err
 import { KIB } from '../../../lib/base/limits.ts';
 import { BodyBudget } from '../../../lib/base/body-budget.ts';
 import { PENDING_MAX } from '../../../lib/http/connection/fast-connection.ts';
-import type { HandOverReason } from '../../../lib/http/connection/fast-path.ts';
+import type { HandOverReason } from '../../../lib/http/connection/hand-over-reasons.ts';
 import type { RawClient } from '../raw-client.ts';
 import { ManualClock } from '../test-clock.ts';
 import { TestServer, type TestServerOptions, rawProblemOf } from '../test-server.ts';

@@ -36,7 +36,7 @@ describe('InputBuffer', () => {
     expect(memories.size).to.equal(1);
   });
 
-  it('tells of an end and of a broken connection as ever', async () => {
+  it('still reports an end and a broken connection', async () => {
     const [ended, broken] = pairs as [SocketPair, SocketPair];
     for (const { near } of pairs) input.open(near, () => {});
     ended.far.end('last words');

@@ -56,7 +56,7 @@ describe('SocketOutlet', () => {
     expect(outlet.isBusy).to.equal(false);
   });
 
-  it('lets the socket tell of a connection that is broken', async () => {
+  it('lets the socket report a broken connection', async () => {
     const { near, far } = pair;
     const outlet = new SocketOutlet(near, () => {});
     const failure = once(near, 'error');

@@ -1,0 +1,23 @@
+import { LIMITS } from '../../base/limits.ts';
+
+export const DEFAULT_LIMITS = {
+  connectionsMax: LIMITS.connectionsMax,
+  /**
+   * The limit on active requests, including streams. Held pipelined requests have a separate limit of the
+   * same size.
+   */
+  waitingRequestsMax: LIMITS.waitingRequestsMax,
+  /** The memory budget for all held pipelined requests together. */
+  readAheadBytesMax: LIMITS.readAheadBytesMax,
+  headBytesMax: LIMITS.requestHeadBytesMax,
+  /** The time limit for a request head. It also applies to a new connection that sends nothing. */
+  headersTimeoutMs: LIMITS.headersTimeoutMs,
+  keepAliveTimeoutMs: LIMITS.keepAliveTimeoutMs,
+  /** A client that reads nothing of its response for this long is disconnected. */
+  answerIdleMs: LIMITS.answerIdleMs,
+};
+
+export interface ListenerLimits extends Readonly<Record<keyof typeof DEFAULT_LIMITS, number>> {
+  /** The connection limit for one IPv4 address or IPv6 network. Default: half of `connectionsMax`. */
+  readonly connectionsPerAddressMax?: number | undefined;
+}
