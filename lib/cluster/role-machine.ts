@@ -1,72 +1,73 @@
 /**
- * What a node is doing, as a pure machine: (state, event) → {state, effects}. The node carries the
- * effects out; nothing else decides about roles.
+ * Defines the role of a node as a pure state machine: (state, event) → {state, effects}. `Role` holds the
+ * current state and executes the effects. A "promise" in the names of states and events is a vote for a
+ * promotion.
  */
 import { assert, unreachable } from '../base/errors.ts';
 
 export type RoleState =
-  /** Recovering, then asking the members what happened meanwhile; answers nothing yet. */
+  /** The node recovers its data and asks the members what has changed. It serves no requests yet. */
   | 'starting'
-  /** Takes writes in its own epoch. */
+  /** The node accepts writes in its own epoch. */
   | 'primary'
-  /** A primary that hands over: new writes wait, those taken are finished, then the epoch ends. */
+  /** The primary finishes the writes that it has accepted, then ends its epoch. New writes wait. */
   | 'handing-over'
   /**
-   * Its log ends with an epoch-end record: takes no write until the target has opened its epoch, or given it
-   * up.
+   * The former primary has ended its epoch, and accepts no writes until the target opens or abandons its own.
    */
   | 'handed-over'
-  /** A replica without a consistent state: fetching a snapshot, storing the stream beside it. */
+  /** The replica has no consistent data. It downloads a snapshot and stores the log that follows it. */
   | 'bootstrapping'
-  /** A replica that serves reads and follows. */
+  /** The replica serves reads and receives the log from its upstream. */
   | 'following'
-  /** A replica that has promised itself to a promotion: follows nobody, confirms nothing. */
+  /** The replica has voted for a promotion. It receives and confirms nothing until that is decided. */
   | 'promised'
   /**
-   * Was the primary, and is not any more: acknowledges nothing, serves no reads, looks for whom to follow.
+   * The node was the primary and has lost that role. It serves no reads or writes, and looks for the primary.
    */
   | 'fenced'
-  /** A replica whose history left the primary's: serves no reads, waits for a decision. */
+  /** The replica's history has forked from the primary's. It serves no reads and waits for an operator. */
   | 'diverged'
   | 'stopping'
-  /** The log or the store failed: no writes, no reads; the process ends with a distinct exit code. */
+  /** The log or the table has failed. The node serves nothing, and the process exits with a distinct code. */
   | 'failed';
 
 export type RoleEvent =
   | 'recovered-as-primary'
   | 'recovered-as-replica'
   | 'recovered-without-data'
-  /** The log ends with an epoch-end record of this node's own. */
+  /** Recovery found that the log ends with an epoch-end record that this node wrote. */
   | 'recovered-handed-over'
   | 'recovered-promised'
   | 'snapshot-installed'
-  /** Meanwhile this node has promised itself to a promotion. */
+  /** The snapshot is installed, and the node voted for a promotion during the download. */
   | 'snapshot-installed-promised'
-  /** The upstream no longer has our position (410). */
+  /** The upstream has deleted the log that this replica needs next (HTTP 410). */
   | 'position-gone'
-  /** We hold operations that the primary's history lacks, and they are not ours to set aside. */
+  /** This node has operations that the primary lacks, and may not set them aside without an operator. */
   | 'history-diverged'
   | 'handover-begun'
-  /** Nothing was written that ends the epoch. */
+  /** The handover failed before the epoch-end record was written. */
   | 'handover-failed'
   | 'epoch-ended'
   | 'promised'
-  /** The promotion that we were promised to was given up. */
+  /** The promotion that this node voted for was abandoned. */
   | 'released'
-  /** The same, on a primary that had ended its epoch before: it waits for its own target again. */
+  /** The vote of a primary that had already handed over was released, so it waits for its target again. */
   | 'released-handed-over'
-  /** Our epoch-begin record is durable. */
+  /** This node's epoch-begin record is durable. */
   | 'epoch-opened'
-  /** Another node has opened an epoch that ours is not part of, or has more of ours than we do. */
+  /**
+   * Another node has opened an epoch that replaces this node's, or has more of this node's epoch than it has.
+   */
   | 'superseded'
-  /** There is a primary whose history contains ours. */
+  /** Failover has found a primary whose history contains this node's. */
   | 'primary-found'
   /**
-   * The data is replaced by a snapshot: our own operations beyond the fork are set aside, or the table is
-   * damaged.
+   * A snapshot must replace the data, because operations after a fork were set aside or the table is damaged.
    */
   | 'reseed'
-  /** An operator allows what `history-diverged` waited for. */
+  /** An operator has allowed a diverged node to set its operations aside and rejoin. */
   | 'rejoin-allowed'
   | 'stop-requested'
   | 'fault';
@@ -85,7 +86,7 @@ const FOLLOW: Transition = { to: 'following', effects: ['start-receiver'] };
 const PROMISED: Transition = { to: 'promised', effects: [] };
 const BOOTSTRAP: Transition = { to: 'bootstrapping', effects: ['bootstrap'] };
 const DIVERGED: Transition = { to: 'diverged', effects: [] };
-// Whoever still follows must not get more of what will not survive.
+// A fenced node drops its followers, so that they receive no more operations that may be discarded.
 const FENCED: Transition = { to: 'fenced', effects: ['drop-followers'] };
 
 const TRANSITIONS: Readonly<Record<RoleState, Partial<Record<RoleEvent, Transition>>>> = {
@@ -95,7 +96,7 @@ const TRANSITIONS: Readonly<Record<RoleState, Partial<Record<RoleEvent, Transiti
     'recovered-without-data': BOOTSTRAP,
     'recovered-handed-over': { to: 'handed-over', effects: [] },
     'recovered-promised': PROMISED,
-    // It had diverged before the restart.
+    // The node had already diverged before the restart.
     'history-diverged': DIVERGED,
     superseded: FENCED,
     'primary-found': FOLLOW,
@@ -112,7 +113,7 @@ const TRANSITIONS: Readonly<Record<RoleState, Partial<Record<RoleEvent, Transiti
     'handover-failed': PRIMARY,
     'epoch-ended': { to: 'handed-over', effects: [] },
     superseded: FENCED,
-    // A primary that begins another epoch of its own.
+    // A primary that promotes itself passes through `handing-over` into its next epoch.
     'epoch-opened': PRIMARY,
     'stop-requested': STOP,
     fault: FAIL,
@@ -129,7 +130,7 @@ const TRANSITIONS: Readonly<Record<RoleState, Partial<Record<RoleEvent, Transiti
   bootstrapping: {
     'snapshot-installed': FOLLOW,
     'snapshot-installed-promised': PROMISED,
-    // The snapshot lacks what this node holds: nothing is replaced.
+    // The snapshot lacks operations that this node has, so the node keeps its data.
     'history-diverged': DIVERGED,
     superseded: FENCED,
     'stop-requested': STOP,
@@ -167,7 +168,7 @@ const TRANSITIONS: Readonly<Record<RoleState, Partial<Record<RoleEvent, Transiti
   },
   diverged: {
     'rejoin-allowed': FENCED,
-    // What it holds beyond the fork of a later epoch is its own to set aside.
+    // A diverged node may set aside its own operations after the fork of a later epoch without an operator.
     superseded: FENCED,
     'primary-found': FOLLOW,
     'epoch-opened': PRIMARY,
@@ -178,7 +179,7 @@ const TRANSITIONS: Readonly<Record<RoleState, Partial<Record<RoleEvent, Transiti
   failed: { 'stop-requested': FAIL, fault: FAIL },
 };
 
-/** @throws AssertionError for an event that has no meaning in the state: a bug of this program. */
+/** @throws AssertionError if the event is not valid in the state, which indicates a bug. */
 export function transition(
   state: RoleState,
   event: RoleEvent,
@@ -192,7 +193,7 @@ export function isRoleState(text: string): text is RoleState {
   return Object.hasOwn(TRANSITIONS, text);
 }
 
-/** May data be read in this state? */
+/** Returns true if clients may read data in this state. */
 export function servesReads(state: RoleState): boolean {
   switch (state) {
     case 'primary':
@@ -213,12 +214,12 @@ export function servesReads(state: RoleState): boolean {
   }
 }
 
-/** Does the node commit what was taken, in its own epoch? */
+/** Returns true if the node commits accepted writes to its own epoch in this state. */
 export function commitsWrites(state: RoleState): boolean {
   return state === 'primary' || state === 'handing-over';
 }
 
-/** While the primary changes, whoever writes waits for the outcome. */
+/** Returns true during a handover, when new writes wait for its outcome. */
 export function isChanging(state: RoleState): boolean {
   return state === 'handing-over' || state === 'handed-over';
 }

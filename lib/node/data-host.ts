@@ -1,11 +1,37 @@
 /** Supplies the services in data/ with the facts that they need about this node. */
+import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
+import type { DataDirectory } from '../storage/directory/data-directory.ts';
+import type { Role } from '../cluster/role.ts';
+import type { UpstreamAddress } from '../cluster/replication/upstream-address.ts';
+import type { MemberList } from '../cluster/membership/member-list.ts';
+import type { GenerationSlot } from './generation-slot.ts';
+import type { UpstreamLink } from '../cluster/replication/upstream-link.ts';
+import type { ReadGate } from '../cluster/read-gate.ts';
+import type { StepReads } from '../cluster/step/step-reads.ts';
+import type { Acknowledgements } from '../write/acknowledgements.ts';
 import type { Transport } from '../env/network/transport.ts';
 import type { DataHost } from '../data/data-services.ts';
-import type { NodeCore } from './node-core.ts';
 
-/** @param clientTransport adds no token of this node, because forwarded writes carry their client's token. */
-export function dataHostOf(core: NodeCore, clientTransport: Transport): DataHost {
-  const { environment, logger, advertiseUrl, replicaWrites } = core.options;
+export interface DataHostParts {
+  readonly node: NodeOptions;
+  /** This transport adds no token of this node, because forwarded writes carry their client's token. */
+  readonly clientTransport: Transport;
+  readonly live: () => LiveNodeOptions;
+  readonly directory: Pick<DataDirectory, 'identity'>;
+  readonly members: Pick<MemberList, 'all'>;
+  readonly role: Pick<Role, 'state' | 'changes' | 'fail'>;
+  readonly generation: Pick<GenerationSlot, 'current' | 'engine' | 'downstream'>;
+  readonly upstream: Pick<UpstreamLink, 'status'>;
+  readonly upstreamAddress: Pick<UpstreamAddress, 'url'>;
+  readonly readGate: ReadGate;
+  readonly step: StepReads;
+  readonly acknowledgements: Acknowledgements;
+}
+
+export function dataHostOf(parts: DataHostParts): DataHost {
+  const { node, clientTransport, live, directory, members, acknowledgements } = parts;
+  const { role, generation, upstream, upstreamAddress, readGate, step } = parts;
+  const { environment, logger, advertiseUrl, replicaWrites } = node;
   return {
     clock: environment.clock,
     logger,
@@ -13,26 +39,26 @@ export function dataHostOf(core: NodeCore, clientTransport: Transport): DataHost
     peerTransport: environment.transport,
     ownUrl: advertiseUrl,
     replicaWrites,
-    settings: () => core.live,
-    nodeId: () => core.nodeId,
+    settings: live,
+    nodeId: () => directory.identity.nodeId,
 
-    state: () => core.state,
-    changes: core.changes,
-    notReady: () => core.notReady(),
-    fail: (error) => core.fail(error),
+    state: () => role.state,
+    changes: role.changes,
+    notReady: () => readGate.notReady(),
+    fail: (error) => role.fail(error),
 
-    engine: () => core.engine,
-    readableEngine: () => core.readableEngine(),
-    target: () => core.generation,
-    ackPolicy: core.acknowledgements,
-    requireSupport: (kind) => core.generation?.downstream?.knownWrites.admit(kind),
+    engine: () => generation.engine,
+    readableEngine: () => readGate.readableEngine(),
+    target: () => generation.current,
+    ackPolicy: acknowledgements,
+    requireSupport: (kind) => generation.downstream?.knownWrites.admit(kind),
 
-    members: () => core.members.all,
-    upstreamUrl: () => core.upstreamUrl,
-    upstreamStatus: () => core.upstream.status,
+    members: () => members.all,
+    upstreamUrl: () => upstreamAddress.url,
+    upstreamStatus: () => upstream.status,
 
-    triggers: [core.everywhere, core.changes],
-    isInStep: () => core.isInStep,
-    minAppliedLsn: () => core.minAppliedLsn,
+    triggers: [step.minAppliedChanges, role.changes],
+    isInStep: () => step.isInStep,
+    minAppliedLsn: () => step.minAppliedLsn,
   };
 }

@@ -1,30 +1,16 @@
 import type { AckLevel } from '../protocol/ack-level.ts';
-import type { Environment } from '../env/environment.ts';
-import type { Logger } from '../env/observe/logger.ts';
-import type { Metrics } from '../env/observe/metrics.ts';
-import type { StoreProvider } from '../storage/store-provider.ts';
+import type { ClusterOptions } from '../cluster/cluster-options.ts';
 
-export interface NodeOptions {
-  readonly environment: Environment;
-  readonly logger: Logger;
-  readonly metrics: Metrics;
-  readonly stores: StoreProvider;
+export interface NodeOptions extends ClusterOptions {
   readonly version: string;
-  readonly name: string;
   readonly dataDirectory: string;
-  /** URL under which other nodes reach this one. */
-  readonly advertiseUrl: string;
-  /** Upstream of a node that has no data yet; later on, of any replica. */
-  readonly follow: string | undefined;
-  readonly peers: readonly string[];
   readonly isNewCluster: boolean;
   readonly replicaWrites: 'forward' | 'redirect' | 'reject';
-  readonly segmentBytes: number;
-  /** Memory for rows that were read lately; 0 = none is kept. */
+  /** Limits the memory for recently read rows; 0 disables the cache. */
   readonly cacheBytes: number;
   readonly checkpointOperations: number;
   readonly checkpointIntervalMs: number;
-  /** Between two passes through log and table; 0 = none is made, and the table has no rolling digest. */
+  /** Sets the pause between two scrubs of log and table; 0 disables scrubs and the table's rolling digest. */
   readonly scrubIntervalMs: number;
   readonly retention: {
     readonly bytesMin: number;
@@ -32,11 +18,13 @@ export interface NodeOptions {
     readonly bytesMax: number;
     readonly msMax: number;
   };
-  /** Memory that request bodies take at the moment, for the metrics; whoever takes requests knows it. */
+  /** Returns the memory that request bodies currently use. The HTTP server supplies it for the metrics. */
   readonly requestBodyBytes?: () => number;
-  /** The access tokens that other nodes may ask for, as they are now; absent where they ask for none. */
+  /**
+   * Returns the current access tokens that this node presents to its peers. It is absent if they need none.
+   */
   readonly peerTokens?: () => readonly string[];
-  /** What a running node takes over when the configuration changes. */
+  /** Holds the initial values of the options that can be reloaded while the node runs. */
   readonly live: LiveNodeOptions;
 }
 
@@ -44,8 +32,8 @@ export interface LiveNodeOptions {
   readonly readyLagMs: number;
   readonly forwardTimeoutMs: number;
   readonly queueBytesMax: number;
-  /** Where a write asks for no level. */
+  /** A write that names no ack level gets this one. */
   readonly ackDefault: AckLevel;
-  /** Writes that ask for less get this. */
+  /** A write that names a lower ack level is raised to this one. */
   readonly ackMinimum: AckLevel;
 }

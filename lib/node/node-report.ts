@@ -1,4 +1,13 @@
-/** What a node says of itself: to people, to load balancers, to Prometheus. */
+/** Produces a node's status for operators, its health for load balancers, and its gauges for Prometheus. */
+import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
+import type { DataDirectory } from '../storage/directory/data-directory.ts';
+import type { Role } from '../cluster/role.ts';
+import type { UpstreamAddress } from '../cluster/replication/upstream-address.ts';
+import type { MemberList } from '../cluster/membership/member-list.ts';
+import type { VoteBook } from '../cluster/failover/vote-book.ts';
+import type { GenerationSlot } from './generation-slot.ts';
+import type { UpstreamLink } from '../cluster/replication/upstream-link.ts';
+import type { ReadGate } from '../cluster/read-gate.ts';
 import type { TableFinding } from '../protocol/digest-point.ts';
 import { EpochHistory } from '../protocol/epoch-history.ts';
 import { messageOf } from '../base/errors.ts';
@@ -21,60 +30,67 @@ import type {
   UpstreamStatus,
 } from '../protocol/status-document.ts';
 import type { Verdict } from './node-api.ts';
-import type { NodeCore } from './node-core.ts';
 import type { StepReads } from '../cluster/step/step-reads.ts';
 
 const DISK_WAIT_MS = 200;
 
+export interface NodeReportOptions {
+  readonly node: NodeOptions;
+  readonly live: () => LiveNodeOptions;
+  readonly directory: Pick<DataDirectory, 'identity' | 'path'>;
+  readonly members: Pick<MemberList, 'all'>;
+  readonly book: VoteBook;
+  readonly role: Pick<Role, 'state' | 'failure'>;
+  readonly generation: Pick<GenerationSlot, 'engine' | 'downstream' | 'groupCommit'>;
+  readonly upstream: Pick<UpstreamLink, 'status' | 'lagMs'>;
+  readonly upstreamAddress: Pick<UpstreamAddress, 'url'>;
+  readonly readGate: Pick<ReadGate, 'notReady'>;
+  readonly step: Pick<StepReads, 'doubt' | 'isInStep'>;
+  readonly replacement: Pick<DataReplacement, 'salvage' | 'listSalvage' | 'tasks' | 'snapshotFailure'>;
+  readonly failover: Pick<Failover, 'trouble'>;
+  readonly snapshots: Pick<SnapshotService, 'tasks'>;
+}
+
 export class NodeReport {
-  readonly #core: NodeCore;
-  readonly #step: StepReads;
-  readonly #replacement: DataReplacement;
-  readonly #failover: Failover;
-  readonly #snapshots: SnapshotService;
+  readonly #options: NodeReportOptions;
   readonly #startedMs: number;
   readonly #census: KeyCensus;
-  /** As the disk said when it was asked last. */
+  /** Caches the free disk space from the last query; it is null if that is unknown. */
   #freeBytes: number | null = null;
 
-  constructor(
-    core: NodeCore,
-    step: StepReads,
-    replacement: DataReplacement,
-    failover: Failover,
-    snapshots: SnapshotService,
-  ) {
-    this.#core = core;
-    this.#step = step;
-    this.#replacement = replacement;
-    this.#failover = failover;
-    this.#snapshots = snapshots;
-    this.#startedMs = core.options.environment.clock.monotonicMs();
-    this.#census = new KeyCensus(core.options.environment.clock);
-    core.options.metrics.readGaugesFrom(() => this.#gauges());
+  constructor(options: NodeReportOptions) {
+    const { environment, metrics } = options.node;
+    this.#options = options;
+    this.#startedMs = environment.clock.monotonicMs();
+    this.#census = new KeyCensus(environment.clock);
+    metrics.readGaugesFrom(() => this.#gauges());
   }
 
-  /** What others may take this node for. The role in the data directory outlives the power that it gave. */
+  /**
+   * Returns `primary` only while this node commits writes. The stored role stays `primary` on a fenced node.
+   */
   get role(): NodeRole {
-    return commitsWrites(this.#core.state) ? 'primary' : 'replica';
+    return commitsWrites(this.#options.role.state) ? 'primary' : 'replica';
   }
 
-  // ——— may it be asked? ———
+  // ——— health ———
 
   health(): Verdict {
-    const { state, failure, engine } = this.#core;
+    const { state } = this.#options.role;
+    const { failure } = this.#options.role;
+    const { engine } = this.#options.generation;
     if (failure !== undefined) return { ok: false, reason: failure.message };
     if (engine === undefined || !servesReads(state)) {
-      return { ok: false, reason: this.#core.notReady().message };
+      return { ok: false, reason: this.#options.readGate.notReady().message };
     }
     if (state === 'stopping') return { ok: false, reason: 'this node is stopping' };
     return { ok: true, reason: state };
   }
 
-  readiness(lagMsMax = this.#core.live.readyLagMs): Verdict {
+  readiness(lagMsMax = this.#options.live().readyLagMs): Verdict {
     const health = this.health();
     if (!health.ok || this.role === 'primary') return health;
-    const { lagMs } = this.#core.upstream;
+    const { lagMs } = this.#options.upstream;
     if (lagMs === null) return { ok: false, reason: 'this replica has not heard of the primary yet' };
     if (lagMs > lagMsMax) {
       return { ok: false, reason: `this replica is ${lagMs} ms behind, allowed are ${lagMsMax} ms` };
@@ -82,33 +98,40 @@ export class NodeReport {
     return { ok: true, reason: `${lagMs} ms behind` };
   }
 
-  // ——— for people ———
+  // ——— status ———
 
-  /** Whoever decides about a salvage file moves it away while this node runs. */
+  /**
+   * Returns the status after refreshing the free space and the salvage files, which an operator may move
+   * away.
+   */
   async freshStatus(): Promise<NodeStatus> {
-    const { state, options } = this.#core;
-    await this.#lookAtDisk();
-    if (this.#replacement.salvage.length > 0 && !isEnding(state)) {
-      await this.#replacement
+    const { node } = this.#options;
+    const { state } = this.#options.role;
+    await this.#refreshFreeBytes();
+    if (this.#options.replacement.salvage.length > 0 && !isEnding(state)) {
+      await this.#options.replacement
         .listSalvage()
         .catch((error: unknown) =>
-          options.logger.warn('the salvage files could not be listed', { reason: messageOf(error) }),
+          node.logger.warn('the salvage files could not be listed', { reason: messageOf(error) }),
         );
     }
     return this.status();
   }
 
   status(): NodeStatus {
-    const { options, nodeId, state, directory, engine, members, book } = this.#core;
+    const { node, directory, members, book } = this.#options;
+    const { nodeId } = this.#options.directory.identity;
+    const { state } = this.#options.role;
+    const { engine } = this.#options.generation;
     const current = engine?.history.current;
     const finding = engine?.tableHealth.finding;
     return {
-      name: options.name,
+      name: node.name,
       nodeId,
-      version: options.version,
+      version: node.version,
       role: this.role,
       state,
-      url: options.advertiseUrl,
+      url: node.advertiseUrl,
       dataDirectory: directory.path,
       clusterId: engine?.clusterId ?? null,
       epoch: current === undefined ? null : { number: current.number, id: current.id },
@@ -120,38 +143,38 @@ export class NodeReport {
         applied: this.#position(engine?.table.applied.lsn),
         checkpointed: this.#position(engine?.wal.checkpointedLsn),
       },
-      inStep: this.#core.isInStep,
+      inStep: this.#options.step.isInStep,
       doubt:
-        this.#step.doubt ??
-        (this.role === 'primary' && this.#core.generation?.downstream?.membership.isIsolated === true
+        this.#options.step.doubt ??
+        (this.role === 'primary' && this.#options.generation.downstream?.membership.isIsolated === true
           ? 'alone'
           : null),
-      uptimeMs: Math.round(options.environment.clock.monotonicMs() - this.#startedMs),
+      uptimeMs: Math.round(node.environment.clock.monotonicMs() - this.#startedMs),
       upstream: this.#upstreamStatus(),
       members: members.all,
       followers: this.#followers(),
       promise: book.promise,
       fence: directory.identity.fence,
       table: { ...this.#tableStatus(finding), reason: finding?.reason ?? null },
-      salvage: this.#replacement.salvage,
-      tasks: [...this.#snapshots.tasks, ...this.#replacement.tasks],
+      salvage: this.#options.replacement.salvage,
+      tasks: [...this.#options.snapshots.tasks, ...this.#options.replacement.tasks],
       log: {
         segments: engine?.wal.segments.length ?? 0,
         bytes: engine?.wal.sizeBytes ?? 0,
         firstLsn: (engine?.wal.start.lsn ?? 0) + 1,
       },
       disk: this.#diskStatus(),
-      counts: { reads: options.metrics.readsServed.total, writes: options.metrics.operationsCommitted.total },
+      counts: { reads: node.metrics.readsServed.total, writes: node.metrics.operationsCommitted.total },
     };
   }
 
   /**
-   * To be called before `status` or the gauges, which are told at once. A disk that hangs keeps nobody
-   * waiting: then it counts as before.
+   * Refreshes the free space for `status` and the gauges, which are synchronous. If the disk hangs, the
+   * method returns after a short timeout and the previous value stays.
    */
-  async #lookAtDisk(): Promise<void> {
-    const { options, directory } = this.#core;
-    const { disk, clock } = options.environment;
+  async #refreshFreeBytes(): Promise<void> {
+    const { node, directory } = this.#options;
+    const { disk, clock } = node.environment;
     const asking = disk.freeBytes(directory.path).then(
       (bytes) => {
         this.#freeBytes = bytes;
@@ -164,7 +187,7 @@ export class NodeReport {
   }
 
   #diskStatus(): DiskStatus {
-    const { engine } = this.#core;
+    const { engine } = this.#options.generation;
     return {
       usedBytes:
         engine === undefined
@@ -175,8 +198,9 @@ export class NodeReport {
   }
 
   #followers(): readonly FollowerStatus[] {
-    const { engine, generation } = this.#core;
-    const downstream = generation?.downstream;
+    const { generation } = this.#options;
+    const { engine } = this.#options.generation;
+    const { downstream } = generation;
     if (engine === undefined || downstream === undefined) return [];
     return downstream.followers.all.map((follower) => ({
       nodeId: follower.nodeId,
@@ -194,7 +218,9 @@ export class NodeReport {
   }
 
   #upstreamStatus(): UpstreamStatus | null {
-    const { upstream, upstreamUrl, engine, directory } = this.#core;
+    const { upstream, directory } = this.#options;
+    const upstreamUrl = this.#options.upstreamAddress.url;
+    const { engine } = this.#options.generation;
     if (upstreamUrl === null) return null;
     const { status } = upstream;
     const heartbeat = status?.heartbeat;
@@ -214,10 +240,10 @@ export class NodeReport {
         heartbeat === undefined ? null : Math.max(0, heartbeat.lsn - (engine?.table.visible.lsn ?? 0)),
       lagMs: upstream.lagMs,
       lastError:
-        this.#replacement.trouble?.reason ??
+        this.#options.replacement.snapshotFailure?.reason ??
         directory.identity.fence?.reason ??
         status?.lastError ??
-        (connected ? null : (this.#failover.trouble ?? null)),
+        (connected ? null : (this.#options.failover.trouble ?? null)),
     };
   }
 
@@ -227,25 +253,26 @@ export class NodeReport {
   }
 
   #position(lsn: number | undefined): string {
-    const { engine } = this.#core;
+    const { engine } = this.#options.generation;
     return formatPosition(
       engine === undefined || lsn === undefined ? POSITION_ZERO : engine.history.positionOf(lsn),
     );
   }
 
-  // ——— for Prometheus ———
+  // ——— metrics ———
 
   async metricsText(): Promise<{ contentType: string; text: string }> {
-    const { metrics, environment } = this.#core.options;
+    const { metrics, environment } = this.#options.node;
     await Promise.race([
-      Promise.all([this.freshStatus(), this.#census.refresh(this.#core.engine)]),
+      Promise.all([this.freshStatus(), this.#census.refresh(this.#options.generation.engine)]),
       sleep(environment.clock, DISK_WAIT_MS),
     ]);
     return { contentType: metrics.contentType, text: await metrics.text() };
   }
 
   #gauges(): NodeGauges {
-    const { options, engine, generation } = this.#core;
+    const { node, generation } = this.#options;
+    const { engine } = this.#options.generation;
     const upstream = this.#upstreamStatus();
     const disk = this.#diskStatus();
     const endLsn = engine?.wal.end.lsn ?? 0;
@@ -257,35 +284,35 @@ export class NodeReport {
       visibleLsn: engine?.table.visible.lsn ?? 0,
       appliedLsn: engine?.table.applied.lsn ?? 0,
       checkpointedLsn: engine?.wal.checkpointedLsn ?? 0,
-      queueOperations: generation?.groupCommit.queueOperations ?? 0,
-      queueBytes: generation?.groupCommit.queueBytes ?? 0,
+      queueOperations: generation.groupCommit?.queueOperations ?? 0,
+      queueBytes: generation.groupCommit?.queueBytes ?? 0,
       unappliedBytes: engine?.table.unappliedBytes ?? 0,
       logBytes: engine?.wal.sizeBytes ?? 0,
       keyCount: this.#census.count,
       tableBytes: engine?.store.sizeBytes() ?? 0,
-      salvageFileCount: this.#replacement.salvage.length,
+      salvageFileCount: this.#options.replacement.salvage.length,
       diskUsedBytes: disk.usedBytes,
       diskFreeBytes: disk.freeBytes,
       segmentCount: engine?.wal.segments.length ?? 0,
       isTableSound: engine?.tableHealth.finding?.isSound ?? null,
-      isInStep: keepsStep(this.#core.live) ? this.#core.isInStep : null,
-      requestBodyBytes: options.requestBodyBytes?.() ?? 0,
+      isInStep: keepsStep(this.#options.live()) ? this.#options.step.isInStep : null,
+      requestBodyBytes: node.requestBodyBytes?.() ?? 0,
       upstreamLagOperations: upstream?.lagOperations ?? null,
       upstreamLagSeconds: upstream?.lagMs == null ? null : upstream.lagMs / 1000,
       followers: this.#followerGauges(),
     };
   }
 
-  /** Also of members that a primary has not heard of since it became one: those are missed most. */
+  /** Returns the gauges of all followers. A primary adds the members that have not connected in its term. */
   #followerGauges(): readonly FollowerGauges[] {
-    const { members, nodeId: ownId } = this.#core;
+    const { members, directory } = this.#options;
+    const ownId = directory.identity.nodeId;
     const followers = this.#followers();
     const isAbsent = ({ nodeId }: Member): boolean =>
       nodeId !== ownId && !followers.some((follower) => follower.nodeId === nodeId);
     const absent = this.role === 'primary' ? members.all.filter(isAbsent) : [];
     const names = [...followers, ...absent].map(({ name }) => name);
-    // Whoever replaces a machine gives the new node the old one's name, and both are members until one is
-    // forgotten.
+    // A replacement node often has its predecessor's name, and both are members until one is forgotten.
     const labelOf = ({ name, nodeId }: Pick<Member, 'name' | 'nodeId'>): string =>
       names.indexOf(name) === names.lastIndexOf(name) ? name : `${name}-${nodeId.slice(0, 8)}`;
     return [

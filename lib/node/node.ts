@@ -1,15 +1,13 @@
 /**
- * One node, put together:
+ * Assembles a node, starts it, routes the requests of peers and operators to its parts, and stops it.
  *
- *   what it is          node-core: its role, whom it follows, and the generation that is open (open-generation)
- *   what changes that   recovery (a start), upstream-news (who is followed), role-changes (failover), data-replacement (a snapshot),
- *                       restored-primary (one backup on two machines)
- *   what clients ask    data-services: reads, writes, routing, watches, imports
- *   what nodes ask      the log's sender, snapshots, failover
- *   what it says        node-report: status, health, metrics
- *
- * Here is how it starts, what operators ask for, and how it stops.
+ *   assemble-cluster   creates the role, the upstream, the open generation and failover
+ *   data-host          connects those parts to the services that clients use
+ *   recovery           opens the data directory and determines the first role
+ *   restored-primary   resolves the case of one backup restored on two machines
+ *   node-report        produces status, health and metrics
  */
+import { EventEmitter, on } from 'node:events';
 import { endInTurn } from '../base/async/end-in-turn.ts';
 import { LIMITS } from '../base/limits.ts';
 import { ShiplogError, assert } from '../base/errors.ts';
@@ -18,7 +16,6 @@ import { BearerTransport } from '../env/network/bearer-transport.ts';
 import { sleep } from '../env/time/clock.ts';
 import { randomId } from '../env/random.ts';
 import { type TransportRequest, type TransportResponse, bodyOf } from '../env/network/transport.ts';
-import { Failover } from '../cluster/failover/failover.ts';
 import { findClone } from '../cluster/failover/find-clone.ts';
 import { judgePeer } from '../cluster/failover/judge-peer.ts';
 import { VoteBook } from '../cluster/failover/vote-book.ts';
@@ -26,10 +23,9 @@ import type { PromoteEvent, PromoteOptions } from '../protocol/promotion-documen
 import { Promotion } from '../cluster/failover/promotion.ts';
 import { LogOnce } from '../env/observe/log-once.ts';
 import { type Member, MemberList } from '../cluster/membership/member-list.ts';
-import { type RoleEvent, commitsWrites, isEnding } from '../cluster/role-machine.ts';
+import { type RoleEvent, type RoleState, commitsWrites, isEnding } from '../cluster/role-machine.ts';
 import { SnapshotService, takesRecentFile } from '../storage/snapshot/snapshot-service.ts';
 import { DataDirectory } from '../storage/directory/data-directory.ts';
-import { DataReplacement } from '../cluster/bootstrap/data-replacement.ts';
 import { type DataServices, createDataServices } from '../data/data-services.ts';
 import { dataHostOf } from './data-host.ts';
 import { serveDigest } from '../cluster/replication/digest-route.ts';
@@ -38,17 +34,18 @@ import type { CarryOutWrite } from '../cluster/forwarding/forwarded-write.ts';
 import type { AdminApi, NodeApi, PeerApi } from './node-api.ts';
 import type { NodeRole } from '../protocol/status-document.ts';
 import { LossMark } from '../storage/directory/loss-mark.ts';
-import { NodeCore } from './node-core.ts';
 import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
+import { type ClusterParts, assembleCluster } from './assemble-cluster.ts';
 import { NodeReport } from './node-report.ts';
 import { Recovery } from './recovery.ts';
 import { RestoredPrimary } from './restored-primary.ts';
-import { RoleChanges } from '../cluster/failover/role-changes.ts';
-import { StepReads } from '../cluster/step/step-reads.ts';
-import { UpstreamEvents } from '../cluster/replication/upstream-events.ts';
+import type { StepReads } from '../cluster/step/step-reads.ts';
 import { WriteProbe } from '../storage/write-probe.ts';
 
-/** After a restart, what speaks for a twin may only not have noticed yet that this node was away. */
+/**
+ * A starting primary repeats its check for a clone at this interval, because replicas may still report its
+ * previous process as their primary.
+ */
 const CLONE_RETRY_MS = 200;
 
 export class Node implements NodeApi {
@@ -61,44 +58,49 @@ export class Node implements NodeApi {
   readonly peers: PeerApi = this;
   readonly admin: AdminApi = this;
   readonly report: NodeReport;
-  readonly #core: NodeCore;
+  readonly #options: NodeOptions;
+  readonly #directory: DataDirectory;
+  readonly #members: MemberList;
+  readonly #book: VoteBook;
+  readonly #cluster: ClusterParts;
   readonly #data: DataServices;
   readonly #snapshots: SnapshotService;
-  readonly #replacement: DataReplacement;
-  readonly #roleChanges: RoleChanges;
   readonly #recovery: Recovery;
-  readonly #failover: Failover;
   readonly #restored: RestoredPrimary;
-  readonly #news: UpstreamEvents;
   readonly #writeProbe: WriteProbe;
   readonly #directoryMonitor: DirectoryMonitor;
-  /** Resolves, with the reason, when the node can't go on: the process has to end. */
+  /** Resolves with the cause when the node has failed and the process must exit. */
   readonly failed: Promise<Error>;
-  /** With what the node goes on once others can reach it. */
-  #begin: RoleEvent | undefined;
-  /** The one end of this node, however often it is stopped. */
-  #ended: Promise<void> | undefined;
+  #live: LiveNodeOptions;
+  /** Recovery chooses this event, and `takeUpRole` applies it once the port is open. */
+  #firstEvent: RoleEvent | undefined;
+  /** All calls of `stop` share this promise, so the node shuts down only once. */
+  #stopped: Promise<void> | undefined;
 
   private constructor(given: NodeOptions, directory: DataDirectory, members: MemberList, book: VoteBook) {
     const options = withPeerTokens(given);
     const { environment, logger, metrics } = options;
-    // The parts stand on the core, which calls some of them: not before all are there.
-    this.#core = new NodeCore({
+    const live = (): LiveNodeOptions => this.#live;
+    this.#options = options;
+    this.#directory = directory;
+    this.#members = members;
+    this.#book = book;
+    this.#live = options.live;
+    this.#cluster = assembleCluster({
       node: options,
       directory,
       members,
       book,
-      listener: () => this.#news,
-      onBootstrap: () => this.#replacement.begin(),
-      snapshotTrouble: () => this.#replacement.trouble,
-      askMembers: () => this.#failover.askBriefly(),
-      // A snapshot that nobody reads goes before log that somebody needs: who has just taken one would have
-      // to take the next.
+      live,
+      // Idle snapshots are deleted before log that a replica needs. Without that log, a replica that has just
+      // installed a snapshot would have to fetch another one.
       freeBytes: () => this.#snapshots.reclaimSpace(LIMITS.diskFreeBytesMin),
     });
+    const { role, generation, upstream, upstreamAddress, readGate, step, acknowledgements } = this.#cluster;
+    const { replacement, idChange, facts, fencing, epochs, failover, fullDisk } = this.#cluster;
     this.#snapshots = new SnapshotService({
-      store: () => this.#core.engine?.store,
-      logStartLsn: () => this.#core.engine?.wal.start.lsn ?? 0,
+      store: () => generation.engine?.store,
+      logStartLsn: () => generation.engine?.wal.start.lsn ?? 0,
       untilApplied: (lsn) => this.#data.reads.untilApplied(lsn, LIMITS.requestWaitMsMax),
       disk: environment.disk,
       clock: environment.clock,
@@ -106,9 +108,23 @@ export class Node implements NodeApi {
       logger,
       metrics,
     });
-    this.step = new StepReads(this.#core);
+    this.step = step;
+    const host = dataHostOf({
+      node: options,
+      clientTransport: given.environment.transport,
+      live,
+      directory,
+      members,
+      role,
+      generation,
+      upstream,
+      upstreamAddress,
+      readGate,
+      step,
+      acknowledgements,
+    });
     // The snapshot service empties this directory at start, which also removes copies left by exports.
-    this.#data = createDataServices(dataHostOf(this.#core, given.environment.transport), {
+    this.#data = createDataServices(host, {
       disk: environment.disk,
       directory: directory.snapshotDirectory,
     });
@@ -117,13 +133,46 @@ export class Node implements NodeApi {
     this.writes = this.#data.writes;
     this.routing = this.#data.routing;
     this.imports = this.#data.imports;
-    this.#replacement = new DataReplacement(this.#core);
-    this.#roleChanges = new RoleChanges(this.#core, this.#replacement);
-    this.#recovery = new Recovery(this.#core, this.#roleChanges);
-    this.#failover = new Failover(this.#roleChanges, book);
-    this.#restored = new RestoredPrimary(this.#core, this.#failover);
-    this.#news = new UpstreamEvents(this.#core, this.#failover);
-    this.report = new NodeReport(this.#core, this.step, this.#replacement, this.#failover, this.#snapshots);
+    this.#recovery = new Recovery({
+      node: options,
+      directory,
+      members,
+      book,
+      role,
+      generation,
+      upstreamAddress,
+      fencing,
+      epochs,
+      idChange,
+      fullDisk,
+      formerUrl: facts.formerUrl,
+    });
+    this.#restored = new RestoredPrimary({
+      node: options,
+      directory,
+      members,
+      role,
+      generation,
+      upstreamAddress,
+      idChange,
+      failover,
+    });
+    this.report = new NodeReport({
+      node: options,
+      live,
+      directory,
+      members,
+      book,
+      role,
+      generation,
+      upstream,
+      upstreamAddress,
+      readGate,
+      step,
+      replacement,
+      failover,
+      snapshots: this.#snapshots,
+    });
     this.#writeProbe = new WriteProbe({
       disk: environment.disk,
       clock: environment.clock,
@@ -134,20 +183,24 @@ export class Node implements NodeApi {
       logger,
       directory,
       mark: new LossMark(environment.disk, directory.path),
-      onGone: (error) => this.#core.fail(error),
+      onGone: (error) => role.fail(error),
     });
-    this.failed = this.#core.failed.then((failure) => this.#directoryMonitor.reasonFor(failure));
+    this.failed = role.failed.then((failure) => this.#directoryMonitor.reasonFor(failure));
+  }
+
+  get #state(): RoleState {
+    return this.#cluster.role.state;
   }
 
   // ——— start ———
 
   /**
-   * Takes the data directory and recovers. What the node is shows when its port is open: see `takeUpRole`.
-   * @throws ShiplogError for everything that keeps a node from starting; nothing is left open then.
+   * Locks the data directory and recovers its data. Call `takeUpRole` next, once the port is open.
+   * @throws ShiplogError if the node can't start; no file is left open then.
    */
   static async start(options: NodeOptions): Promise<Node> {
     const { environment, logger, dataDirectory, isNewCluster, follow, peers } = options;
-    // Before the directory is made: whoever puts the one that was there back finds its place free.
+    // This check comes before the directory is created, so that an operator can move the lost one back.
     const wouldFound = !isNewCluster && follow === undefined && peers.length === 0;
     if (wouldFound && !(await environment.disk.exists(dataDirectory))) {
       await new LossMark(environment.disk, dataDirectory).refuseEmptyPlace();
@@ -167,95 +220,97 @@ export class Node implements NodeApi {
         await VoteBook.load(environment.disk, directory.path, directory.identity.nodeId),
       );
       await node.#snapshots.start();
-      await node.#replacement.listSalvage();
-      node.#begin = await node.#recovery.run();
+      await node.#cluster.replacement.listSalvage();
+      node.#firstEvent = await node.#recovery.run();
       node.#directoryMonitor.start();
       return node;
     } catch (error) {
-      // What led here is the error that matters, whatever closing says to it.
-      if (node !== undefined) await node.#core.closeGeneration('this node could not start').catch(() => {});
+      // An error from closing is ignored, so that it does not hide the error that stopped the start.
+      if (node !== undefined) {
+        await node.#cluster.generation.close('this node could not start').catch(() => {});
+      }
       await directory.close();
       throw error;
     }
   }
 
   /**
-   * The second half of a start, once other nodes can reach this one: a primary asks the members what
-   * happened meanwhile before it takes writes; those that don't answer delay it by a moment.
+   * Completes the start, once other nodes can reach this one. Before a primary accepts writes, it asks the
+   * members whether it has been replaced. Members that do not answer delay this briefly.
    */
   async takeUpRole(): Promise<void> {
-    const {
-      directory,
-      options: { environment },
-    } = this.#core;
+    const { failover, fullDisk } = this.#cluster;
+    const directory = this.#directory;
     const { fence } = directory.identity;
-    if (this.#core.state !== 'starting' || this.#begin === undefined) return;
-    if (this.#begin === 'recovered-without-data') this.#begin = await this.#recovery.beginWithoutData();
-    else if (fence === null && (await this.#restored.yieldAtStart())) this.#begin = 'recovered-without-data';
-    if (this.#core.state !== 'starting') return;
-    if (fence !== null) this.#core.apply(fence.kind === 'diverged' ? 'history-diverged' : 'superseded');
-    else if (this.#begin !== 'recovered-as-primary') this.#core.apply(this.#begin);
+    if (this.#state !== 'starting' || this.#firstEvent === undefined) return;
+    if (this.#firstEvent === 'recovered-without-data') {
+      this.#firstEvent = await this.#recovery.beginWithoutData();
+    } else if (fence === null && (await this.#restored.yieldAtStart())) {
+      this.#firstEvent = 'recovered-without-data';
+    }
+    if (this.#state !== 'starting') return;
+    if (fence !== null) {
+      this.#cluster.role.apply(fence.kind === 'diverged' ? 'history-diverged' : 'superseded');
+    } else if (this.#firstEvent !== 'recovered-as-primary') this.#cluster.role.apply(this.#firstEvent);
     else await this.#beginAsPrimary();
-    if (isEnding(this.#core.state)) return;
-    // Whose copy it was is settled, as far as anybody can tell.
-    await this.#core.ifThereIsRoom('note that this data directory is in use', () =>
-      directory.own(environment.clock.wallMs()),
+    if (isEnding(this.#state)) return;
+    // The search for the original node has finished, so a copied directory now becomes this node's own.
+    await fullDisk.trySave('note that this data directory is in use', () =>
+      directory.own(this.#options.environment.clock.wallMs()),
     );
-    this.#failover.start();
+    failover.start();
     this.#restored.start();
   }
 
   async #beginAsPrimary(): Promise<void> {
-    const { environment, logger } = this.#core.options;
-    const trouble = new LogOnce(logger, 'this node takes no writes yet: it would be a second primary');
+    const { role, facts, following, failover } = this.#cluster;
+    const { environment, logger } = this.#options;
+    const cloneWarning = new LogOnce(logger, 'this node takes no writes yet: it would be a second primary');
     for (;;) {
-      const answers = await this.#failover.peers.askOthers();
-      if (this.#core.state !== 'starting') return;
-      const own = this.#roleChanges.peerState();
-      const clone = findClone(own, answers, (nodeId) => this.#roleChanges.isStreamingTo(nodeId));
-      if (
-        clone?.primary !== undefined &&
-        (await this.#roleChanges.giveWay(clone.primary, clone.isFollowed))
-      ) {
+      const answers = await failover.peers.askOthers();
+      if (this.#state !== 'starting') return;
+      const own = facts.peerState();
+      const clone = findClone(own, answers, (nodeId) => facts.isStreamingTo(nodeId));
+      if (clone?.primary !== undefined && (await following.yieldToClone(clone.primary, clone.isFollowed))) {
         return;
       }
-      if (this.#core.state !== 'starting') return;
+      if (this.#state !== 'starting') return;
       for (const peer of answers) {
-        // That a replica has more of its epoch than a copy of the primary is no wonder.
+        // A copy of the primary is expected to lag behind the original's replicas, so they are not rivals.
         const isRival =
           peer.nodeId !== own.nodeId && (clone === undefined || judgePeer(own, peer).kind !== 'ahead');
-        if (isRival && this.#failover.judgeRival(peer)) return;
+        if (isRival && failover.judgeRival(peer)) return;
       }
-      if (clone === undefined || clone.primary !== undefined) return this.#core.apply('recovered-as-primary');
-      trouble.note(clone.reason);
+      if (clone === undefined || clone.primary !== undefined) return role.apply('recovered-as-primary');
+      cloneWarning.note(clone.reason);
       await sleep(environment.clock, CLONE_RETRY_MS);
     }
   }
 
-  // ——— what clients ask for ———
+  // ——— identity ———
 
   get nodeId(): string {
-    return this.#core.nodeId;
+    return this.#directory.identity.nodeId;
   }
 
   get clusterId(): string | null {
-    return this.#core.engine?.clusterId ?? null;
+    return this.#cluster.generation.engine?.clusterId ?? null;
   }
 
   get nodeName(): string {
-    return this.#core.options.name;
+    return this.#options.name;
   }
 
-  // ——— what other nodes ask for ———
+  // ——— requests from peers ———
 
   async serveLog(request: TransportRequest): Promise<TransportResponse> {
-    const downstream = this.#core.generation?.downstream;
-    if (downstream === undefined || this.#core.state === 'failed') throw this.#core.notReady();
+    const { downstream } = this.#cluster.generation;
+    if (downstream === undefined || this.#state === 'failed') throw this.#cluster.readGate.notReady();
     return downstream.sender.serve(request);
   }
 
   async serveSnapshot(request: TransportRequest, min?: Position): Promise<TransportResponse> {
-    const { table } = this.#core.readableEngine();
+    const { table } = this.#cluster.readGate.readableEngine();
     return this.#snapshots.serve(
       request,
       min?.lsn ?? (takesRecentFile(request) ? undefined : table.visible.lsn),
@@ -269,145 +324,137 @@ export class Node implements NodeApi {
   async servePeer(request: TransportRequest): Promise<TransportResponse> {
     const path = request.target.split('?')[0];
     if (path === '/peer/confirm' && request.method === 'POST') {
-      const downstream = this.#core.generation?.downstream;
-      if (downstream === undefined) throw this.#core.notReady();
+      const { downstream } = this.#cluster.generation;
+      if (downstream === undefined) throw this.#cluster.readGate.notReady();
       return downstream.confirmations.serve(request);
     }
-    // Asked by those who would send writes there: nodes up to 0.5 don't know it.
+    // A replica probes this route before it opens a write channel, because releases up to 0.5 have none.
     if (path === '/peer/writes' && request.method === 'GET') {
       return { status: 200, headers: {}, body: bodyOf() };
     }
     if (path === '/peer/digest' && request.method === 'GET') {
-      return serveDigest(request, this.#core.readableEngine(), this.#core.options.environment.clock);
+      return serveDigest(request, this.#cluster.readGate.readableEngine(), this.#options.environment.clock);
     }
-    const answer = path === undefined ? undefined : await this.#failover.servePeer(path, request);
+    const answer = path === undefined ? undefined : await this.#cluster.failover.servePeer(path, request);
     if (answer !== undefined) return answer;
     throw new ShiplogError('no-such-route', `there is nothing at ${path}`);
   }
 
-  // ——— what operators ask for ———
+  // ——— requests from operators ———
 
-  /** Takes over what may change while the node runs. */
+  /** Applies the options that may change while the node runs. */
   reconfigure(live: LiveNodeOptions): void {
-    this.#core.live = live;
+    this.#live = live;
   }
 
   async *promote(options: PromoteOptions): AsyncGenerator<PromoteEvent> {
-    const events: PromoteEvent[] = [];
-    let wake = (): void => {};
-    let isOver = false;
-    const running = new Promotion(this.#roleChanges, this.#failover, options, (event) => {
-      events.push(event);
-      wake();
-    }).run();
-    void running.then(() => {
-      isOver = true;
-      wake();
-    });
-    for (;;) {
-      const event = events.shift();
-      if (event !== undefined) yield event;
-      else if (isOver) return;
-      else {
-        await new Promise<void>((resolve) => {
-          wake = resolve;
-        });
-      }
-    }
+    const { environment, logger } = this.#options;
+    const { facts, following, epochs, failover } = this.#cluster;
+    const progress = new EventEmitter();
+    // `on` buffers the events, so the promotion runs to its end even if the caller reads slowly or leaves.
+    const events = on(progress, 'event', { close: ['end'] });
+    const parts = { environment, logger, facts, following, epochs, failover };
+    const promotion = new Promotion(parts, options, (event) => progress.emit('event', event));
+    void promotion.run().then(() => progress.emit('end'));
+    for await (const [event] of events) yield event as PromoteEvent;
   }
 
   async forget(nodeIdOrName: string): Promise<void> {
-    const { state, members, generation } = this.#core;
-    if (state !== 'primary') throw new ShiplogError('not-primary', 'only the primary can forget a node');
-    const isMeant = ({ nodeId, name }: Member): boolean =>
+    const { generation, facts, dropMember } = this.#cluster;
+    if (this.#state !== 'primary') {
+      throw new ShiplogError('not-primary', 'only the primary can forget a node');
+    }
+    const isMatch = ({ nodeId, name }: Member): boolean =>
       nodeId !== this.nodeId && (nodeId === nodeIdOrName || name === nodeIdOrName);
-    // Who asked for the log and confirmed nothing is no member, and is among the followers all the same.
-    const meant = [...members.all, ...(generation?.downstream?.followers.all ?? [])].filter(isMeant);
-    // One that was emptied has the name of what it was.
-    const node = meant.find(({ nodeId }) => !this.#roleChanges.isStreamingTo(nodeId)) ?? meant[0];
+    // A follower that has never confirmed anything is not a member, but can be forgotten too.
+    const matches = [...this.#members.all, ...(generation.downstream?.followers.all ?? [])].filter(isMatch);
+    // A wiped node keeps its name, so prefer the entry that is not streaming.
+    const node = matches.find(({ nodeId }) => !facts.isStreamingTo(nodeId)) ?? matches[0];
     if (node === undefined) {
       throw new ShiplogError('not-found', `no other member or follower is called ${nodeIdOrName}`);
     }
-    if (this.#roleChanges.isStreamingTo(node.nodeId)) {
+    if (facts.isStreamingTo(node.nodeId)) {
       throw new ShiplogError('bad-request', `${node.name} follows this node at this moment: stop it first`);
     }
-    await this.#roleChanges.dropMember(node.nodeId);
+    await dropMember(node.nodeId);
   }
 
   async rejoin(): Promise<void> {
-    const { state, engine } = this.#core;
+    const { role, generation, fencing, failover, replacement } = this.#cluster;
+    const { state } = role;
+    const { engine } = generation;
     if (state === 'following' && engine?.tableHealth.finding?.isSound === false) {
       const change = { kind: 'other', activity: 'replacing its table' } as const;
-      return this.#failover.exclusivelySoon(change, () => this.#replacement.replaceTable());
+      return failover.exclusivelySoon(change, () => replacement.replaceTable());
     }
     if (state !== 'diverged' || engine === undefined) {
       throw new ShiplogError('bad-request', `this node is ${state}: it needs no rejoin`);
     }
-    this.#core.isRejoinAllowed = true;
-    this.#core.apply('rejoin-allowed');
-    this.#failover.wake();
+    fencing.setRejoinAllowed(true);
+    role.apply('rejoin-allowed');
+    failover.wake();
   }
 
-  // ——— what it says ———
+  // ——— status ———
 
   get role(): NodeRole {
     return this.report.role;
   }
 
   /**
-   * Resolves once this node has shown that it can do its part, for a watchdog that restarts it otherwise. One
-   * that keeps a log has to get a write to its disk. One that is fenced, diverged or without data takes none,
-   * and a restart would only take it back to where it is: that it runs is all it has to show.
+   * Resolves once this node has proved to a watchdog that it works. A node that appends to its log must
+   * complete a disk write. A node that is fenced, diverged or without data only has to be running: it writes
+   * nothing, and a restart would not change its state.
    */
   async proveAlive(): Promise<void> {
-    const { state, engine } = this.#core;
+    const state = this.#state;
+    const { engine } = this.#cluster.generation;
     const isKeepingLog = commitsWrites(state) || state === 'following';
     if (engine !== undefined && isKeepingLog) await this.#writeProbe.run(engine.committer);
   }
 
   // ——— stop ———
 
-  /** First half of a clean stop: no new writes, streams end with an end frame. What is in flight goes on. */
+  /** Begins a clean stop: refuses new writes and ends the replication streams. Running requests continue. */
   beginStop(): void {
-    if (this.#core.state !== 'stopping') this.#core.apply('stop-requested');
-    this.#core.generation?.downstream?.close('the node is stopping');
-    // Writes elsewhere need not wait until all requests are answered here.
-    void this.#core.upstream.leaveStep();
+    if (this.#state !== 'stopping') this.#cluster.role.apply('stop-requested');
+    this.#cluster.generation.downstream?.close('the node is stopping');
+    // Leaving step now keeps writes on the primary from waiting for this node while it drains its requests.
+    void this.#cluster.upstream.leaveStep();
   }
 
-  /** Second half: finish, sync, close. Call it when no request is being answered any more. */
+  /** Completes the stop: finishes the writes, syncs and closes the files. Call it after the last response. */
   stop(): Promise<void> {
-    assert(this.#core.state === 'stopping' || this.#core.state === 'failed', 'beginStop comes first');
-    this.#ended ??= this.#end();
-    return this.#ended;
+    assert(this.#state === 'stopping' || this.#state === 'failed', 'beginStop comes first');
+    this.#stopped ??= this.#shutDown();
+    return this.#stopped;
   }
 
-  async #end(): Promise<void> {
+  async #shutDown(): Promise<void> {
     this.#directoryMonitor.stop();
     await endInTurn([
-      // A commit that waits for room which may never come must not hold up the end.
-      () => this.#core.engine?.beginClose(),
+      // A commit that is waiting for disk space must not block the stop.
+      () => this.#cluster.generation.engine?.beginClose(),
       () => this.#restored.stop(),
-      () => this.#failover.stop(),
-      () => this.#replacement.stop(),
-      () => this.#core.upstream.stop(),
+      () => this.#cluster.failover.stop(),
+      () => this.#cluster.replacement.stop(),
+      () => this.#cluster.upstream.stop(),
       () => this.#data.routing.close(),
-      // First the log: whoever stops a node may not have the patience for a large snapshot that is being
-      // made.
-      () => this.#core.closeGeneration('the node is stopping'),
+      // The log closes before the snapshots, because the process may be killed while a large one is written.
+      () => this.#cluster.generation.close('the node is stopping'),
       () => this.#snapshots.close(),
       () => this.#writeProbe.close(),
-      () => this.#core.noteClosed(),
-      // A promotion that was under way may be giving itself up. With the lock, all of the directory is given
-      // up.
-      () => this.#core.book.close(),
-      () => this.#core.members.close(),
-      () => this.#core.directory.close(),
+      () => this.#cluster.generation.saveCleanStop(),
+      // An aborted promotion may still be writing these files, so they close before the directory is
+      // unlocked.
+      () => this.#book.close(),
+      () => this.#members.close(),
+      () => this.#directory.close(),
     ]);
   }
 }
 
-/** All that a node asks of others goes through this one transport. */
+/** Wraps the transport so that every request of this node to a peer carries its access token. */
 function withPeerTokens(options: NodeOptions): NodeOptions {
   const { environment, peerTokens } = options;
   if (peerTokens === undefined) return options;

@@ -1,7 +1,6 @@
 /**
- * The generation that a node works on, with those who use it at either end: clients' writes, and followers.
- *
- *   group commit ─▶ engine: log, table ─▶ log sender
+ * Connects the storage engine of one generation to its input, the clients' writes, and to its output, the
+ * followers.
  */
 import type { Acknowledgements } from '../write/acknowledgements.ts';
 import { Expirer } from '../write/expirer.ts';
@@ -20,33 +19,33 @@ export interface OpenGenerationOptions {
   readonly node: NodeOptions;
   readonly directory: DataDirectory;
   readonly time: ClusterTime;
-  /** Called every second while there are keys that expire. */
+  /** Is called once a second while any key has a TTL. */
   readonly onSecond: () => void;
   readonly members: MemberList;
-  /** Those who wait for what followers confirm. */
+  /** Holds the writes that wait for confirmations from replicas. */
   readonly acknowledgements: Acknowledgements;
-  /** A replica shows more, or is in step no more. */
+  /** Is called when a replica has applied more of the log or has left step. */
   readonly onConfirmed: () => void;
-  /** See `DownstreamOptions`. */
+  /** Exchanges states with the other members, and waits only briefly for their answers. */
   readonly askMembers: () => Promise<void>;
-  /** The primary's last words, as they came here. */
+  /** Returns the last heartbeat that this node received from its upstream. */
   readonly lastHeartbeat: () => HeartbeatFrame | undefined;
-  /** May writes get into the log, in its last epoch? */
+  /** Returns true if this node may append writes to the log's current epoch. */
   readonly mayCommit: () => boolean;
   readonly queueBytesMax: () => number;
-  /** Do writes here wait for replicas in step? */
+  /** Returns true if this node's configuration makes writes wait for the replicas that are in step. */
   readonly keepsStep: () => boolean;
-  /** See `EngineOptions`. */
+  /** Returns the free disk space, after reclaiming what can be deleted more cheaply than the log. */
   readonly freeBytes: () => Promise<number>;
   readonly keepsLog: () => boolean;
-  /** The node ends: it need not open what it is opening. */
+  /** Returns true if the node is stopping or has failed, which aborts the replay of the log. */
   readonly isEnding: () => boolean;
-  /** Log or store can't be trusted any more: the node must stop. */
+  /** Is called when the log or the table has failed, so that the node must stop. */
   readonly onFailed: (error: unknown) => void;
   readonly onTableMoved: () => Promise<void>;
 }
 
-/** As long as nobody can say who needs what, all of the log is needed. */
+/** Retention keeps the whole log while the needs of the followers are unknown. */
 const KEEP_ALL: LogNeeds = { neededAfterLsn: 0, readAfterLsn: null };
 
 export class OpenGeneration {
@@ -83,11 +82,11 @@ export class OpenGeneration {
   }
 
   /**
-   * Opens what CURRENT names.
-   * @throws ShiplogError as `Engine.open`.
+   * Opens the generation that the file CURRENT names.
+   * @throws ShiplogError as `Engine.open` does.
    */
   static async open(options: OpenGenerationOptions): Promise<OpenGeneration> {
-    // A long replay makes checkpoints before there is anybody to ask.
+    // A long replay calls these functions before the generation exists, so they begin as placeholders.
     let logNeeds = (): LogNeeds => KEEP_ALL;
     let noteApplied = (): void => {};
     const engine = await Engine.open({
@@ -108,7 +107,7 @@ export class OpenGeneration {
     return opened;
   }
 
-  /** Undefined from the moment on in which the generation is being closed. */
+  /** Returns the part that serves the followers, or undefined once the generation has begun to close. */
   get downstream(): Downstream | undefined {
     return this.#downstream;
   }
@@ -118,7 +117,7 @@ export class OpenGeneration {
     this.#downstream?.sender.drop();
   }
 
-  /** Followers are served again, where they were sent away. */
+  /** Accepts followers again after `dropFollowers`. */
   admitFollowers(): void {
     if (this.#downstream?.isClosed === true) this.#downstream = this.#newDownstream();
   }
@@ -140,7 +139,8 @@ export class OpenGeneration {
       heartbeat: () => this.#heartbeat(),
       visibleWriteLevel: () => this.engine.table.writeLevel,
       untilVisible: (lsn, signal) => this.engine.table.visible.reached(lsn, signal),
-      // Also in the moment in which it becomes the primary: see beginTerm.
+      // The stored role is used because it changes before the role state does, and `beginTerm` runs in
+      // between.
       isPrimary: () => directory.identity.role === 'primary',
       onConfirmed: () => {
         acknowledgements.noteChange();
@@ -180,7 +180,7 @@ export class OpenGeneration {
         neededAfterLsn: this.#logNeeds.neededAfterLsn ?? wal.end.lsn,
       };
     }
-    // A replica speaks for the primary only: with its last words, which grow old, or with nobody's.
+    // A replica relays the primary's last heartbeat, however old. Without one, it sends an empty path.
     const last = this.#options.lastHeartbeat();
     return last === undefined || last.path.length === 0
       ? own
@@ -188,7 +188,7 @@ export class OpenGeneration {
   }
 
   /**
-   * What a replica keeps for the others, should it become the primary, is what the primary keeps for them.
+   * Returns how much log must be kept. A replica keeps what the primary keeps, because it may be promoted.
    */
   get #logNeeds(): LogNeeds {
     if (this.#downstream === undefined) return KEEP_ALL;
@@ -198,7 +198,9 @@ export class OpenGeneration {
     };
   }
 
-  /** Sends followers away and finishes the writes that were taken. Reads go on until `engine.close`. */
+  /**
+   * Disconnects the followers and finishes the accepted writes. Reads work until `engine.close` is called.
+   */
   async finish(reason: string): Promise<void> {
     this.dropFollowers(reason);
     this.#downstream = undefined;

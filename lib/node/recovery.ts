@@ -1,4 +1,18 @@
-/** What a start finds in the data directory, and what this node takes up from there. */
+/**
+ * Opens the data directory of a starting node, finishes interrupted changes, and determines the first role.
+ */
+import type { NodeOptions } from './node-options.ts';
+import type { DataDirectory } from '../storage/directory/data-directory.ts';
+import type { Role } from '../cluster/role.ts';
+import type { UpstreamAddress } from '../cluster/replication/upstream-address.ts';
+import type { MemberList } from '../cluster/membership/member-list.ts';
+import type { VoteBook } from '../cluster/failover/vote-book.ts';
+import type { CurrentGeneration } from '../cluster/current-generation.ts';
+import type { Fencing } from '../cluster/failover/fencing.ts';
+import type { EpochChanges } from '../cluster/failover/epoch-changes.ts';
+import type { NodeIdChange } from '../cluster/node-id-change.ts';
+import type { FullDiskPolicy } from '../cluster/full-disk-policy.ts';
+import { storedTerm, termOf } from '../cluster/failover/term.ts';
 import { DAMAGE_REMEDY } from '../storage/damage-remedy.ts';
 import { EpochHistory } from '../protocol/epoch-history.ts';
 import { ShiplogError, messageOf, unreachable } from '../base/errors.ts';
@@ -7,33 +21,45 @@ import { OWN_WRITE_LEVEL } from '../protocol/write-level.ts';
 import { randomId } from '../env/random.ts';
 import type { RoleEvent } from '../cluster/role-machine.ts';
 import { LossMark } from '../storage/directory/loss-mark.ts';
-import type { NodeCore } from './node-core.ts';
 import { findNodeId, findUpstream, findUpstreamOfFirst } from '../cluster/bootstrap/peer-search.ts';
 import { isRestoredWithFollow } from './restored-primary.ts';
-import type { RoleChanges } from '../cluster/failover/role-changes.ts';
 import { type StartPlan, planStart } from './start-plan.ts';
 
+export interface RecoveryOptions {
+  readonly node: NodeOptions;
+  readonly directory: DataDirectory;
+  readonly members: MemberList;
+  readonly book: VoteBook;
+  readonly role: Pick<Role, 'failure' | 'failed'>;
+  readonly generation: Pick<CurrentGeneration, 'engine' | 'open'>;
+  readonly upstreamAddress: UpstreamAddress;
+  readonly fencing: Pick<Fencing, 'saveFence' | 'setRejoinAllowed'>;
+  readonly epochs: Pick<EpochChanges, 'commitEpochBegin' | 'becomePrimary'>;
+  readonly idChange: NodeIdChange;
+  readonly fullDisk: FullDiskPolicy;
+  /** This node had this URL in its previous run, if the URL has changed since. */
+  readonly formerUrl: string | undefined;
+}
+
 export class Recovery {
-  readonly #core: NodeCore;
-  readonly #roleChanges: RoleChanges;
+  readonly #options: RecoveryOptions;
   readonly #lossMark: LossMark;
 
-  constructor(core: NodeCore, roleChanges: RoleChanges) {
-    this.#lossMark = new LossMark(core.options.environment.disk, core.directory.path);
-    this.#core = core;
-    this.#roleChanges = roleChanges;
+  constructor(options: RecoveryOptions) {
+    this.#options = options;
+    this.#lossMark = new LossMark(options.node.environment.disk, options.directory.path);
   }
 
   /**
-   * Opens what is there.
-   * @returns how the node goes on once others can reach it.
+   * Opens the existing data, founds a cluster, or prepares to join one.
+   * @returns the role event to apply once other nodes can reach this one.
    */
   async run(): Promise<RoleEvent> {
     const begin = await this.#begin();
-    // One without data may still turn out to be the node that founds a cluster.
+    // A node without data keeps the loss mark, because it may yet try to found a cluster.
     if (begin !== 'recovered-without-data') {
       await this.#lossMark.clear().catch((error: unknown) =>
-        this.#core.options.logger.warn('a mark that the data directory was gone can not be removed', {
+        this.#options.node.logger.warn('a mark that the data directory was gone can not be removed', {
           reason: messageOf(error),
         }),
       );
@@ -42,11 +68,11 @@ export class Recovery {
   }
 
   async #begin(): Promise<RoleEvent> {
-    const { environment, logger, follow, peers, isNewCluster, advertiseUrl } = this.#core.options;
-    const { identity, current } = this.#core.directory;
+    const { environment, logger, follow, peers, isNewCluster, advertiseUrl } = this.#options.node;
+    const { identity, current } = this.#options.directory;
     const facts = {
       hasData: current !== undefined,
-      isCopy: this.#core.directory.isCopy,
+      isCopy: this.#options.directory.isCopy,
       storedRole: identity.role,
       storedUpstreamUrl: identity.upstreamUrl,
       storedFollow: identity.configuredFollow,
@@ -61,8 +87,8 @@ export class Recovery {
     switch (plan.kind) {
       case 'open-primary': {
         const begin = await this.#openAsPrimary();
-        // A restored primary decides about `follow` when its port is open.
-        if (plan.isFollowIgnored && !isRestoredWithFollow(this.#core)) {
+        // A restored primary evaluates `follow` later, once its port is open.
+        if (plan.isFollowIgnored && !isRestoredWithFollow(this.#options)) {
           logger.warn("this data directory is a primary's: follow in the configuration is ignored");
         }
         return begin;
@@ -70,7 +96,9 @@ export class Recovery {
       case 'open-replica':
         return this.#openAsReplica(plan.upstreamUrl);
       case 'open-seeded':
-        await this.#core.becomeAnother("this data directory is a copy of a primary's, and follow is set");
+        await this.#options.idChange.takeNewId(
+          "this data directory is a copy of a primary's, and follow is set",
+        );
         return this.#openAsReplica(plan.upstreamUrl);
       case 'found':
         return this.#found();
@@ -84,15 +112,16 @@ export class Recovery {
   }
 
   /**
-   * The second half of a join, when the port is open: the address to follow may lead back here. So it does
-   * where one configuration file for all nodes names the first primary. That may have lost its disk since, so
-   * its peers have to say that there is no cluster.
+   * Completes a join once the port is open, and checks whether the upstream's address leads to this node.
+   * That happens on the first primary if all nodes share one configuration file. Because that node may have
+   * lost its disk, it founds a cluster only if its peers report that none exists.
    * @throws ShiplogError `bad-config`, `no-primary`.
    */
   async beginWithoutData(): Promise<RoleEvent> {
-    const { options, directory, nodeId } = this.#core;
-    const { environment, logger, follow, peers, isNewCluster } = options;
-    const upstreamUrl = this.#core.upstreamUrl!;
+    const { node, directory } = this.#options;
+    const { nodeId } = this.#options.directory.identity;
+    const { environment, logger, follow, peers, isNewCluster } = node;
+    const upstreamUrl = this.#options.upstreamAddress.url!;
     if ((await findNodeId(upstreamUrl, environment)) !== nodeId) {
       if (isNewCluster && follow !== undefined) {
         throw new ShiplogError(
@@ -126,16 +155,16 @@ export class Recovery {
       if (joinedUrl !== undefined) return this.#join(joinedUrl, true);
     }
     await directory.setIdentity({ role: null, upstreamUrl: null, configuredFollow: null });
-    this.#core.clearUpstream();
+    this.#options.upstreamAddress.clear();
     return this.#found();
   }
 
   /**
-   * Files that were copied while a node wrote to them are of several moments. Where the times of the files
-   * show that it had stopped, nothing has to be read.
+   * Checks a copied or restored directory, and returns a description of any damage. A copy of a running node
+   * may mix files from different moments. The check is skipped if the files' timestamps show a clean stop.
    */
   async #findCopyDamage(): Promise<string | undefined> {
-    const { options, directory } = this.#core;
+    const { node, directory } = this.#options;
     const {
       current,
       closedTable,
@@ -144,21 +173,21 @@ export class Recovery {
     if (current === undefined) return undefined;
     const { databasePath } = current.generation;
     const isInPlace =
-      !directory.isCopy && [undefined, options.stores.fileMarkOf(databasePath)].includes(tableFile);
-    if (isInPlace || (closedTable !== undefined && options.stores.isAsClosed(databasePath, closedTable))) {
+      !directory.isCopy && [undefined, node.stores.fileMarkOf(databasePath)].includes(tableFile);
+    if (isInPlace || (closedTable !== undefined && node.stores.isAsClosed(databasePath, closedTable))) {
       return undefined;
     }
-    options.logger.info(
+    node.logger.info(
       'this data directory was copied, moved or restored, and its node had not stopped: ' +
         'checking all of it, which takes a while where it is large',
       { path: directory.path },
     );
-    return options.stores.findDamage(options.environment.disk, current);
+    return node.stores.findDamage(node.environment.disk, current);
   }
 
-  /** Some node has the data that this is a bad copy of. */
+  /** Replaces a damaged copy with a snapshot from the upstream, or throws if the node has no upstream. */
   async #replaceCopy(plan: StartPlan, damage: string): Promise<RoleEvent> {
-    const { path } = this.#core.directory;
+    const { path } = this.#options.directory;
     if (plan.kind !== 'open-replica' && plan.kind !== 'open-seeded') {
       throw new ShiplogError(
         'data-directory-invalid',
@@ -167,20 +196,20 @@ export class Recovery {
           'or set follow (--follow URL) to have this node fetch one',
       );
     }
-    await this.#core.becomeAnother(
+    await this.#options.idChange.takeNewId(
       `${path} was copied while a node wrote to it, or is damaged, so this node fetches a snapshot: ` +
         damage,
     );
     return this.#join(plan.upstreamUrl, false);
   }
 
-  /** A new cluster: an empty database, durable before CURRENT names it. */
+  /** Founds a new cluster. The empty database is durable before the file CURRENT names it. */
   async #found(): Promise<RoleEvent> {
-    const { options, directory } = this.#core;
-    if (!options.isNewCluster) await this.#lossMark.refuseEmptyPlace();
-    const clusterId = randomId(options.environment.random);
+    const { node, directory } = this.#options;
+    if (!node.isNewCluster) await this.#lossMark.refuseEmptyPlace();
+    const clusterId = randomId(node.environment.random);
     const generation = await directory.newGeneration();
-    await options.stores.create(generation.databasePath, clusterId);
+    await node.stores.create(generation.databasePath, clusterId);
     await directory.setCurrent({
       generation,
       clusterId,
@@ -188,83 +217,84 @@ export class Recovery {
       history: EpochHistory.EMPTY,
       kept: [],
     });
-    options.logger.info('founded a cluster', { clusterId });
+    node.logger.info('founded a cluster', { clusterId });
     return this.#openAsPrimary();
   }
 
   async #openAsPrimary(): Promise<RoleEvent> {
-    const { options, directory, members, nodeId } = this.#core;
+    const { node, directory, members } = this.#options;
+    const { nodeId } = this.#options.directory.identity;
     if (directory.identity.role === null) await directory.setIdentity({ role: 'primary' });
-    await this.#core.openGeneration();
-    const { wal } = this.#core.engine!;
-    // A crash may have come between the first segment and its first frame: what counts is the log's content.
+    await this.#options.generation.open();
+    const { wal } = this.#options.generation.engine!;
+    // A crash can leave a segment without any frame, so the log's content decides whether an epoch exists.
     if (wal.end.lsn === directory.current!.base.lsn) await this.#openFirstEpoch();
-    const reignEpochId = wal.history.current!.id;
-    const opened = directory.identity.reignEpochId;
-    // Writes taken in an epoch that others have left would be lost.
+    const currentEpochId = wal.history.current!.id;
+    const term = termOf(directory.identity);
+    const opened = term.lastEpochId;
+    // If the log has lost this node's last epoch, new writes would go into an outdated epoch and be lost.
     if (opened !== null && wal.history.find(opened) === undefined) {
       throw new ShiplogError(
         'log-damaged',
         `${wal.directory} lacks epoch ${opened}, which this node opened: ${DAMAGE_REMEDY}`,
       );
     }
-    if (opened !== reignEpochId) {
-      await directory.setIdentity({
-        reignEpochId,
-        reignBeganIn: this.#roleChanges.reignBeganIn ?? undefined,
-      });
+    if (opened !== currentEpochId) {
+      await directory.setIdentity(storedTerm({ ...term, lastEpochId: currentEpochId }));
     }
-    const { formerUrl } = this.#core;
-    await members.add({ nodeId, name: options.name, url: options.advertiseUrl, writeLevel: OWN_WRITE_LEVEL });
-    // Another process may live there with this node's id.
+    const { formerUrl } = this.#options;
+    await members.add({ nodeId, name: node.name, url: node.advertiseUrl, writeLevel: OWN_WRITE_LEVEL });
+    // If this directory is a copy, the original node may still run at the former URL under the same id.
     if (formerUrl !== undefined) await members.keepUrl(formerUrl);
     this.#throwIfFailed();
     return wal.ended === undefined ? 'recovered-as-primary' : 'recovered-handed-over';
   }
 
-  /** The first epoch of a cluster, also of one that begins with a restored snapshot. */
+  /** Opens the first epoch of a cluster that is new or was restored from a snapshot. */
   async #openFirstEpoch(): Promise<void> {
-    const { options, engine, failed } = this.#core;
+    const { node } = this.#options;
+    const { engine } = this.#options.generation;
+    const { failed } = this.#options.role;
     const { wal, table } = engine!;
-    await this.#roleChanges.commitEpochBegin(
+    await this.#options.epochs.commitEpochBegin(
       'first',
-      { number: (wal.history.current?.number ?? 0) + 1, id: randomId(options.environment.random) },
+      { number: (wal.history.current?.number ?? 0) + 1, id: randomId(node.environment.random) },
       0,
     );
-    // From here on every snapshot belongs to an epoch.
+    // Once the table has applied the record, every snapshot belongs to an epoch.
     await Promise.race([table.appliedThrough(wal.end.lsn), failed]);
   }
 
   async #openAsReplica(upstreamUrl: string): Promise<RoleEvent> {
-    const { options, directory, book } = this.#core;
+    const { node, directory, book } = this.#options;
     const { fence, configuredFollow } = directory.identity;
-    // Whoever names another upstream has looked at why it stopped; the handshake judges anew. So it does of
-    // which cluster the upstream is.
+    // The fence of a diverged node is lifted if the operator has changed `follow`, or if the upstream
+    // belonged to another cluster. The handshake then checks the history and the cluster again.
     if (
       fence?.kind === 'diverged' &&
-      (fence.isForeign === true || (options.follow ?? null) !== configuredFollow)
+      (fence.isForeign === true || (node.follow ?? null) !== configuredFollow)
     ) {
-      await this.#core.noteFence(null);
+      await this.#options.fencing.saveFence(null);
     }
-    await this.#core.setUpstream(upstreamUrl, this.#storedFollowsPrimary(upstreamUrl));
-    await this.#core.openGeneration();
+    await this.#options.upstreamAddress.set(upstreamUrl, this.#storedFollowsPrimary(upstreamUrl));
+    await this.#options.generation.open();
     this.#throwIfFailed();
-    this.#core.isRejoinAllowed = book.promises.some(
-      ({ epoch }) => epoch.id === directory.identity.installedUnder,
+    this.#options.fencing.setRejoinAllowed(
+      book.promises.some(({ epoch }) => epoch.id === directory.identity.installedUnder),
     );
     const begin = book.isPromised ? 'recovered-promised' : 'recovered-as-replica';
     const { own } = book;
     if (own === undefined) return begin;
-    // A promotion of this node that a crash interrupted: it is done, or it is given up. Where the old epoch
-    // was ended for it, it may be finished once the others were asked whether they have gone on without it.
-    const { wal } = this.#core.engine!;
+    // A crash interrupted this node's promotion. If the new epoch is in the log, the promotion is completed.
+    // If only the old epoch has ended, failover decides after asking the peers. Otherwise it is abandoned.
+    const { wal } = this.#options.generation.engine!;
     if (wal.history.current?.id === own.epoch.id) {
-      await this.#roleChanges.becomePrimary(own.epoch);
+      await this.#options.epochs.becomePrimary(own.epoch);
       return 'recovered-as-primary';
     }
     if (wal.ended?.nextEpoch.id === own.epoch.id) return begin;
-    // Reads need no room. It follows nobody until the promise is given up: failover tries that every second.
-    return (await this.#core.ifThereIsRoom('give up an interrupted promotion', () =>
+    // On a full disk the node serves reads but does not follow. Failover retries the withdrawal every second.
+    return (await this.#options.fullDisk.trySave('give up an interrupted promotion', () =>
       book.withdraw(own.epoch.id),
     ))
       ? begin
@@ -272,19 +302,21 @@ export class Recovery {
   }
 
   async #join(upstreamUrl: string, followsPrimary: boolean): Promise<RoleEvent> {
-    await this.#core.setUpstream(upstreamUrl, followsPrimary);
+    await this.#options.upstreamAddress.set(upstreamUrl, followsPrimary);
     return 'recovered-without-data';
   }
 
-  /** What is known of the upstream from before; of one that is new to this node, nothing. */
+  /**
+   * Returns the stored `followsPrimary` flag if it belongs to this upstream, and false for a new upstream.
+   */
   #storedFollowsPrimary(upstreamUrl: string): boolean {
-    const { identity } = this.#core.directory;
+    const { identity } = this.#options.directory;
     return identity.upstreamUrl === upstreamUrl && identity.followsPrimary;
   }
 
-  /** What was replayed is applied beside all this, and that may have failed. */
+  /** Throws if the node has failed in the background, where the replayed log is applied to the table. */
   #throwIfFailed(): void {
-    const { failure } = this.#core;
+    const { failure } = this.#options.role;
     if (failure !== undefined) throw failure;
   }
 }

@@ -10,6 +10,13 @@
  * Silence can mean the old primary, which is gone for good, or a restored node that starts later. So the
  * node goes on asking while it is the primary, and the first row still applies then.
  */
+import type { NodeOptions } from './node-options.ts';
+import type { DataDirectory } from '../storage/directory/data-directory.ts';
+import type { Role } from '../cluster/role.ts';
+import type { UpstreamAddress } from '../cluster/replication/upstream-address.ts';
+import type { MemberList } from '../cluster/membership/member-list.ts';
+import type { CurrentGeneration } from '../cluster/current-generation.ts';
+import type { NodeIdChange } from '../cluster/node-id-change.ts';
 import { ShiplogError, isShiplogError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { sleep } from '../env/time/clock.ts';
@@ -17,27 +24,43 @@ import type { Failover } from '../cluster/failover/failover.ts';
 import { isPrimary } from '../cluster/failover/find-clone.ts';
 import type { PeerState } from '../cluster/failover/peer-state.ts';
 import { isEnding } from '../cluster/role-machine.ts';
-import type { NodeCore } from './node-core.ts';
 
-/** True if the node leads the first epoch after a restore, and `follow` names another address. */
-export function isRestoredWithFollow({ options, directory, engine }: NodeCore): boolean {
+export interface RestoredPrimaryOptions {
+  readonly node: NodeOptions;
+  readonly directory: DataDirectory;
+  readonly members: MemberList;
+  readonly role: Role;
+  readonly generation: Pick<CurrentGeneration, 'engine' | 'untilIdle' | 'close'>;
+  readonly upstreamAddress: Pick<UpstreamAddress, 'set'>;
+  readonly idChange: NodeIdChange;
+  readonly failover: Pick<Failover, 'peers' | 'exclusivelySoon'>;
+}
+
+/**
+ * Returns true if the node is the primary of the first epoch after a restore and `follow` names another node.
+ */
+export function isRestoredWithFollow({
+  node,
+  directory,
+  generation,
+}: Pick<RestoredPrimaryOptions, 'node' | 'directory'> & {
+  readonly generation: Pick<CurrentGeneration, 'engine'>;
+}): boolean {
   const { identity, current } = directory;
-  if (options.follow === undefined || options.follow === options.advertiseUrl) return false;
+  if (node.follow === undefined || node.follow === node.advertiseUrl) return false;
   // A promoted replica may also have begun its epoch right after a snapshot, but it has followed before.
   if (identity.role !== 'primary' || identity.configuredFollow !== null) return false;
   if (current === undefined || current.base.lsn === 0) return false;
-  return engine?.history.current?.firstLsn === current.base.lsn + 1;
+  return generation.engine?.history.current?.firstLsn === current.base.lsn + 1;
 }
 
 export class RestoredPrimary {
-  readonly #core: NodeCore;
-  readonly #failover: Failover;
+  readonly #options: RestoredPrimaryOptions;
   readonly #stopping = new AbortController();
-  #watching: Promise<void> = Promise.resolve();
+  #polling: Promise<void> = Promise.resolve();
 
-  constructor(core: NodeCore, failover: Failover) {
-    this.#core = core;
-    this.#failover = failover;
+  constructor(options: RestoredPrimaryOptions) {
+    this.#options = options;
   }
 
   /**
@@ -46,14 +69,14 @@ export class RestoredPrimary {
    * @throws ShiplogError `bad-config` if an operator has to choose between two clusters.
    */
   async yieldAtStart(): Promise<boolean> {
-    if (!isRestoredWithFollow(this.#core)) return false;
+    if (!isRestoredWithFollow(this.#options)) return false;
     const other = await this.#findOtherCluster();
-    if (this.#core.state !== 'starting') return false;
+    if (this.#options.role.state !== 'starting') return false;
     if (other !== undefined && this.#hasSameBackup(other)) {
       await this.#becomeReplica();
       return true;
     }
-    const { logger, follow } = this.#core.options;
+    const { logger, follow } = this.#options.node;
     if (other !== undefined && this.#isUnused) throw this.#unrelatedClusterError();
     logger.warn(
       'this node is the primary of a restored backup: follow in the configuration is ignored ' +
@@ -63,22 +86,22 @@ export class RestoredPrimary {
     return false;
   }
 
-  /** Goes on asking in the background. Does nothing on any other node than a restored primary. */
+  /** Keeps polling the node at `follow` in the background, if this node is a restored primary. */
   start(): void {
-    this.#watching = this.#watch().catch((error: unknown) => {
-      if (!this.#stopping.signal.aborted) this.#core.fail(error);
+    this.#polling = this.#poll().catch((error: unknown) => {
+      if (!this.#stopping.signal.aborted) this.#options.role.fail(error);
     });
   }
 
   async stop(): Promise<void> {
     this.#stopping.abort(new Error('the node is stopping'));
-    await this.#watching;
+    await this.#polling;
   }
 
-  async #watch(): Promise<void> {
-    const { clock } = this.#core.options.environment;
+  async #poll(): Promise<void> {
+    const { clock } = this.#options.node.environment;
     let sightingCount = 0;
-    while (isRestoredWithFollow(this.#core)) {
+    while (isRestoredWithFollow(this.#options)) {
       await sleep(clock, LIMITS.heartbeatIntervalMs, this.#stopping.signal);
       const other = await this.#findOtherCluster();
       if (other === undefined || !this.#isLeading || !this.#hasSameBackup(other)) {
@@ -88,14 +111,15 @@ export class RestoredPrimary {
       sightingCount += 1;
       if (sightingCount < this.#sightingsBeforeYielding(other)) continue;
       const change = { kind: 'other', activity: 'becoming a replica' } as const;
-      await this.#failover.exclusivelySoon(change, () => this.#stepDown()).catch(unlessBusy);
+      await this.#options.failover.exclusivelySoon(change, () => this.#stepDown()).catch(unlessBusy);
     }
   }
 
-  /** The node at `follow`, if it belongs to another cluster that has a primary. */
+  /** Returns the state of the node at `follow` if that node belongs to another cluster that has a primary. */
   async #findOtherCluster(): Promise<PeerState | undefined> {
-    const { options, engine } = this.#core;
-    const [peer] = (await this.#failover.peers.askStates([options.follow!])).values();
+    const { node } = this.#options;
+    const { engine } = this.#options.generation;
+    const [peer] = (await this.#options.failover.peers.askStates([node.follow!])).values();
     if (peer === undefined || peer.clusterId === null) return undefined;
     if (peer.clusterId === engine?.clusterId) return undefined;
     return isPrimary(peer) || peer.isFollowing ? peer : undefined;
@@ -103,19 +127,21 @@ export class RestoredPrimary {
 
   /** A cluster that was restored from this node's backup ends the backup's last epoch at the same point. */
   #hasSameBackup({ history }: PeerState): boolean {
-    const backup = this.#core.directory.current!;
+    const backup = this.#options.directory.current!;
     const lastEpoch = backup.history.current;
     const theirs = lastEpoch === undefined ? undefined : history.find(lastEpoch.id);
     return theirs?.lastLsn === backup.base.lsn && theirs.endChain === backup.base.chain;
   }
 
   get #isLeading(): boolean {
-    return this.#core.state === 'primary' && isRestoredWithFollow(this.#core);
+    return this.#options.role.state === 'primary' && isRestoredWithFollow(this.#options);
   }
 
-  /** True if no replica has joined, and the log holds only the record that opened the epoch. */
+  /** Returns true if no replica has joined and the log holds only the record that opened the epoch. */
   get #isUnused(): boolean {
-    const { engine, directory, members, nodeId } = this.#core;
+    const { directory, members } = this.#options;
+    const { engine } = this.#options.generation;
+    const { nodeId } = this.#options.directory.identity;
     const isAlone = members.all.every((member) => member.nodeId === nodeId);
     return isAlone && engine!.wal.end.lsn === directory.current!.base.lsn + 1;
   }
@@ -125,55 +151,55 @@ export class RestoredPrimary {
    * times: an unused node yields first, and among equals the one with the greater cluster id.
    */
   #sightingsBeforeYielding(other: PeerState): number {
-    const hasGreaterId = this.#core.engine!.clusterId > other.clusterId!;
+    const hasGreaterId = this.#options.generation.engine!.clusterId > other.clusterId!;
     return (this.#isUnused ? 1 : 5) + (hasGreaterId ? 0 : 2);
   }
 
   async #stepDown(): Promise<void> {
     if (!this.#isLeading) return;
     if (!this.#isUnused) throw this.#twoPrimariesError();
-    const { groupCommit } = this.#core.generation!;
-    this.#core.apply('superseded');
-    // A write that is being synced at this moment makes the node a used one.
-    await groupCommit.idle();
+    this.#options.role.apply('superseded');
+    // A write that is still being synced must reach the log before `#becomeReplica` checks that none exists.
+    await this.#options.generation.untilIdle();
     await this.#becomeReplica();
-    if (!isEnding(this.#core.state)) this.#core.apply('reseed');
+    if (!isEnding(this.#options.role.state)) this.#options.role.apply('reseed');
   }
 
-  /** Drops the restored data, all of which the other cluster began with. */
+  /** Drops the restored data. Nothing is lost, because the other cluster began with the same backup. */
   async #becomeReplica(): Promise<void> {
     if (!this.#isUnused) throw this.#twoPrimariesError();
-    const { options, directory, members, nodeId: formerNodeId } = this.#core;
-    const reason = `${options.follow}, which follow names, was restored from the same backup`;
-    await this.#core.closeGeneration(reason);
-    await this.#core.becomeAnother(reason);
-    await this.#core.setUpstream(options.follow!, false);
+    const { node, directory, members } = this.#options;
+    const formerNodeId = directory.identity.nodeId;
+    const reason = `${node.follow}, which follow names, was restored from the same backup`;
+    await this.#options.generation.close(reason);
+    await this.#options.idChange.takeNewId(reason);
+    await this.#options.upstreamAddress.set(node.follow!, false);
     await directory.dropCurrent();
     await members.remove(formerNodeId);
   }
 
   #twoPrimariesError(): ShiplogError {
-    const { options, directory } = this.#core;
+    const { node, directory } = this.#options;
     return new ShiplogError(
       'bad-config',
-      `this node and ${options.follow}, which follow names, were restored from the same backup as two ` +
+      `this node and ${node.follow}, which follow names, were restored from the same backup as two ` +
         `clusters, and this one has writes or replicas of its own. To keep them, start it without follow; ` +
         `shiplog export then saves its keys. To make it a replica, move ${directory.path} aside`,
     );
   }
 
   #unrelatedClusterError(): ShiplogError {
-    const { options, directory } = this.#core;
+    const { node, directory } = this.#options;
     return new ShiplogError(
       'bad-config',
       `${directory.path} holds a restored backup, which makes a new cluster, but follow names ` +
-        `${options.follow}, where another cluster runs. To make this node the primary of the backup, start ` +
+        `${node.follow}, where another cluster runs. To make this node the primary of the backup, start ` +
         `it without follow. To make it a replica of that cluster, start it with an empty data directory`,
     );
   }
 }
 
-/** Another change of role is under way: the next round tries again. */
+/** Ignores the error that another role change is running, because the next poll tries again. */
 function unlessBusy(error: unknown): void {
   if (!isShiplogError(error, 'promotion-under-way')) throw error;
 }

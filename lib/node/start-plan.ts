@@ -1,18 +1,18 @@
-/** What a starting node does, from what its data directory and its configuration say. Pure. */
+/** Decides how a node starts, from its data directory and its configuration. This module is pure. */
 import { ShiplogError } from '../base/errors.ts';
 import type { NodeRole } from '../protocol/status-document.ts';
 
 export interface StartFacts {
   readonly hasData: boolean;
-  /** The directory is a copy of another one. */
+  /** Is true if the data directory is a copy of another node's. */
   readonly isCopy: boolean;
-  /** Role in the data directory. */
+  /** The data directory records this role; it is null before the first start. */
   readonly storedRole: NodeRole | null;
   readonly storedUpstreamUrl: string | null;
-  /** What the configuration said of `follow` when the upstream was chosen. */
+  /** The option `follow` had this value when the stored upstream was chosen. */
   readonly storedFollow: string | null;
   readonly follow: string | undefined;
-  /** What other nodes are told of this one. */
+  /** Other nodes reach this node at this URL. */
   readonly advertiseUrl: string;
   readonly peers: readonly string[];
   readonly isNewCluster: boolean;
@@ -21,19 +21,19 @@ export interface StartFacts {
 export type StartPlan =
   | { readonly kind: 'open-primary'; readonly isFollowIgnored: boolean }
   | { readonly kind: 'open-replica'; readonly upstreamUrl: string }
-  /** A new replica that has its data already. */
+  /** The node becomes a new replica, and uses a copy of a primary's directory as its initial data. */
   | { readonly kind: 'open-seeded'; readonly upstreamUrl: string }
   | { readonly kind: 'join'; readonly upstreamUrl: string }
-  /** `knownUrl`: whom they named before. */
+  /** The node asks its peers for the primary. `knownUrl` is the upstream that an earlier start found. */
   | { readonly kind: 'ask-peers'; readonly peers: readonly string[]; readonly knownUrl?: string }
   | { readonly kind: 'found' };
 
-/** @throws ShiplogError `bad-config` for a replica that nobody tells whom to follow. */
+/** @throws ShiplogError `bad-config` if the directory is a replica's and no upstream is known. */
 export function planStart(facts: StartFacts): StartPlan {
-  // One configuration file for all nodes tells the first primary to follow itself.
+  // If all nodes share one configuration file, `follow` names the first primary on that node too.
   const follow = facts.follow === facts.advertiseUrl ? undefined : facts.follow;
-  // An old file says nothing about a node that was promoted since; whoever has set `follow` for a copy wants
-  // a replica.
+  // An unchanged `follow` may predate this node's promotion. A new `follow` on a copied directory means that
+  // the operator wants a replica.
   if (
     facts.hasData &&
     facts.storedRole === 'primary' &&
@@ -43,11 +43,11 @@ export function planStart(facts: StartFacts): StartPlan {
   ) {
     return { kind: 'open-seeded', upstreamUrl: follow };
   }
-  // Data without a role: a restore or a founding that was interrupted at its very last step.
+  // Data without a stored role comes from a restore, or from a crash in the last step of founding a cluster.
   if (facts.hasData && facts.storedRole !== 'replica') {
     return { kind: 'open-primary', isFollowIgnored: follow !== undefined };
   }
-  // An old file must not lead back to a primary that is gone; a file that was changed since counts.
+  // An unchanged `follow` may name a former primary, so the stored upstream wins. A changed `follow` wins.
   const isUnchanged = facts.storedFollow !== null && facts.storedFollow === facts.follow;
   const upstreamUrl =
     (isUnchanged ? facts.storedUpstreamUrl : undefined) ?? follow ?? facts.storedUpstreamUrl ?? undefined;
@@ -58,7 +58,7 @@ export function planStart(facts: StartFacts): StartPlan {
       "this data directory is a replica's, but nothing says whom to follow: set follow (--follow URL)",
     );
   }
-  // Also where they named somebody before: that one may have moved before the snapshot was there.
+  // The peers are asked even if an upstream is stored, because that node may have moved in the meantime.
   if (facts.follow === undefined && facts.peers.length > 0 && !facts.isNewCluster) {
     return {
       kind: 'ask-peers',
@@ -67,7 +67,7 @@ export function planStart(facts: StartFacts): StartPlan {
     };
   }
   if (upstreamUrl !== undefined) return { kind: 'join', upstreamUrl };
-  // Who that is shows when the port is open: it may be written in another way, too.
+  // `follow` may be this node's own address in any spelling. Recovery checks that once the port is open.
   if (facts.follow !== undefined && !facts.isNewCluster && facts.storedRole === null) {
     return { kind: 'join', upstreamUrl: facts.follow };
   }

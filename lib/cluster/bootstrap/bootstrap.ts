@@ -1,10 +1,10 @@
 /**
- * How a replica gets its first consistent state, or a new one when its position is gone:
+ * Builds a new generation for a replica from a snapshot and from the log that follows it:
  *
- *   snapshot ══▶ generation/store.sqlite        both into a generation that CURRENT does not name yet
+ *   snapshot ══▶ generation/store.sqlite
  *   stream   ══▶ generation/wal, from the snapshot's position on, while the snapshot downloads
  *
- * What was there before stays until the new generation is complete and CURRENT names it.
+ * The old data stays on disk until the new generation is complete and the file CURRENT names it.
  */
 import { EpochHistory, type EpochRef, type LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
@@ -18,27 +18,28 @@ import type { SnapshotDescription } from '../../storage/snapshot/snapshot-header
 import { type FrameSource, Wal } from '../../storage/wal/wal.ts';
 import type { Current, DataDirectory, Generation } from '../../storage/directory/data-directory.ts';
 import type { TaskStatus } from '../../protocol/status-document.ts';
-import type { NodeOptions } from '../../node/node-options.ts';
-import { type SnapshotTrouble, snapshotTroubleOf } from './snapshot-failure.ts';
+import type { ClusterOptions } from '../cluster-options.ts';
+import { type SnapshotFailure, snapshotFailureOf } from './snapshot-failure.ts';
 
 export interface BootstrapOptions {
-  readonly node: NodeOptions;
+  readonly node: ClusterOptions;
   readonly directory: DataDirectory;
-  /** Asked for each attempt: the primary may change meanwhile. */
+  /** Returns the upstream's URL. Each attempt calls it again, because the primary may change. */
   readonly upstreamUrl: () => string;
-  /** What this node holds now, if anything: it is replaced only by a history that contains it. */
+  /** Describes the node's existing data, if any. Only a snapshot that contains this data may replace it. */
   readonly own: OwnData | undefined;
   readonly onHeartbeat: (heartbeat: HeartbeatFrame) => void;
 }
 
-/** What a node holds while its engine is closed for a bootstrap. */
+/** Describes a node's old data while its engine is closed for a bootstrap. */
 export interface OwnData {
   readonly clusterId: string;
   readonly history: EpochHistory;
   readonly end: LogPoint;
   /**
-   * Operations after this LSN are in a salvage file: the new history need not contain them, and the
-   * generation is kept. The end, where all is damaged. Null where it has to contain everything.
+   * The operations after this LSN are in a salvage file, so the snapshot need not contain them, and the old
+   * generation is kept. It equals the end of the log if only the table is damaged. If it is null, the
+   * snapshot must contain the whole log.
    */
   readonly salvagedAfterLsn: number | null;
 }
@@ -51,12 +52,12 @@ export class Bootstrap {
   #download: SnapshotDownload | undefined;
   #stored: StoredStream | undefined;
   #running: Promise<unknown> = Promise.resolve();
-  #trouble: SnapshotTrouble | undefined;
-  readonly #troubleInLog: LogOnce;
+  #failure: SnapshotFailure | undefined;
+  readonly #failureLog: LogOnce;
 
   constructor(options: BootstrapOptions) {
     this.#options = options;
-    this.#troubleInLog = new LogOnce(options.node.logger, 'can not fetch a snapshot; trying again');
+    this.#failureLog = new LogOnce(options.node.logger, 'can not fetch a snapshot; trying again');
   }
 
   get tasks(): readonly TaskStatus[] {
@@ -68,15 +69,14 @@ export class Bootstrap {
     ];
   }
 
-  /** Why no snapshot comes at the moment. */
-  get trouble(): SnapshotTrouble | undefined {
-    return this.#trouble;
+  /** Returns why the snapshot download is currently failing, if it is. */
+  get failure(): SnapshotFailure | undefined {
+    return this.#failure;
   }
 
   /**
-   * Tries until it has a complete generation; undefined when stopped.
-   * @throws ShiplogError for what asking again does not mend: another cluster, a history that lacks what this
-   * node holds.
+   * Retries until a new generation is complete. Resolves with undefined if `stop` is called first.
+   * @throws ShiplogError `other-cluster` or `history-diverged`, which a retry would not resolve.
    */
   run(): Promise<Current | undefined> {
     const running = this.#tryUntilDone();
@@ -88,12 +88,12 @@ export class Bootstrap {
     const { environment } = this.#options.node;
     while (!this.#stopping.signal.aborted) {
       try {
-        return await this.#once();
+        return await this.#attempt();
       } catch (error) {
         if (this.#stopping.signal.aborted) return undefined;
         if (isShiplogError(error, 'other-cluster') || isShiplogError(error, 'history-diverged')) throw error;
-        // A download that gave up has told why at each of its attempts.
-        if (!isShiplogError(error, 'timeout')) this.#noteTrouble(messageOf(error), error);
+        // A download that timed out has already reported the reason for each of its attempts.
+        if (!isShiplogError(error, 'timeout')) this.#noteFailure(messageOf(error), error);
         await sleep(
           environment.clock,
           RETRY_MS * (0.5 + environment.random.uniform()),
@@ -104,12 +104,12 @@ export class Bootstrap {
     return undefined;
   }
 
-  #noteTrouble(reason: string | undefined, cause: unknown): void {
-    this.#trouble = reason === undefined ? undefined : snapshotTroubleOf(reason, cause);
-    if (reason !== undefined) this.#troubleInLog.note(reason, { upstream: this.#options.upstreamUrl() });
+  #noteFailure(reason: string | undefined, cause: unknown): void {
+    this.#failure = reason === undefined ? undefined : snapshotFailureOf(reason, cause);
+    if (reason !== undefined) this.#failureLog.note(reason, { upstream: this.#options.upstreamUrl() });
   }
 
-  async #once(): Promise<Current> {
+  async #attempt(): Promise<Current> {
     const { directory, node } = this.#options;
     const { environment, logger } = node;
     const upstreamUrl = this.#options.upstreamUrl();
@@ -119,7 +119,7 @@ export class Bootstrap {
     const { own } = this.#options;
     this.#download = new SnapshotDownload({
       baseUrl: upstreamUrl,
-      // What a node shares with the primary it does not give away for less: see #refuseForeign.
+      // The snapshot must reach at least the fork, or this node would lose operations that are still valid.
       ...(own?.salvagedAfterLsn != null && {
         min: formatPosition(own.history.positionOf(own.salvagedAfterLsn)),
       }),
@@ -127,7 +127,7 @@ export class Bootstrap {
       ...environment,
       logger,
       signal,
-      onStalled: (reason, refusal) => this.#noteTrouble(reason, refusal),
+      onStalled: (reason, refusal) => this.#noteFailure(reason, refusal),
       onBegin: async (description) => {
         this.#refuseOtherCluster(description.clusterId, upstreamUrl);
         this.#refuseOlder(description, description.epoch, upstreamUrl);
@@ -147,7 +147,7 @@ export class Bootstrap {
       this.#refuseForeign(applied, upstreamUrl);
       await this.#stored?.end();
       this.#stored = undefined;
-      // Whoever takes a snapshot that nothing follows into use has to take another one at once.
+      // If the stream after the snapshot has failed, installing the snapshot would force another bootstrap.
       attempt.signal.throwIfAborted();
       return {
         generation,
@@ -172,7 +172,9 @@ export class Bootstrap {
     }
   }
 
-  /** Asked by the head of the answer already, before any of it takes room on the disk. */
+  /**
+   * Throws if the snapshot is from another cluster. The response headers suffice, so no disk space is wasted.
+   */
   #refuseOtherCluster(clusterId: string, upstreamUrl: string): void {
     const { own } = this.#options;
     if (own === undefined || own.clusterId === clusterId) return;
@@ -182,7 +184,10 @@ export class Bootstrap {
     );
   }
 
-  /** A node never lets an empty, older or foreign history overwrite its data. */
+  /**
+   * Throws unless the snapshot contains this node's data: an empty, older or foreign history must not replace
+   * it.
+   */
   #refuseForeign(
     snapshot: { readonly clusterId: string; readonly lsn: number; readonly history: EpochHistory },
     upstreamUrl: string,
@@ -206,8 +211,8 @@ export class Bootstrap {
   }
 
   /**
-   * A file that was made before the fork, which is handed out for a while: the next one is newer. Where
-   * nothing was set aside, an older snapshot may mean that the upstream has lost something.
+   * Throws a retryable error for a cached snapshot from before the fork, because a later one will be recent
+   * enough. If nothing was set aside, an older snapshot may instead mean that the upstream has lost data.
    */
   #refuseOlder({ lsn }: { readonly lsn: number }, last: EpochRef | undefined, upstreamUrl: string): void {
     const { own } = this.#options;
@@ -241,7 +246,7 @@ interface StoredStreamOptions extends Omit<BootstrapOptions, 'upstreamUrl'> {
   readonly generation: Generation;
 }
 
-/** The stream from a snapshot's position on, in a bare log: nothing can be read from it yet. */
+/** Stores the log that follows a snapshot while the snapshot downloads. No table applies this log yet. */
 class StoredStream {
   readonly #wal: Wal;
   readonly #receiver: LogReceiver;
@@ -259,7 +264,7 @@ class StoredStream {
     const { node, upstreamUrl, directory, generation } = options;
     const { environment, logger, metrics } = node;
     const { disk } = environment;
-    // A new file is a new position: what was stored for another one does not continue it.
+    // A restarted download may have another position, so the log of the previous attempt is deleted.
     await disk.remove(generation.walDirectory);
     await disk.makeDirectory(generation.walDirectory);
     await disk.syncDirectory(generation.directory);
@@ -273,7 +278,7 @@ class StoredStream {
       directory: generation.walDirectory,
       clusterId: description.clusterId,
       base,
-      // Earlier epochs are in the snapshot; to judge what follows, the last one is enough.
+      // The last epoch is enough to validate the following frames; the snapshot holds the earlier ones.
       applied: {
         ...base,
         history: new EpochHistory([
@@ -309,8 +314,8 @@ class StoredStream {
       advertiseUrl: node.advertiseUrl,
       onMembers: () => {},
       onHeartbeat: options.onHeartbeat,
-      // It says something about the snapshot, whose upstream has changed since, and nothing about what this
-      // node holds.
+      // A refusal here means that the upstream has changed since the snapshot. It says nothing about this
+      // node's own data, so it becomes a retryable error.
       onRefused: (error) =>
         onFailed(
           new ShiplogError('not-ready', `${upstreamUrl} refused to continue its snapshot: ${error.message}`, {

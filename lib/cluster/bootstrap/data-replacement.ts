@@ -1,82 +1,106 @@
 /**
- * How a node comes by other data than its log has led to: a snapshot of the primary, because it has none yet,
- * because its position is gone, or because what it holds is in no surviving history, or damaged. What it held
- * is set aside first.
+ * Replaces a node's data with a snapshot from its upstream. A node needs this if it has no data, if the
+ * upstream has deleted the log that it needs, if its log has forked from the primary's, or if its data is
+ * damaged. Operations that the primary lacks are first written to a salvage file.
  */
-import type { EpochRef } from '../../protocol/epoch-history.ts';
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
+import type { EpochRef } from '../../protocol/epoch-history.ts';
+import type { Current, DataDirectory } from '../../storage/directory/data-directory.ts';
+import type { Engine } from '../../storage/engine.ts';
+import type { ClusterOptions } from '../cluster-options.ts';
+import type { CurrentGeneration } from '../current-generation.ts';
+import type { Fencing } from '../failover/fencing.ts';
+import { fulfilVotes } from '../failover/fulfil-votes.ts';
+import type { VoteBook } from '../failover/vote-book.ts';
+import type { FullDiskPolicy } from '../full-disk-policy.ts';
+import type { UpstreamAddress } from '../replication/upstream-address.ts';
+import type { UpstreamLink } from '../replication/upstream-link.ts';
+import { isEnding } from '../role-machine.ts';
+import type { Role } from '../role.ts';
 import { salvageNames } from '../salvage/salvage-directory.ts';
 import { writeSalvage } from '../salvage/salvage-writer.ts';
-import { isEnding } from '../role-machine.ts';
 import { Bootstrap, type OwnData } from './bootstrap.ts';
-import type { Current } from '../../storage/directory/data-directory.ts';
-import type { Engine } from '../../storage/engine.ts';
-import type { TaskStatus } from '../../protocol/status-document.ts';
-import type { NodeCore } from '../../node/node-core.ts';
-import type { SnapshotTrouble } from './snapshot-failure.ts';
+import type { SnapshotFailure } from './snapshot-failure.ts';
+
+export interface DataReplacementOptions {
+  readonly node: ClusterOptions;
+  readonly directory: DataDirectory;
+  readonly book: VoteBook;
+  readonly role: Role;
+  readonly generation: Pick<CurrentGeneration, 'engine' | 'open' | 'close'>;
+  readonly upstream: Pick<UpstreamLink, 'stop' | 'isFollowingPrimary'>;
+  readonly upstreamAddress: UpstreamAddress;
+  readonly fencing: Pick<Fencing, 'diverge' | 'saveFence' | 'setRejoinAllowed'>;
+  readonly fullDisk: FullDiskPolicy;
+}
 
 export class DataReplacement {
-  readonly #core: NodeCore;
+  readonly #options: DataReplacementOptions;
   #bootstrap: Bootstrap | undefined;
-  /** Settles, never rejects, when the replacement that is under way has come to its end. */
+  /** Resolves when the current replacement has ended. It never rejects. */
   #running: Promise<void> = Promise.resolve();
   #own: OwnData | undefined;
   #salvage: readonly string[] = [];
 
-  constructor(core: NodeCore) {
-    this.#core = core;
+  constructor(options: DataReplacementOptions) {
+    this.#options = options;
   }
 
-  /** What this node holds, while that is being replaced. */
+  /** Describes the node's old data while a replacement is running. */
   get own(): OwnData | undefined {
     return this.#own;
   }
 
-  get tasks(): readonly TaskStatus[] {
+  get tasks(): Bootstrap['tasks'] {
     return this.#bootstrap?.tasks ?? [];
   }
 
-  /** Why no snapshot comes at the moment. */
-  get trouble(): SnapshotTrouble | undefined {
-    return this.#bootstrap?.trouble;
+  /** Returns why the snapshot download is currently failing, if it is. */
+  get snapshotFailure(): SnapshotFailure | undefined {
+    return this.#bootstrap?.failure;
   }
 
-  /** Names of salvage files that wait for somebody to decide, as of the last look. */
+  /** Returns the names of the salvage files that await an operator, as of the last call of `listSalvage`. */
   get salvage(): readonly string[] {
     return this.#salvage;
   }
 
   async listSalvage(): Promise<void> {
-    this.#salvage = await salvageNames(this.#core.options.environment.disk, this.#core.directory.path);
+    const { node, directory } = this.#options;
+    this.#salvage = await salvageNames(node.environment.disk, directory.path);
   }
 
-  // ——— what is not to stay ———
+  // ——— giving up the old data ———
 
-  /** See `FailoverHost.setAside`. */
+  /**
+   * Writes the operations after `forkLsn` to a salvage file, then replaces the data with a snapshot from
+   * `url`.
+   * @param openedEpoch is the epoch with which the surviving history continues after the fork, if known.
+   */
   async setAside(forkLsn: number, url: string, openedEpoch: EpochRef | undefined): Promise<void> {
-    await this.#core.upstream.stop();
+    await this.#options.upstream.stop();
     await this.#writeSalvage(forkLsn, openedEpoch);
     await this.#reseed(url, forkLsn);
   }
 
   async #writeSalvage(forkLsn: number, openedEpoch: EpochRef | undefined): Promise<void> {
-    const { options, directory, nodeId } = this.#core;
-    const engine = this.#core.engine!;
+    const { node, directory, generation } = this.#options;
+    const engine = generation.engine!;
     const reason = directory.identity.fence?.reason;
     const name = await writeSalvage({
-      disk: options.environment.disk,
+      disk: node.environment.disk,
       dataDirectory: directory.path,
       wal: engine.wal,
       store: engine.store,
       clusterId: engine.clusterId,
-      nodeId,
+      nodeId: directory.identity.nodeId,
       forkLsn,
       ...(openedEpoch !== undefined && { openedEpoch: { number: openedEpoch.number, id: openedEpoch.id } }),
       ...(reason !== undefined && { reason }),
       generation: directory.current!.generation.name,
-      writtenAtMs: options.environment.clock.wallMs(),
+      writtenAtMs: node.environment.clock.wallMs(),
     });
-    options.logger.warn('operations that are in no surviving history were set aside', {
+    node.logger.warn('operations that are in no surviving history were set aside', {
       file: `salvage/${name}`,
       afterLsn: forkLsn,
       throughLsn: engine.wal.end.lsn,
@@ -84,138 +108,150 @@ export class DataReplacement {
     await this.listSalvage();
   }
 
-  /** See `FailoverHost.replaceDamaged`. */
+  /**
+   * Replaces the data with a snapshot from `url`, whose log has different content after `forkLsn` in the same
+   * epochs. This node's operations after `forkLsn` go into a salvage file.
+   */
   async replaceDamaged(
     url: string,
     forkLsn: number,
-    beforeLeaving: () => Promise<void> = () => Promise.resolve(),
+    beforeReseed: () => Promise<void> = () => Promise.resolve(),
   ): Promise<void> {
-    const { options, directory } = this.#core;
-    const engine = this.#core.engine!;
+    const { node, directory, role, generation } = this.#options;
+    const engine = generation.engine!;
     const { end } = engine.wal;
-    options.logger.warn(
+    node.logger.warn(
       "this node's content differs from the primary's: it fetches the primary's data, " +
         'and keeps its old data aside',
       { generation: directory.current!.generation.name, url },
     );
     if (forkLsn < end.lsn) await this.#writeSalvage(forkLsn, undefined);
-    // From here on nobody may hear of the rest: it is in the primary's own epoch, and the primary would
-    // believe that it has lost it.
+    // From now on this node reports that its log ends at the fork. The later operations belong to the
+    // primary's own epoch, so a primary that learned of them would conclude that it had lost data.
     this.#own = { ...ownDataOf(engine, forkLsn), end: { lsn: forkLsn, chain: end.chain } };
     try {
-      await beforeLeaving();
+      await beforeReseed();
       await this.#reseed(url, forkLsn);
     } finally {
-      if (this.#core.state !== 'bootstrapping') this.#own = undefined;
+      if (role.state !== 'bootstrapping') this.#own = undefined;
     }
   }
 
   async #reseed(url: string, salvagedAfterLsn: number): Promise<void> {
-    const engine = this.#core.engine!;
-    await this.#core.setUpstream(url, true);
-    if (this.#core.state !== 'fenced') return;
+    const { role, generation, upstreamAddress } = this.#options;
+    const engine = generation.engine!;
+    await upstreamAddress.set(url, true);
+    if (role.state !== 'fenced') return;
     this.#own ??= ownDataOf(engine, salvagedAfterLsn);
-    this.#core.apply('reseed');
+    role.apply('reseed');
   }
 
   /**
-   * As for a damaged log: all that this node holds is in the primary's history, and the generation is kept.
+   * Replaces a replica's damaged table with a snapshot, and keeps the old generation on disk. No salvage file
+   * is needed, because the primary has all operations of this replica's log.
    */
   async replaceTable(): Promise<void> {
-    const { options, directory } = this.#core;
-    // Until the snapshot is there this node answers nothing, and can't be promoted.
-    if (!this.#core.upstream.isFollowingPrimary) {
+    const { node, directory, role, generation, upstream } = this.#options;
+    // Until the snapshot arrives, this node can neither serve reads nor be promoted, so the primary must be
+    // up.
+    if (!upstream.isFollowingPrimary) {
       throw new ShiplogError(
         'no-primary',
         'this node has no connection to the primary, so it keeps its own data; ' +
           'try again when the primary is back',
       );
     }
-    await this.#core.upstream.stop();
-    // Whatever has happened meanwhile begins a stream of its own.
-    if (this.#core.state !== 'following') {
-      throw new ShiplogError('bad-request', `this node is ${this.#core.state} by now`);
+    await upstream.stop();
+    // If the state changed during the await, the stream can stay closed: a return to `following` reopens it.
+    if (role.state !== 'following') {
+      throw new ShiplogError('bad-request', `this node is ${role.state} by now`);
     }
-    const engine = this.#core.engine!;
-    options.logger.warn(
+    const engine = generation.engine!;
+    node.logger.warn(
       "this node's table is damaged: it fetches the primary's data, and keeps its old data aside",
       { generation: directory.current!.generation.name },
     );
     this.#own = ownDataOf(engine, engine.wal.end.lsn);
-    this.#core.apply('reseed');
+    role.apply('reseed');
   }
 
-  // ——— the snapshot ———
+  // ——— installing the snapshot ———
 
+  /** Starts the bootstrap in the background. The role machine calls this on entering `bootstrapping`. */
   begin(): void {
-    this.#running = this.#run().catch((error: unknown) => this.#failed(error));
+    this.#running = this.#run().catch((error: unknown) => this.#handleFailure(error));
   }
 
-  /** Fetches a snapshot, stores the stream beside it, and begins anew from both. */
+  /** Closes the old generation, builds a new one from a snapshot and the log after it, and opens that one. */
   async #run(): Promise<void> {
-    const { options, directory, book, engine } = this.#core;
+    const { node, directory, book, role, generation, upstream, upstreamAddress, fencing, fullDisk } =
+      this.#options;
+    const { engine } = generation;
     const own =
       this.#own ?? (engine === undefined ? unopenedData(directory.current) : ownDataOf(engine, null));
     this.#own = own;
-    await this.#core.upstream.stop();
-    await this.#core.closeGeneration('this node fetches a snapshot');
-    if (this.#isOver) return;
+    await upstream.stop();
+    await generation.close('this node fetches a snapshot');
+    if (this.#isCancelled) return;
     this.#bootstrap = new Bootstrap({
-      node: options,
+      node,
       directory,
-      upstreamUrl: () => this.#core.upstreamUrl!,
+      upstreamUrl: () => upstreamAddress.url!,
       own,
-      onHeartbeat: (heartbeat) => this.#core.noteUpstream(heartbeat),
+      onHeartbeat: (heartbeat) => upstreamAddress.noteHeartbeat(heartbeat),
     });
     const current = await this.#bootstrap.run().finally(() => (this.#bootstrap = undefined));
-    if (current === undefined || this.#isOver) return;
-    await this.#core.whenThereIsRoom('take the snapshot into use', async () => {
-      if (!this.#isOver) await directory.setCurrent(current);
+    if (current === undefined || this.#isCancelled) return;
+    await fullDisk.saveWithRetry('take the snapshot into use', async () => {
+      if (!this.#isCancelled) await directory.setCurrent(current);
     });
-    if (this.#isOver) return;
-    await this.#core.noteFence(null);
+    if (this.#isCancelled) return;
+    await fencing.saveFence(null);
     await this.#open();
-    // The data is in use by now, and can be read. A promise that stays is struck out when there is room.
-    await this.#core.ifThereIsRoom('note what became of a promise', async () => {
-      await this.#core.fulfilPromises();
+    // The new data is readable, so a full disk must not block here. A fulfilled vote can be removed later.
+    await fullDisk.trySave('note what became of a promise', async () => {
+      await fulfilVotes(book, generation.engine);
       if (book.isPromised) await directory.setIdentity({ installedUnder: book.promise!.epoch.id });
     });
-    // What it promised from the position that it had before, and has now, may be more than the new primary
-    // got: nobody ever counted on that here, so it may be set aside.
-    this.#core.isRejoinAllowed = book.isPromised;
-    if (this.#isOver) return;
-    // Promised meanwhile: from then on it confirms nothing, also of the history that it has now.
-    this.#core.apply(book.isPromised ? 'snapshot-installed-promised' : 'snapshot-installed');
+    // If this node voted during the bootstrap, it reported its old position, and the snapshot may hold
+    // operations that the new primary lacks. No acknowledgement relied on this node's copy of them, so the
+    // node may set them aside.
+    fencing.setRejoinAllowed(book.isPromised);
+    if (this.#isCancelled) return;
+    // A node that has voted must not confirm any operation, so it does not begin to follow.
+    role.apply(book.isPromised ? 'snapshot-installed-promised' : 'snapshot-installed');
   }
 
-  /** It has become something else meanwhile: fenced, or stopping. */
-  get #isOver(): boolean {
-    return this.#core.state !== 'bootstrapping';
+  /** Returns true if the node has left the state `bootstrapping`, for example because it is stopping. */
+  get #isCancelled(): boolean {
+    return this.#options.role.state !== 'bootstrapping';
   }
 
   async #open(): Promise<void> {
-    await this.#core.openGeneration();
+    await this.#options.generation.open();
     this.#own = undefined;
   }
 
   /**
-   * With what belongs to another history nothing is replaced: the node opens what it had, and waits for an
-   * operator.
+   * Reopens the old data and waits for an operator if the snapshot belongs to another history or cluster. Any
+   * other error fails the node.
    */
-  async #failed(error: unknown): Promise<void> {
+  async #handleFailure(error: unknown): Promise<void> {
+    const { directory, fencing } = this.#options;
     const isForeign = isShiplogError(error, 'history-diverged') || isShiplogError(error, 'other-cluster');
-    if (!isForeign || this.#isOver) return this.#failUnlessStopping(error);
+    if (!isForeign || this.#isCancelled) return this.#failUnlessStopping(error);
     try {
-      if (this.#core.directory.current !== undefined) await this.#open();
-      await this.#core.diverge(error.message, error.code);
+      if (directory.current !== undefined) await this.#open();
+      await fencing.diverge(error.message, error.code);
     } catch (cause) {
       this.#failUnlessStopping(cause);
     }
   }
 
-  /** A stop interrupts the opening of a generation: the next start does that again. */
+  /** Ignores the error with which a stop interrupts the opening of a generation. The next start opens it. */
   #failUnlessStopping(error: unknown): void {
-    if (!isEnding(this.#core.state) || !isShiplogError(error, 'stopping')) this.#core.fail(error);
+    const { role } = this.#options;
+    if (!isEnding(role.state) || !isShiplogError(error, 'stopping')) role.fail(error);
   }
 
   async stop(): Promise<void> {
@@ -224,7 +260,7 @@ export class DataReplacement {
   }
 }
 
-/** Nobody can tell what a bad copy holds, but for the cluster and the position that it began with. */
+/** Describes a damaged copy that was never opened. Only its cluster and its starting position are known. */
 function unopenedData(current: Current | undefined): OwnData | undefined {
   return (
     current && {

@@ -1,4 +1,5 @@
 /** Asks peers for the cluster that a node without data can join. */
+import * as v from 'valibot';
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { errorFromProblem } from '../../protocol/problem.ts';
@@ -8,11 +9,19 @@ import { type Logger, SILENT_LOGGER } from '../../env/observe/logger.ts';
 
 const ANSWER_TIMEOUT_MS = 3_000;
 
+/** Reads the fields of a peer's status that the search needs. A missing or invalid field counts as null. */
+const PEER_STATUS = v.object({
+  nodeId: v.fallback(v.nullable(v.string()), null),
+  clusterId: v.fallback(v.nullable(v.string()), null),
+  role: v.fallback(v.nullable(v.string()), null),
+  members: v.fallback(v.nullable(v.array(v.unknown())), null),
+  upstream: v.fallback(v.nullable(v.object({ url: v.string() })), null),
+});
+
 /**
- * URL to follow: the primary where one of the peers is it or knows it, else a peer, else `knownUrl`, which is
- * asked like them.
- * @throws ShiplogError `no-primary` where no peer belongs to a cluster: an unmounted disk must not
- * found a second one.
+ * Returns the URL to follow: the primary if a peer is the primary or follows it, otherwise any member of a
+ * cluster, otherwise `knownUrl`. The node at `knownUrl` is asked like a peer.
+ * @throws ShiplogError `no-primary` if none is found: a node with an unmounted disk must not found a cluster.
  */
 export async function findUpstream(
   peers: readonly string[],
@@ -31,9 +40,9 @@ export async function findUpstream(
 }
 
 /**
- * The same for the node that all others wait for. Undefined where each of them says that it belongs to no
- * cluster: then there is none.
- * @throws ShiplogError `no-primary` where one of them does not say.
+ * Finds the upstream for the node that is configured as the first primary. Returns undefined if every peer
+ * reports that it has never belonged to a cluster, so that this node may found one.
+ * @throws ShiplogError `no-primary` if there is no upstream and any peer fails to report that.
  */
 export async function findUpstreamOfFirst(
   peers: readonly string[],
@@ -52,8 +61,8 @@ export async function findUpstreamOfFirst(
 }
 
 /**
- * Who answers there; undefined where nobody does: whoever needs an answer asks again, and says why there is
- * none.
+ * Returns the id of the node at `url`, or undefined if it does not answer. A failure is not logged, because
+ * the bootstrap retries and reports it.
  */
 export async function findNodeId(
   url: string,
@@ -63,17 +72,17 @@ export async function findNodeId(
 }
 
 async function upstreamAmong(
-  said: readonly PeerAnswer[],
+  all: readonly PeerAnswer[],
   env: SearchEnvironment,
 ): Promise<string | undefined> {
-  const answers = said.filter(({ isMember }) => isMember);
+  const answers = all.filter(({ isMember }) => isMember);
   const primary = answers.find(({ isPrimary }) => isPrimary);
   if (primary !== undefined) return primary.url;
-  // A replica's word may be old: its upstream may be gone, or be the very node that asks.
-  const told = [
+  // A replica's upstream may be gone, or may be this very node, so each upstream is asked directly.
+  const upstreamUrls = [
     ...new Set(answers.flatMap(({ upstreamUrl }) => (upstreamUrl === null ? [] : [upstreamUrl]))),
   ];
-  const upstreams = (await askPeers(told, env)).filter(({ isMember }) => isMember);
+  const upstreams = (await askPeers(upstreamUrls, env)).filter(({ isMember }) => isMember);
   return (upstreams.find(({ isPrimary }) => isPrimary) ?? upstreams[0] ?? answers[0])?.url;
 }
 
@@ -85,14 +94,14 @@ interface SearchEnvironment {
 
 interface PeerAnswer {
   readonly url: string;
-  /** Undefined where it did not answer. */
+  /** The id is undefined if the peer did not answer. */
   readonly nodeId: string | undefined;
-  /** Does it belong to a cluster? */
+  /** Is true if the peer belongs to a cluster. */
   readonly isMember: boolean;
-  /** It never did. */
+  /** Is true if the peer has never belonged to a cluster. */
   readonly isNew: boolean;
   readonly isPrimary: boolean;
-  /** Null on a primary. */
+  /** The upstream's URL is null if the peer is a primary. */
   readonly upstreamUrl: string | null;
 }
 
@@ -115,19 +124,20 @@ async function askPeer(url: string, env: SearchEnvironment): Promise<PeerAnswer>
     });
     const body = await readBody(response.body, LIMITS.controlPayloadBytesMax);
     if (response.status !== 200) throw errorFromProblem(response.status, body);
-    const status = JSON.parse(body.toString('utf8')) as Record<string, unknown>;
-    const { nodeId, clusterId, members } = status;
-    const isMember = typeof clusterId === 'string';
-    const upstream = status['upstream'] as { url?: unknown } | null | undefined;
-    const isPrimary = status['role'] === 'primary';
+    const { nodeId, clusterId, role, members, upstream } = v.parse(
+      PEER_STATUS,
+      JSON.parse(body.toString('utf8')),
+    );
+    const isMember = clusterId !== null;
+    const isPrimary = role === 'primary';
     return {
       url,
-      nodeId: typeof nodeId === 'string' ? nodeId : undefined,
+      nodeId: nodeId ?? undefined,
       isMember,
-      // While it replaces its data, it knows the members all the same.
-      isNew: !isMember && Array.isArray(members) && members.length === 0,
+      // A member reports no cluster id while it replaces its data, but it still lists the members.
+      isNew: !isMember && members?.length === 0,
       isPrimary,
-      upstreamUrl: isPrimary || typeof upstream?.url !== 'string' ? null : upstream.url,
+      upstreamUrl: isPrimary ? null : (upstream?.url ?? null),
     };
   } catch (error) {
     env.logger.warn('a peer can not be asked', { peer: url, reason: messageOf(error) });

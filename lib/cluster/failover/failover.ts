@@ -1,6 +1,6 @@
 /**
  * The node's part in changes of the primary: answers other nodes, watches them, and decides whom to
- * follow. Decisions rest on histories (judge-peer); acts are the host's. One change at a time: while
+ * follow. Decisions rest on histories (judge-peer); `FailoverParts` execute them. One change at a time: while
  * one runs, requests for another are refused.
  *
  *   /peer/state     both sides learn each other's history; a later epoch fences, a primary is followed
@@ -10,6 +10,11 @@
  *
  * Every second the members are asked who have no live stream to us, or all where we follow nobody.
  */
+import type { NodeFacts } from './node-facts.ts';
+import type { FenceKind, Fencing } from './fencing.ts';
+import type { Following } from './following.ts';
+import type { EpochChanges } from './epoch-changes.ts';
+import type { DataReplacement } from '../bootstrap/data-replacement.ts';
 import { type Epoch, type EpochRef, isEpochRef, isWithinReach } from '../../protocol/epoch-history.ts';
 import { type ErrorCode, ShiplogError, isDiskFull } from '../../base/errors.ts';
 import { isId } from '../../base/id.ts';
@@ -20,11 +25,10 @@ import type { TransportRequest, TransportResponse } from '../../env/network/tran
 import { LogOnce } from '../../env/observe/log-once.ts';
 import { commitsWrites } from '../role-machine.ts';
 import { ChangeLock, type RoleChange } from './change-lock.ts';
-import type { FailoverHost, FenceKind } from './failover-host.ts';
 import { isPrimary, isClone, mayGiveWay } from './find-clone.ts';
 import { judgePeer, sharedWith } from './judge-peer.ts';
 import { peerAnswer, readPeerCall } from './peer-calls.ts';
-import { PeerQuestions } from './peer-questions.ts';
+import { PeerQuestions, type PeerQuestionsParts } from './peer-questions.ts';
 import {
   type PeerState,
   encodePeerState,
@@ -45,9 +49,21 @@ const TOLD_MAX = 32;
 /** Promises whose targets have not said what became of them. */
 const PROMISES_MAX = 64;
 
+export interface FailoverParts extends PeerQuestionsParts {
+  readonly fencing: Pick<Fencing, 'fence' | 'untilIdle' | 'diverge' | 'isRejoinAllowed'>;
+  readonly following: Following;
+  readonly epochs: Pick<EpochChanges, 'endEpoch' | 'openEpoch'>;
+  readonly replacement: Pick<DataReplacement, 'setAside'>;
+  /** Removes a node that will never return from the member list. */
+  readonly dropMember: (nodeId: string) => Promise<void>;
+  /** Is called before each periodic round, about once a second. */
+  readonly onTick: () => void;
+}
+
 export class Failover {
   readonly peers: PeerQuestions;
-  readonly #host: FailoverHost;
+  readonly #parts: FailoverParts;
+  readonly #facts: NodeFacts;
   readonly #book: VoteBook;
   /** What others told since the last round, by node id. */
   readonly #told = new Map<string, PeerState>();
@@ -65,16 +81,17 @@ export class Failover {
   readonly #addressTrouble: LogOnce;
   /** A primary that lives under this node's id, and to which it may have to give way. */
   #clone: PeerState | undefined;
-  #reign: { readonly epochId: string | null; readonly lsn: number } | undefined;
+  #term: { readonly epochId: string | null; readonly lsn: number } | undefined;
 
-  constructor(host: FailoverHost, book: VoteBook) {
-    this.#host = host;
-    this.#book = book;
-    this.#lock = new ChangeLock(host.environment.clock, (holder) => this.busyWith(holder));
-    this.peers = new PeerQuestions(host, book);
+  constructor(parts: FailoverParts) {
+    this.#parts = parts;
+    this.#facts = parts.facts;
+    this.#book = parts.book;
+    this.#lock = new ChangeLock(parts.environment.clock, (holder) => this.busyWith(holder));
+    this.peers = new PeerQuestions(parts);
     this.peers.onOwnId = (answer) => this.#noteOwnId(answer);
-    this.#trouble = new LogOnce(host.logger, 'the change of role did not succeed; trying again');
-    this.#addressTrouble = new LogOnce(host.logger, 'the primary is out of reach');
+    this.#trouble = new LogOnce(parts.logger, 'the change of role did not succeed; trying again');
+    this.#addressTrouble = new LogOnce(parts.logger, 'the primary is out of reach');
   }
 
   get book(): VoteBook {
@@ -100,12 +117,12 @@ export class Failover {
   }
 
   #schedule(): void {
-    const { clock, random } = this.#host.environment;
+    const { clock, random } = this.#parts.environment;
     // Jittered, so that nodes that lost the same primary don't ask in step.
     const intervalMs =
-      this.#host.state === 'handed-over' ? HANDED_OVER_INTERVAL_MS : LIMITS.heartbeatIntervalMs;
+      this.#facts.state === 'handed-over' ? HANDED_OVER_INTERVAL_MS : LIMITS.heartbeatIntervalMs;
     this.#timer = clock.setTimer(intervalMs * (0.75 + random.uniform() / 2), () => {
-      this.#host.saveAgain();
+      this.#parts.onTick();
       this.wake();
       if (!this.#isStopped) this.#schedule();
     });
@@ -138,7 +155,7 @@ export class Failover {
     // target, still on their way, know nothing of it.
     const before: Before = {
       promiseIds: this.#book.promises.map(({ epoch }) => epoch.id),
-      endedId: this.#host.ended?.nextEpoch.id,
+      endedId: this.#facts.ended?.nextEpoch.id,
     };
     const { promise: enough, resolve } = Promise.withResolvers<void>();
     this.#stopAsking = resolve;
@@ -162,8 +179,9 @@ export class Failover {
 
   /** Where no primary tells of it, a member's own word says where it is: a promotion has to ask it there. */
   async #noteMoved(peers: readonly PeerState[]): Promise<void> {
-    const { members, state } = this.#host;
-    if (commitsWrites(state) || this.#host.peerState().isFollowing) return;
+    const { members } = this.#parts;
+    const { state } = this.#facts;
+    if (commitsWrites(state) || this.#facts.peerState().isFollowing) return;
     for (const peer of peers) {
       const known = members.all.find(({ nodeId }) => nodeId === peer.nodeId);
       if (known === undefined || known.url === peer.url) continue;
@@ -179,7 +197,7 @@ export class Failover {
    * waited for.
    */
   async askBriefly(): Promise<void> {
-    await this.announce(sleep(this.#host.environment.clock, BRIEFLY_MS)).catch((error: unknown) =>
+    await this.announce(sleep(this.#parts.environment.clock, BRIEFLY_MS)).catch((error: unknown) =>
       this.#trouble.note(error),
     );
   }
@@ -189,7 +207,8 @@ export class Failover {
    * @param enough as of `PeerQuestions.askAround`
    */
   async announce(enough?: Promise<void>): Promise<void> {
-    const { members, nodeId, peerUrls } = this.#host;
+    const { members } = this.#parts;
+    const { nodeId, peerUrls } = this.#facts;
     const memberUrls = members.all.filter((member) => member.nodeId !== nodeId).map((member) => member.url);
     const answers = await this.peers.askStates([...memberUrls, ...peerUrls], enough);
     for (const state of answers.values()) this.#noteTold(state);
@@ -198,9 +217,9 @@ export class Failover {
 
   #noteTold(state: PeerState): void {
     setLast(this.#told, state.nodeId, state);
-    const isKnown = this.#host.members.all.some(({ nodeId }) => nodeId === state.nodeId);
+    const isKnown = this.#parts.members.all.some(({ nodeId }) => nodeId === state.nodeId);
     if (!isKnown) {
-      setLast(this.#strangers, state.nodeId, { state, heardMs: this.#host.environment.clock.monotonicMs() });
+      setLast(this.#strangers, state.nodeId, { state, heardMs: this.#parts.environment.clock.monotonicMs() });
     }
   }
 
@@ -210,8 +229,8 @@ export class Failover {
    * those be whom it knows.
    */
   get strangers(): readonly PeerState[] {
-    const sinceMs = this.#host.environment.clock.monotonicMs() - LIMITS.peerSilentMs;
-    const own = this.#host.peerState();
+    const sinceMs = this.#parts.environment.clock.monotonicMs() - LIMITS.peerSilentMs;
+    const own = this.#facts.peerState();
     return [...this.#strangers.values()].flatMap(({ state, heardMs }) =>
       heardMs >= sinceMs && state.clusterId === own.clusterId && !hasHeardLess(state, own) ? [state] : [],
     );
@@ -222,7 +241,7 @@ export class Failover {
   /** Fencing waits for nobody: from the moment of evidence on nothing is acknowledged. */
   #judgeAsPrimary(peers: readonly PeerState[]): void {
     for (const peer of peers) {
-      const { state } = this.#host;
+      const { state } = this.#facts;
       if (state !== 'primary' && state !== 'handing-over' && state !== 'starting') return;
       this.judgeRival(peer);
     }
@@ -235,9 +254,9 @@ export class Failover {
    * know who took its place, or it could be promoted without a word of that one.
    */
   async #dropReplaced(peers: readonly PeerState[]): Promise<void> {
-    const { members, logger } = this.#host;
-    if (this.#host.state !== 'primary') return;
-    const own = this.#host.peerState();
+    const { members, logger } = this.#parts;
+    if (this.#facts.state !== 'primary') return;
+    const own = this.#facts.peerState();
     const termStartLsn = this.#termStartLsn(own);
     // One that is settled has known all the others: it is none of them, whatever they are called.
     const isNew = (peer: PeerState): boolean =>
@@ -245,7 +264,7 @@ export class Failover {
     const present = [own, ...peers.filter((peer) => peer.isReady && peer.isFollowing)].filter(isNew);
     for (const { nodeId, name, url } of members.all) {
       const holdsAll = (peer: PeerState | undefined): boolean =>
-        peer !== undefined && peer.end.lsn >= (this.#host.confirmedLsn(nodeId) ?? termStartLsn);
+        peer !== undefined && peer.end.lsn >= (this.#facts.confirmedLsn(nodeId) ?? termStartLsn);
       const successor = present.find(
         (peer) => peer.nodeId !== nodeId && peer.name === name && peer.url === url && holdsAll(peer),
       );
@@ -258,13 +277,13 @@ export class Failover {
       // What it says of itself is not enough: it has to answer there.
       if (successor !== own && !holdsAll((await this.peers.askStates([url])).get(successor.nodeId))) continue;
       // Who has lost its address may be alive, and confirm what nobody else has.
-      if (this.#host.state !== 'primary' || this.#host.isStreamingTo(nodeId)) continue;
+      if (this.#facts.state !== 'primary' || this.#facts.isStreamingTo(nodeId)) continue;
       logger.info('a member has come back with a new node id: its former id is removed from the members', {
         member: name,
         url,
         formerNodeId: nodeId,
       });
-      await this.#host.dropMember(nodeId);
+      await this.#parts.dropMember(nodeId);
     }
   }
 
@@ -273,16 +292,16 @@ export class Failover {
    * this.
    */
   #termStartLsn({ end }: PeerState): number {
-    const { reignEpochId: epochId } = this.#host;
-    const reign = this.#reign?.epochId === epochId ? this.#reign : { epochId, lsn: end.lsn };
-    this.#reign = reign;
-    return reign.lsn;
+    const epochId = this.#facts.term.lastEpochId;
+    const term = this.#term?.epochId === epochId ? this.#term : { epochId, lsn: end.lsn };
+    this.#term = term;
+    return term.lsn;
   }
 
   /** Two that could not see each other when they started are both the primary. */
   #noteOwnId(answer: PeerState): void {
-    const { state } = this.#host;
-    const own = this.#host.peerState();
+    const { state } = this.#facts;
+    const own = this.#facts.peerState();
     if (
       (!commitsWrites(state) && state !== 'fenced') ||
       !isPrimary(answer) ||
@@ -298,12 +317,14 @@ export class Failover {
   async #settleWithClone(clone: PeerState): Promise<void> {
     this.#clone = undefined;
     const activity = 'finding out which of two primaries with its id stays';
-    await this.exclusively({ kind: 'other', activity }, () => this.#host.giveWay(clone, false));
+    await this.exclusively({ kind: 'other', activity }, () =>
+      this.#parts.following.yieldToClone(clone, false),
+    );
   }
 
   /** @returns true where this node, primary or about to be, was fenced. */
   judgeRival(peer: PeerState): boolean {
-    const own = this.#host.peerState();
+    const own = this.#facts.peerState();
     const verdict = judgePeer(own, peer);
     const who = `${peer.name} (${peer.url})`;
     switch (verdict.kind) {
@@ -337,7 +358,7 @@ export class Failover {
   }
 
   #fence(kind: FenceKind, reason: string): void {
-    this.#host.fence(kind, reason);
+    this.#parts.fencing.fence(kind, reason);
     this.wake();
   }
 
@@ -346,7 +367,7 @@ export class Failover {
     asked: ReadonlyMap<string, PeerState>,
     before: Before,
   ): Promise<void> {
-    const { state } = this.#host;
+    const { state } = this.#facts;
     switch (state) {
       case 'following':
       case 'handed-over':
@@ -363,15 +384,15 @@ export class Failover {
         return;
     }
     if (state === 'fenced') {
-      await this.#host.untilIdle();
-      if (this.#host.state !== 'fenced') return;
+      await this.#parts.fencing.untilIdle();
+      if (this.#facts.state !== 'fenced') return;
     }
     const primary = this.#primaryAmong(peers);
     if (primary !== undefined) return this.#turnTo(primary, peers, asked);
     // Also in a state that a promise does not change: it keeps the node from following a lower number.
     await this.#releaseIfWithdrawn(asked, before);
     if (state === 'handed-over' && !this.#isOvertaken(peers)) await this.#takeBackIfWithdrawn(asked, before);
-    if (state === 'following' && !this.#host.peerState().isFollowing) this.#host.followAgain();
+    if (state === 'following' && !this.#facts.peerState().isFollowing) this.#parts.following.reconnect();
   }
 
   #hasOwnPromise(): boolean {
@@ -385,7 +406,7 @@ export class Failover {
    */
   async #settleOwnPromise(peers: readonly PeerState[], before: Before): Promise<void> {
     const { own: promise } = this.#book;
-    const { state, ended } = this.#host;
+    const { state, ended } = this.#facts;
     // One that is younger than the question was made and left since: its time is the next round.
     if (promise === undefined || !before.promiseIds.includes(promise.epoch.id)) return;
     if (state === 'starting' || state === 'stopping' || state === 'failed') return;
@@ -394,15 +415,15 @@ export class Failover {
       ended?.nextEpoch.id === promise.epoch.id &&
       !this.#isOvertaken(peers)
     ) {
-      this.#host.logger.warn('finishing a promotion of this node that was interrupted', {
+      this.#parts.logger.warn('finishing a promotion of this node that was interrupted', {
         epoch: promise.epoch.number,
       });
-      await this.#host.openEpoch('switchover', promise.epoch, 0);
+      await this.#parts.epochs.openEpoch('switchover', promise.epoch, 0);
       void this.announce();
       return;
     }
-    if (this.#host.peerState().history.find(promise.epoch.id) === undefined) {
-      this.#host.logger.warn('giving up a promotion of this node that was interrupted', {
+    if (this.#facts.peerState().history.find(promise.epoch.id) === undefined) {
+      this.#parts.logger.warn('giving up a promotion of this node that was interrupted', {
         epoch: promise.epoch.number,
       });
     }
@@ -411,19 +432,19 @@ export class Failover {
 
   /** Has somebody opened a later epoch? Then this node must not, whoever gave up what it was waiting for. */
   #isOvertaken(peers: readonly PeerState[]): boolean {
-    const own = this.#host.peerState();
+    const own = this.#facts.peerState();
     return peers.some((peer) => judgePeer(own, peer).kind === 'superseded');
   }
 
   /** From here on nothing can come of it; a node without any promise follows again. */
   async giveUp({ epoch }: Vote): Promise<void> {
     await this.#book.withdraw(epoch.id);
-    if (this.#host.state === 'promised' && this.#book.promise === null) this.#host.resumeFollowing();
+    if (this.#facts.state === 'promised' && this.#book.promise === null) this.#parts.following.resume();
   }
 
   /** The primary of the latest epoch that a promise allows us to follow. */
   #primaryAmong(peers: readonly PeerState[]): PeerState | undefined {
-    const own = this.#host.peerState();
+    const own = this.#facts.peerState();
     let found: PeerState | undefined;
     for (const peer of peers) {
       if (peer.state !== 'primary') continue;
@@ -451,14 +472,15 @@ export class Failover {
     peers: readonly PeerState[],
     asked: ReadonlyMap<string, PeerState>,
   ): Promise<void> {
-    const { state, isRejoinAllowed, isDamaged, upstreamUrl, followsPrimary } = this.#host;
-    const own = this.#host.peerState();
+    const { isRejoinAllowed } = this.#parts.fencing;
+    const { state, isDamaged, upstreamUrl, followsPrimary } = this.#facts;
+    const own = this.#facts.peerState();
     const isSameEpoch = primary.history.current!.id === own.history.current?.id;
     // What made it stop is in this very epoch: only a later one, or an operator, can mend that.
     if (state === 'diverged' && isSameEpoch) return;
     const forkLsn = sharedWith(own, primary);
     if (state === 'following' && this.#keepsUpstream(isSameEpoch, forkLsn >= own.end.lsn)) {
-      return this.#host.followAgain();
+      return this.#parts.following.reconnect();
     }
     // Only its own word says where it is.
     if (primary.url === own.url && !asked.has(primary.nodeId)) {
@@ -475,13 +497,13 @@ export class Failover {
     if (state === 'bootstrapping') {
       // It asks on by itself, and its next attempt goes to the primary.
       const isGivenThere = !followsPrimary && peers.some((peer) => peer.url === upstreamUrl && peer.isReady);
-      if (upstreamUrl !== primary.url && !isGivenThere) await this.#host.follow(primary);
+      if (upstreamUrl !== primary.url && !isGivenThere) await this.#parts.following.follow(primary);
       return;
     }
     if (forkLsn >= own.end.lsn) {
       if (isDamaged) return this.#replaceDamaged(primary);
-      if (state === 'following' && upstreamUrl === primary.url) return this.#host.followAgain();
-      await this.#host.follow(primary);
+      if (state === 'following' && upstreamUrl === primary.url) return this.#parts.following.reconnect();
+      await this.#parts.following.follow(primary);
       return;
     }
     const beyond = own.history.epochs.filter((epoch) => (epoch.lastLsn ?? own.end.lsn) > forkLsn);
@@ -494,11 +516,11 @@ export class Failover {
         );
       }
       const opened = primary.history.epochs.find((epoch) => epoch.firstLsn === forkLsn + 1);
-      await this.#host.setAside(forkLsn, primary.url, opened);
+      await this.#parts.replacement.setAside(forkLsn, primary.url, opened);
       return;
     }
     if (state === 'diverged') return;
-    await this.#host.diverge(
+    await this.#parts.fencing.diverge(
       `this node holds operations from LSN ${forkLsn + 1} through ${own.end.lsn} that ${primary.name} ` +
         `(${primary.url}) does not have, and that this node did not write as a primary: ` +
         `to set them aside and follow, run shiplog rejoin ${own.url}`,
@@ -510,9 +532,9 @@ export class Failover {
    * came to nothing, or to settle a promise.
    */
   #isOwnTerm({ history }: PeerState, { firstLsn }: Epoch): boolean {
-    const { reignBeganIn, reignEpochId } = this.#host;
-    const first = reignBeganIn === null ? undefined : history.find(reignBeganIn);
-    const last = reignEpochId === null ? undefined : history.find(reignEpochId);
+    const { firstEpochId, lastEpochId } = this.#facts.term;
+    const first = firstEpochId === null ? undefined : history.find(firstEpochId);
+    const last = lastEpochId === null ? undefined : history.find(lastEpochId);
     return (
       first !== undefined && last !== undefined && firstLsn >= first.firstLsn && firstLsn <= last.firstLsn
     );
@@ -523,7 +545,7 @@ export class Failover {
    * decides.
    */
   async #replaceDamaged(primary: PeerState): Promise<void> {
-    if (this.#host.isRejoinAllowed) await this.#host.replaceDamaged(primary.url);
+    if (this.#parts.fencing.isRejoinAllowed) await this.#parts.following.replaceDamaged(primary.url);
   }
 
   /**
@@ -531,8 +553,8 @@ export class Failover {
    * new primary.
    */
   #keepsUpstream(isSameEpoch: boolean, isContained: boolean): boolean {
-    const { isLeftBehind, followsPrimary } = this.#host;
-    if (isLeftBehind || this.#host.upstreamSilentMs() >= LIMITS.peerSilentMs) return false;
+    const { isLeftBehind, followsPrimary } = this.#facts;
+    if (isLeftBehind || this.#facts.upstreamSilentMs() >= LIMITS.peerSilentMs) return false;
     return isSameEpoch || (!followsPrimary && isContained);
   }
 
@@ -546,7 +568,7 @@ export class Failover {
       ) {
         continue;
       }
-      this.#host.logger.info('the promotion that this node was promised to was given up', {
+      this.#parts.logger.info('the promotion that this node was promised to was given up', {
         epoch: promise.epoch.number,
         target: promise.targetUrl,
       });
@@ -565,7 +587,8 @@ export class Failover {
       return peer.history.find(epoch.id) === undefined;
     };
     if (!knowsNothing(target)) return false;
-    const { members, nodeId } = this.#host;
+    const { members } = this.#parts;
+    const { nodeId } = this.#facts;
     return (
       !hasForgotten(target, epoch) ||
       members.all.every((member) => member.nodeId === nodeId || knowsNothing(asked.get(member.nodeId)))
@@ -574,7 +597,7 @@ export class Failover {
 
   /** The target has durably given up the epoch that we ended ours for: we go on in another one. */
   async #takeBackIfWithdrawn(asked: ReadonlyMap<string, PeerState>, before: Before): Promise<void> {
-    const { ended } = this.#host;
+    const { ended } = this.#facts;
     if (ended === undefined || ended.nextEpoch.id !== before.endedId || this.#book.promise !== null) return;
     const target = asked.get(ended.targetNodeId);
     if (
@@ -587,11 +610,15 @@ export class Failover {
     // The number that was given up, and none beyond: whoever was promoted meanwhile without a word of this
     // node has the target's promise for a later one, and must not be overruled.
     const { number } = ended.nextEpoch;
-    this.#host.logger.warn('the target has given up the switchover: this node takes writes again', {
+    this.#parts.logger.warn('the target has given up the switchover: this node takes writes again', {
       target: target.url,
       epoch: number,
     });
-    await this.#host.openEpoch('switchover', { number, id: randomId(this.#host.environment.random) }, 0);
+    await this.#parts.epochs.openEpoch(
+      'switchover',
+      { number, id: randomId(this.#parts.environment.random) },
+      0,
+    );
     void this.announce();
   }
 
@@ -613,7 +640,7 @@ export class Failover {
 
   /** The message names this node, because the target of a promotion shows it, too. */
   busyWith({ activity }: RoleChange): ShiplogError {
-    const { name, url } = this.#host.peerState();
+    const { name, url } = this.#facts.peerState();
     const message = `${name} (${url}) is busy ${activity}; try again in a moment`;
     return new ShiplogError('promotion-under-way', message, { retryAfterS: 1 });
   }
@@ -637,7 +664,7 @@ export class Failover {
 
   #serveState(content: unknown): TransportResponse {
     const peer = parsePeerState(content);
-    if (peer.nodeId === this.#host.nodeId) this.#noteOwnId(peer);
+    if (peer.nodeId === this.#facts.nodeId) this.#noteOwnId(peer);
     else {
       this.#noteTold(peer);
       this.#judgeAsPrimary([peer]);
@@ -647,13 +674,13 @@ export class Failover {
         this.wake();
       }
     }
-    return peerAnswer(encodePeerState(this.#host.peerState()));
+    return peerAnswer(encodePeerState(this.#facts.peerState()));
   }
 
   async #servePromise(content: Readonly<Record<string, unknown>>): Promise<TransportResponse> {
     const { clusterId, promise: wanted, isForced } = content;
     const promise = parsePromise(wanted);
-    if (promise.targetNodeId === this.#host.nodeId) {
+    if (promise.targetNodeId === this.#facts.nodeId) {
       throw new ShiplogError(
         'duplicate-node',
         'this node has asked itself: the member that it looks for is somewhere else',
@@ -661,7 +688,7 @@ export class Failover {
     }
     const activity = `promising itself to ${promise.targetUrl}`;
     return this.exclusivelySoon({ kind: 'other', activity }, async () => {
-      const own = this.#host.peerState();
+      const own = this.#facts.peerState();
       if (clusterId !== own.clusterId) {
         throw new ShiplogError(
           'other-cluster',
@@ -674,13 +701,13 @@ export class Failover {
         // Durable first, then nothing more is confirmed, and only then we say where we are.
         await this.#book.make(promise);
       }
-      await this.#host.pauseFollowing();
-      return peerAnswer(encodePeerState(this.#host.peerState()));
+      await this.#parts.following.pause();
+      return peerAnswer(encodePeerState(this.#facts.peerState()));
     });
   }
 
   #refusePromise(own: PeerState, promise: Vote, isForced: boolean): void {
-    const { state } = this.#host;
+    const { state } = this.#facts;
     const refuse = (why: string, code: ErrorCode = 'promotion-refused'): never => {
       throw new ShiplogError(code, `${own.name} (${own.url}) ${why}`, {
         extra: { state: encodePeerState(own) },
@@ -735,15 +762,15 @@ export class Failover {
     const nextEpoch = { number: epoch.number, id: epoch.id };
     const activity = `handing over to ${state.url}`;
     const end = await this.exclusivelySoon({ kind: 'other', activity }, async () => {
-      const own = this.#host.peerState();
+      const own = this.#facts.peerState();
       const refuse = (why: string): never => {
         throw new ShiplogError('promotion-refused', `${own.name} (${own.url}) ${why}`);
       };
       if (clusterId !== own.clusterId) {
         throw new ShiplogError('other-cluster', `this node belongs to cluster ${own.clusterId}`);
       }
-      if (this.#host.state !== 'primary') refuse(`is ${this.#host.state}, not the primary`);
-      if (!this.#host.members.all.some((member) => member.nodeId === state.nodeId)) {
+      if (this.#facts.state !== 'primary') refuse(`is ${this.#facts.state}, not the primary`);
+      if (!this.#parts.members.all.some((member) => member.nodeId === state.nodeId)) {
         refuse(`does not know ${state.name} as a member`);
       }
       if (epoch.number <= this.#numberMax) refuse(`is beyond epoch ${epoch.number} already`);
@@ -752,11 +779,11 @@ export class Failover {
           `is in epoch ${own.history.current?.number}, and does not believe in an epoch ${epoch.number}`,
         );
       }
-      const behind = own.end.lsn - (this.#host.confirmedLsn(state.nodeId) ?? state.end.lsn);
+      const behind = own.end.lsn - (this.#facts.confirmedLsn(state.nodeId) ?? state.end.lsn);
       if (behind > SWITCHOVER_BEHIND_MAX) {
         refuse(`finds ${state.name} ${behind} operations behind: wait until it has caught up`);
       }
-      return this.#host.endEpoch(state.nodeId, nextEpoch);
+      return this.#parts.epochs.endEpoch(state.nodeId, nextEpoch);
     });
     this.wake();
     return peerAnswer({ end });
@@ -768,9 +795,9 @@ export class Failover {
    */
   get #numberMax(): number {
     return Math.max(
-      numberMaxOf(this.#host.peerState()),
+      numberMaxOf(this.#facts.peerState()),
       this.#book.numberMax,
-      this.#host.ended?.nextEpoch.number ?? 0,
+      this.#facts.ended?.nextEpoch.number ?? 0,
     );
   }
 

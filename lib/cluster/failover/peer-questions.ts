@@ -5,11 +5,14 @@
  * both ends of a tunnel the same one leads to two nodes. So nobody is left out because of an address, not
  * even of this node's own.
  */
+import type { Environment } from '../../env/environment.ts';
+import type { Logger } from '../../env/observe/logger.ts';
+import type { NodeFacts } from './node-facts.ts';
+import type { MemberList } from '../membership/member-list.ts';
 import type { EpochRef, LogPoint } from '../../protocol/epoch-history.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Member } from '../membership/member-list.ts';
 import { commitsWrites } from '../role-machine.ts';
-import type { FailoverHost } from './failover-host.ts';
 import { PeerCalls } from './peer-calls.ts';
 import { isSameProcess } from './find-clone.ts';
 import { type PeerState, encodePeerState, parsePeerState } from './peer-state.ts';
@@ -31,8 +34,19 @@ const RIVALS_EVERY = 10;
 /** What was answered, and where. */
 type Answer = readonly [url: string, state: PeerState];
 
+export interface PeerQuestionsParts {
+  readonly environment: Environment;
+  readonly logger: Logger;
+  readonly members: MemberList;
+  readonly book: VoteBook;
+  readonly facts: NodeFacts;
+  /** Receives the cluster time, by which keys expire, from each peer that reports it. */
+  readonly onPeerTime: (timeMs: number) => void;
+}
+
 export class PeerQuestions {
-  readonly #host: FailoverHost;
+  readonly #parts: PeerQuestionsParts;
+  readonly #facts: NodeFacts;
   readonly #book: VoteBook;
   readonly #calls: PeerCalls;
   /** Told who has answered with this node's own id: itself, or a process that has the same. */
@@ -41,10 +55,11 @@ export class PeerQuestions {
   /** Where nobody has answered; remembered during a promotion of this node. */
   #silentUrls: Set<string> | undefined;
 
-  constructor(host: FailoverHost, book: VoteBook) {
-    this.#host = host;
-    this.#book = book;
-    this.#calls = new PeerCalls(host.environment);
+  constructor(parts: PeerQuestionsParts) {
+    this.#parts = parts;
+    this.#facts = parts.facts;
+    this.#book = parts.book;
+    this.#calls = new PeerCalls(parts.environment);
   }
 
   // ——— who is the primary? ———
@@ -68,10 +83,10 @@ export class PeerQuestions {
       for (const [nodeId, state] of await this.askStates(unasked, enough)) asked.set(nodeId, state);
     };
     const hasPrimary = (): boolean =>
-      commitsWrites(this.#host.state) || [...asked.values()].some((peer) => peer.state === 'primary');
+      commitsWrites(this.#facts.state) || [...asked.values()].some((peer) => peer.state === 'primary');
 
     await ask(urls);
-    const rivals = commitsWrites(this.#host.state) ? this.#rivalUrls() : [];
+    const rivals = commitsWrites(this.#facts.state) ? this.#rivalUrls() : [];
     await ask([
       ...this.#movedTargetUrls(asked, told),
       ...(hasPrimary() ? rivals : this.#furtherUrls([...asked.values()])),
@@ -84,18 +99,19 @@ export class PeerQuestions {
 
   /** Undefined where there is nothing to look for. */
   #urlsToAsk(): readonly string[] | undefined {
-    const { state, members, nodeId, upstreamUrl } = this.#host;
-    const own = this.#host.peerState();
+    const { members } = this.#parts;
+    const { state, nodeId, upstreamUrl } = this.#facts;
+    const own = this.#facts.peerState();
     const others = members.all.filter((member) => member.nodeId !== nodeId);
     switch (state) {
       case 'primary':
       case 'handing-over':
         return others
-          .filter((member) => !this.#host.isStreamingTo(member.nodeId))
+          .filter((member) => !this.#facts.isStreamingTo(member.nodeId))
           .map((member) => member.url);
       case 'following':
       case 'bootstrapping':
-        if (own.isFollowing && !this.#host.isLeftBehind && this.#book.own === undefined) return undefined;
+        if (own.isFollowing && !this.#facts.isLeftBehind && this.#book.own === undefined) return undefined;
         break;
       case 'handed-over':
       case 'promised':
@@ -117,11 +133,11 @@ export class PeerQuestions {
 
   /** Who was away for long may know nobody who knows the primary. */
   #furtherUrls(peers: readonly PeerState[]): readonly string[] {
-    const { clusterId } = this.#host.peerState();
+    const { clusterId } = this.#facts.peerState();
     const named = peers.flatMap((peer) =>
       peer.clusterId === clusterId ? peer.members.map((member) => member.url) : [],
     );
-    return [...named, ...this.#host.members.formerUrls, ...this.#host.peerUrls];
+    return [...named, ...this.#parts.members.formerUrls, ...this.#facts.peerUrls];
   }
 
   /**
@@ -141,7 +157,8 @@ export class PeerQuestions {
 
   /** Where a primary that was forgotten may come back. Most never do: they are asked now and then. */
   #rivalUrls(): readonly string[] {
-    const { members, peerUrls } = this.#host;
+    const { members } = this.#parts;
+    const { peerUrls } = this.#facts;
     this.#looksAsPrimary += 1;
     if (this.#looksAsPrimary % RIVALS_EVERY !== 1) return [];
     const memberUrls = members.all.map((member) => member.url);
@@ -154,7 +171,8 @@ export class PeerQuestions {
    * to be.
    */
   async askOthers(): Promise<readonly PeerState[]> {
-    const { members, nodeId, peerUrls } = this.#host;
+    const { members } = this.#parts;
+    const { nodeId, peerUrls } = this.#facts;
     const memberUrls = members.all.filter((member) => member.nodeId !== nodeId).map((member) => member.url);
     // Who is gone for good need not delay every start: only whoever knows nobody else is asked for.
     const urls = [...memberUrls, ...peerUrls, ...(memberUrls.length === 0 ? members.formerUrls : [])];
@@ -165,7 +183,7 @@ export class PeerQuestions {
     return [
       ...others,
       ...(await this.#othersAt(
-        known.filter((url) => url !== this.#host.peerState().url && !urls.includes(url)),
+        known.filter((url) => url !== this.#facts.peerState().url && !urls.includes(url)),
       )),
     ];
   }
@@ -186,7 +204,7 @@ export class PeerQuestions {
    * to them from here.
    */
   async askStates(urls: readonly string[], enough?: Promise<void>): Promise<Map<string, PeerState>> {
-    const { nodeId } = this.#host;
+    const { nodeId } = this.#facts;
     const others = await this.#othersAt(urls, enough);
     for (const peer of others) if (peer.nodeId === nodeId) this.onOwnId(peer);
     return new Map(others.flatMap((peer) => (peer.nodeId === nodeId ? [] : [[peer.nodeId, peer] as const])));
@@ -194,8 +212,9 @@ export class PeerQuestions {
 
   /** All that answer but this very process. */
   async #othersAt(urls: readonly string[], enough?: Promise<void>): Promise<readonly PeerState[]> {
-    const { nodeId, members } = this.#host;
-    const own = this.#host.peerState();
+    const { members } = this.#parts;
+    const { nodeId } = this.#facts;
+    const own = this.#facts.peerState();
     const answers = await this.#askAll(urls, enough);
     const isHere = ([, state]: Answer): boolean => isSameProcess(own, state);
     if (answers.some(isHere)) {
@@ -212,7 +231,7 @@ export class PeerQuestions {
       );
     }
     for (const [, state] of answers) {
-      if (state.timeMs !== undefined && !isHere(['', state])) this.#host.hearTime(state.timeMs);
+      if (state.timeMs !== undefined && !isHere(['', state])) this.#parts.onPeerTime(state.timeMs);
     }
     const urlsHere = new Set([own.url, ...answers.filter(isHere).map(([url]) => url)]);
     return answers
@@ -232,13 +251,13 @@ export class PeerQuestions {
   /** Does this very process answer there? */
   async isOwn(url: string): Promise<boolean> {
     const answer = await this.#askState(url);
-    return answer !== undefined && isSameProcess(this.#host.peerState(), answer);
+    return answer !== undefined && isSameProcess(this.#facts.peerState(), answer);
   }
 
   async #ask(url: string, target: string, content: unknown, timeoutMsMax: number): Promise<unknown> {
-    const { clock } = this.#host.environment;
+    const { clock } = this.#parts.environment;
     const silent = this.#silentUrls;
-    const isQuiet = url === this.#host.upstreamUrl && this.#host.isUpstreamQuiet();
+    const isQuiet = url === this.#facts.upstreamUrl && this.#facts.isUpstreamQuiet();
     const timeoutMs = Math.min(
       timeoutMsMax,
       silent?.has(url) === true ? SILENT_PATIENCE_MS : isQuiet ? QUIET_TIMEOUT_MS : timeoutMsMax,
@@ -256,17 +275,17 @@ export class PeerQuestions {
   async #askState(url: string): Promise<PeerState | undefined> {
     try {
       return parsePeerState(
-        await this.#ask(url, '/peer/state', encodePeerState(this.#host.peerState()), STATE_TIMEOUT_MS),
+        await this.#ask(url, '/peer/state', encodePeerState(this.#facts.peerState()), STATE_TIMEOUT_MS),
       );
     } catch (error) {
-      this.#host.logger.debug('a member does not answer', { url, reason: messageOf(error) });
+      this.#parts.logger.debug('a member does not answer', { url, reason: messageOf(error) });
       return undefined;
     }
   }
 
   /** @throws ShiplogError or TransportError where the promise was not given, or may not have been. */
   async askPromise(member: Member, promise: Vote, isForced: boolean): Promise<PeerState> {
-    const { clusterId } = this.#host.peerState();
+    const { clusterId } = this.#facts.peerState();
     return parsePeerState(
       await this.#ask(member.url, '/peer/promise', { clusterId, promise, isForced }, PROMISE_TIMEOUT_MS),
     );
@@ -276,7 +295,7 @@ export class PeerQuestions {
     await this.#ask(
       member.url,
       '/peer/withdraw',
-      { epoch, nodeId: this.#host.nodeId },
+      { epoch, nodeId: this.#facts.nodeId },
       STATE_TIMEOUT_MS,
     ).catch(() => {
       // It asks us by itself whether the promise still holds.
@@ -284,7 +303,7 @@ export class PeerQuestions {
   }
 
   async askHandover(primary: PeerState, epoch: EpochRef): Promise<LogPoint> {
-    const own = this.#host.peerState();
+    const own = this.#facts.peerState();
     const answer = (await this.#calls.ask(
       primary.url,
       '/peer/handover',

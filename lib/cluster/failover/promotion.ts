@@ -7,6 +7,11 @@
  * The promise to oneself names the epoch's random id and is durable first. Giving up means to
  * withdraw it durably: nothing can come of that id any more, so the others may go on.
  */
+import type { Environment } from '../../env/environment.ts';
+import type { Logger } from '../../env/observe/logger.ts';
+import type { NodeFacts } from './node-facts.ts';
+import type { Following } from './following.ts';
+import type { EpochChanges } from './epoch-changes.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
 import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import { COMMANDS } from '../../base/installation.ts';
@@ -16,7 +21,6 @@ import { deadlineAfter, sleep } from '../../env/time/clock.ts';
 import { randomId } from '../../env/random.ts';
 import type { Member } from '../membership/member-list.ts';
 import type { RoleChange } from './change-lock.ts';
-import type { FailoverHost } from './failover-host.ts';
 import type { Failover } from './failover.ts';
 import { type PeerState, forgetfulTargets, parsePeerState } from './peer-state.ts';
 import type { Vote } from './vote-book.ts';
@@ -54,20 +58,26 @@ const WORDS: Readonly<Record<PromotionKind, string>> = {
   forced: 'a forced failover',
 };
 
+export interface PromotionParts {
+  readonly environment: Environment;
+  readonly logger: Logger;
+  readonly facts: NodeFacts;
+  readonly following: Pick<Following, 'pause'>;
+  readonly epochs: Pick<EpochChanges, 'untilEnded' | 'openEpoch'>;
+  readonly failover: Failover;
+}
+
 export class Promotion {
-  readonly #host: FailoverHost;
+  readonly #parts: PromotionParts;
+  readonly #facts: NodeFacts;
   readonly #failover: Failover;
   readonly #options: PromoteOptions;
   readonly #emit: (event: PromoteEvent) => void;
 
-  constructor(
-    host: FailoverHost,
-    failover: Failover,
-    options: PromoteOptions,
-    emit: (event: PromoteEvent) => void,
-  ) {
-    this.#host = host;
-    this.#failover = failover;
+  constructor(parts: PromotionParts, options: PromoteOptions, emit: (event: PromoteEvent) => void) {
+    this.#parts = parts;
+    this.#facts = parts.facts;
+    this.#failover = parts.failover;
     this.#options = options;
     this.#emit = emit;
   }
@@ -105,7 +115,7 @@ export class Promotion {
 
   /** A primary that has just died still seems to be there to those whose connections have not broken. */
   async #judgeAfterSilence(): Promise<JudgedPromotion> {
-    const { clock } = this.#host.environment;
+    const { clock } = this.#parts.environment;
     const endMs = clock.monotonicMs() + LIMITS.primarySilentMs + LIMITS.heartbeatIntervalMs;
     for (;;) {
       const judged = this.#judge(await this.#askEveryone(), false);
@@ -119,8 +129,8 @@ export class Promotion {
    * for at all addresses that may be its own, and named with the one where it answered.
    */
   async #askEveryone(): Promise<Asked> {
-    const { peerUrls, upstreamUrl, nodeId } = this.#host;
-    const peerState = this.#host.peerState();
+    const { peerUrls, upstreamUrl, nodeId } = this.#facts;
+    const peerState = this.#facts.peerState();
     const members = new Map(peerState.members.map((member) => [member.nodeId, member]));
     members.set(peerState.nodeId, { nodeId: peerState.nodeId, name: peerState.name, url: peerState.url });
     for (const state of [peerState, ...this.#failover.strangers]) this.#addMembers(members, state);
@@ -148,7 +158,7 @@ export class Promotion {
       [...heard].filter(([each, { clusterId }]) => members.has(each) && clusterId === peerState.clusterId),
     );
     // Another promotion may have begun since they answered.
-    const forgetful = forgetfulTargets([this.#host.peerState(), ...answers.values()]);
+    const forgetful = forgetfulTargets([this.#facts.peerState(), ...answers.values()]);
     for (const answer of (await this.#failover.peers.askStates(forgetful.map(({ url }) => url))).values()) {
       if (answers.has(answer.nodeId)) answers.set(answer.nodeId, answer);
     }
@@ -177,14 +187,14 @@ export class Promotion {
   }
 
   #judge(asked: Asked, havePromised: boolean): JudgedPromotion {
-    const own = this.#host.peerState();
+    const own = this.#facts.peerState();
     return judgePromotion({
       own,
       ...asked,
       primaryNodeId: this.#primaryNodeId(own, asked.answers),
-      fenceReason: this.#host.fenceReason,
-      tableDamage: this.#host.tableDamage,
-      keepsStep: this.#host.keepsStep,
+      fenceReason: this.#facts.fenceReason,
+      tableDamage: this.#facts.tableDamage,
+      keepsStep: this.#facts.keepsStep,
       options: this.#options,
       havePromised,
     });
@@ -192,7 +202,7 @@ export class Promotion {
 
   /** The primary of the last epoch that anybody heard of: the one that need not promise when it is gone. */
   #primaryNodeId(own: PeerState, answers: ReadonlyMap<string, PeerState>): string | null {
-    if (own.history.current !== undefined && this.#host.reignEpochId === own.history.current.id) {
+    if (own.history.current !== undefined && this.#facts.term.lastEpochId === own.history.current.id) {
       return own.nodeId;
     }
     let heard = own.heard;
@@ -230,7 +240,7 @@ export class Promotion {
 
   /** A switchover that was interrupted after the primary had ended its epoch for us. */
   #ownEndedEpoch(): EpochRef | undefined {
-    const { ended, nodeId } = this.#host;
+    const { ended, nodeId } = this.#facts;
     const { own } = this.#failover.book;
     return ended !== undefined && ended.targetNodeId === nodeId && own?.epoch.id === ended.nextEpoch.id
       ? ended.nextEpoch
@@ -249,7 +259,7 @@ export class Promotion {
         await this.#giveUp(promise, []);
         return this.#refuse(this.#refusalFrom(error));
       }
-      this.#host.logger.warn('no answer to the handover; waiting for the end of the epoch in the log', {
+      this.#parts.logger.warn('no answer to the handover; waiting for the end of the epoch in the log', {
         reason: messageOf(error),
       });
     }
@@ -263,7 +273,7 @@ export class Promotion {
           `the switchover is cancelled, and ${primary.name} takes writes again as soon as it hears of ` +
           'that',
         betterUrl: null,
-        command: `${COMMANDS.promote} ${this.#host.peerState().url}`,
+        command: `${COMMANDS.promote} ${this.#facts.peerState().url}`,
       });
     }
     await this.#open('switchover', promise.epoch, null, []);
@@ -271,12 +281,12 @@ export class Promotion {
 
   async #isEndedInTime(epochId: string): Promise<boolean> {
     const deadline = deadlineAfter(
-      this.#host.environment.clock,
+      this.#parts.environment.clock,
       CATCH_UP_TIMEOUT_MS,
       () => new Error('the deadline'),
     );
     try {
-      await this.#host.untilEnded(epochId, deadline.signal);
+      await this.#parts.epochs.untilEnded(epochId, deadline.signal);
       return true;
     } catch {
       return false;
@@ -286,10 +296,10 @@ export class Promotion {
   }
 
   async #failOver({ members: known, answers: before, newcomers }: Asked): Promise<void> {
-    const isPrimary = this.#host.state === 'primary';
+    const isPrimary = this.#facts.state === 'primary';
     const promise = this.#newPromise('failover', before);
     await this.#failover.book.make(promise);
-    if (!isPrimary) await this.#host.pauseFollowing();
+    if (!isPrimary) await this.#parts.following.pause();
     this.#step('collecting-promises', 'the other replicas stop following and say where they are');
     const { members, answers, refusals, busy } = await this.#collect(known, promise);
     const judged = this.#judge({ members, answers, newcomers }, true);
@@ -301,7 +311,7 @@ export class Promotion {
         busy === undefined || refusal.betterUrl !== null ? refusal : this.#refusalFrom(busy),
       );
     }
-    const own = this.#host.peerState();
+    const own = this.#facts.peerState();
     const isLoss = judged.announcedLsn > own.end.lsn;
     const lost = isLoss
       ? {
@@ -326,7 +336,7 @@ export class Promotion {
     }
     // Whoever has made no promise may go on confirming writes of the old primary; where that is this node, it
     // holds them itself.
-    const loss = this.#host.state === 'primary' ? 0 : 'unknown';
+    const loss = this.#facts.state === 'primary' ? 0 : 'unknown';
     if (this.#options.force && isAccepted(loss, this.#options.acceptLoss)) {
       return this.#refuseRiskier('forced');
     }
@@ -334,7 +344,7 @@ export class Promotion {
       code: 'promotion-refused',
       message: refusals.join('; '),
       betterUrl: null,
-      command: `${COMMANDS.promote} ${this.#host.peerState().url} --force --accept-loss ${loss}`,
+      command: `${COMMANDS.promote} ${this.#facts.peerState().url} --force --accept-loss ${loss}`,
     };
   }
 
@@ -349,7 +359,7 @@ export class Promotion {
       code: 'promotion-refused',
       message: `you agreed to ${WORDS[expectKind]}, but it would now be ${WORDS[actual]}: look at the new plan`,
       betterUrl: null,
-      command: `${COMMANDS.promote} ${this.#host.peerState().url}${override}`,
+      command: `${COMMANDS.promote} ${this.#facts.peerState().url}${override}`,
     };
   }
 
@@ -369,7 +379,7 @@ export class Promotion {
     busy: ShiplogError | undefined;
   }> {
     const members = new Map(known.map((member) => [member.nodeId, member]));
-    const asked = new Set([this.#host.nodeId]);
+    const asked = new Set([this.#facts.nodeId]);
     const answers = new Map<string, PeerState>();
     const refusals: string[] = [];
     let busy: ShiplogError | undefined;
@@ -392,7 +402,7 @@ export class Promotion {
       }
     };
     for (;;) {
-      for (const state of [this.#host.peerState(), ...answers.values()]) this.#addMembers(members, state);
+      for (const state of [this.#facts.peerState(), ...answers.values()]) this.#addMembers(members, state);
       const unasked = [...members.values()].filter(({ nodeId }) => !asked.has(nodeId));
       if (unasked.length === 0) return { members: [...members.values()], answers, refusals, busy };
       for (const { nodeId } of unasked) asked.add(nodeId);
@@ -407,7 +417,7 @@ export class Promotion {
   }
 
   #newPromise(kind: Vote['kind'], answers: ReadonlyMap<string, PeerState>): Vote {
-    const own = this.#host.peerState();
+    const own = this.#facts.peerState();
     // Where a log was ended, its target may have opened the next epoch, and be gone.
     const numbers = [own, ...answers.values()].flatMap((peer) => [
       (peer.history.current?.number ?? 0) + (peer.isEnded ? 1 : 0),
@@ -417,7 +427,7 @@ export class Promotion {
     const number = this.#failover.nextNumber(numbers);
     return {
       kind,
-      epoch: { number, id: randomId(this.#host.environment.random) },
+      epoch: { number, id: randomId(this.#parts.environment.random) },
       targetNodeId: own.nodeId,
       targetUrl: own.url,
     };
@@ -426,7 +436,7 @@ export class Promotion {
   /** Durable before anybody is told: from here on nothing can come of the promise. */
   async #giveUp(promise: Vote, members: readonly Member[]): Promise<void> {
     await this.#failover.giveUp(promise);
-    const others = members.filter((member) => member.nodeId !== this.#host.nodeId);
+    const others = members.filter((member) => member.nodeId !== this.#facts.nodeId);
     await Promise.all(others.map((member) => this.#failover.peers.askWithdraw(member, promise.epoch)));
   }
 
@@ -438,10 +448,10 @@ export class Promotion {
   ): Promise<void> {
     this.#step('opening', `opening epoch ${epoch.number}`);
     const { acceptLoss } = this.#options;
-    const afterLsn = this.#host.peerState().end.lsn;
+    const afterLsn = this.#facts.peerState().end.lsn;
     // In the log also where nobody hears the end of the promotion: what was given up, and what the promises
     // cover.
-    this.#host.logger.info('opening an epoch', {
+    this.#parts.logger.info('opening an epoch', {
       kind,
       epoch: epoch.number,
       epochId: epoch.id,
@@ -449,7 +459,7 @@ export class Promotion {
       announcedLsn: afterLsn + (lost?.operations ?? 0),
       warnings: warnings.join('; '),
     });
-    await this.#host.openEpoch(
+    await this.#parts.epochs.openEpoch(
       kind,
       epoch,
       kind !== 'forced' ? 0 : acceptLoss === 'unknown' ? null : acceptLoss,
@@ -462,7 +472,7 @@ export class Promotion {
   }
 
   #sayPrimary(kind: PromotionKind, lost: PromotionOutcome['lost'], warnings: readonly string[]): void {
-    const own = this.#host.peerState();
+    const own = this.#facts.peerState();
     const epoch = own.history.current;
     if (epoch === undefined) throw new ShiplogError('not-ready', 'this node holds no data');
     const position = formatPosition({
@@ -483,19 +493,19 @@ export class Promotion {
   }
 
   #step(step: PromotionStep, message: string): void {
-    this.#host.logger.info('promotion', { step, detail: message });
+    this.#parts.logger.info('promotion', { step, detail: message });
     this.#emit({ type: 'step', step, message });
   }
 
   #refusalFrom(error: unknown): PromotionRefusal {
     const command = isShiplogError(error, 'promotion-under-way')
-      ? `${COMMANDS.promote} ${this.#host.peerState().url}`
+      ? `${COMMANDS.promote} ${this.#facts.peerState().url}`
       : null;
     return { code: codeOf(error), message: messageOf(error), betterUrl: null, command };
   }
 
   #refuse(refusal: PromotionRefusal): void {
-    this.#host.logger.warn('the promotion was refused', { code: refusal.code, reason: refusal.message });
+    this.#parts.logger.warn('the promotion was refused', { code: refusal.code, reason: refusal.message });
     this.#emit({ type: 'refused', ...refusal });
   }
 }

@@ -1,186 +1,212 @@
-/** What an upstream tells beside the log, and what that means for this node. */
+/** Handles what a replica receives from its upstream apart from the log: heartbeats, members and refusals. */
 import { type ShiplogError, isDiskFull } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Failover } from '../failover/failover.ts';
-import type { HeardPosition } from '../failover/vote-book.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
-import type { Member } from '../membership/member-list.ts';
+import type { DataDirectory } from '../../storage/directory/data-directory.ts';
+import type { ClusterTime } from '../../storage/table/cluster-time.ts';
+import type { ClusterOptions } from '../cluster-options.ts';
+import type { CurrentGeneration } from '../current-generation.ts';
+import type { Failover } from '../failover/failover.ts';
+import type { Fencing } from '../failover/fencing.ts';
+import { fulfilVotes } from '../failover/fulfil-votes.ts';
+import type { HeardPosition, VoteBook } from '../failover/vote-book.ts';
+import type { FullDiskPolicy } from '../full-disk-policy.ts';
+import type { Member, MemberList } from '../membership/member-list.ts';
+import type { NodeIdChange } from '../node-id-change.ts';
+import type { Role } from '../role.ts';
 import type { HeartbeatFrame } from './stream-protocol.ts';
-import type { NodeCore } from '../../node/node-core.ts';
-import type { UpstreamListener } from './upstream-link.ts';
+import type { UpstreamAddress } from './upstream-address.ts';
+import type { UpstreamLink, UpstreamListener } from './upstream-link.ts';
+
+export interface UpstreamEventsOptions {
+  readonly node: ClusterOptions;
+  readonly directory: Pick<DataDirectory, 'identity'>;
+  readonly members: MemberList;
+  readonly book: VoteBook;
+  readonly time: ClusterTime;
+  readonly role: Role;
+  readonly generation: Pick<CurrentGeneration, 'engine'>;
+  readonly upstream: Pick<UpstreamLink, 'start' | 'confirm' | 'noteRefused'>;
+  readonly upstreamAddress: UpstreamAddress;
+  readonly fencing: Pick<Fencing, 'diverge'>;
+  readonly idChange: NodeIdChange;
+  readonly fullDisk: FullDiskPolicy;
+  readonly failover: Pick<Failover, 'peers' | 'wake' | 'changeUnderWay' | 'exclusively'>;
+}
 
 export class UpstreamEvents implements UpstreamListener {
-  readonly #core: NodeCore;
-  readonly #failover: Failover;
-  /**
-   * The last list of members that came, until the primary itself has said since where it is: see
-   * #replaceMembers.
-   */
-  #unprovenList: readonly Member[] | undefined = [];
-  /** As the last heartbeat has it. */
+  readonly #options: UpstreamEventsOptions;
+  /** Holds the latest member list until a heartbeat directly from the primary confirms it. */
+  #unconfirmedList: readonly Member[] | undefined = [];
+  /** Names the primary according to the last heartbeat. */
   #primaryNodeId: string | undefined;
-  /** Both are tried again with the next heartbeat. */
-  readonly #hearingTrouble: LogOnce;
-  readonly #promiseTrouble: LogOnce;
+  // Both kinds of save are retried with every heartbeat, so their failures are logged only once.
+  readonly #positionSaveFailure: LogOnce;
+  readonly #voteRemovalFailure: LogOnce;
 
-  constructor(core: NodeCore, failover: Failover) {
-    this.#core = core;
-    this.#failover = failover;
-    this.#hearingTrouble = new LogOnce(
-      core.options.logger,
-      'what the primary announced could not be written down',
-    );
-    this.#promiseTrouble = new LogOnce(
-      core.options.logger,
+  constructor(options: UpstreamEventsOptions) {
+    const { logger } = options.node;
+    this.#options = options;
+    this.#positionSaveFailure = new LogOnce(logger, 'what the primary announced could not be written down');
+    this.#voteRemovalFailure = new LogOnce(
+      logger,
       'the promise to a promotion that has succeeded could not be removed',
     );
   }
 
-  /** What the primary has and we lack is written down: a promotion has to know of it. */
-  heardHeartbeat(heartbeat: HeartbeatFrame): void {
+  /** Saves the primary's position if this replica is behind it, so that a promotion can report the loss. */
+  onHeartbeat(heartbeat: HeartbeatFrame): void {
+    const { book, time, role, generation, upstreamAddress } = this.#options;
     const { epoch, lsn, path } = heartbeat;
-    this.#core.noteUpstream(heartbeat);
-    // A replica that has heard nothing of a primary knows no time but its own.
-    if (path.length > 0) this.#core.time.syncTo(heartbeat.timeMs ?? heartbeat.wallMs);
-    this.#notePromisesFulfilled();
-    const { heard } = this.#core.book;
+    upstreamAddress.noteHeartbeat(heartbeat);
+    // An empty path means that the upstream has had no contact with a primary, so it lacks the cluster time.
+    if (path.length > 0) time.syncTo(heartbeat.timeMs ?? heartbeat.wallMs);
+    this.#removeFulfilledVotes();
+    const saved = book.heard;
     const primaryNodeId = path[0];
-    // Writes that the last one refused may wait for this.
-    if (primaryNodeId !== this.#primaryNodeId) this.#core.changes.fire();
+    // Forwarded writes that the former primary refused may be waiting for a new primary.
+    if (primaryNodeId !== this.#primaryNodeId) role.changes.fire();
     this.#primaryNodeId = primaryNodeId;
-    const isNews =
-      heard === null ||
-      heard.epoch.id !== epoch.id ||
-      heard.primaryNodeId !== primaryNodeId ||
-      (lsn > heard.lsn && lsn > (this.#core.engine?.wal.end.lsn ?? 0));
-    const noted =
-      primaryNodeId !== undefined && isNews
-        ? this.#noteHeard({ epoch, lsn, primaryNodeId })
+    const needsSaving =
+      saved === null ||
+      saved.epoch.id !== epoch.id ||
+      saved.primaryNodeId !== primaryNodeId ||
+      (lsn > saved.lsn && lsn > (generation.engine?.wal.end.lsn ?? 0));
+    const saving =
+      primaryNodeId !== undefined && needsSaving
+        ? this.#savePrimaryPosition({ epoch, lsn, primaryNodeId })
         : Promise.resolve(true);
-    const list = this.#unprovenList;
+    const list = this.#unconfirmedList;
     if (path.length === 1 && list !== undefined) {
-      void noted.then((isNoted) =>
-        isNoted && this.#unprovenList === list ? this.#takeProven(list) : undefined,
+      void saving.then((isSaved) =>
+        isSaved && this.#unconfirmedList === list ? this.#adoptConfirmed(list) : undefined,
       );
     }
   }
 
-  /** Resolves with false where it could not be written down. */
-  async #noteHeard(heard: HeardPosition): Promise<boolean> {
-    const { book, members } = this.#core;
+  /** Resolves with false if the position could not be saved. */
+  async #savePrimaryPosition(position: HeardPosition): Promise<boolean> {
+    const { book, members } = this.#options;
     try {
-      // A promotion need not ask the last primary: who takes this one for it has to know everybody whom this
-      // one knows.
-      if (book.heard?.primaryNodeId !== heard.primaryNodeId) await members.save();
-      await book.hear(heard);
-      this.#hearingTrouble.end();
+      // A promotion may skip the last primary. So the list of the members that a new primary knows must be
+      // durable here before this replica records that node as the primary.
+      if (book.heard?.primaryNodeId !== position.primaryNodeId) await members.save();
+      await book.hear(position);
+      this.#positionSaveFailure.end();
       return true;
     } catch (error) {
-      this.#hearingTrouble.note(error);
+      this.#positionSaveFailure.note(error);
       return false;
     }
   }
 
-  historyChanged(): void {
-    this.#core.changes.fire();
-    this.#notePromisesFulfilled();
+  onHistoryChanged(): void {
+    this.#options.role.changes.fire();
+    this.#removeFulfilledVotes();
   }
 
-  #notePromisesFulfilled(): void {
-    // One that stays until the next heartbeat does no harm.
-    void this.#core.fulfilPromises().then(
-      () => this.#promiseTrouble.end(),
-      (error: unknown) => this.#promiseTrouble.note(error),
+  #removeFulfilledVotes(): void {
+    const { book, generation } = this.#options;
+    // A failure is harmless: the vote stays, and the next heartbeat retries its removal.
+    void fulfilVotes(book, generation.engine).then(
+      () => this.#voteRemovalFailure.end(),
+      (error: unknown) => this.#voteRemovalFailure.note(error),
     );
   }
 
-  heardMembers(list: readonly Member[]): void {
-    const { members, nodeId, options } = this.#core;
-    // A node that was emptied finds what it was.
+  /**
+   * Adds new members at once, but removes none until the primary confirms the list.
+   *
+   * Before its promotion, a member must ask every node that may have confirmed a write. Removing a member
+   * early would break that rule: a list from a replica may be outdated, and the removed member may have
+   * confirmed operations that have not arrived here yet. A node that was not a member may already have
+   * dropped such entries, so it counts itself as a member only after the primary confirms the list.
+   */
+  onMembers(list: readonly Member[]): void {
+    const { node, directory, members, upstreamAddress } = this.#options;
+    const { nodeId } = directory.identity;
+    // A wiped node has a new id, so it recognizes its old entry by name and URL.
     const isOwn = (member: Member): boolean =>
-      member.nodeId === nodeId || (member.name === options.name && member.url === options.advertiseUrl);
+      member.nodeId === nodeId || (member.name === node.name && member.url === node.advertiseUrl);
     const isMember = list.some(isOwn);
-    // Everybody counts on a member's confirmations, which only the primary hears.
-    if (isMember) this.#core.followPrimaryFromHereOn();
+    // A member must follow the primary directly, because replicas do not relay confirmations.
+    if (isMember) upstreamAddress.trackPrimary();
     const isListed = members.all.length === 0 || members.all.some((member) => member.nodeId === nodeId);
-    const proven =
-      isListed || this.#unprovenList === undefined ? list : list.filter((member) => member.nodeId !== nodeId);
-    const lacking = isMember
+    const accepted =
+      isListed || this.#unconfirmedList === undefined
+        ? list
+        : list.filter((member) => member.nodeId !== nodeId);
+    const retained = isMember
       ? members.all.filter((member) => list.every((each) => each.nodeId !== member.nodeId))
       : [];
-    this.#unprovenList = list;
-    void this.#replaceMembers([...proven, ...lacking].slice(0, LIMITS.membersMax));
+    this.#unconfirmedList = list;
+    void this.#replaceMembers([...accepted, ...retained].slice(0, LIMITS.membersMax));
   }
 
-  async #takeProven(list: readonly Member[]): Promise<void> {
-    this.#unprovenList = undefined;
-    if (JSON.stringify(list) !== JSON.stringify(this.#core.members.all)) await this.#replaceMembers(list);
+  async #adoptConfirmed(list: readonly Member[]): Promise<void> {
+    this.#unconfirmedList = undefined;
+    if (JSON.stringify(list) !== JSON.stringify(this.#options.members.all)) await this.#replaceMembers(list);
   }
 
-  /**
-   * Others count on a member to ask all who may have confirmed a write before it is promoted. So it forgets
-   * one only when the primary itself has said where it is: a replica's list may be older than ours, and who
-   * was forgotten may have confirmed what has not come here yet. For the same reason a node that was no
-   * member is one from then on only: it has forgotten others.
-   */
   async #replaceMembers(list: readonly Member[]): Promise<void> {
-    // An upstream that was emptied has none yet, and says nothing about who is a member.
+    // A wiped upstream sends an empty list, which says nothing about the real membership.
     if (list.length === 0) return;
-    const { members, upstream } = this.#core;
+    const { members, role, upstream, fullDisk } = this.#options;
     try {
-      const isSaved = await this.#core.ifThereIsRoom('save the list of members', () => members.replace(list));
-      // Until the primary knows that it is durable here, those who are new in it count for nothing.
+      const isSaved = await fullDisk.trySave('save the list of members', () => members.replace(list));
+      // The primary does not count a new member until this replica confirms that it has saved the list.
       if (isSaved) upstream.confirm();
     } catch (error) {
-      this.#core.fail(error);
+      role.fail(error);
     }
   }
 
-  /**
-   * Another process has followed under this node's id for seconds: one of the two data directories is a copy
-   * of the other.
-   */
-  async #leaveId({ message }: ShiplogError): Promise<void> {
-    const core = this.#core;
-    const url = core.upstreamUrl!;
-    // A node that follows itself needs another upstream, not another id.
-    const isOwn = await this.#failover.peers.isOwn(url);
-    const mayChange = (): boolean =>
-      core.state === 'following' && core.upstreamUrl === url && this.#failover.changeUnderWay === undefined;
-    // Else it asks again, and comes back here.
-    if (isOwn || !mayChange()) return this.#failover.wake();
-    await this.#failover.exclusively({ kind: 'other', activity: 'taking another id' }, async () => {
-      const { followsPrimary } = core.directory.identity;
-      await core.becomeAnother(`${url} says: ${message}`);
-      await core.setUpstream(url, followsPrimary);
-      if (core.state === 'following') core.upstream.start(url, core.engine!);
-    });
-  }
-
-  refused(error: ShiplogError): void {
-    const { options, upstream } = this.#core;
-    if (this.#core.state !== 'following') return;
-    if (this.#failover.changeUnderWay !== undefined && error.code === 'position-gone') return;
+  onRefused(error: ShiplogError): void {
+    const { node, role, upstream, fencing, failover } = this.#options;
+    if (role.state !== 'following') return;
+    if (failover.changeUnderWay !== undefined && error.code === 'position-gone') return;
     switch (error.code) {
       case 'position-gone':
-        options.logger.warn("the upstream no longer has this node's position: fetching a snapshot", {
+        node.logger.warn("the upstream no longer has this node's position: fetching a snapshot", {
           reason: error.message,
         });
-        return this.#core.apply('position-gone');
+        return role.apply('position-gone');
       case 'history-diverged':
       case 'follower-ahead':
         upstream.noteRefused();
-        // Whether we have left the history, or the upstream has, is judged from all members' histories.
-        options.logger.warn('the upstream has another history', { code: error.code, reason: error.message });
-        return this.#failover.wake();
+        // Failover compares the histories of all members to decide whether this node or the upstream is
+        // wrong.
+        node.logger.warn('the upstream has another history', { code: error.code, reason: error.message });
+        return failover.wake();
       case 'duplicate-node':
         upstream.noteRefused();
-        return void this.#leaveId(error).catch((cause: unknown) => {
-          // It is refused again, and comes back here.
-          if (!isDiskFull(cause)) this.#core.fail(cause);
+        return void this.#resolveDuplicateId(error).catch((cause: unknown) => {
+          // After a full disk the upstream refuses this node again, which repeats the attempt.
+          if (!isDiskFull(cause)) role.fail(cause);
         });
       default:
-        void this.#core.diverge(error.message, error.code).catch((cause: unknown) => this.#core.fail(cause));
+        void fencing.diverge(error.message, error.code).catch((cause: unknown) => role.fail(cause));
     }
+  }
+
+  /**
+   * Takes a new id because another process has followed the upstream under this node's id for several
+   * seconds. One of the two data directories must be a copy of the other.
+   */
+  async #resolveDuplicateId({ message }: ShiplogError): Promise<void> {
+    const { directory, role, generation, upstream, upstreamAddress, idChange, failover } = this.#options;
+    const url = upstreamAddress.url!;
+    // A node that follows its own address gets the same refusal, but needs another upstream, not another id.
+    const isOwn = await failover.peers.isOwn(url);
+    const mayChange = (): boolean =>
+      role.state === 'following' && upstreamAddress.url === url && failover.changeUnderWay === undefined;
+    // Failover reconnects. If the id is still a duplicate then, the next refusal calls this method again.
+    if (isOwn || !mayChange()) return failover.wake();
+    await failover.exclusively({ kind: 'other', activity: 'taking another id' }, async () => {
+      const { followsPrimary } = directory.identity;
+      await idChange.takeNewId(`${url} says: ${message}`);
+      await upstreamAddress.set(url, followsPrimary);
+      if (role.state === 'following') upstream.start(url, generation.engine!);
+    });
   }
 }

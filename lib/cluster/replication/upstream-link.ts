@@ -1,4 +1,6 @@
-/** The node's stream from its upstream: at most one at a time, whatever happens to its role meanwhile. */
+/**
+ * Manages the replication stream from a node's upstream. At most one stream is open, across all role changes.
+ */
 import type { TableFinding } from '../../protocol/digest-point.ts';
 import type { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -7,22 +9,22 @@ import type { LogSink } from './log-sink.ts';
 import type { Member, MemberList } from '../membership/member-list.ts';
 import type { HeartbeatFrame } from './stream-protocol.ts';
 import type { Engine } from '../../storage/engine.ts';
-import type { NodeOptions } from '../../node/node-options.ts';
+import type { ClusterOptions } from '../cluster-options.ts';
 
 export interface UpstreamListener {
-  heardHeartbeat(heartbeat: HeartbeatFrame): void;
-  heardMembers(members: readonly Member[]): void;
-  /** What came has changed the epoch history. */
-  historyChanged(): void;
-  /** The upstream refused what asking again does not mend; the stream has ended. */
-  refused(error: ShiplogError): void;
+  onHeartbeat(heartbeat: HeartbeatFrame): void;
+  onMembers(members: readonly Member[]): void;
+  /** Is called when received operations have changed the epoch history. */
+  onHistoryChanged(): void;
+  /** Is called when the upstream has ended the stream with a refusal that a retry would not resolve. */
+  onRefused(error: ShiplogError): void;
 }
 
 export interface UpstreamLinkOptions {
-  readonly node: NodeOptions;
+  readonly node: ClusterOptions;
   readonly nodeId: () => string;
   readonly members: MemberList;
-  /** Was the present upstream seen to be the primary? */
+  /** Returns true if this replica has seen its current upstream act as the primary. */
   readonly followsPrimary: () => boolean;
   readonly listener: () => UpstreamListener;
   readonly onMinAppliedLsn: () => void;
@@ -32,7 +34,7 @@ export interface UpstreamLinkOptions {
 export class UpstreamLink {
   readonly #options: UpstreamLinkOptions;
   #receiver: LogReceiver | undefined;
-  /** Monotonic ms at which the upstream said that our history is not its own. */
+  /** Holds the monotonic time at which the upstream last refused this node's history or id. */
   #refusedMs = Number.NEGATIVE_INFINITY;
   #lastHeartbeat: HeartbeatFrame | undefined;
 
@@ -40,7 +42,7 @@ export class UpstreamLink {
     this.#options = options;
   }
 
-  /** Does nothing where a stream is there, or on its way. */
+  /** Opens a stream from `url`, unless a stream is already open or connecting. */
   start(url: string, engine: Engine): void {
     if (this.#receiver !== undefined) return;
     const { node, nodeId, members, followsPrimary, listener, onSinkFailed } = this.#options;
@@ -55,29 +57,26 @@ export class UpstreamLink {
       nodeId: nodeId(),
       nodeName: name,
       advertiseUrl,
-      onMembers: (list) => listener().heardMembers(list),
+      onMembers: (list) => listener().onMembers(list),
       onMinAppliedLsn: this.#options.onMinAppliedLsn,
       members,
       tableFinding: () => findingOf(engine),
       onHeartbeat: (heartbeat) => {
         engine.tableHealth.notePrimary(heartbeat);
-        this.#heard(heartbeat);
+        this.#onHeartbeat(heartbeat);
       },
       isProven: followsPrimary,
       onRefused: (error) => {
         this.#receiver = undefined;
-        listener().refused(error);
+        listener().onRefused(error);
       },
       onSinkFailed,
     });
     this.#receiver.start();
   }
 
-  /**
-   * An upstream that has just refused would refuse again: it is asked once a second, not as fast as it
-   * answers.
-   */
-  startAgain(url: string, engine: Engine): void {
+  /** Reopens the stream, but not within one heartbeat interval of a refusal, which would only be repeated. */
+  restart(url: string, engine: Engine): void {
     if (this.#nowMs() - this.#refusedMs >= LIMITS.heartbeatIntervalMs) this.start(url, engine);
   }
 
@@ -106,17 +105,17 @@ export class UpstreamLink {
       commit: async (sources) => {
         const { history } = engine;
         await engine.committer.commit(sources);
-        if (engine.history !== history) this.#options.listener().historyChanged();
+        if (engine.history !== history) this.#options.listener().onHistoryChanged();
       },
     };
   }
 
-  #heard(heartbeat: HeartbeatFrame): void {
+  #onHeartbeat(heartbeat: HeartbeatFrame): void {
     this.#lastHeartbeat = heartbeat;
-    this.#options.listener().heardHeartbeat(heartbeat);
+    this.#options.listener().onHeartbeat(heartbeat);
   }
 
-  /** Resolves when nothing comes any more. Until then nothing else is started. */
+  /** Closes the stream, and resolves when nothing more can arrive. Until then, `start` has no effect. */
   async stop(): Promise<void> {
     for (let receiver = this.#receiver; receiver !== undefined; receiver = this.#receiver) {
       await receiver.stop();
@@ -124,7 +123,7 @@ export class UpstreamLink {
     }
   }
 
-  /** The list of members on this node's disk is another one: the upstream hears of it now. */
+  /** Sends a confirmation at once, so that the upstream learns that this node has saved a new member list. */
   confirm(): void {
     this.#receiver?.confirm();
   }
@@ -133,12 +132,12 @@ export class UpstreamLink {
     return this.#receiver?.status;
   }
 
-  /** Also after the stream has ended: the primary's last words, through whichever upstream. */
+  /** Returns the last heartbeat from any upstream, even after its stream has ended. */
   get lastHeartbeat(): HeartbeatFrame | undefined {
     return this.#lastHeartbeat;
   }
 
-  /** Is the primary alive at the other end, as far as its heartbeats tell? */
+  /** Returns true if recent heartbeats show that the stream leads to a running primary. */
   get isFollowingPrimary(): boolean {
     return this.#receiver?.isFollowingPrimary() ?? false;
   }
@@ -147,7 +146,10 @@ export class UpstreamLink {
     return this.#receiver?.isInStep ?? false;
   }
 
-  /** Up to here all in step show the log. Of two nodes, the primary shows all that it sends. */
+  /**
+   * Returns the LSN through which all nodes in step have applied the log. With only two members it is
+   * Infinity, because the primary has already applied everything that it sends.
+   */
   get minAppliedLsn(): number {
     return this.#receiver === undefined || this.#options.members.all.length <= 2
       ? Number.POSITIVE_INFINITY
@@ -158,17 +160,17 @@ export class UpstreamLink {
     return this.#receiver?.isQuiet() ?? false;
   }
 
-  /** See `LogReceiver.leaveStep`. */
+  /** Gives up this replica's lease, so that writes on the primary stop waiting for it. */
   async leaveStep(): Promise<void> {
     await this.#receiver?.leaveStep();
   }
 
-  /** How long nothing new has come of the primary; for ever where nothing is asked for. */
+  /** Returns the time since the stream relayed anything new from the primary; Infinity without a stream. */
   get silentMs(): number {
     return this.#receiver?.primarySilentMs() ?? Number.POSITIVE_INFINITY;
   }
 
-  /** How long ago this node last knew that it had all that the primary had; null = never yet. */
+  /** Returns the time since this replica was last known to be caught up, or null if it never was. */
   get lagMs(): number | null {
     const receiver = this.#receiver;
     const caughtUpMs = receiver?.status.caughtUpMs;
@@ -181,7 +183,7 @@ export class UpstreamLink {
   }
 }
 
-/** Its reason is for people, and stays here. */
+/** Returns the result of the last table check without its `reason`, which is not sent to the upstream. */
 function findingOf({ tableHealth }: Engine): TableFinding | undefined {
   const { finding } = tableHealth;
   return finding === undefined ? undefined : { isSound: finding.isSound, lsn: finding.lsn };

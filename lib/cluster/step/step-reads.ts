@@ -1,49 +1,84 @@
 /**
- * Reads that agree on all nodes in step: see cluster/step/step-lease. They stay local. Only what others may
- * not show yet is waited for.
+ * Makes reads agree on all nodes that are in step (see step-lease.ts). Every read is served locally. A read
+ * waits only if its result depends on a write that another node in step may not have applied yet.
  */
+import type { Broadcast } from '../../base/async/broadcast.ts';
 import { ShiplogError, expectedError } from '../../base/errors.ts';
-import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
-import { keepsStep } from '../../write/acknowledgements.ts';
 import { deadlineAfter, sleep } from '../../env/time/clock.ts';
-import { LEASE_MS } from './step-lease.ts';
+import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
 import type { StepDoubt } from '../../protocol/status-document.ts';
+import type { ClusterOptions } from '../cluster-options.ts';
+import type { CurrentGeneration } from '../current-generation.ts';
+import type { UpstreamLink } from '../replication/upstream-link.ts';
+import type { Role } from '../role.ts';
+import { LEASE_MS } from './step-lease.ts';
 import type { StepReadsApi } from './step-reads-api.ts';
-import type { NodeCore } from '../../node/node-core.ts';
 
-const SHOWN_MS_MAX = 1.1 * LEASE_MS;
-const LOOK_MS = 10;
+/** A read waits at most this long for other nodes. By then, the lease of a silent replica has expired. */
+const APPLY_TIMEOUT_MS = 1.1 * LEASE_MS;
+const POLL_INTERVAL_MS = 10;
+
+export interface StepReadsOptions {
+  readonly node: ClusterOptions;
+  readonly role: Pick<Role, 'state'>;
+  readonly generation: Pick<CurrentGeneration, 'engine' | 'downstream'>;
+  readonly upstream: Pick<UpstreamLink, 'isInStep' | 'minAppliedLsn'>;
+  /** Returns true if this node's configuration uses `ack=step`. */
+  readonly keepsStep: () => boolean;
+  readonly minAppliedChanges: Broadcast;
+}
 
 export class StepReads implements StepReadsApi {
-  readonly #core: NodeCore;
+  /** Fires when `minAppliedLsn` may have risen. */
+  readonly minAppliedChanges: Broadcast;
+  readonly #options: StepReadsOptions;
 
-  constructor(core: NodeCore) {
-    this.#core = core;
+  constructor(options: StepReadsOptions) {
+    this.#options = options;
+    this.minAppliedChanges = options.minAppliedChanges;
+  }
+
+  /** Returns true if reads on this node see every write that was acknowledged with `ack=step`. */
+  get isInStep(): boolean {
+    const { role, generation, upstream, keepsStep } = this.#options;
+    if (role.state !== 'primary') return upstream.minAppliedLsn >= 0 && upstream.isInStep;
+    const leases = generation.downstream?.leases;
+    return !keepsStep() || (leases !== undefined && leases.minAppliedLsn >= 0 && leases.isFollowed);
+  }
+
+  /**
+   * Returns the LSN through which all nodes in step have applied the log. It is -1 while that is unknown, and
+   * Infinity if there is no other node to wait for.
+   */
+  get minAppliedLsn(): number {
+    const { role, generation, upstream } = this.#options;
+    return role.state === 'primary'
+      ? (generation.downstream?.leases.minAppliedLsn ?? Number.POSITIVE_INFINITY)
+      : upstream.minAppliedLsn;
   }
 
   get doubt(): StepDoubt | undefined {
-    const core = this.#core;
-    if (!keepsStep(core.live) || core.isInStep) return undefined;
-    return core.state === 'primary' ? 'alone' : 'behind';
+    if (!this.#options.keepsStep() || this.isInStep) return undefined;
+    return this.#options.role.state === 'primary' ? 'alone' : 'behind';
   }
 
   get isSure(): boolean {
-    return keepsStep(this.#core.live) && this.#core.isInStep;
+    return this.#options.keepsStep() && this.isInStep;
   }
 
   async untilSure(waitMs: number, signal?: AbortSignal): Promise<void> {
-    const { live, options } = this.#core;
-    if (!keepsStep(live)) {
+    const { node, keepsStep } = this.#options;
+    if (!keepsStep()) {
       throw new ShiplogError(
         'bad-request',
         'read=step needs ackDefault or ackMinimum "step" on all nodes: none is in step otherwise',
       );
     }
-    const { clock } = options.environment;
+    const { clock } = node.environment;
     for (const endMs = clock.monotonicMs() + waitMs; !this.isSure;) {
       const leftMs = endMs - clock.monotonicMs();
       if (leftMs <= 0) throw this.notSure();
-      await sleep(clock, Math.min(LOOK_MS, leftMs), signal);
+      await sleep(clock, Math.min(POLL_INTERVAL_MS, leftMs), signal);
     }
   }
 
@@ -52,31 +87,28 @@ export class StepReads implements StepReadsApi {
       this.doubt === 'alone'
         ? 'hears of no replica: another one may be the primary by now'
         : 'is not in step: it may be behind';
-    return expectedError('not-in-step', `${this.#core.options.name} ${why}`);
+    return expectedError('not-in-step', `${this.#options.node.name} ${why}`);
   }
 
   untilEverywhere(lsn: number | undefined, key: string | ByteRange): Promise<void> | undefined {
-    const { minAppliedLsn } = this.#core;
+    const { minAppliedLsn } = this;
     if (lsn !== undefined && lsn <= minAppliedLsn) return undefined;
-    const { engine } = this.#core;
+    const { engine } = this.#options.generation;
     if (engine === undefined || engine.visibleLsn <= minAppliedLsn) return undefined;
     const restsOnLsn = lsn ?? engine.table.lastLsnOf(typeof key === 'string' ? key : textOf(key));
-    return restsOnLsn <= minAppliedLsn || !this.#core.isInStep
-      ? undefined
-      : this.#shownEverywhere(restsOnLsn);
+    return restsOnLsn <= minAppliedLsn || !this.isInStep ? undefined : this.#untilApplied(restsOnLsn);
   }
 
-  async #shownEverywhere(lsn: number): Promise<void> {
-    const core = this.#core;
+  async #untilApplied(lsn: number): Promise<void> {
     const deadline = deadlineAfter(
-      core.options.environment.clock,
-      SHOWN_MS_MAX,
-      () => new Error('nobody is in step by then who was'),
+      this.#options.node.environment.clock,
+      APPLY_TIMEOUT_MS,
+      () => new Error('the leases of all late replicas have expired'),
     );
     try {
-      while (lsn > core.minAppliedLsn && core.isInStep) await core.everywhere.next(deadline.signal);
+      while (lsn > this.minAppliedLsn && this.isInStep) await this.minAppliedChanges.next(deadline.signal);
     } catch {
-      // Who has said nothing for so long does not count any more.
+      // A replica that was silent until the deadline has lost its lease, so the read need not wait for it.
     } finally {
       deadline.cancel();
     }

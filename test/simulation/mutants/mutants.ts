@@ -420,7 +420,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'cluster/failover/failover.ts',
-        from: '      await this.#host.pauseFollowing();\n      return peerAnswer(',
+        from: '      await this.#parts.following.pause();\n      return peerAnswer(',
         to: '      \n      return peerAnswer(',
       },
     ],
@@ -494,7 +494,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'cluster/failover/promotion.ts',
-        from: 'epoch: { number, id: randomId(this.#host.environment.random) }',
+        from: 'epoch: { number, id: randomId(this.#parts.environment.random) }',
         to: "epoch: { number, id: number.toString(16).padStart(4, '0').padEnd(32, 'e') }",
       },
     ],
@@ -518,8 +518,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'cluster/failover/failover.ts',
-        from: 'await this.#host.setAside(forkLsn, primary.url, opened);',
-        to: 'await this.#host.setAside(Math.min(own.end.lsn, primary.end.lsn), primary.url, opened);',
+        from: 'await this.#parts.replacement.setAside(forkLsn, primary.url, opened);',
+        to: 'await this.#parts.replacement.setAside(Math.min(own.end.lsn, primary.end.lsn), primary.url, opened);',
       },
       {
         file: 'cluster/bootstrap/bootstrap.ts',
@@ -542,7 +542,7 @@ export const MUTANTS: readonly Mutant[] = [
       {
         file: 'node/recovery.ts',
         from: "      case 'ask-peers':\n",
-        to: "      case 'ask-peers':\n        if (this.#core.nodeId !== '') return this.#found();\n",
+        to: "      case 'ask-peers':\n        if (identity.nodeId !== '') return this.#found();\n",
       },
     ],
     caughtAt: 31,

@@ -1,0 +1,42 @@
+/** Saves the node's identity and the member list again after a save has failed on a full disk. */
+import { isDiskFull } from '../base/errors.ts';
+import type { DataDirectory } from '../storage/directory/data-directory.ts';
+import type { MemberList } from './membership/member-list.ts';
+import type { UpstreamLink } from './replication/upstream-link.ts';
+import type { Role } from './role.ts';
+
+export interface DeferredSavesOptions {
+  readonly directory: DataDirectory;
+  readonly members: MemberList;
+  readonly role: Pick<Role, 'fail'>;
+  readonly upstream: Pick<UpstreamLink, 'confirm'>;
+}
+
+export class DeferredSaves {
+  readonly #options: DeferredSavesOptions;
+  #isSaving = false;
+
+  constructor(options: DeferredSavesOptions) {
+    this.#options = options;
+  }
+
+  /** Starts one attempt, unless everything is saved or an attempt is still running. */
+  retry(): void {
+    const { directory, members, role, upstream } = this.#options;
+    if (this.#isSaving || (directory.isIdentitySaved && members.isSaved)) return;
+    this.#isSaving = true;
+    const failUnlessDiskFull = (error: unknown): void => {
+      if (!isDiskFull(error)) role.fail(error);
+    };
+    const savingIdentity = directory.isIdentitySaved
+      ? undefined
+      : directory.setIdentity({}).catch(failUnlessDiskFull);
+    // The primary does not count a new member until this replica confirms that it has saved the list.
+    const savingMembers = members.isSaved
+      ? undefined
+      : members.save().then(() => upstream.confirm(), failUnlessDiskFull);
+    void Promise.all([savingIdentity, savingMembers]).then(() => {
+      this.#isSaving = false;
+    });
+  }
+}

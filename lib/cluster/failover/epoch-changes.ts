@@ -1,0 +1,210 @@
+/**
+ * Ends an epoch for a handover, and opens an epoch to make this node the primary. Recovery uses the same
+ * steps to finish a promotion that a crash has interrupted.
+ */
+import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
+import type { EpochRef, LogPoint } from '../../protocol/epoch-history.ts';
+import type { EpochBeginKind, Operation } from '../../protocol/operation.ts';
+import { OWN_WRITE_LEVEL } from '../../protocol/write-level.ts';
+import type { DataDirectory } from '../../storage/directory/data-directory.ts';
+import type { ClusterTime } from '../../storage/table/cluster-time.ts';
+import { frameOf } from '../../storage/wal/wal.ts';
+import type { Acknowledgements } from '../../write/acknowledgements.ts';
+import type { ClusterOptions } from '../cluster-options.ts';
+import type { CurrentGeneration } from '../current-generation.ts';
+import type { FullDiskPolicy } from '../full-disk-policy.ts';
+import type { MemberList } from '../membership/member-list.ts';
+import type { UpstreamAddress } from '../replication/upstream-address.ts';
+import type { UpstreamLink } from '../replication/upstream-link.ts';
+import { type RoleState, isEnding } from '../role-machine.ts';
+import type { Role } from '../role.ts';
+import { LEASE_MS } from '../step/step-lease.ts';
+import type { Fencing } from './fencing.ts';
+import { storedTerm, termOf } from './term.ts';
+import type { VoteBook } from './vote-book.ts';
+
+export interface EpochChangesOptions {
+  readonly node: ClusterOptions;
+  readonly directory: DataDirectory;
+  readonly members: MemberList;
+  readonly book: VoteBook;
+  readonly time: Pick<ClusterTime, 'nowMs'>;
+  readonly role: Role;
+  readonly generation: Pick<CurrentGeneration, 'engine' | 'downstream' | 'untilIdle' | 'admitFollowers'>;
+  readonly acknowledgements: Acknowledgements;
+  readonly upstream: Pick<UpstreamLink, 'stop'>;
+  readonly upstreamAddress: Pick<UpstreamAddress, 'url' | 'clear'>;
+  readonly fencing: Pick<Fencing, 'setRejoinAllowed'>;
+  readonly fullDisk: FullDiskPolicy;
+  readonly keepsStep: () => boolean;
+}
+
+export class EpochChanges {
+  readonly #options: EpochChangesOptions;
+
+  constructor(options: EpochChangesOptions) {
+    this.#options = options;
+  }
+
+  get #state(): RoleState {
+    return this.#options.role.state;
+  }
+
+  /**
+   * Finishes the accepted writes, then appends an epoch-end record that names the next primary.
+   * @returns the end of the log.
+   * @throws ShiplogError if the epoch was not ended.
+   */
+  async endEpoch(targetNodeId: string, nextEpoch: EpochRef): Promise<LogPoint> {
+    const { role, generation, time } = this.#options;
+    const { committer, history, wal } = generation.engine!;
+    role.apply('handover-begun');
+    try {
+      // In the state `handing-over`, new writes wait outside the queue, so the queue drains.
+      await generation.untilIdle();
+      await this.#untilVisibleInStep(wal.end.lsn);
+      if (this.#state !== 'handing-over') {
+        throw new ShiplogError('promotion-refused', `this node is ${this.#state}`);
+      }
+      const epoch = history.current!;
+      await committer.commit([
+        frameOf([{ kind: 'epoch-end', targetNodeId, nextEpoch }], { epoch, wallMs: time.nowMs() }),
+      ]);
+    } catch (error) {
+      if (this.#state === 'handing-over' && !isShiplogError(error, 'log-poisoned')) {
+        role.apply('handover-failed');
+      }
+      throw error;
+    }
+    if (this.#state === 'handing-over') role.apply('epoch-ended');
+    return wal.end;
+  }
+
+  /**
+   * Lets writes with `ack=step` complete before the handover. Afterwards the replicas send their
+   * confirmations to the new primary, so this node could no longer acknowledge those writes.
+   */
+  async #untilVisibleInStep(lsn: number): Promise<void> {
+    const { acknowledgements, keepsStep } = this.#options;
+    if (!keepsStep()) return;
+    // A timeout does not stop the handover. Writes that still wait are answered once the primary has changed.
+    await acknowledgements
+      .reached(lsn, 'step', 2 * LEASE_MS, () => new ShiplogError('ack-timeout', 'a replica in step is late'))
+      .catch(() => {});
+  }
+
+  /**
+   * Resolves when the log ends with a handover to the epoch `epochId`. Rejects if the signal aborts first.
+   */
+  async untilEnded(epochId: string, signal: AbortSignal): Promise<void> {
+    const { wal } = this.#options.generation.engine!;
+    while (wal.ended?.nextEpoch.id !== epochId) await wal.durable.reached(wal.end.lsn + 1, signal);
+  }
+
+  /**
+   * Opens an epoch at the end of the log and makes this node its primary.
+   * @param onWaiting is called with a message for the operator if a full disk delays the change.
+   */
+  async openEpoch(
+    begin: EpochBeginKind,
+    epoch: EpochRef,
+    acceptedLoss: number | null,
+    onWaiting?: (reason: string) => void,
+  ): Promise<LogPoint> {
+    const { role, generation, upstream, fullDisk } = this.#options;
+    await upstream.stop();
+    if (this.#state === 'primary') {
+      role.apply('handover-begun');
+      await generation.untilIdle();
+    }
+    this.#throwIfEnding();
+    const end = await this.#beginEpoch(begin, epoch, acceptedLoss);
+    try {
+      await fullDisk.saveWithRetry(
+        `take up epoch ${epoch.number}`,
+        () => this.becomePrimary(epoch),
+        onWaiting,
+      );
+      this.#throwIfEnding();
+    } catch (error) {
+      // The log now holds the new epoch, but the role does not match it. Only recovery can reconcile the two.
+      role.fail(error);
+      throw new ShiplogError(
+        'outcome-unknown',
+        `epoch ${epoch.number} is in this node's log, but the node could not become its primary: ` +
+          `${messageOf(error)}; it does so when it starts again`,
+        { cause: error },
+      );
+    }
+    generation.admitFollowers();
+    role.apply('epoch-opened');
+    return end;
+  }
+
+  #throwIfEnding(): void {
+    if (isEnding(this.#state)) throw new ShiplogError('stopping', 'this node is stopping');
+  }
+
+  async #beginEpoch(begin: EpochBeginKind, epoch: EpochRef, acceptedLoss: number | null): Promise<LogPoint> {
+    try {
+      return await this.commitEpochBegin(begin, epoch, acceptedLoss);
+    } catch (error) {
+      if (isShiplogError(error, 'log-poisoned')) {
+        throw new ShiplogError(
+          'outcome-unknown',
+          `epoch ${epoch.number} may have begun: ${error.message}; when this node starts again, ` +
+            'it completes or cancels the promotion',
+          { cause: error },
+        );
+      }
+      // The record was not written, so a node that was already the primary continues in its old epoch.
+      if (this.#state === 'handing-over') this.#options.role.apply('handover-failed');
+      throw error;
+    }
+  }
+
+  /** Appends an epoch-begin record. Resolves with the end of the log once the record is durable. */
+  async commitEpochBegin(
+    begin: EpochBeginKind,
+    epoch: EpochRef,
+    acceptedLoss: number | null,
+  ): Promise<LogPoint> {
+    const { generation, time } = this.#options;
+    const { wal, committer } = generation.engine!;
+    const parent = wal.history.current;
+    const opening: Operation = {
+      kind: 'epoch-begin',
+      begin,
+      epoch,
+      parent: parent === undefined ? null : { number: parent.number, id: parent.id },
+      parentEnd: wal.end,
+      acceptedLoss,
+    };
+    await committer.commit([frameOf([opening], { epoch, wallMs: time.nowMs() })]);
+    return wal.end;
+  }
+
+  /**
+   * Saves the primary role, once the epoch-begin record is durable. If the node crashes between the two
+   * steps, recovery finds the node's vote for itself and calls this method again.
+   */
+  async becomePrimary(epoch: EpochRef): Promise<void> {
+    const { node, directory, members, book, generation, upstreamAddress, fencing } = this.#options;
+    const { nodeId } = directory.identity;
+    if (upstreamAddress.url !== null) await members.keepUrl(upstreamAddress.url);
+    const firstEpochId =
+      directory.identity.role === 'primary' ? termOf(directory.identity).firstEpochId : null;
+    await directory.setIdentity({
+      role: 'primary',
+      upstreamUrl: null,
+      ...storedTerm({ firstEpochId, lastEpochId: epoch.id }),
+      fence: null,
+    });
+    await book.withdrawAll();
+    upstreamAddress.clear();
+    fencing.setRejoinAllowed(false);
+    generation.engine?.tableHealth.beginTerm();
+    await members.add({ nodeId, name: node.name, url: node.advertiseUrl, writeLevel: OWN_WRITE_LEVEL });
+    await generation.downstream?.beginTerm();
+  }
+}

@@ -1,0 +1,112 @@
+/**
+ * Takes a node out of service when its log may hold operations that the cluster's history lacks. A fenced
+ * node looks for the new primary by itself; a diverged node waits for an operator. Both states survive a
+ * restart.
+ */
+import type { ErrorCode } from '../../base/errors.ts';
+import type { Logger } from '../../env/observe/logger.ts';
+import type { DataDirectory, Fence } from '../../storage/directory/data-directory.ts';
+import type { CurrentGeneration } from '../current-generation.ts';
+import type { FullDiskPolicy } from '../full-disk-policy.ts';
+import type { UpstreamAddress } from '../replication/upstream-address.ts';
+import type { UpstreamLink } from '../replication/upstream-link.ts';
+import { isEnding } from '../role-machine.ts';
+import type { Role } from '../role.ts';
+
+export type FenceKind = 'superseded' | 'conflict' | 'lost-data';
+
+export interface FencingOptions {
+  readonly logger: Logger;
+  readonly directory: DataDirectory;
+  readonly role: Role;
+  readonly generation: Pick<CurrentGeneration, 'releaseWaiters' | 'untilIdle'>;
+  readonly upstream: Pick<UpstreamLink, 'stop'>;
+  readonly upstreamAddress: Pick<UpstreamAddress, 'url'>;
+  readonly fullDisk: FullDiskPolicy;
+}
+
+export class Fencing {
+  readonly #options: FencingOptions;
+  #isRejoinAllowed = false;
+
+  constructor(options: FencingOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Fences the node before it returns: the node acknowledges no further write and drops its followers. This
+   * is the entry point for every source that revokes the primary's role. The caller needs no lock, but must
+   * not call it on a node that is stopping or has failed.
+   */
+  fence(kind: FenceKind, reason: string): void {
+    const { logger, role, generation } = this.#options;
+    if (role.state === 'fenced') return;
+    // A superseded primary rejoins by itself. The other kinds need an operator, so they are logged as errors.
+    if (kind === 'superseded') {
+      logger.warn(
+        'this node is fenced: it acknowledges nothing more, ' +
+          'and follows the new primary by itself once it has found it',
+        { kind, reason },
+      );
+    } else {
+      logger.error('this node is fenced: it acknowledges nothing more', { kind, reason });
+    }
+    role.apply('superseded');
+    generation.releaseWaiters(
+      'outcome-unknown',
+      'this node is not the primary any more, and does not know whether the write survives',
+    );
+    // The saved fence keeps the node from accepting writes after a restart, even if no peer answers then.
+    void this.saveFence({ kind, reason }).catch((error: unknown) => role.fail(error));
+  }
+
+  /**
+   * Resolves when the writes accepted before the fence have finished, so that the end of the log is final.
+   */
+  untilIdle(): Promise<void> {
+    return this.#options.generation.untilIdle();
+  }
+
+  /** Stops replication and leaves the data unchanged until an operator decides. */
+  async diverge(cause: string, code?: ErrorCode): Promise<void> {
+    const { logger, role, upstream, upstreamAddress } = this.#options;
+    // The upstream words `other-cluster` from its own point of view, which would mislead in this node's log.
+    const reason =
+      code === 'other-cluster'
+        ? `${upstreamAddress.url} belongs to another cluster than this node's data: ` +
+          'where follow names the wrong node, correct it and restart'
+        : cause;
+    await upstream.stop();
+    if (isEnding(role.state) || role.state === 'diverged') return;
+    logger.error('this node does not follow any more, and keeps everything as it is', { reason });
+    role.apply('history-diverged');
+    await this.saveFence({
+      kind: 'diverged',
+      reason,
+      isDamage: code === 'chain-mismatch',
+      isForeign: code === 'other-cluster',
+    });
+  }
+
+  /**
+   * Saves the fence, or removes it if `fence` is null. A full disk must not end the process here, because the
+   * node would restart without knowing that it is fenced.
+   */
+  async saveFence(fence: Fence | null): Promise<void> {
+    const { directory, fullDisk } = this.#options;
+    await fullDisk.trySave('note whether this node is fenced', () => directory.setIdentity({ fence }));
+  }
+
+  /**
+   * Returns true if this node may set aside all operations after a fork, including those that another primary
+   * wrote. That holds if an operator ran `rejoin`, or if no acknowledgement can have relied on this node's
+   * copy.
+   */
+  get isRejoinAllowed(): boolean {
+    return this.#isRejoinAllowed;
+  }
+
+  setRejoinAllowed(isAllowed: boolean): void {
+    this.#isRejoinAllowed = isAllowed;
+  }
+}

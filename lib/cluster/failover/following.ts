@@ -1,0 +1,126 @@
+/** Executes the decisions of failover about which node this node follows, and when replication pauses. */
+import type { DataDirectory } from '../../storage/directory/data-directory.ts';
+import type { DataReplacement } from '../bootstrap/data-replacement.ts';
+import type { ClusterOptions } from '../cluster-options.ts';
+import type { CurrentGeneration } from '../current-generation.ts';
+import type { MemberList } from '../membership/member-list.ts';
+import type { NodeIdChange } from '../node-id-change.ts';
+import type { UpstreamAddress } from '../replication/upstream-address.ts';
+import type { UpstreamLink } from '../replication/upstream-link.ts';
+import { commitsWrites, isEnding } from '../role-machine.ts';
+import type { Role } from '../role.ts';
+import type { Fencing } from './fencing.ts';
+import { givesWay } from './find-clone.ts';
+import { findFork } from './find-fork.ts';
+import { fulfilVotes } from './fulfil-votes.ts';
+import type { NodeFacts } from './node-facts.ts';
+import type { PeerState } from './peer-state.ts';
+import type { VoteBook } from './vote-book.ts';
+
+export interface FollowingOptions {
+  readonly node: ClusterOptions;
+  readonly directory: DataDirectory;
+  readonly members: Pick<MemberList, 'all'>;
+  readonly book: VoteBook;
+  readonly role: Pick<Role, 'state' | 'apply'>;
+  readonly generation: Pick<CurrentGeneration, 'engine' | 'admitFollowers' | 'releaseWaiters'>;
+  readonly upstream: Pick<UpstreamLink, 'stop' | 'restart'>;
+  readonly upstreamAddress: Pick<UpstreamAddress, 'url' | 'set'>;
+  readonly facts: Pick<NodeFacts, 'peerState'>;
+  readonly fencing: Pick<Fencing, 'fence' | 'untilIdle' | 'setRejoinAllowed'>;
+  readonly idChange: NodeIdChange;
+  readonly replacement: Pick<DataReplacement, 'replaceDamaged'>;
+}
+
+export class Following {
+  readonly #options: FollowingOptions;
+
+  constructor(options: FollowingOptions) {
+    this.#options = options;
+  }
+
+  /** Makes this node a replica of the given primary, durably. The primary's log must contain this node's. */
+  async follow({ nodeId, url }: PeerState): Promise<void> {
+    const { directory, members, book, role, generation, upstream, upstreamAddress, fencing } = this.#options;
+    await upstream.stop();
+    await upstreamAddress.set(url, true);
+    // During a bootstrap the fence stays until the snapshot is installed, because a restart would otherwise
+    // open the old data and serve it.
+    if (role.state !== 'bootstrapping') await directory.setIdentity({ fence: null });
+    fencing.setRejoinAllowed(false);
+    // The new primary holds every write that still waits here. Its copy counts as a confirmation only if all
+    // members know both nodes. Otherwise a later promotion could skip the new primary, or skip this node
+    // after the new primary is lost. The check uses ids because a wiped node keeps its address.
+    const areBothSettled = [directory.identity.nodeId, nodeId].every((id) =>
+      members.all.some((member) => member.nodeId === id && member.isSettled === true),
+    );
+    generation.releaseWaiters(
+      'ack-timeout',
+      'the primary has changed: the new one has the write, but too few others have confirmed it',
+      areBothSettled ? 1 : 0,
+    );
+    await fulfilVotes(book, generation.engine);
+    if (role.state === 'bootstrapping' || isEnding(role.state)) return;
+    generation.admitFollowers();
+    // A bootstrap may have finished during the awaits above and opened a stream of its own.
+    await upstream.stop();
+    if (isEnding(role.state)) return;
+    role.apply('primary-found');
+  }
+
+  /**
+   * Takes a new id and follows `clone`, another primary that has this node's id.
+   * @param isFollowed is true if the other nodes already follow the clone, which settles who must yield.
+   * @returns false if the clone must yield instead; this node is then unchanged.
+   */
+  async yieldToClone(clone: PeerState, isFollowed: boolean): Promise<boolean> {
+    const { node, directory, role, generation, facts, fencing, idChange, replacement } = this.#options;
+    const { wal } = generation.engine!;
+    // A copied directory has no writes of its own on its first start, so its whole log is shared.
+    const forkLsn = directory.isCopy ? wal.end.lsn : await findFork(wal, clone.url, node.environment);
+    if (!isFollowed && !givesWay(facts.peerState(), clone, forkLsn)) return false;
+    const reason =
+      `${clone.name} (${clone.url}) is the primary with this node's id: ` +
+      'one data directory is a copy of the other';
+    if (commitsWrites(role.state) || forkLsn < wal.end.lsn) fencing.fence('superseded', reason);
+    await fencing.untilIdle();
+    if (forkLsn < wal.end.lsn) {
+      await replacement.replaceDamaged(clone.url, forkLsn, () => idChange.takeNewId(reason));
+    } else {
+      await idChange.takeNewId(reason);
+      await this.follow(clone);
+    }
+    return true;
+  }
+
+  /**
+   * Replaces the data with a snapshot from `url`, whose log has different content in the same epochs. The
+   * operations after the last common one go into a salvage file.
+   */
+  async replaceDamaged(url: string): Promise<void> {
+    const { node, generation, replacement } = this.#options;
+    await replacement.replaceDamaged(url, await findFork(generation.engine!.wal, url, node.environment));
+  }
+
+  /** Reopens the stream from the current upstream after a refusal has ended it. */
+  reconnect(): void {
+    const { generation, upstream, upstreamAddress } = this.#options;
+    if (generation.engine !== undefined) upstream.restart(upstreamAddress.url!, generation.engine);
+  }
+
+  /** Pauses replication for a vote. Resolves when this node no longer stores or confirms any operation. */
+  async pause(): Promise<void> {
+    const { role, upstream } = this.#options;
+    await upstream.stop();
+    if (role.state === 'following' || role.state === 'handed-over') role.apply('promised');
+  }
+
+  /** Returns to the state before `pause`, after the promotion that this node voted for was abandoned. */
+  resume(): void {
+    const { directory, role, fencing } = this.#options;
+    if (role.state !== 'promised') return;
+    fencing.setRejoinAllowed(false);
+    // A primary that has handed over has no upstream. It waits until it or its target opens an epoch.
+    role.apply(directory.identity.role === 'primary' ? 'released-handed-over' : 'released');
+  }
+}

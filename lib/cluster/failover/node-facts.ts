@@ -1,0 +1,176 @@
+/** Gives failover a read-only view of the local node. Nothing in this file changes any state. */
+import { EpochHistory } from '../../protocol/epoch-history.ts';
+import type { EpochEndOperation } from '../../protocol/operation.ts';
+import { WRITE_KINDS } from '../../protocol/write-level.ts';
+import type { DataDirectory } from '../../storage/directory/data-directory.ts';
+import type { ClusterTime } from '../../storage/table/cluster-time.ts';
+import type { DataReplacement } from '../bootstrap/data-replacement.ts';
+import type { ClusterOptions } from '../cluster-options.ts';
+import type { CurrentGeneration } from '../current-generation.ts';
+import type { MemberList } from '../membership/member-list.ts';
+import type { Follower } from '../replication/follower.ts';
+import type { UpstreamAddress } from '../replication/upstream-address.ts';
+import type { UpstreamLink } from '../replication/upstream-link.ts';
+import { type RoleState, servesReads } from '../role-machine.ts';
+import type { Role } from '../role.ts';
+import type { PeerState } from './peer-state.ts';
+import { type Term, termOf } from './term.ts';
+import type { VoteBook } from './vote-book.ts';
+
+export interface NodeFactsOptions {
+  readonly node: ClusterOptions;
+  readonly directory: Pick<DataDirectory, 'identity' | 'isCopy'>;
+  readonly members: Pick<MemberList, 'all'>;
+  readonly book: VoteBook;
+  readonly time: ClusterTime;
+  readonly role: Pick<Role, 'state'>;
+  readonly generation: Pick<CurrentGeneration, 'engine' | 'downstream'>;
+  readonly upstream: Pick<UpstreamLink, 'status' | 'isFollowingPrimary' | 'silentMs' | 'isQuiet'>;
+  readonly upstreamAddress: Pick<UpstreamAddress, 'url'>;
+  readonly replacement: Pick<DataReplacement, 'own'>;
+  readonly keepsStep: () => boolean;
+}
+
+export class NodeFacts {
+  /**
+   * Holds the URL of this node's previous run, if that differs from the current one. If the data directory is
+   * a copy, the original node may still be running there.
+   */
+  readonly formerUrl: string | undefined;
+  readonly #options: NodeFactsOptions;
+  readonly #startedMs: number;
+
+  constructor(options: NodeFactsOptions) {
+    const { node, members } = options;
+    this.#options = options;
+    this.#startedMs = node.environment.clock.wallMs();
+    this.formerUrl = members.all.find(
+      ({ nodeId, url }) => nodeId === this.nodeId && url !== node.advertiseUrl,
+    )?.url;
+  }
+
+  get nodeId(): string {
+    return this.#options.directory.identity.nodeId;
+  }
+
+  get state(): RoleState {
+    return this.#options.role.state;
+  }
+
+  /** Returns the state that this node reports to its peers. */
+  peerState(): PeerState {
+    const { node, directory, members, book, time, generation, upstream, replacement } = this.#options;
+    const { engine } = generation;
+    const { own } = replacement;
+    const copiedMs = directory.isCopy ? this.#startedMs : directory.identity.copiedMs;
+    return {
+      nodeId: this.nodeId,
+      name: node.name,
+      url: node.advertiseUrl,
+      state: this.state,
+      clusterId: own?.clusterId ?? engine?.clusterId ?? null,
+      history: own?.history ?? engine?.history ?? EpochHistory.EMPTY,
+      end: own?.end ?? engine?.wal.end ?? { lsn: 0, chain: 0 },
+      isEnded: this.ended !== undefined,
+      isReady: engine !== undefined && servesReads(this.state),
+      isFollowing: upstream.isFollowingPrimary,
+      promises: book.promises,
+      promisedMax: book.numberMax,
+      heard: book.heard,
+      members: members.all,
+      startedMs: this.#startedMs,
+      ...(copiedMs !== undefined && { copiedMs }),
+      ...(engine !== undefined &&
+        engine.table.writeLevel >= WRITE_KINDS.expiry.level &&
+        time.isKnown && { timeMs: time.nowMs() }),
+    };
+  }
+
+  /** Returns the URLs outside the member list at which peers may run: `peers`, `follow` and `formerUrl`. */
+  get peerUrls(): readonly string[] {
+    const { peers, follow } = this.#options.node;
+    return [...peers, ...[follow, this.formerUrl].filter((url) => url !== undefined)];
+  }
+
+  /** Returns true if this node's configuration makes writes wait for the replicas that are in step. */
+  get keepsStep(): boolean {
+    return this.#options.keepsStep();
+  }
+
+  // ——— the log and the table ———
+
+  /** Returns the last record of the log if that is an epoch-end record. */
+  get ended(): EpochEndOperation | undefined {
+    return this.#options.generation.engine?.wal.ended;
+  }
+
+  /** Returns the latest run of epochs in which this node was the primary. */
+  get term(): Term {
+    return termOf(this.#options.directory.identity);
+  }
+
+  /**
+   * Returns why this node is fenced or diverged. An upstream of another cluster does not count as a reason.
+   */
+  get fenceReason(): string | null {
+    const { fence } = this.#options.directory.identity;
+    return fence === null || fence.isForeign === true ? null : fence.reason;
+  }
+
+  /** Returns true if this node's log differs from the primary's although their epoch histories agree. */
+  get isDamaged(): boolean {
+    return this.#options.directory.identity.fence?.isDamage === true;
+  }
+
+  /** Describes the damage that a check has found in this node's table, or returns null if none is known. */
+  get tableDamage(): string | null {
+    const finding = this.#options.generation.engine?.tableHealth.finding;
+    return finding?.isSound === false ? finding.reason : null;
+  }
+
+  // ——— the upstream ———
+
+  get upstreamUrl(): string | null {
+    return this.#options.upstreamAddress.url;
+  }
+
+  /**
+   * Returns true if this replica moves to the new primary after a failover. Returns false if it stays with
+   * the replica that the operator chose as its upstream.
+   */
+  get followsPrimary(): boolean {
+    return this.#options.directory.identity.followsPrimary;
+  }
+
+  /** Returns true if this replica should follow the primary, but its upstream has become a replica. */
+  get isLeftBehind(): boolean {
+    const path = this.#options.upstream.status?.heartbeat?.path;
+    return this.state === 'following' && this.followsPrimary && path !== undefined && path.length > 1;
+  }
+
+  /** Returns the time since the upstream relayed anything new from the primary; Infinity without a stream. */
+  upstreamSilentMs(): number {
+    return this.#options.upstream.silentMs;
+  }
+
+  /** Returns true if the upstream granted leases until a moment ago and has now fallen silent. */
+  isUpstreamQuiet(): boolean {
+    return this.#options.upstream.isQuiet;
+  }
+
+  // ——— the followers ———
+
+  isStreamingTo(nodeId: string): boolean {
+    const follower = this.#follower(nodeId);
+    return follower !== undefined && follower.streamId !== null;
+  }
+
+  /** Returns the LSN that the follower last confirmed as durable, or null if the follower is unknown. */
+  confirmedLsn(nodeId: string): number | null {
+    return this.#follower(nodeId)?.durableLsn ?? null;
+  }
+
+  #follower(nodeId: string): Follower | undefined {
+    return this.#options.generation.downstream?.followers.all.find((follower) => follower.nodeId === nodeId);
+  }
+}

@@ -1,0 +1,57 @@
+/** Decides whether a node may serve reads, and builds the `not-ready` error if it may not. */
+import { ShiplogError } from '../base/errors.ts';
+import type { DataDirectory } from '../storage/directory/data-directory.ts';
+import type { Engine } from '../storage/engine.ts';
+import type { DataReplacement } from './bootstrap/data-replacement.ts';
+import type { SnapshotFailure } from './bootstrap/snapshot-failure.ts';
+import type { CurrentGeneration } from './current-generation.ts';
+import type { UpstreamAddress } from './replication/upstream-address.ts';
+import { servesReads } from './role-machine.ts';
+import type { Role } from './role.ts';
+
+export interface ReadGateOptions {
+  readonly directory: Pick<DataDirectory, 'identity'>;
+  readonly role: Pick<Role, 'state'>;
+  readonly generation: Pick<CurrentGeneration, 'engine'>;
+  readonly upstreamAddress: Pick<UpstreamAddress, 'url'>;
+  readonly replacement: Pick<DataReplacement, 'snapshotFailure'>;
+}
+
+export class ReadGate {
+  readonly #options: ReadGateOptions;
+
+  constructor(options: ReadGateOptions) {
+    this.#options = options;
+  }
+
+  /** @throws ShiplogError `not-ready` if the node has no consistent data that clients may read. */
+  readableEngine(): Engine {
+    const { engine } = this.#options.generation;
+    if (engine === undefined || !servesReads(this.#options.role.state)) throw this.notReady();
+    return engine;
+  }
+
+  notReady(): ShiplogError {
+    const { directory, role, replacement } = this.#options;
+    // A node keeps its fence until the snapshot arrives, so a failing download is the more useful reason.
+    const failure = replacement.snapshotFailure;
+    if (failure !== undefined) return this.#noSnapshot(failure);
+    const { fence } = directory.identity;
+    if (fence !== null) return new ShiplogError('not-ready', `this node is ${role.state}: ${fence.reason}`);
+    return new ShiplogError('not-ready', `this node is ${role.state}; ask another one, or wait`);
+  }
+
+  #noSnapshot(failure: SnapshotFailure): ShiplogError {
+    const { directory, role, upstreamAddress } = this.#options;
+    const { nodeId } = directory.identity;
+    // If nodes follow each other in a cycle, the upstream's error quotes this node's error. Quoting it back
+    // would make the message longer with each attempt.
+    const isCycle = failure.waitingNodeIds.includes(nodeId);
+    const reason = isCycle
+      ? 'that node waits for this one; set follow so that it leads to the primary'
+      : failure.reason;
+    const waitingNodeIds = [nodeId, ...(isCycle ? [] : failure.waitingNodeIds)];
+    const message = `this node is ${role.state}, and gets no snapshot from ${upstreamAddress.url}: ${reason}`;
+    return new ShiplogError('not-ready', message, { extra: { waitingNodeIds } });
+  }
+}

@@ -1,0 +1,246 @@
+/**
+ * Creates the parts that make a node a member of a cluster, and gives each part the others that it needs. A
+ * part refers only to parts created before it; the few calls in the other direction are callbacks, which do
+ * not run until all parts exist.
+ */
+import { Broadcast } from '../base/async/broadcast.ts';
+import { DataReplacement } from '../cluster/bootstrap/data-replacement.ts';
+import { DeferredSaves } from '../cluster/deferred-saves.ts';
+import { EpochChanges } from '../cluster/failover/epoch-changes.ts';
+import { Failover } from '../cluster/failover/failover.ts';
+import { Fencing } from '../cluster/failover/fencing.ts';
+import { Following } from '../cluster/failover/following.ts';
+import { NodeFacts } from '../cluster/failover/node-facts.ts';
+import type { VoteBook } from '../cluster/failover/vote-book.ts';
+import { FullDiskPolicy } from '../cluster/full-disk-policy.ts';
+import type { MemberList } from '../cluster/membership/member-list.ts';
+import { NodeIdChange } from '../cluster/node-id-change.ts';
+import { ReadGate } from '../cluster/read-gate.ts';
+import { UpstreamAddress } from '../cluster/replication/upstream-address.ts';
+import { UpstreamEvents } from '../cluster/replication/upstream-events.ts';
+import { UpstreamLink } from '../cluster/replication/upstream-link.ts';
+import { commitsWrites } from '../cluster/role-machine.ts';
+import { Role } from '../cluster/role.ts';
+import { StepReads } from '../cluster/step/step-reads.ts';
+import type { DataDirectory } from '../storage/directory/data-directory.ts';
+import { ClusterTime } from '../storage/table/cluster-time.ts';
+import { Acknowledgements, keepsStep as isStepConfigured } from '../write/acknowledgements.ts';
+import { GenerationSlot } from './generation-slot.ts';
+import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
+
+export interface AssemblyOptions {
+  readonly node: NodeOptions;
+  readonly directory: DataDirectory;
+  readonly members: MemberList;
+  readonly book: VoteBook;
+  readonly live: () => LiveNodeOptions;
+  /** Returns the free disk space, after reclaiming what can be deleted more cheaply than the log. */
+  readonly freeBytes: () => Promise<number>;
+}
+
+/** Only `Node` holds all parts. It passes single parts on, never this object. */
+export interface ClusterParts {
+  readonly role: Role;
+  readonly fullDisk: FullDiskPolicy;
+  readonly acknowledgements: Acknowledgements;
+  readonly generation: GenerationSlot;
+  readonly upstream: UpstreamLink;
+  readonly upstreamAddress: UpstreamAddress;
+  readonly step: StepReads;
+  readonly readGate: ReadGate;
+  readonly replacement: DataReplacement;
+  readonly idChange: NodeIdChange;
+  readonly facts: NodeFacts;
+  readonly fencing: Fencing;
+  readonly following: Following;
+  readonly epochs: EpochChanges;
+  readonly failover: Failover;
+  /** Removes a node from the member list and from the primary's followers. */
+  readonly dropMember: (nodeId: string) => Promise<void>;
+}
+
+export function assembleCluster(options: AssemblyOptions): ClusterParts {
+  const { node, directory, members, book, live, freeBytes } = options;
+  const { logger } = node;
+  const { clock } = node.environment;
+  const keepsStep = (): boolean => isStepConfigured(live());
+  const minAppliedChanges = new Broadcast();
+
+  // ——— the role ———
+
+  const role: Role = new Role(logger, {
+    'start-receiver': () => {
+      if (generation.engine !== undefined) upstream.start(upstreamAddress.url!, generation.engine);
+    },
+    // Fencing must not wait. In all other cases the receiver has ended, or the caller has already stopped it.
+    'stop-receiver': () => void upstream.stop(),
+    'drop-followers': () => generation.dropFollowers('this node is not the primary any more'),
+    bootstrap: () => replacement.begin(),
+  });
+  for (const file of [directory, members, book]) file.onDiskFailed = (error) => role.fail(error);
+  const fullDisk = new FullDiskPolicy(node, role);
+  const time = new ClusterTime({
+    clock,
+    leads: () => commitsWrites(role.state),
+    clockAheadMs: directory.identity.clockAheadMs,
+  });
+
+  // ——— the upstream and the generation ———
+
+  const upstreamAddress = new UpstreamAddress({ follow: node.follow, directory, fullDisk });
+  const upstream: UpstreamLink = new UpstreamLink({
+    node,
+    nodeId: () => directory.identity.nodeId,
+    members,
+    followsPrimary: () => directory.identity.followsPrimary,
+    listener: () => upstreamEvents,
+    onMinAppliedLsn: () => minAppliedChanges.fire(),
+    onSinkFailed: (error) => role.fail(error),
+  });
+  const acknowledgements: Acknowledgements = new Acknowledgements({
+    clock,
+    others: () =>
+      generation.downstream?.membership.confirmedMembers ??
+      members.all
+        .filter(({ nodeId }) => nodeId !== directory.identity.nodeId)
+        .map(({ nodeId }) => ({ nodeId, durableLsn: null })),
+    minAppliedLsn: () => generation.downstream?.leases.minAppliedLsn ?? Number.POSITIVE_INFINITY,
+  });
+  const generation: GenerationSlot = new GenerationSlot({
+    node,
+    directory,
+    members,
+    time,
+    role,
+    fullDisk,
+    acknowledgements,
+    keepsStep,
+    freeBytes,
+    onConfirmed: () => minAppliedChanges.fire(),
+    askMembers: () => failover.askBriefly(),
+    lastHeartbeat: () => upstream.lastHeartbeat,
+    queueBytesMax: () => live().queueBytesMax,
+  });
+
+  // ——— changes of role ———
+
+  const fencing = new Fencing({ logger, directory, role, generation, upstream, upstreamAddress, fullDisk });
+  const idChange = new NodeIdChange({ node, directory, book, generation, upstream, fullDisk });
+  const replacement: DataReplacement = new DataReplacement({
+    node,
+    directory,
+    book,
+    role,
+    generation,
+    upstream,
+    upstreamAddress,
+    fencing,
+    fullDisk,
+  });
+  const facts = new NodeFacts({
+    node,
+    directory,
+    members,
+    book,
+    time,
+    role,
+    generation,
+    upstream,
+    upstreamAddress,
+    replacement,
+    keepsStep,
+  });
+  const following = new Following({
+    node,
+    directory,
+    members,
+    book,
+    role,
+    generation,
+    upstream,
+    upstreamAddress,
+    facts,
+    fencing,
+    idChange,
+    replacement,
+  });
+  const epochs = new EpochChanges({
+    node,
+    directory,
+    members,
+    book,
+    time,
+    role,
+    generation,
+    acknowledgements,
+    upstream,
+    upstreamAddress,
+    fencing,
+    fullDisk,
+    keepsStep,
+  });
+
+  // ——— what decides on those changes ———
+
+  const deferredSaves = new DeferredSaves({ directory, members, role, upstream });
+  const dropMember = async (nodeId: string): Promise<void> => {
+    await members.remove(nodeId);
+    generation.downstream?.followers.forget(nodeId);
+  };
+  const failover: Failover = new Failover({
+    environment: node.environment,
+    logger,
+    members,
+    book,
+    facts,
+    fencing,
+    following,
+    epochs,
+    replacement,
+    dropMember,
+    onTick: () => deferredSaves.retry(),
+    // This machine's clock may have been set while the node was down, so a peer's cluster time is preferred.
+    onPeerTime: (timeMs) => {
+      if (!time.isKnown) time.syncTo(timeMs);
+    },
+  });
+  const upstreamEvents: UpstreamEvents = new UpstreamEvents({
+    node,
+    directory,
+    members,
+    book,
+    time,
+    role,
+    generation,
+    upstream,
+    upstreamAddress,
+    fencing,
+    idChange,
+    fullDisk,
+    failover,
+  });
+
+  // ——— reads ———
+
+  const readGate = new ReadGate({ directory, role, generation, upstreamAddress, replacement });
+  const step = new StepReads({ node, role, generation, upstream, keepsStep, minAppliedChanges });
+
+  return {
+    role,
+    fullDisk,
+    acknowledgements,
+    generation,
+    upstream,
+    upstreamAddress,
+    step,
+    readGate,
+    replacement,
+    idChange,
+    facts,
+    fencing,
+    following,
+    epochs,
+    failover,
+    dropMember,
+  };
+}

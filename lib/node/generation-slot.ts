@@ -1,0 +1,139 @@
+/** Opens, holds and closes the one generation that a node works on. A bootstrap exchanges it for another. */
+import { ShiplogError, assert } from '../base/errors.ts';
+import type { CurrentGeneration } from '../cluster/current-generation.ts';
+import type { FullDiskPolicy } from '../cluster/full-disk-policy.ts';
+import type { Downstream } from '../cluster/replication/downstream.ts';
+import { commitsWrites, isEnding } from '../cluster/role-machine.ts';
+import type { Role } from '../cluster/role.ts';
+import { POSITION_ZERO, formatPosition } from '../protocol/position.ts';
+import type { Engine } from '../storage/engine.ts';
+import type { GroupCommit } from '../write/group-commit.ts';
+import { OpenGeneration, type OpenGenerationOptions } from './open-generation.ts';
+
+/** The slot derives these options of a generation from the role and the data directory. */
+type DerivedOption = 'onSecond' | 'mayCommit' | 'keepsLog' | 'isEnding' | 'onFailed' | 'onTableMoved';
+
+export interface GenerationSlotOptions extends Omit<OpenGenerationOptions, DerivedOption> {
+  readonly role: Pick<Role, 'state' | 'failure' | 'fail'>;
+  readonly fullDisk: FullDiskPolicy;
+}
+
+/**
+ * The clock's offset is saved when it has changed by this much, so a restart may be off by up to this much.
+ */
+const CLOCK_SAVE_THRESHOLD_MS = 1_000;
+
+export class GenerationSlot implements CurrentGeneration {
+  readonly #options: GenerationSlotOptions;
+  #open: OpenGeneration | undefined;
+
+  constructor(options: GenerationSlotOptions) {
+    this.#options = options;
+  }
+
+  get engine(): Engine | undefined {
+    return this.#open?.engine;
+  }
+
+  get downstream(): Downstream | undefined {
+    return this.#open?.downstream;
+  }
+
+  /** Returns the open generation, which is the target of clients' writes. */
+  get current(): OpenGeneration | undefined {
+    return this.#open;
+  }
+
+  get groupCommit(): GroupCommit | undefined {
+    return this.#open?.groupCommit;
+  }
+
+  async open(): Promise<void> {
+    assert(this.#open === undefined, 'another generation is open');
+    const { role, directory } = this.#options;
+    this.#open = await OpenGeneration.open({
+      ...this.#options,
+      onSecond: () => this.#saveClockOffset(),
+      mayCommit: () => this.#mayCommit(),
+      // A starting or fenced node may be a former primary whose log holds the only copy of some writes.
+      keepsLog: () => role.state === 'starting' || directory.identity.fence !== null,
+      isEnding: () => isEnding(role.state),
+      onFailed: (error) => role.fail(error),
+      onTableMoved: () => this.#saveTableFileMark(),
+    }).catch((error: unknown) => {
+      // If a failure of the node aborted the replay, that failure is the cause to report.
+      throw role.failure ?? error;
+    });
+    await this.#saveTableFileMark();
+  }
+
+  /**
+   * Saves how far this machine's clock is from the cluster time, so that the next start can correct for it.
+   */
+  #saveClockOffset(): void {
+    const { directory, time, fullDisk } = this.#options;
+    const { clockAheadMs } = time;
+    if (Math.abs(clockAheadMs - (directory.identity.clockAheadMs ?? 0)) < CLOCK_SAVE_THRESHOLD_MS) return;
+    fullDisk.trySaveInBackground('note how far the clock of this machine is off', () =>
+      directory.setIdentity({ clockAheadMs }),
+    );
+  }
+
+  /** Saves the identity of the table's file, so that the next start notices if the file was replaced. */
+  async #saveTableFileMark(): Promise<void> {
+    const { node, directory, fullDisk } = this.#options;
+    const tableFile = node.stores.fileMarkOf(directory.current!.generation.databasePath);
+    if (tableFile !== directory.identity.tableFile) {
+      await fullDisk.trySave('note which file the table is in', () => directory.setIdentity({ tableFile }));
+    }
+  }
+
+  /**
+   * Returns true on a primary, including a stopping one: it still commits the writes that it has accepted.
+   */
+  #mayCommit(): boolean {
+    const { state } = this.#options.role;
+    const { role, fence } = this.#options.directory.identity;
+    return commitsWrites(state) || (state === 'stopping' && role === 'primary' && fence === null);
+  }
+
+  untilIdle(): Promise<void> {
+    return this.#open?.groupCommit.idle() ?? Promise.resolve();
+  }
+
+  dropFollowers(reason: string): void {
+    this.#open?.dropFollowers(reason);
+  }
+
+  admitFollowers(): void {
+    this.#open?.admitFollowers();
+  }
+
+  releaseWaiters(code: 'outcome-unknown' | 'ack-timeout', reason: string, heldBy = 0): void {
+    this.#options.acknowledgements.release((lsn) => {
+      const position = formatPosition(this.engine?.history.positionOf(lsn) ?? POSITION_ZERO);
+      return new ShiplogError(code, `${position}: ${reason}`, { extra: { position } });
+    }, heldBy);
+  }
+
+  async close(reason: string): Promise<void> {
+    const generation = this.#open;
+    if (generation === undefined) return;
+    await generation.finish(reason);
+    // The errors for the waiting writes contain their positions, so the log must still be open here.
+    this.releaseWaiters(
+      'ack-timeout',
+      'stored by this node, which ends before enough replicas have confirmed it',
+    );
+    this.#open = undefined;
+    await generation.engine.close();
+  }
+
+  /** Records a clean stop, so that a copy of the data directory made afterwards needs no integrity check. */
+  async saveCleanStop(): Promise<void> {
+    const { node, directory, role, fullDisk } = this.#options;
+    if (role.state !== 'stopping' || this.#open !== undefined || directory.current === undefined) return;
+    const closedTable = node.stores.markOf(directory.current.generation.databasePath);
+    await fullDisk.trySave('note that the table is closed', () => directory.setIdentity({ closedTable }));
+  }
+}
