@@ -10,7 +10,7 @@ import type { Logger } from '../env/observe/logger.ts';
 import { type Clock, deadlineAfter } from '../env/time/clock.ts';
 import type { AckSettings } from '../write/ack-policy.ts';
 import type {
-  CarryOutWrite,
+  ExecuteWrite,
   ForwardListener,
   ForwardedWrite,
   WriteRoute,
@@ -231,7 +231,7 @@ export class WriteRouter implements WriteRouting {
    * Serves `POST /peer/writes`, the lasting connection on which a replica forwards writes.
    * @throws ShiplogError `other-cluster`.
    */
-  serveWrites(request: TransportRequest, execute: CarryOutWrite): TransportResponse {
+  serveWrites(request: TransportRequest, execute: ExecuteWrite): TransportResponse {
     const { clock, logger } = this.#host;
     const clusterId = request.headers['shiplog-cluster'];
     if (clusterId !== this.#host.engine()?.clusterId) {
@@ -241,7 +241,7 @@ export class WriteRouter implements WriteRouting {
           `not to ${String(clusterId).slice(0, 100)}`,
       );
     }
-    return new WriteIntake({ clock, logger, carryOut: execute }).serve(request);
+    return new WriteIntake({ clock, logger, execute }).serve(request);
   }
 
   close(): Promise<void> {

@@ -6,7 +6,7 @@ import type { Position } from '../protocol/position.ts';
 import type { PromoteEvent, PromoteOptions } from '../protocol/promotion-document.ts';
 import type { NodeStatus } from '../protocol/status-document.ts';
 import type { TransportRequest, TransportResponse } from '../env/network/transport.ts';
-import type { CarryOutWrite } from '../cluster/forwarding/forwarded-write.ts';
+import type { ExecuteWrite } from '../cluster/forwarding/forwarded-write.ts';
 import type { StepReadsApi } from '../cluster/step/step-reads-api.ts';
 import type { NodeImports } from '../data/import/import-api.ts';
 import type { Reads } from '../data/read-api.ts';
@@ -40,7 +40,7 @@ export interface PeerApi {
    */
   serveSnapshot(request: TransportRequest, min?: Position): Promise<TransportResponse>;
   /** Serves `POST /peer/writes`, the lasting connection on which a replica forwards its clients' writes. */
-  serveWrites(request: TransportRequest, execute: CarryOutWrite): TransportResponse;
+  serveWrites(request: TransportRequest, execute: ExecuteWrite): TransportResponse;
   /** Serves every other route under `/peer/`. */
   servePeer(request: TransportRequest): Promise<TransportResponse>;
 }

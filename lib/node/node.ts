@@ -30,7 +30,7 @@ import { type DataServices, createDataServices } from '../data/data-services.ts'
 import { dataHostOf } from './data-host.ts';
 import { serveDigest } from '../cluster/replication/digest-route.ts';
 import { DirectoryMonitor } from '../storage/directory/directory-monitor.ts';
-import type { CarryOutWrite } from '../cluster/forwarding/forwarded-write.ts';
+import type { ExecuteWrite } from '../cluster/forwarding/forwarded-write.ts';
 import type { AdminApi, NodeApi, PeerApi } from './node-api.ts';
 import type { NodeRole } from '../protocol/status-document.ts';
 import { LossMark } from '../storage/directory/loss-mark.ts';
@@ -317,8 +317,8 @@ export class Node implements NodeApi {
     );
   }
 
-  serveWrites(request: TransportRequest, carryOut: CarryOutWrite): TransportResponse {
-    return this.#data.routing.serveWrites(request, carryOut);
+  serveWrites(request: TransportRequest, execute: ExecuteWrite): TransportResponse {
+    return this.#data.routing.serveWrites(request, execute);
   }
 
   async servePeer(request: TransportRequest): Promise<TransportResponse> {

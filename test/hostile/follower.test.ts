@@ -29,7 +29,7 @@ describe('a hostile follower', () => {
     return primary.node.serveLog({ method: 'GET', target: `/wal?${query.toString()}`, headers: {} });
   }
 
-  it('can not take the place of the primary, nor of a replica that is there', async () => {
+  it('cannot impersonate the primary or a connected replica', async () => {
     const { members } = primary.node.report.status();
     for (const { node } of [primary, replica]) {
       expect(await rejectionOf(follow({ node: node.nodeId }))).to.include({ code: 'duplicate-node' });
@@ -83,7 +83,7 @@ describe('a hostile follower', () => {
     );
   });
 
-  it('can not say that it has a position without the chain that ends there', async () => {
+  it('cannot claim a position without its chain checksum', async () => {
     await primary.fill(10);
     const { epoch } = primary.node.report.status();
     expect(await rejectionOf(follow({ node: EVIL_ID, after: '11' }))).to.include({ code: 'bad-request' });
@@ -95,7 +95,7 @@ describe('a hostile follower', () => {
     ).to.include({ code: 'chain-mismatch' });
   });
 
-  it('can not make the list of members too long for the others to read', async () => {
+  it('cannot make the list of members too long for the others to read', async () => {
     // Each of these characters takes six when it is written as JSON.
     expect(
       await rejectionOf(follow({ node: EVIL_ID, advertise: `http://${'\u0001'.repeat(256)}` })),

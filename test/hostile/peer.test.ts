@@ -58,7 +58,7 @@ describe('a hostile peer', () => {
     };
   }
 
-  it('is forgotten when it speaks for very many nodes', async () => {
+  it('is forgotten if it reports very many node ids', async () => {
     const members = Array.from({ length: LIMITS.membersMax }, (_, index) => ({
       nodeId: String(index).padStart(32, '0'),
       name: `${index}`.padEnd(100, 'n'),
@@ -74,7 +74,7 @@ describe('a hostile peer', () => {
     expect((heapBytes() - before) / MIB).to.be.below(40);
   });
 
-  it('can not lead a promotion on from member to member for ever', async () => {
+  it('cannot keep a promotion discovering new members forever', async () => {
     let asked = 0;
     const others = (from: number): unknown[] =>
       Array.from({ length: 50 }, (_, index) => ({
@@ -107,7 +107,7 @@ describe('a hostile peer', () => {
     expect(asked).to.be.at.most(2 * LIMITS.membersMax);
   });
 
-  it('can not make the numbers of epochs run out', async () => {
+  it('cannot make the numbers of epochs run out', async () => {
     for (const number of [Number.MAX_SAFE_INTEGER, 1e12]) {
       expect(await rejectionOf(ask(b, '/peer/promise', promise(number)))).to.include({
         code: 'promotion-refused',
@@ -132,7 +132,7 @@ describe('a hostile peer', () => {
       .and.to.have.nested.property('epoch.number', 2);
   });
 
-  it('can not have promises piled up without end', async () => {
+  it('cannot make a node store an unbounded number of votes', async () => {
     const refusals: unknown[] = [];
     for (let number = 2; number < 102; number += 1) {
       const refusal = await ask(b, '/peer/promise', promise(number, String(number).padStart(32, '0'))).then(

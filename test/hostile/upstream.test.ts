@@ -29,7 +29,7 @@ describe('a hostile upstream', () => {
     await cluster.clock.untilTrue(() => replica.get('after') === 'the siege', 60_000);
   }
 
-  it('that says hello again and again gets one request with confirmations, not one for each', async () => {
+  it('that repeats its hello frame gets only one confirmation request', async () => {
     const confirming = (): number =>
       upstream.asked.filter((request) => request === 'POST /peer/confirm').length;
     upstream.asked.length = 0;
@@ -44,7 +44,7 @@ describe('a hostile upstream', () => {
     await expectUnharmed();
   });
 
-  it('that announces a position with every word has it written down now and then, not each time', async () => {
+  it('that floods heartbeats causes only occasional saves of the announced position', async () => {
     upstream.writes.length = 0;
     const heartbeats = Array.from({ length: 5_000 }, (_, index) =>
       upstream.heartbeat({ lsn: 1_000 + index }),
@@ -54,7 +54,7 @@ describe('a hostile upstream', () => {
     await expectUnharmed();
   });
 
-  it('can not have members remembered that are none, or larger than members are', async () => {
+  it('cannot make a replica store invalid or oversized members', async () => {
     const { replica } = upstream;
     const known = replica.node.report.status().members;
     const member = { nodeId: 'a'.repeat(32), name: 'a', url: 'http://a' };
@@ -73,7 +73,7 @@ describe('a hostile upstream', () => {
     await expectUnharmed();
   });
 
-  it('can not make the epochs run out', async () => {
+  it('cannot make the epochs run out', async () => {
     const { replica } = upstream;
     await upstream.speak(() => [
       upstream.hello(),
@@ -83,7 +83,7 @@ describe('a hostile upstream', () => {
     await expectUnharmed();
   });
 
-  it('of another cluster is not listened to, whether it says so or not', async () => {
+  it('of another cluster is refused, whether it admits its cluster or not', async () => {
     const { replica } = upstream;
     const end = replica.node.report.status().positions.durable;
     await upstream.speak(() => [
@@ -117,7 +117,7 @@ describe('a hostile upstream', () => {
     ],
   };
   for (const [where, record] of Object.entries(records)) {
-    it(`can not take the log ${where}`, async () => {
+    it(`cannot take the log ${where}`, async () => {
       const { epoch, positions } = upstream.replica.node.report.status();
       await upstream.speak(() => [
         upstream.hello(),
@@ -150,7 +150,7 @@ describe('a hostile upstream', () => {
     expect(replica.node.report.status().positions.durable).to.equal(positions.durable);
   });
 
-  it('that fills what it sends with nothing is not read on while the disk is full', async () => {
+  it('that pads its frames is not read any further while the disk is full', async () => {
     const heartbeat = upstream.heartbeat();
     let sentBytes = 0;
     async function* filled(): AsyncGenerator<Buffer> {

@@ -23,7 +23,7 @@ import type {
   WriteResult,
 } from '../../lib/data/write-api.ts';
 import type {
-  CarryOutWrite,
+  ExecuteWrite,
   ForwardListener,
   ForwardedResponse,
   ForwardedWrite,
@@ -157,14 +157,14 @@ export class FakeNode implements NodeApi {
 
   async #once<Result extends WriteResult | BatchResult>(
     request: IdempotentRequest | undefined,
-    carryOut: () => Promise<Result>,
+    execute: () => Promise<Result>,
   ): Promise<Result> {
     const first = request && this.#answers.get(request.requestId);
     if (first !== undefined && first.fingerprint !== request!.fingerprint) {
       throw new ShiplogError('idempotency-key-reused', 'another request');
     }
     if (first !== undefined) return { ...first.result, isReplayed: true } as Result;
-    const result = await carryOut();
+    const result = await execute();
     if (request !== undefined) {
       this.#answers.set(request.requestId, { fingerprint: request.fingerprint, result });
     }
@@ -365,8 +365,8 @@ export class FakeNode implements NodeApi {
     );
   }
 
-  serveWrites(request: TransportRequest, carryOut: CarryOutWrite): TransportResponse {
-    return new WriteIntake({ clock: new RunningClock(), logger: SILENT_LOGGER, carryOut }).serve(request);
+  serveWrites(request: TransportRequest, execute: ExecuteWrite): TransportResponse {
+    return new WriteIntake({ clock: new RunningClock(), logger: SILENT_LOGGER, execute }).serve(request);
   }
 
   serveLog(request: TransportRequest): Promise<TransportResponse> {

@@ -12,7 +12,7 @@ import type { Node } from '../../lib/node/node.ts';
 import { type WriteCondition, type WriteDurability, executeBatch } from '../../lib/data/write-api.ts';
 import { batchIn, resultBody } from './batch-exchange.ts';
 import { incrementHere } from './counting-client.ts';
-import { carryOutBy } from '../support/carry-out.ts';
+import { executeBy } from '../support/execute-by.ts';
 import { serveSnapshotOf } from '../support/snapshot-route.ts';
 import { executeSingle } from '../support/execute.ts';
 
@@ -24,7 +24,7 @@ export function nodeHandler(node: Node): TransportHandler {
     if (path === '/peer/writes' && request.method === 'POST') {
       return node.serveWrites(
         request,
-        carryOutBy(
+        executeBy(
           (write) => dataCall(node, write),
           () => refuseUnlessPrimary(node),
         ),

@@ -13,7 +13,7 @@ import type {
 import { SILENT_LOGGER, type Logger } from '../../lib/env/observe/logger.ts';
 import type { NodeOptions } from '../../lib/node/node-options.ts';
 import { Node } from '../../lib/node/node.ts';
-import { carryOutBy } from './carry-out.ts';
+import { executeBy } from './execute-by.ts';
 import { FakeClock } from './fake-clock.ts';
 import { MemoryDisk, type CrashOptions, type MemoryDiskOptions } from './memory-disk.ts';
 import { MemoryNetwork } from './memory-transport.ts';
@@ -248,7 +248,7 @@ export function handlerOf(node: Node): (request: TransportRequest) => Promise<Tr
   const handler: TransportHandler = async (request) => {
     const path = request.target.split('?')[0]!;
     if (path === '/peer/writes' && request.method === 'POST') {
-      return node.serveWrites(request, carryOutBy(handler));
+      return node.serveWrites(request, executeBy(handler));
     }
     if (path === '/wal') return await node.serveLog(request);
     if (path === '/snapshot') return await serveSnapshotOf(node, request);

@@ -1,6 +1,6 @@
 /**
- * Finds nodes that owe answers to forwarded writes, and from which no answer can be expected: this node
- * has stopped forwarding to them, and they are silent.
+ * Finds former primaries that will never answer the writes that were forwarded to them. A node qualifies if
+ * this node has stopped forwarding to it, and it does not respond to a probe.
  *
  * Neither fact is enough alone. A silent primary may resume. After a switchover, the former primary still
  * answers every write that it was sent, and giving up would turn those answers into unknown outcomes.
@@ -12,9 +12,9 @@ import { type Transport, readBody } from '../../env/network/transport.ts';
 export interface FormerPrimariesOptions {
   readonly clock: Clock;
   readonly transport: Transport;
-  /** Returns the URLs of the nodes that owe an answer. */
+  /** Returns the URLs of the nodes that have not yet answered a forwarded write. */
   readonly awaitedUrls: () => ReadonlySet<string>;
-  /** Tells whether a new write would be forwarded to this URL. */
+  /** Returns true if a new write would be forwarded to this URL. */
   readonly forwardsTo: (url: string) => boolean;
   readonly onSilent: (url: string) => void;
 }
@@ -33,8 +33,8 @@ export class FormerPrimaries {
     this.#options = options;
   }
 
-  /** Checks at intervals until no node owes an answer. */
-  watch(): void {
+  /** Starts periodic checks, which continue until every forwarded write has been answered. */
+  startChecking(): void {
     if (this.#timer !== undefined || this.#isClosed) return;
     this.#timer = this.#options.clock.setTimer(CHECK_INTERVAL_MS, () => this.#check());
   }
@@ -52,7 +52,7 @@ export class FormerPrimaries {
     for (const url of urls) {
       if (!this.#probes.has(url) && !forwardsTo(url)) void this.#probe(url);
     }
-    if (urls.size > 0) this.watch();
+    if (urls.size > 0) this.startChecking();
   }
 
   async #probe(url: string): Promise<void> {
@@ -62,7 +62,8 @@ export class FormerPrimaries {
     const deadline = deadlineAfter(clock, PROBE_TIMEOUT_MS, () => new Error('no answer'));
     const signal = AbortSignal.any([deadline.signal, probe.signal]);
     const isAlive = await this.#answers(url, signal);
-    // A node that stops refuses new connections while it finishes its writes, so it gets the full time.
+    // A node that is shutting down refuses connections but still finishes its writes, so wait out the
+    // timeout.
     if (!isAlive) await sleep(clock, PROBE_TIMEOUT_MS, signal).catch(() => {});
     deadline.cancel();
     this.#probes.delete(url);

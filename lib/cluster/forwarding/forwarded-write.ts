@@ -1,21 +1,21 @@
-/** A write that a replica forwards to the primary, as each of the two sees it. */
+/** Defines a forwarded write and its response, as the replica and the primary each see them. */
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import type { Position } from '../../protocol/position.ts';
 
-/** How a write that reaches this node has to be handled. */
+/** Says whether this node executes a write itself, forwards it to the primary, or redirects the client. */
 export type WriteRoute =
   | { readonly kind: 'local' }
   | { readonly kind: 'forward'; readonly primaryUrl: string }
   | { readonly kind: 'redirect'; readonly primaryUrl: string };
 
-/** A client's write as it came over HTTP. */
+/** Holds a client's write request as it arrived over HTTP. */
 export interface ForwardedWrite {
   readonly method: string;
-  /** Path and query, percent-encoded. */
+  /** The request's path and query, percent-encoded. */
   readonly target: string;
   /**
-   * Those that say something about the write, the client's token among them; names in lower case. Mostly the
-   * same object for all writes of a client: then they cost next to nothing.
+   * The headers that affect the write, including the client's token, with lower-case names. Passing the same
+   * object for consecutive writes lets the encoder reuse their encoding.
    */
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: Uint8Array | undefined;
@@ -23,50 +23,52 @@ export interface ForwardedWrite {
 
 export interface ForwardedResponse {
   readonly status: number;
-  /** Names in lower case. */
+  /** The response's headers, with lower-case names. */
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array;
 }
 
 /**
- * Who is told what became of a write that this node has passed on. What they do then must not throw, and must
- * not take long.
+ * Receives the outcome of a write that this node has forwarded. The callbacks must be quick and must not
+ * throw.
  */
 export interface ForwardListener {
-  /** It was a put, and is on the primary's disk as `position`. */
+  /** Reports that the write was a put, and is durable on the primary at `position`. */
   onPut(position: Position): void;
   /**
-   * What else the primary has answered. `local`: by now this node is the primary, and has not carried it out.
+   * Delivers any other response of the primary. `local` means that this node has become the primary in the
+   * meantime, and that the write has not been executed.
    */
   onAnswer(answer: ForwardedResponse | 'local'): void;
   /**
-   * With a ShiplogError: `no-primary` (not carried out), `outcome-unknown` (may have been carried out),
-   * `not-shown-yet`, or `position-lost`: it was carried out, and a failover has left it behind.
+   * Reports a failure as a ShiplogError: `no-primary` (not executed), `outcome-unknown` (possibly executed),
+   * `not-shown-yet` (executed, but not visible here yet), or `position-lost` (executed, but lost in a
+   * failover).
    */
   onFailed(error: unknown): void;
 }
 
-/** A write as it came from a replica. Its bytes do not change. */
+/** Holds a write that the primary has received from a replica. The underlying bytes never change. */
 export interface ReceivedWrite {
   readonly method: string;
-  /** Path and query, percent-encoded. */
+  /** The request's path and query, percent-encoded. */
   readonly target: ByteRange;
-  /** As in a `ForwardedWrite`. */
+  /** The client's headers, as in `ForwardedWrite`. */
   readonly headers: Readonly<Record<string, string>>;
   readonly body: ByteRange;
 }
 
-/** The replica that has passed a write on, as the primary sees it. */
+/** Represents, on the primary, the replica that waits for the response to one forwarded write. */
 export interface ForwardedWriteSender {
-  /** False once it has given the write up: then that must not be carried out any more. */
+  /** False once the replica has timed out. The primary must not start the write after that. */
   readonly isAwaited: boolean;
   /**
-   * A put is on this node's disk as `position`, and that is all there is to say.
-   * @param response the same, for a replica that knows no shorter way.
+   * Reports that a put is durable on this node at `position`.
+   * @param response builds the full response, which replicas of older releases need.
    */
   onPut(position: Position, response: () => ForwardedResponse): void;
   onAnswer(response: ForwardedResponse): void;
 }
 
-/** Answers a write that a replica has passed on, as a request with it would be answered. Does not throw. */
-export type CarryOutWrite = (write: ReceivedWrite, sender: ForwardedWriteSender) => void;
+/** Executes a forwarded write, and responds exactly as to a direct HTTP request. Never throws. */
+export type ExecuteWrite = (write: ReceivedWrite, sender: ForwardedWriteSender) => void;

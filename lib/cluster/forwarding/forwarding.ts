@@ -1,12 +1,12 @@
 /**
- * A client's write on its way from a replica to the primary:
+ * Forwards a client's write from a replica to the primary:
  *
  *   http/ ─▶ Forwarding ─┬─▶ WriteChannel ══ POST /peer/writes ══▶ WriteIntake ─▶ http/ of the primary
- *                        └─▶ a request of its own: where the channel is not open, and for large bodies
+ *                        └─▶ a separate HTTP request, if the body is large or the channel is not open
  *
- * It is sent at most once, unless it is certain that nobody carries it out. Its answer comes when reads on
- * this node show it. It stops waiting for a primary that is silent and has been replaced: see
- * former-primaries.
+ * A write is sent again only if it certainly was not executed. The client is answered once the write is
+ * visible on this replica, so the client can read its own write here. `FormerPrimaries` ends the wait for a
+ * primary that is silent and has been replaced.
  */
 import { ERROR_KINDS, ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import { COMMANDS } from '../../base/installation.ts';
@@ -16,30 +16,46 @@ import { errorFromProblem } from '../../protocol/problem.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { type Transport, TransportError, readBody } from '../../env/network/transport.ts';
 import { SharedTimer } from '../../env/time/shared-timer.ts';
-import type { AwaitedPositions, PositionWaiter } from '../../data/awaited-positions.ts';
 import { FormerPrimaries } from './former-primaries.ts';
 import type { ForwardListener, ForwardedResponse, ForwardedWrite, WriteRoute } from './forwarded-write.ts';
-import { type ForwardedWriteListener, WriteChannel } from './write-channel.ts';
+import { type ChannelListener, WriteChannel } from './write-channel.ts';
+
+/** Waits until reads on this node can see the position `awaited`. */
+export interface VisibilityWaiter {
+  readonly awaited: Position;
+  onShown(): void;
+  /** Is called if the position was lost in a failover, or this node has stopped serving reads. */
+  onNeverShown(error: Error): void;
+}
+
+/** Calls each waiter back once its position is visible on this node, or can no longer become visible. */
+export interface VisibilityTracker {
+  add(waiter: VisibilityWaiter): void;
+  delete(waiter: VisibilityWaiter): void;
+}
 
 export interface ForwardingOptions {
-  /** For requests that bear their client's credentials, never this node's. */
+  /** Sends separate requests. They carry the client's credentials, and never this node's. */
   readonly transport: Transport;
-  /** For the channel, which bears this node's: each write in it has its client's. */
+  /**
+   * Opens the channel with this node's credentials. Each write in the channel still carries its client's
+   * token.
+   */
   readonly peerTransport: Transport;
   readonly clock: Clock;
-  /** It changes where the data directory turns out to be a copy. */
+  /** Returns this node's id, which changes if the data directory turns out to be a copy. */
   readonly nodeId: () => string;
   readonly clusterId: () => string | null;
-  /** Of this replica, which could take the primary's place. */
+  /** This replica's URL, which error messages name when they suggest a promotion. */
   readonly ownUrl: string;
-  readonly awaited: Pick<AwaitedPositions, 'add' | 'delete'>;
-  /** Of the present epoch. */
+  readonly awaited: VisibilityTracker;
+  /** Returns the id of the current epoch. */
   readonly epochId: () => string | undefined;
-  /** Tells whether a new write would be forwarded to this URL. */
+  /** Returns true if a new write would be forwarded to this URL. */
   readonly forwardsTo: (url: string) => boolean;
   /**
-   * Where writes go once `formerUrl` is known not to be the primary of that epoch any more, to which one was
-   * sent at `sentMs`; undefined where that is not heard in time.
+   * Waits for the route that replaces `formerUrl`, which was the primary of `epochId` when a write was sent
+   * to it at `sentMs`. Resolves to undefined if this node does not learn the new route in time.
    */
   readonly routeAfter: (
     formerUrl: string,
@@ -48,18 +64,20 @@ export interface ForwardingOptions {
   ) => Promise<WriteRoute | undefined>;
 }
 
-/** Between two attempts to open a channel, which may be refused at once. */
+/**
+ * The minimum time between two attempts to open a channel, so that a refusing primary causes no busy loop.
+ */
 const CHANNEL_INTERVAL_MS = 1_000;
 
 export class Forwarding {
   readonly options: ForwardingOptions;
-  /** To the present primary. */
+  /** The channel to the current primary. */
   #channel: WriteChannel | undefined;
-  /** Those to former ones finish what is under way. */
+  /** All live channels, including channels to former primaries that still have writes in flight. */
   readonly #channels = new Set<WriteChannel>();
   #openedMs = Number.NEGATIVE_INFINITY;
-  /** Not answered yet. */
-  readonly #underWay = new Set<WriteInFlight>();
+  /** The forwarded writes whose clients have not been answered yet. */
+  readonly #inFlight = new Set<WriteInFlight>();
   readonly #timer: SharedTimer<WriteInFlight>;
   readonly #formerPrimaries: FormerPrimaries;
 
@@ -67,7 +85,7 @@ export class Forwarding {
     this.options = options;
     this.#timer = new SharedTimer(
       options.clock,
-      () => this.#underWay,
+      () => this.#inFlight,
       (late) => late.forEach((write) => write.onLate()),
     );
     this.#formerPrimaries = new FormerPrimaries({
@@ -83,24 +101,26 @@ export class Forwarding {
 
   forward(primaryUrl: string, write: ForwardedWrite, timeoutMs: number, listener: ForwardListener): void {
     const forwarded = new WriteInFlight(this, primaryUrl, write, timeoutMs, listener);
-    this.#underWay.add(forwarded);
+    this.#inFlight.add(forwarded);
     this.#timer.watch(forwarded.deadlineMs);
-    this.#formerPrimaries.watch();
+    this.#formerPrimaries.startChecking();
     const channel = this.#channelTo(primaryUrl);
     if (channel?.takes(write) === true) forwarded.sendOver(channel);
     else forwarded.sendAlone();
   }
 
-  /** @returns false where it had ended before. */
+  /** Stops tracking a write. Returns false if the write had already ended. */
   end(write: WriteInFlight): boolean {
-    return this.#underWay.delete(write);
+    return this.#inFlight.delete(write);
   }
 
   #unanswered(): readonly WriteInFlight[] {
-    return [...this.#underWay].filter((write) => !write.isAnswered);
+    return [...this.#inFlight].filter((write) => !write.isAnswered);
   }
 
-  /** Opens one where there is none; this write does not wait for it. */
+  /**
+   * Returns the channel to this primary, and starts to open one if needed. The caller does not wait for it.
+   */
   #channelTo(primaryUrl: string): WriteChannel | undefined {
     if (this.#channel?.primaryUrl === primaryUrl) return this.#channel;
     const { peerTransport, clock, nodeId } = this.options;
@@ -131,8 +151,8 @@ export class Forwarding {
   }
 }
 
-/** One write, until its client can be answered. */
-class WriteInFlight implements ForwardedWriteListener, PositionWaiter {
+/** Tracks one forwarded write until its client can be answered. */
+class WriteInFlight implements ChannelListener, VisibilityWaiter {
   readonly primaryUrl: string;
   readonly deadlineMs: number;
   awaited!: Position;
@@ -142,11 +162,11 @@ class WriteInFlight implements ForwardedWriteListener, PositionWaiter {
   readonly #listener: ForwardListener;
   readonly #sentMs: number;
   readonly #epochId: string | undefined;
-  /** What the primary has said; of a put, `awaited` says it all. */
+  /** The primary's response. For a plain put it is `put`, and `awaited` holds the write's position. */
   #answer: ForwardedResponse | 'put' | undefined;
   #connection: AbortController | undefined;
   #channel: WriteChannel | undefined;
-  /** In the channel. */
+  /** The write's sequence number in the channel. */
   #number = 0;
   #isAbandoned = false;
 
@@ -167,7 +187,7 @@ class WriteInFlight implements ForwardedWriteListener, PositionWaiter {
     this.deadlineMs = this.#sentMs + timeoutMs;
   }
 
-  /** An answered write may still wait until this node shows it. */
+  /** True once the primary has responded. The write may still be waiting to become visible on this node. */
   get isAnswered(): boolean {
     return this.#answer !== undefined;
   }
@@ -195,7 +215,7 @@ class WriteInFlight implements ForwardedWriteListener, PositionWaiter {
         },
         signal: this.#connection.signal,
       })
-      // The largest true answer is that to a full batch: 4,096 positions.
+      // This limit fits the largest legitimate response, which lists the 4,096 positions of a full batch.
       .then(async (response) => ({
         status: response.status,
         headers: response.headers,
@@ -236,14 +256,15 @@ class WriteInFlight implements ForwardedWriteListener, PositionWaiter {
       return;
     }
     this.#answer = response;
-    // Also a refusal tells of the primary's state, which the client may then look for here.
+    // A refusal, such as a failed condition, also reveals the primary's state. Wait until that state is
+    // visible here, because the client may read it next.
     const position =
       response.status < 500 ? parsePosition(response.headers['shiplog-position'] ?? '') : undefined;
     if (position === undefined) this.onShown();
     else this.#awaitShown(position);
   }
 
-  /** Stops waiting for a silent node that is not the primary any more. */
+  /** Stops waiting for a silent node that is no longer the primary. */
   abandon(): void {
     const reason = new Error('it is silent, and this node has stopped following it');
     this.#isAbandoned = true;
@@ -252,7 +273,10 @@ class WriteInFlight implements ForwardedWriteListener, PositionWaiter {
     this.#onNoAnswer(new TransportError(reason.message, { mayHaveArrived }));
   }
 
-  /** An abandoned write goes to the next primary only if it is certain that it never arrived. */
+  /**
+   * Handles a transport failure. An abandoned write goes to the next primary only if it certainly never
+   * arrived.
+   */
   #onNoAnswer(error: unknown): void {
     const mayResend = this.#isAbandoned && error instanceof TransportError && !error.mayHaveArrived;
     if (!mayResend) return this.#fail(error);
@@ -261,7 +285,7 @@ class WriteInFlight implements ForwardedWriteListener, PositionWaiter {
   }
 
   /**
-   * Nothing was written, and this node is about to know the next primary.
+   * Sends a write that was not executed to the next primary, once this node knows which node that is.
    * @param refuse answers the client if no next primary is known in time.
    */
   async #sendToNext(refuse: () => void): Promise<void> {
@@ -284,14 +308,17 @@ class WriteInFlight implements ForwardedWriteListener, PositionWaiter {
     else this.#listener.onAnswer(this.#answer!);
   }
 
-  /** What the primary said is true all the same; but of a write it is not all that the client asked for. */
+  /**
+   * Handles a position that did not become visible here. A refusal by the primary is relayed unchanged. A
+   * successful write is reported as an error, because the client could not read it back from this node.
+   */
   onNeverShown(cause: Error): void {
     const answer = this.#answer!;
     if (answer === 'put') this.#fail(notShown(formatPosition(this.awaited), cause));
     else if (answer.status >= 300) {
       this.onShown();
     }
-    // Of a write that has no position yet there is only what the primary showed when it took it.
+    // A write at `ack=memory` has no position yet; its header only names what the primary showed at the time.
     else {
       this.#fail(
         notShown(
@@ -339,7 +366,9 @@ class WriteInFlight implements ForwardedWriteListener, PositionWaiter {
   }
 }
 
-/** @param position of the write; undefined where it has none yet */
+/**
+ * Builds the error for a write that is not visible here. `position` is undefined if the write has none yet.
+ */
 function notShown(position: string | undefined, cause: unknown): ShiplogError {
   const isLost = isShiplogError(cause, 'position-lost');
   if (position === undefined) {

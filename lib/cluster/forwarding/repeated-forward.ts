@@ -1,6 +1,6 @@
 /**
- * A write with an idempotency key on its way to the primary: where its answer gets lost, it is sent again, as
- * its client would do. It happens once all the same.
+ * Retries a forwarded write whose response was lost. This is only for writes with an idempotency key, which
+ * the primary executes at most once however often they are sent.
  */
 import { type ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { errorFromProblem } from '../../protocol/problem.ts';
@@ -10,9 +10,9 @@ import type { ForwardListener, ForwardedResponse, WriteRoute } from './forwarded
 
 export interface RepeatedForwardOptions {
   readonly clock: Clock;
-  /** From then on, the client hears that nothing is known. */
+  /** After this monotonic time the retries stop, and the client is told that the outcome is unknown. */
   readonly deadlineMs: number;
-  /** Where writes go by now. May throw. */
+  /** Returns the current route for writes. May throw. */
   readonly route: () => WriteRoute | Promise<WriteRoute>;
   readonly send: (primaryUrl: string, timeoutMs: number, listener: ForwardListener) => void;
   readonly listener: ForwardListener;
@@ -23,10 +23,10 @@ const PAUSE_MS = 100;
 export class RepeatedForward implements ForwardListener {
   readonly #options: RepeatedForwardOptions;
   /**
-   * Why it is not known what became of an earlier attempt: that may have been carried out, whatever a later
-   * one says.
+   * The error of the first attempt with an unknown outcome. That attempt may have been executed, even if a
+   * later attempt is refused.
    */
-  #doubt: ShiplogError | undefined;
+  #unknownOutcome: ShiplogError | undefined;
 
   constructor(options: RepeatedForwardOptions) {
     this.#options = options;
@@ -39,7 +39,10 @@ export class RepeatedForward implements ForwardListener {
   onAnswer(answer: ForwardedResponse | 'local'): void {
     if (answer !== 'local' && answer.status >= 500) {
       const error = errorFromProblem(answer.status, answer.body);
-      if (isShiplogError(error, 'outcome-unknown') || (this.#doubt !== undefined && isRefusal(error))) {
+      if (
+        isShiplogError(error, 'outcome-unknown') ||
+        (this.#unknownOutcome !== undefined && isRefusal(error))
+      ) {
         return this.#repeat(error);
       }
     }
@@ -47,7 +50,10 @@ export class RepeatedForward implements ForwardListener {
   }
 
   onFailed(error: unknown): void {
-    if (isShiplogError(error, 'outcome-unknown') || (this.#doubt !== undefined && isRefusal(error))) {
+    if (
+      isShiplogError(error, 'outcome-unknown') ||
+      (this.#unknownOutcome !== undefined && isRefusal(error))
+    ) {
       this.#repeat(error);
     } else {
       this.#options.listener.onFailed(error);
@@ -55,23 +61,23 @@ export class RepeatedForward implements ForwardListener {
   }
 
   #repeat(error: ShiplogError): void {
-    const doubt = (this.#doubt ??= error);
-    void this.#sendAgain(doubt);
+    const unknownOutcome = (this.#unknownOutcome ??= error);
+    void this.#sendAgain(unknownOutcome);
   }
 
-  async #sendAgain(doubt: ShiplogError): Promise<void> {
+  async #sendAgain(unknownOutcome: ShiplogError): Promise<void> {
     const { clock, deadlineMs, send, listener } = this.#options;
     for (;;) {
       await sleep(clock, PAUSE_MS);
       const next = await this.#route();
       const leftMs = deadlineMs - clock.monotonicMs();
       if (next?.kind === 'local') return listener.onAnswer('local');
-      if (leftMs <= 0 || next === null) return listener.onFailed(doubt);
+      if (leftMs <= 0 || next === null) return listener.onFailed(unknownOutcome);
       if (next?.kind === 'forward') return send(next.primaryUrl, leftMs, this);
     }
   }
 
-  /** Undefined while nobody knows; null where this node won't hear of it any more. */
+  /** Returns the current route; undefined if no primary is known yet, and null if this node is stopping. */
   async #route(): Promise<WriteRoute | null | undefined> {
     try {
       return await this.#options.route();
@@ -81,7 +87,10 @@ export class RepeatedForward implements ForwardListener {
   }
 }
 
-/** It says that nothing was written, which is true of the last attempt alone. */
+/**
+ * Returns true for an error that means "nothing was written". Such an error says nothing about earlier
+ * attempts.
+ */
 function isRefusal(error: unknown): error is ShiplogError {
   return isShiplogError(error) && (error.status === 503 || error.status === 507);
 }

@@ -1,11 +1,12 @@
 /**
- * The replica's end of the lasting connection over which it passes writes on: those of one turn of the event
- * loop leave together, and come back together. It opens by itself, and is open once both directions are known
- * to flow: until then, and where the primary is of a release that doesn't know this, each write goes in a
- * request of its own.
+ * The replica's end of the persistent connection over which it forwards writes; `WriteIntake` is the other
+ * end. Writes that arrive close together are sent as a batch.
  *
- * A write is sent once. When the connection ends, those that may have arrived end as such, and the others can
- * be sent in another way.
+ * The channel connects on construction, and counts as open once data has flowed in both directions. Until
+ * then, or if the primary's release has no such endpoint, each write is forwarded in its own HTTP request.
+ *
+ * The channel sends each write once. When the connection ends, it reports for each unanswered write whether
+ * the primary may have received it. Only writes that certainly did not arrive may be sent again.
  */
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -29,42 +30,49 @@ export interface WriteChannelOptions {
   readonly clusterId: string;
 }
 
-/** What becomes of a write that was sent. */
-export interface ForwardedWriteListener {
-  /** It was a put, and is on the primary's disk as `position`. */
+/** Receives the outcome of a write that was sent over the channel. */
+export interface ChannelListener {
+  /** Reports that the write was a put, and is durable on the primary at `position`. */
   onPut(position: Position): void;
   onAnswer(response: ForwardedResponse): void;
-  /** @param mayHaveArrived false where it is certain that nobody will carry it out. */
+  /**
+   * Reports that the connection has ended. `error.mayHaveArrived` is false if the write will never be
+   * executed.
+   */
   onLost(error: TransportError): void;
 }
 
-/** Where nothing is to be done, they take some microseconds. Otherwise more writes may come with each. */
+/**
+ * The channel gathers writes for at least this many turns of the event loop. Idle turns take microseconds.
+ */
 const GATHER_TURNS_MIN = 3;
-/** As in group commit. */
+/** The channel gathers writes for at most this many turns of the event loop, like the group commit. */
 const GATHER_TURNS_MAX = 8;
-/** Without a write for so long, the connection ends: this node may be the primary by now. */
+/**
+ * The channel closes after this long without a write, for example because this node has become the primary.
+ */
 const IDLE_MS_MAX = 60_000;
 
 export class WriteChannel {
-  /** Resolves when it has ended: no write is under way any more. */
+  /** Resolves when the connection has ended and every pending write has been reported to its listener. */
   readonly ended: Promise<void>;
   readonly #options: WriteChannelOptions;
   readonly #connection = new AbortController();
   readonly #outgoing = new OutgoingMessages();
-  /** Rings when there is something to send. */
+  /** Wakes the request loop when there is something to send. */
   readonly #notifier: Notifier;
-  /** By number, in their order. */
-  readonly #pending = new Map<number, ForwardedWriteListener>();
+  /** Maps the number of each unanswered write to its listener, in sending order. */
+  readonly #pending = new Map<number, ChannelListener>();
   #isOpen = false;
   #isFinishing = false;
   #lastNumber = 0;
-  /** Of the last write that was given to the transport. */
+  /** The number of the last write that was handed to the transport. */
   #sentNumber = 0;
-  /** Of the last write that the primary is known to have read. */
+  /** The number of the last write that the primary is known to have read. */
   #readNumber = 0;
-  /** No later one is read. */
+  /** The primary's `end` message has promised that it reads no write with a higher number than this. */
   #endNumber = Number.POSITIVE_INFINITY;
-  #isFlushPlanned = false;
+  #isFlushScheduled = false;
   #silence: Timer | undefined;
 
   constructor(options: WriteChannelOptions) {
@@ -77,33 +85,36 @@ export class WriteChannel {
     return this.#options.primaryUrl;
   }
 
-  /** False as long as nobody knows whether it will ever be, and for good when it has ended. */
+  /** True from the primary's first `alive` message until the channel starts to close. */
   get isOpen(): boolean {
     return this.#isOpen;
   }
 
-  /** False for what has to go in a request of its own. */
+  /**
+   * Returns false if the write needs its own HTTP request, because it is too large or the channel is not
+   * open.
+   */
   takes(write: ForwardedWrite): boolean {
     return this.#isOpen && this.#outgoing.admits(write);
   }
 
   /**
-   * What it takes of `write` is copied.
-   * @returns the number of the write.
+   * Copies the write into the send buffer.
+   * @returns the write's number, for `giveUp`.
    */
-  send(write: ForwardedWrite, timeoutMs: number, listener: ForwardedWriteListener): number {
+  send(write: ForwardedWrite, timeoutMs: number, listener: ChannelListener): number {
     this.#lastNumber += 1;
     this.#pending.set(this.#lastNumber, listener);
     this.#outgoing.addWrite(this.#lastNumber, timeoutMs, write);
-    this.#planFlush();
+    this.#scheduleFlush();
     return this.#lastNumber;
   }
 
   /**
-   * Nobody waits for the answer any more. A write that the primary is not known to have read may still be on
-   * its way, and would arrive when its client has long looked what became of it: then the connection ends,
-   * and takes it back.
-   * @returns false where it is certain that nobody will carry it out.
+   * Stops waiting for a write's answer. If the primary is not known to have read the write, the channel
+   * closes. Otherwise the write could still be in transit, and be executed long after its client has checked
+   * the outcome.
+   * @returns false if the write will certainly never be executed.
    */
   giveUp(number: number): boolean {
     this.#pending.delete(number);
@@ -111,7 +122,7 @@ export class WriteChannel {
     return number <= this.#sentNumber;
   }
 
-  /** Takes no more writes, and ends when all that are under way are answered. */
+  /** Stops accepting writes, and closes the channel once all pending writes are answered. */
   finish(): void {
     this.#isOpen = false;
     this.#isFinishing = true;
@@ -123,15 +134,15 @@ export class WriteChannel {
     this.#connection.abort(reason);
   }
 
-  #planFlush(): void {
-    if (this.#isFlushPlanned) return;
-    this.#isFlushPlanned = true;
+  #scheduleFlush(): void {
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     this.#gather(0);
   }
 
   /**
-   * Clients that were answered together write again together, more or less: as long as each turn brings more
-   * writes, they are gathered.
+   * Delays the flush while each turn of the event loop brings more writes. Clients that were answered
+   * together tend to send their next writes together.
    */
   #gather(turn: number): void {
     const before = this.#lastNumber;
@@ -139,17 +150,17 @@ export class WriteChannel {
       if (turn < GATHER_TURNS_MIN || (turn < GATHER_TURNS_MAX && this.#lastNumber > before)) {
         return this.#gather(turn + 1);
       }
-      this.#isFlushPlanned = false;
+      this.#isFlushScheduled = false;
       this.#notifier.ring();
     });
   }
 
-  /** Never rejects. */
+  /** Runs the connection until it ends, and then fails all pending writes. Never rejects. */
   async #run(): Promise<void> {
     const { signal } = this.#connection;
     let reason: unknown;
     try {
-      await this.#ask();
+      await this.#probe();
       await this.#exchange();
       reason = new Error('the primary has ended the connection');
     } catch (error) {
@@ -170,8 +181,11 @@ export class WriteChannel {
     this.#pending.clear();
   }
 
-  /** Earlier releases would read the endless request below to its end before they refuse it. */
-  async #ask(): Promise<void> {
+  /**
+   * Checks that the primary supports the channel. An older release would never refuse the endless POST,
+   * because it reads a request body to the end first.
+   */
+  async #probe(): Promise<void> {
     const { transport, clock, primaryUrl } = this.#options;
     const deadline = deadlineAfter(clock, LIMITS.peerSilentMs, () => new Error('no answer'));
     try {
@@ -195,7 +209,7 @@ export class WriteChannel {
 
   async #exchange(): Promise<void> {
     const { transport, primaryUrl, nodeId, clusterId } = this.#options;
-    this.#watchSilence();
+    this.#startSilenceTimer();
     const response = await transport.request(primaryUrl, {
       method: 'POST',
       target: '/peer/writes',
@@ -217,18 +231,18 @@ export class WriteChannel {
     const incoming = new IncomingMessages();
     for await (const chunk of response.body) {
       this.#silence?.cancel();
-      this.#watchSilence();
-      for (const message of incoming.push(chunk)) this.#take(message);
+      this.#startSilenceTimer();
+      for (const message of incoming.push(chunk)) this.#handle(message);
     }
   }
 
-  #watchSilence(): void {
+  #startSilenceTimer(): void {
     this.#silence = this.#options.clock.setTimer(LIMITS.peerSilentMs, () =>
       this.close(new Error(`the primary was silent for ${LIMITS.peerSilentMs} ms`)),
     );
   }
 
-  #take(message: WriteMessage): void {
+  #handle(message: WriteMessage): void {
     const { kind, number } = message;
     const lastNumber = kind === 'puts' ? number + message.count - 1 : number;
     if (lastNumber > this.#sentNumber) {
@@ -252,7 +266,7 @@ export class WriteChannel {
         return;
       }
       case 'alive':
-        // It says so only after it has heard from here.
+        // The primary sends `alive` only after it has received a message, so both directions work.
         this.#isOpen = !this.#isFinishing && !this.#connection.signal.aborted;
         return;
       case 'end':
@@ -264,7 +278,7 @@ export class WriteChannel {
     }
   }
 
-  #takeListener(number: number): ForwardedWriteListener | undefined {
+  #takeListener(number: number): ChannelListener | undefined {
     const listener = this.#pending.get(number);
     this.#pending.delete(number);
     return listener;

@@ -1,10 +1,12 @@
 /**
- * The primary's end of the connection over which a replica passes writes on: see write-channel. Each write is
- * carried out as if it had come in a request of its own; those that share a sync are answered together.
+ * The primary's end of the connection over which a replica forwards writes; `WriteChannel` is the other end.
+ * Each write is executed as if it had arrived in its own request. Writes that share a sync are answered
+ * together.
  *
- * The peer is not trusted: while it does not read its answers, none of its writes are read. How many may be
- * under way, `carryOut` says.
+ * The replica is not trusted: if it stops reading answers, the intake stops reading its writes. The `execute`
+ * callback limits how many writes may be in progress.
  */
+import { Broadcast } from '../../base/async/broadcast.ts';
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { LIMITS, MIB } from '../../base/limits.ts';
 import { Notifier } from '../../env/time/notifier.ts';
@@ -12,7 +14,7 @@ import type { Clock, Timer } from '../../env/time/clock.ts';
 import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Position } from '../../protocol/position.ts';
-import type { CarryOutWrite, ForwardedResponse, ForwardedWriteSender } from './forwarded-write.ts';
+import type { ExecuteWrite, ForwardedResponse, ForwardedWriteSender } from './forwarded-write.ts';
 import {
   IncomingMessages,
   KNOWN_ANSWERS_HEADER,
@@ -23,32 +25,36 @@ import {
 export interface WriteIntakeOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly carryOut: CarryOutWrite;
+  readonly execute: ExecuteWrite;
 }
 
-/** Answers that the peer has not read; above it, no more of its writes are read. */
+/**
+ * The intake stops reading writes while more bytes of answers than this wait for the replica to read them.
+ */
 const UNREAD_BYTES_MAX = MIB;
 
 export class WriteIntake {
   readonly #options: WriteIntakeOptions;
   readonly #outgoing = new OutgoingMessages();
-  /** Rings when there is something to say. */
+  /** Wakes the response loop when there is something to send. */
   readonly #notifier: Notifier;
-  /** Aborted to drop the connection at once. */
+  /** Aborting this controller cuts the connection at once. */
   readonly #dropping = new AbortController();
-  /** Of the last write that was read. */
+  /** The number of the last write that was read. */
   #readNumber = 0;
-  #underWayCount = 0;
+  #inFlightCount = 0;
   /**
-   * Before that, nobody knows whether what the peer says arrives: the peer takes a sign of life for a yes.
+   * True once a message has arrived from the replica. The primary sends no `alive` before then, because the
+   * replica takes `alive` as proof that both directions work.
    */
-  #hasHeard = false;
-  /** A replica of an earlier release reads each answer in full. */
-  #knowsPuts = false;
-  /** No more writes are read. */
+  #hasReceived = false;
+  /** True if the replica understands `puts` messages. Older releases need a full answer for each write. */
+  #supportsPuts = false;
+  /** True once the intake has stopped reading writes. */
   #isEnding = false;
-  #isFlushPlanned = false;
-  #onTaken = (): void => {};
+  #isFlushScheduled = false;
+  /** Fires when the replica has read the buffered answers, or the connection is dropped. */
+  readonly #drained = new Broadcast();
   #silence: Timer | undefined;
 
   constructor(options: WriteIntakeOptions) {
@@ -56,12 +62,14 @@ export class WriteIntake {
     this.#notifier = new Notifier(options.clock);
   }
 
-  /** @param request its signal tells that this node stops, or that the peer is gone. */
+  /**
+   * Serves `POST /peer/writes`. The request's signal aborts if this node stops or the replica disconnects.
+   */
   serve({ headers, body, signal }: TransportRequest): TransportResponse {
     if (body === undefined || body instanceof Uint8Array) {
       throw new ShiplogError('bad-request', 'writes come as an endless body');
     }
-    this.#knowsPuts = headers[KNOWN_ANSWERS_HEADER] === 'puts';
+    this.#supportsPuts = headers[KNOWN_ANSWERS_HEADER] === 'puts';
     signal?.addEventListener('abort', () => this.#end(), { once: true });
     if (signal?.aborted === true) this.#end();
     void this.#read(body);
@@ -73,24 +81,25 @@ export class WriteIntake {
     };
   }
 
-  /** Never rejects. */
+  /** Reads and executes writes until the connection ends. Never rejects. */
   async #read(body: AsyncIterable<Uint8Array>): Promise<void> {
     const incoming = new IncomingMessages();
-    this.#watchSilence();
+    this.#startSilenceTimer();
     try {
       for await (const chunk of body) {
-        // What is not read now never will be: the peer is told so.
+        // The remaining writes are never executed. The `end` message tells the replica which write was read
+        // last.
         if (this.#isEnding) return;
         this.#silence?.cancel();
-        this.#watchSilence();
-        for (const message of incoming.push(chunk)) this.#take(message);
+        this.#startSilenceTimer();
+        for (const message of incoming.push(chunk)) this.#handle(message);
         while (this.#outgoing.length > UNREAD_BYTES_MAX && !this.#dropping.signal.aborted) {
-          await new Promise<void>((resolve) => (this.#onTaken = resolve));
+          await this.#drained.next();
         }
       }
       this.#end();
     } catch (error) {
-      // A connection that breaks is how most of them end.
+      // Most connections end by breaking, so only protocol errors are logged.
       if (error instanceof ShiplogError) {
         this.#options.logger.warn('a connection for the writes of a replica ended', {
           reason: messageOf(error),
@@ -102,16 +111,16 @@ export class WriteIntake {
     }
   }
 
-  #watchSilence(): void {
+  #startSilenceTimer(): void {
     this.#silence = this.#options.clock.setTimer(LIMITS.peerSilentMs, () =>
       this.#drop(new Error('the replica was silent')),
     );
   }
 
-  #take(message: WriteMessage): void {
+  #handle(message: WriteMessage): void {
     const { kind, number } = message;
-    this.#hasHeard = true;
-    // Something between the nodes may hand on twice what it got once.
+    this.#hasReceived = true;
+    // Check the sequence number, because a proxy may deliver the same bytes twice.
     if (number !== this.#readNumber + (kind === 'write' ? 1 : 0)) {
       throw new ShiplogError(
         'peer-protocol',
@@ -119,22 +128,22 @@ export class WriteIntake {
       );
     }
     this.#readNumber = number;
-    if (message.kind === 'write') this.#carryOut(message);
+    if (message.kind === 'write') this.#execute(message);
     else if (kind !== 'alive') throw new ShiplogError('peer-protocol', `the replica sent ${kind}`);
     else if (!this.#isEnding) {
       this.#outgoing.addSign('alive', number);
-      this.#planFlush();
+      this.#scheduleFlush();
     }
   }
 
-  #carryOut({ number, timeoutMs, write }: Extract<WriteMessage, { kind: 'write' }>): void {
-    const { clock, carryOut } = this.#options;
-    this.#underWayCount += 1;
-    carryOut(write, new Sender(this, number, clock, timeoutMs));
+  #execute({ number, timeoutMs, write }: Extract<WriteMessage, { kind: 'write' }>): void {
+    const { clock, execute } = this.#options;
+    this.#inFlightCount += 1;
+    execute(write, new Sender(this, number, clock, timeoutMs));
   }
 
   answerPut(number: number, position: Position, response: () => ForwardedResponse): void {
-    if (!this.#knowsPuts) return this.answer(number, response());
+    if (!this.#supportsPuts) return this.answer(number, response());
     this.#outgoing.addPut(number, position);
     this.#noteAnswer();
   }
@@ -145,16 +154,16 @@ export class WriteIntake {
   }
 
   #noteAnswer(): void {
-    this.#underWayCount -= 1;
-    this.#planFlush();
+    this.#inFlightCount -= 1;
+    this.#scheduleFlush();
   }
 
-  /** What is said in one turn leaves together. */
-  #planFlush(): void {
-    if (this.#isFlushPlanned) return;
-    this.#isFlushPlanned = true;
+  /** Schedules a flush, so that all messages from one turn of the event loop are sent together. */
+  #scheduleFlush(): void {
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     this.#options.clock.defer(() => {
-      this.#isFlushPlanned = false;
+      this.#isFlushScheduled = false;
       this.#notifier.ring();
     });
   }
@@ -167,20 +176,20 @@ export class WriteIntake {
   #drop(reason: unknown): void {
     this.#isEnding = true;
     this.#dropping.abort(reason);
-    this.#onTaken();
+    this.#drained.fire();
     this.#notifier.ring();
   }
 
   async *#answers(): AsyncGenerator<Buffer> {
     while (!this.#dropping.signal.aborted) {
       if (this.#outgoing.length === 0) {
-        if (this.#isEnding && this.#underWayCount === 0) break;
-        const isRung = await this.#notifier.next(LIMITS.heartbeatIntervalMs);
-        if (!isRung && this.#hasHeard) this.#outgoing.addSign('alive', this.#readNumber);
+        if (this.#isEnding && this.#inFlightCount === 0) break;
+        const wasWoken = await this.#notifier.next(LIMITS.heartbeatIntervalMs);
+        if (!wasWoken && this.#hasReceived) this.#outgoing.addSign('alive', this.#readNumber);
         continue;
       }
       yield this.#outgoing.take();
-      this.#onTaken();
+      this.#drained.fire();
     }
     this.#notifier.close();
     this.#outgoing.addSign('end', this.#readNumber);
@@ -188,7 +197,7 @@ export class WriteIntake {
   }
 }
 
-/** Of one write. */
+/** Routes the response to one forwarded write back to its connection. */
 class Sender implements ForwardedWriteSender {
   readonly #intake: WriteIntake;
   readonly #number: number;

@@ -1,20 +1,22 @@
 /**
- * What flows between a replica and the primary over `POST /peer/writes`: in the request the writes that the
- * replica passes on, in the response their answers. Integers are little-endian. Lengths are bounded before
- * anything is allocated.
+ * Encodes and decodes the messages of `POST /peer/writes`. The request body carries the writes that a replica
+ * forwards, and the response body carries the primary's answers. Integers are little-endian. Lengths are
+ * checked before any memory is allocated.
  *
  *   message = u32 length of all that follows, u8 kind, u48 number
- *             write:   u16 length of the line, u16 length of the fields, line, fields, u32 patience, body
+ *             write:   u16 length of the line, u16 length of the fields, line, fields, u32 timeout, body
  *             answer:  u16 status, u16 length of the fields, fields, body
  *             puts:    u16 count, u16 length of the position, position
  *   line    = method SP target
  *   fields  = *( name ":" value LF )
  *
- * The patience is how long the replica waits for the answer, in ms. Writes are numbered from 1 on, without a
- * gap, so a message that comes twice is noticed. An answer has the number of its write. `puts` answers so
- * many writes from that number on, which are all on the primary's disk, the first one at that position and
- * each of the others one behind; it is for replicas that ask for it. `alive` and `end` have the number of the
- * last write that was read; behind an `end`, none is read any more.
+ * The timeout says how many milliseconds the replica waits for the answer. Writes are numbered consecutively
+ * from 1, so a duplicated message is detected. An answer carries the number of its write.
+ *
+ * `puts` answers `count` consecutive writes, starting at `number`. They are durable on the primary at
+ * consecutive LSNs, starting at `position`. The primary sends `puts` only to replicas that ask for it.
+ *
+ * `alive` and `end` carry the number of the last write that was read. After `end`, the primary reads no more.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
@@ -32,27 +34,27 @@ export type WriteMessage =
   | { readonly kind: 'puts'; readonly number: number; readonly count: number; readonly position: Position }
   | { readonly kind: 'alive' | 'end'; readonly number: number };
 
-/** The others would wait for a larger one. */
-const PASSED_BODY_BYTES_MAX = 64 * KIB;
-/** A header of the replica's request, with the kind of answers that it knows beside `answer`. */
+/** A write with a larger body gets its own HTTP request, because it would delay the writes behind it. */
+const FORWARDED_BODY_BYTES_MAX = 64 * KIB;
+/** In this request header, a replica names the message kind that it understands in addition to `answer`. */
 export const KNOWN_ANSWERS_HEADER = 'shiplog-answers';
 const KINDS = ['write', 'answer', 'alive', 'end', 'puts'] as const;
 const PREFIX_BYTES = 4 + 1 + 6;
 const LENGTHS_BYTES = 4;
-const PATIENCE_BYTES = 4;
-/** The largest true answer is that to a full batch: 4,096 positions. */
+const TIMEOUT_BYTES = 4;
+/** This limit fits the largest legitimate answer, which lists the 4,096 positions of a full batch. */
 const MESSAGE_BYTES_MAX = LIMITS.controlPayloadBytesMax;
 const BUFFER_BYTES = 64 * KIB;
 const SPACE = 0x20;
 
-/** Messages that leave together. What is added is copied. */
+/** Buffers encoded messages until they are sent together. The `add` methods copy their arguments. */
 export class OutgoingMessages {
   #bytes = Buffer.allocUnsafeSlow(BUFFER_BYTES);
   #startIndex = 0;
   #endIndex = 0;
   #lastHeaders: ForwardedWrite['headers'] = {};
   #lastFields = '';
-  /** What was added last, where that is a `puts`: others may join it. */
+  /** Describes the last buffered message if it is a `puts`, so that the next put can extend it. */
   #puts:
     | { readonly countIndex: number; readonly number: number; readonly position: Position; count: number }
     | undefined;
@@ -61,10 +63,10 @@ export class OutgoingMessages {
     return this.#endIndex - this.#startIndex;
   }
 
-  /** Whether a write is small enough to travel with others. */
+  /** Returns true if the write is small enough to share the channel with other writes. */
   admits({ target, headers, body }: ForwardedWrite): boolean {
     return (
-      (body?.length ?? 0) <= PASSED_BODY_BYTES_MAX &&
+      (body?.length ?? 0) <= FORWARDED_BODY_BYTES_MAX &&
       target.length + this.#fieldsOf(headers).length <= LIMITS.requestHeadBytesMax
     );
   }
@@ -75,7 +77,7 @@ export class OutgoingMessages {
     this.#begin(
       'write',
       number,
-      lineLength + fields.length + PATIENCE_BYTES + (body?.length ?? 0),
+      lineLength + fields.length + TIMEOUT_BYTES + (body?.length ?? 0),
       lineLength,
       fields.length,
     );
@@ -116,7 +118,7 @@ export class OutgoingMessages {
     this.#begin(kind, number, 0, 0, 0);
   }
 
-  /** All that was added since the last time. Its bytes don't change any more. */
+  /** Returns the bytes added since the last call. They are never overwritten afterwards. */
   take(): Buffer {
     const taken = this.#bytes.subarray(this.#startIndex, this.#endIndex);
     this.#startIndex = this.#endIndex;
@@ -124,7 +126,10 @@ export class OutgoingMessages {
     return taken;
   }
 
-  /** One client sends the same with every write. */
+  /**
+   * Encodes headers. The last result is cached, because a client usually sends the same headers with each
+   * write.
+   */
   #fieldsOf(headers: ForwardedWrite['headers']): string {
     if (headers === this.#lastHeaders) return this.#lastFields;
     let fields = '';
@@ -143,7 +148,7 @@ export class OutgoingMessages {
   ): void {
     const size = PREFIX_BYTES + LENGTHS_BYTES + contentBytes;
     this.#puts = undefined;
-    if (this.#endIndex + size > this.#bytes.length) this.#makeRoom(size);
+    if (this.#endIndex + size > this.#bytes.length) this.#grow(size);
     const at = this.#endIndex;
     this.#bytes.writeUInt32LE(size - 4, at);
     this.#bytes[at + 4] = KINDS.indexOf(kind);
@@ -153,8 +158,8 @@ export class OutgoingMessages {
     this.#endIndex = at + PREFIX_BYTES + LENGTHS_BYTES;
   }
 
-  /** Leaves the memory to those who have taken pieces of it. */
-  #makeRoom(bytes: number): void {
+  /** Moves to a new buffer. The old buffer cannot be reused, because `take` has handed out slices of it. */
+  #grow(bytes: number): void {
     const larger = Buffer.allocUnsafeSlow(Math.max(BUFFER_BYTES, 2 * (this.length + bytes)));
     this.#bytes.copy(larger, 0, this.#startIndex, this.#endIndex);
     this.#endIndex = this.length;
@@ -162,7 +167,7 @@ export class OutgoingMessages {
     this.#bytes = larger;
   }
 
-  /** As it stands in a head: one byte a character. */
+  /** Appends text as Latin-1, the encoding of HTTP headers. */
   #addText(text: string): void {
     this.#endIndex += this.#bytes.write(text, this.#endIndex, 'latin1');
   }
@@ -173,14 +178,14 @@ export class OutgoingMessages {
   }
 }
 
-/** Cuts a stream of bytes into messages, however they are split. */
+/** Splits a byte stream into messages. A chunk may end anywhere within a message. */
 export class IncomingMessages {
   #rest: Buffer = EMPTY;
   #lastFields: Buffer = EMPTY;
   #lastHeaders: Readonly<Record<string, string>> = {};
   #lastMethod = '';
 
-  /** @throws ShiplogError `peer-protocol` at the first message that is none. */
+  /** @throws ShiplogError `peer-protocol` at the first invalid message. */
   *push(chunk: Uint8Array): Generator<WriteMessage> {
     const received = Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length);
     const bytes = this.#rest.length === 0 ? received : Buffer.concat([this.#rest, received]);
@@ -206,18 +211,18 @@ export class IncomingMessages {
     switch (kind) {
       case 'write': {
         const fieldsIndex = contentIndex + first;
-        const patienceIndex = fieldsIndex + second;
-        const bodyIndex = patienceIndex + PATIENCE_BYTES;
-        if (bodyIndex > end || end - bodyIndex > PASSED_BODY_BYTES_MAX) {
+        const timeoutIndex = fieldsIndex + second;
+        const bodyIndex = timeoutIndex + TIMEOUT_BYTES;
+        if (bodyIndex > end || end - bodyIndex > FORWARDED_BODY_BYTES_MAX) {
           throw protocolError('a write with wrong lengths');
         }
         const method = this.#methodIn(bytes, contentIndex, fieldsIndex);
         const target = { bytes, start: contentIndex + method.length + 1, end: fieldsIndex };
-        const headers = this.#headersIn(bytes, fieldsIndex, patienceIndex);
+        const headers = this.#headersIn(bytes, fieldsIndex, timeoutIndex);
         return {
           kind,
           number,
-          timeoutMs: bytes.readUInt32LE(patienceIndex),
+          timeoutMs: bytes.readUInt32LE(timeoutIndex),
           write: { method, target, headers, body: { bytes, start: bodyIndex, end } },
         };
       }
@@ -249,7 +254,7 @@ export class IncomingMessages {
     }
   }
 
-  /** Up to the first space. Most writes have the same. */
+  /** Reads the method, which ends at the first space. Reuses the last string if the method is the same. */
   #methodIn(bytes: Buffer, start: number, end: number): string {
     const last = this.#lastMethod;
     let length = 0;
@@ -263,7 +268,7 @@ export class IncomingMessages {
     return this.#lastMethod;
   }
 
-  /** Those of one client are mostly the same: then they are the same object. */
+  /** Decodes headers, and returns the previous object if the bytes are the same as in the previous write. */
   #headersIn(bytes: Buffer, start: number, end: number): Readonly<Record<string, string>> {
     if (this.#lastFields.compare(bytes, start, end) !== 0) {
       this.#lastHeaders = headersOf(bytes.toString('latin1', start, end));

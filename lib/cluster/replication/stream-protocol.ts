@@ -24,7 +24,9 @@ const CONTROL_MAGIC = 0x4c525443; // "CTRL"
 const CONTROL_HEADER_BYTES = 16;
 const CONTROL_KINDS = ['salt', 'hello', 'heartbeat', 'end', 'members', 'lease', 'everywhere'] as const;
 type ControlKind = (typeof CONTROL_KINDS)[number];
-/** A replica sends the digests of a heartbeat on, so they must stay far below the size of a frame. */
+/**
+ * These limits keep a heartbeat's digests small, so that a replica can always relay them in a control frame.
+ */
 const DIGEST_COUNT_MAX = 256;
 const DIGEST_LENGTH_MAX = 128;
 

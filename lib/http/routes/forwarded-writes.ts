@@ -6,7 +6,7 @@ import type { Scope } from '../../protocol/access-token.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type {
-  CarryOutWrite,
+  ExecuteWrite,
   ForwardedResponse,
   ForwardedWriteSender,
   ReceivedWrite,
@@ -32,7 +32,7 @@ export class ForwardedWrites {
   }
 
   /** @param checkCertificate of the connection; throws where it does not allow the scope. */
-  from(checkCertificate: (needed: Scope) => void): CarryOutWrite {
+  from(checkCertificate: (needed: Scope) => void): ExecuteWrite {
     const { access, calls, node } = this.options;
     return (write, sender) => {
       let request;

@@ -53,8 +53,8 @@ async function abandon(mayHaveArrived: boolean, next: WriteRoute | undefined): P
   return await clock.until(outcome);
 }
 
-describe('a write that is passed on', () => {
-  it('takes little of an answer without end: many may come at once from a peer that has gone mad', async () => {
+describe('a forwarded write', () => {
+  it('reads only a bounded part of an endless response', async () => {
     const chunk = Buffer.alloc(64 * 1024, 'x');
     let takenBytes = 0;
     const endless = async function* (): AsyncGenerator<Buffer> {
@@ -81,7 +81,7 @@ describe('a write that is passed on', () => {
     expect(await abandon(false, undefined)).to.equal('no-primary');
   });
 
-  it('is not carried out by a node of another cluster, which may have taken the place of the primary', async () => {
+  it('is not executed by a node of another cluster at the URL of the primary', async () => {
     const seen: unknown[] = [];
     const forwarding = forwardingOver({
       request: async (_url, { headers }) => {

@@ -21,7 +21,7 @@ const problem = (code: ErrorCode): ForwardedResponse => {
   return answer(error.status, problemText(error));
 };
 
-describe('a write with an idempotency key that is passed on', () => {
+describe('a forwarded write with an idempotency key', () => {
   /**
    * @param ends of its attempts, one after the other; the last one again and again.
    * @returns where they went, and what the client hears.
@@ -55,7 +55,7 @@ describe('a write with an idempotency key that is passed on', () => {
     return { sent, heard: clock.until(heard) };
   }
 
-  it('is sent again where its answer got lost, also to another primary', async () => {
+  it('is sent again if its response was lost, even to another primary', async () => {
     const { sent, heard } = forward(
       ['outcome-unknown', problem('outcome-unknown'), answer(200)],
       [
@@ -68,7 +68,7 @@ describe('a write with an idempotency key that is passed on', () => {
     expect(await forward(['outcome-unknown'], [{ kind: 'local' }]).heard).to.equal('local');
   });
 
-  it('never says that nothing was written where an earlier attempt may have been carried out', async () => {
+  it('never reports that nothing was written if an earlier attempt may have been executed', async () => {
     const { sent, heard } = forward(['outcome-unknown', 'no-primary', problem('overloaded')]);
     expect(await rejectionOf(heard)).to.include({ code: 'outcome-unknown' });
     expect(sent.length).to.be.within(5, 11);
@@ -83,7 +83,7 @@ describe('a write with an idempotency key that is passed on', () => {
     ).to.deep.equal(answer(200));
   });
 
-  it('is sent once where it is certain what became of it', async () => {
+  it('is sent only once if its outcome is known', async () => {
     for (const end of [answer(412), problem('ack-timeout'), problem('overloaded')]) {
       const { sent, heard } = forward([end]);
       expect(await heard).to.deep.equal(end);

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 
 import { isShiplogError } from '../../../lib/base/errors.ts';
 import { WriteChannel } from '../../../lib/cluster/forwarding/write-channel.ts';
-import { carryOutBy } from '../../support/carry-out.ts';
+import { executeBy } from '../../support/execute-by.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { type Forwarded, forwardBy } from '../../support/forward.ts';
 import { MemoryCluster, type Machine, handlerOf } from '../../support/memory-cluster.ts';
@@ -42,7 +42,7 @@ async function connectedPair(): Promise<{
   return { ...pair, exchanges };
 }
 
-describe('the writes that a replica passes on', () => {
+describe('the writes that a replica forwards', () => {
   it('share one connection, and are shown when they are answered', async () => {
     const { cluster, replica, exchanges } = await connectedPair();
     const writes = Array.from({ length: 100 }, async (_, index) => {
@@ -54,7 +54,7 @@ describe('the writes that a replica passes on', () => {
     await cluster.stopAll();
   });
 
-  it('hold no connection when there have been none for a while', async () => {
+  it('release their connection after an idle period', async () => {
     const { cluster, primary, replica, exchanges } = await connectedPair();
     const channels = (): number =>
       cluster.network.live.filter(({ target }) => target === '/peer/writes').length;
@@ -67,7 +67,7 @@ describe('the writes that a replica passes on', () => {
     await cluster.stopAll();
   });
 
-  it('hold up no node that stops while its primary does not answer', async () => {
+  it('do not delay a shutdown while the primary is unresponsive', async () => {
     const request = (_url: string, { signal }: { readonly signal?: AbortSignal }): Promise<never> =>
       new Promise((_resolve, reject) =>
         signal!.addEventListener('abort', () => reject(signal!.reason as Error)),
@@ -87,7 +87,7 @@ describe('the writes that a replica passes on', () => {
     expect(hasEnded).to.equal(true);
   });
 
-  it('each take a request where the primary is of a release that does not know better', async () => {
+  it('use separate requests if the primary is too old for the channel', async () => {
     const cluster = new MemoryCluster(1, (node) => {
       const handler = handlerOf(node);
       return (request) =>
@@ -105,7 +105,7 @@ describe('the writes that a replica passes on', () => {
     await cluster.stopAll();
   });
 
-  it('each take a request where something between the nodes holds back what either says', async () => {
+  it('use separate requests if a proxy buffers either direction', async () => {
     for (const side of ['requestBody', 'responseBody'] as const) {
       const { cluster, replica } = await MemoryCluster.pair();
       cluster.network.faultOf = ({ method, target }) =>
@@ -118,7 +118,7 @@ describe('the writes that a replica passes on', () => {
     }
   });
 
-  it('are told what became of them when the connection breaks at any byte, and none is carried out twice', async () => {
+  it('report their outcome and never execute twice, wherever the connection breaks', async () => {
     const seen = new Set<string>();
     for (let cutAfterBytes = 20; cutAfterBytes < 420; cutAfterBytes += 43) {
       for (const side of ['requestBody', 'responseBody'] as const) {
@@ -147,7 +147,7 @@ describe('the writes that a replica passes on', () => {
     expect([...seen]).to.have.members(['200', 'outcome-unknown']);
   });
 
-  it('are not carried out twice where something between the nodes doubles what it hands on', async () => {
+  it('are not executed twice if a proxy duplicates bytes', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair();
     cluster.network.faultOf = ({ method, target }) =>
       method === 'POST' && target === '/peer/writes' ? { requestBody: { repeats: true } } : undefined;
@@ -163,7 +163,7 @@ describe('the writes that a replica passes on', () => {
     await cluster.stopAll();
   });
 
-  it('do not arrive any more once their clients were told that nobody knows', async () => {
+  it('never arrive after their clients were told that the outcome is unknown', async () => {
     const { cluster, primary, replica } = await connectedPair();
     cluster.network.partition(primary.url, replica.url);
     expect(await cluster.clock.until(outcomeOf(set(replica, 'late')))).to.equal('outcome-unknown');
@@ -174,7 +174,7 @@ describe('the writes that a replica passes on', () => {
     await cluster.stopAll();
   });
 
-  it('end alone where the primary has read them and does not answer: the others go on over the same connection', async () => {
+  it('time out without closing the connection if the primary has read them', async () => {
     const cluster = new MemoryCluster(1, (node) => {
       const handler = handlerOf(node);
       const stuck = new Promise<never>(() => {});
@@ -183,7 +183,7 @@ describe('the writes that a replica passes on', () => {
           ? Promise.resolve(
               node.serveWrites(
                 request,
-                carryOutBy((write) => (write.target === '/set/stuck' ? stuck : handler(write))),
+                executeBy((write) => (write.target === '/set/stuck' ? stuck : handler(write))),
               ),
             )
           : handler(request);

@@ -16,11 +16,11 @@ function serve(
   chunks: AsyncIterable<Uint8Array>,
 ): { response: TransportResponse; carriedOut: () => number } {
   let carriedOut = 0;
-  const carryOut = (_write: ReceivedWrite, sender: ForwardedWriteSender): void => {
+  const execute = (_write: ReceivedWrite, sender: ForwardedWriteSender): void => {
     carriedOut += 1;
     sender.onAnswer({ status: 200, headers: {}, body: Buffer.alloc(1_000) });
   };
-  const response = new WriteIntake({ clock, logger: SILENT_LOGGER, carryOut }).serve({
+  const response = new WriteIntake({ clock, logger: SILENT_LOGGER, execute }).serve({
     method: 'POST',
     target: '/peer/writes',
     headers: {},
@@ -35,8 +35,8 @@ function writes(...numbers: readonly number[]): Buffer {
   return outgoing.take();
 }
 
-describe('the connection over which a peer passes writes on', () => {
-  it('is dropped where the peer sends anything else, or a write twice', async () => {
+describe('WriteIntake', () => {
+  it('drops the connection on an unexpected message or a duplicated write', async () => {
     const answer = new OutgoingMessages();
     answer.addAnswer(1, { status: 200, headers: {}, body: Buffer.alloc(0) });
     const lying = Buffer.alloc(100);
@@ -62,7 +62,7 @@ describe('the connection over which a peer passes writes on', () => {
     }
   });
 
-  it('is dropped where the peer says nothing for too long', async () => {
+  it('drops the connection if the replica is silent for too long', async () => {
     const clock = new FakeClock();
     const { response } = serve(
       clock,
@@ -77,18 +77,18 @@ describe('the connection over which a peer passes writes on', () => {
     expect(response.abort!.aborted).to.equal(true);
   });
 
-  it('answers puts that follow one another at once, and each in full where the replica does not know that', async () => {
+  it('answers consecutive puts in one message, or one by one for an older replica', async () => {
     const position = { epochNumber: 1, epochTag: 'c04d', lsn: 7 };
     const answersTo = async (headers: Record<string, string>): Promise<readonly object[]> => {
       let lsn = position.lsn;
-      const carryOut = (_write: ReceivedWrite, sender: ForwardedWriteSender): void =>
+      const execute = (_write: ReceivedWrite, sender: ForwardedWriteSender): void =>
         sender.onPut({ ...position, lsn: lsn++ }, () => ({
           status: 200,
           headers: {},
           body: Buffer.from('OK'),
         }));
       const clock = new FakeClock();
-      const { body } = new WriteIntake({ clock, logger: SILENT_LOGGER, carryOut }).serve({
+      const { body } = new WriteIntake({ clock, logger: SILENT_LOGGER, execute }).serve({
         method: 'POST',
         target: '/peer/writes',
         headers,

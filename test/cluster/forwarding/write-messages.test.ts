@@ -115,7 +115,7 @@ describe('the messages between a replica and the primary about writes', () => {
     );
   });
 
-  it('that are none are refused, and nothing else happens, whatever the bytes are', () => {
+  it('are refused cleanly if they are malformed, whatever the bytes are', () => {
     const body = Buffer.from('value');
     const true_ = encoded([
       {

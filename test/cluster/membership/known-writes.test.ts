@@ -38,7 +38,7 @@ describe('known writes', () => {
     expect(() => known.refuseOutdated(level - 1), 'nothing was admitted').not.to.throw();
   });
 
-  it('are not passed on to a primary that would carry them out as others', () => {
+  it('forwards no write to a primary that would misinterpret it', () => {
     expect(() => refuseUnknownTo({ name: 'a' }, 'answers'))
       .to.throw(
         'nothing was written: the primary a runs an earlier release, which does not know idempotency keys',
@@ -49,7 +49,7 @@ describe('known writes', () => {
     }
   });
 
-  it('names the member that has not said what it knows', () => {
+  it('names a member that has not reported its write level', () => {
     expect(() => knownBy([{ name: 'b' }]).admit('expiry'))
       .to.throw('the member b has not said yet')
       .with.property('code', 'outdated-member');
@@ -64,13 +64,13 @@ describe('known writes', () => {
     expect(() => known.refuseOutdated(level)).not.to.throw();
   });
 
-  it('asks nobody where the log has such writes already', () => {
+  it('checks no member if the log already has such writes', () => {
     const known = knownBy([{ name: 'away' }], level);
     expect(() => known.admit('expiry')).not.to.throw();
     expect(() => known.refuseOutdated(level - 1)).to.throw('keys that expire');
   });
 
-  it('says its own level in the request for the log, and takes nothing for a level that is none', () => {
+  it('sends its write level with the log request, and ignores an invalid level', () => {
     expect(writeLevelIn(OWN_LEVEL_HEADERS)).to.equal(OWN_WRITE_LEVEL);
     expect(writeLevelIn({})).to.equal(undefined);
     expect(writeLevelIn({ 'shiplog-write-level': '2; x' })).to.equal(undefined);

@@ -26,7 +26,7 @@ describe('MemberList', () => {
     expect(restored.all).to.have.deep.members([member(2), member(1, 'http://moved')]);
   });
 
-  it('tries again after a save that failed, also where nothing has changed since', async () => {
+  it('retries a failed save, even if nothing has changed since', async () => {
     const { disk, list } = await emptyList();
     disk.setCapacity(0);
     expect((await rejectionOf(list.add(member(1)))).name).to.equal('DiskFullError');
@@ -37,7 +37,7 @@ describe('MemberList', () => {
     ]);
   });
 
-  it('writes nothing where nothing has changed', async () => {
+  it('writes nothing if nothing has changed', async () => {
     const { disk, list } = await emptyList();
     await list.add(member(1));
     const calls = disk.callCount;
@@ -46,7 +46,7 @@ describe('MemberList', () => {
     expect(disk.callCount).to.equal(calls);
   });
 
-  it('keeps the addresses of nodes that left it, until somebody is a member there again', async () => {
+  it('keeps the URL of a removed node until a member has that URL again', async () => {
     const { disk, list } = await emptyList();
     await list.replace([member(1), member(2), member(3)]);
     await list.remove(member(2).nodeId);
@@ -59,7 +59,7 @@ describe('MemberList', () => {
     expect(restored.all).to.deep.equal([member(1), member(4, 'http://n2')]);
   });
 
-  it('keeps no address of a member, and of former ones only the latest', async () => {
+  it('keeps only the most recent former URLs, and none of a current member', async () => {
     const { list } = await emptyList();
     await list.add(member(1));
     await list.keepUrl(member(1).url);

@@ -105,7 +105,7 @@ async function kindsUntil(
 }
 
 describe('Downstream', () => {
-  it('says who it is, then the salt, then every frame, and a heartbeat each second when there is nothing more', async () => {
+  it('sends hello, the salt and every frame, and then a heartbeat each second', async () => {
     const { test, clock, serve } = await downstreamUnderTest();
     await clock.until(test.put('a', '1'));
     const stream = reader(await serve('after=0'));
@@ -187,7 +187,7 @@ describe('Downstream', () => {
     });
   }
 
-  it('tells who only reads, and begins within a batch, where that ends; a node would hold another log', async () => {
+  it('names the end of the batch to an anonymous reader that starts inside it, but reports a mismatch to a node', async () => {
     const { test, clock, serve } = await downstreamUnderTest();
     await clock.until(Promise.all(['a', 'b', 'c'].map((key) => test.put(key, '1'))));
     const refusal = await rejectionOf(serve('after=3'));
@@ -200,7 +200,7 @@ describe('Downstream', () => {
     );
   });
 
-  it('says which part of a position it wants', async () => {
+  it('explains that the after parameter takes an LSN, not a position', async () => {
     const { serve } = await downstreamUnderTest();
     expect(await rejectionOf(serve('after=1.9241-5'))).to.have.property(
       'message',
@@ -208,7 +208,7 @@ describe('Downstream', () => {
     );
   });
 
-  it('says nothing in the middle of a frame, not even that it ends', async () => {
+  it('sends no control frame in the middle of a log frame, not even an end frame', async () => {
     const { test, clock, downstream, serve } = await downstreamUnderTest();
     // Three chunks, the last one smaller than an end frame: its bytes would be taken for the value's.
     await clock.until(test.put('large', 'x'.repeat(2 * LIMITS.streamChunkBytes - 60)));
@@ -225,7 +225,7 @@ describe('Downstream', () => {
     expect(sent.at(-1)!.includes('the node is stopping')).to.equal(false);
   });
 
-  it('keeps nothing of a HEAD, of a peer that left before it read, or of one that left later', async () => {
+  it('releases the stream after a HEAD, and after a peer leaves before or while reading', async () => {
     const { test, clock, disk, serve, downstream, atEnd } = await downstreamUnderTest();
     for (let index = 0; index < 20; index += 1) await clock.until(test.put(`k${index}`, 'v'));
     const open = [...disk.openFiles];
@@ -246,7 +246,7 @@ describe('Downstream', () => {
     }
   });
 
-  it('remembers no more followers than there may be members, however many ids it is told', async () => {
+  it('bounds the follower table, however many node ids connect', async () => {
     const { clock, serve, downstream, atEnd } = await downstreamUnderTest();
     const stays = reader(await serve(`${atEnd()}&node=${nodeId(0)}`));
     await clock.until(stays.next());
@@ -297,7 +297,7 @@ describe('Downstream', () => {
     expect((await clock.until(confirming)).status, 'a half-open link says no end itself').to.equal(204);
   });
 
-  it('names a buffering proxy where it drops a follower whose confirmations never began to arrive', async () => {
+  it('hints at a buffering proxy if a dropped follower never sent a confirmation', async () => {
     const warnings: unknown[] = [];
     const { clock, serve } = await downstreamUnderTest({
       ...SILENT_LOGGER,
@@ -313,7 +313,7 @@ describe('Downstream', () => {
     await stream.leave();
   });
 
-  it('drops a watcher that reads nothing for too long, and keeps one that does', async () => {
+  it('drops a stalled anonymous reader, and keeps an active one', async () => {
     const { clock, serve } = await downstreamUnderTest();
     const [deaf, awake] = [await serve('after=1'), await serve('after=1')];
     const stream = reader(awake);
@@ -326,7 +326,7 @@ describe('Downstream', () => {
     await stream.leave();
   });
 
-  it('believes confirmations up to what it sent, and drops who sends something else', async () => {
+  it('caps confirmations at what it sent, and drops a follower that sends an invalid line', async () => {
     const { test, clock, serve, downstream } = await downstreamUnderTest();
     await clock.until(test.put('a', '1'));
     const response = await serve(`after=0&node=${nodeId(1)}`);
@@ -382,7 +382,7 @@ describe('Downstream', () => {
     expect(keptCount).to.be.below(10);
   });
 
-  it('goes on counting a node that came back while somebody was having it forgotten', async () => {
+  it('keeps counting a node that reconnects while it is being forgotten', async () => {
     const { clock, members, downstream, serve, confirmationCount } = await downstreamUnderTest();
     const known = `after=0&node=${nodeId(1)}&name=r&advertise=${encodeURIComponent('http://r')}`;
     const stream = reader(await serve(known));
@@ -421,7 +421,7 @@ describe('Downstream', () => {
     expect(downstream.followers.all).to.deep.equal([]);
   });
 
-  it('believes no confirmation of which a bit has flipped', async () => {
+  it('rejects a confirmation with a flipped bit', async () => {
     const { test, clock, serve, downstream, confirmationCount } = await downstreamUnderTest();
     for (let index = 0; index < 5; index += 1) await clock.until(test.put(`k${index}`, 'v'));
     const response = await serve(`after=0&node=${nodeId(1)}`);
@@ -456,7 +456,7 @@ describe('Downstream', () => {
     expect(clock.monotonicMs() - begunMs).to.be.greaterThan(LEASE_MS);
   });
 
-  it('says what of the log is still needed: by streams, and by members that it has not heard yet', async () => {
+  it('retains log for open streams, and for members that have not connected yet', async () => {
     const { test, clock, serve, downstream, wal, members } = await downstreamUnderTest();
     for (let index = 0; index < 5; index += 1) await clock.until(test.put(`k${index}`, 'v'));
     expect(neededAfterLsn(downstream.logHolders)).to.equal(null);

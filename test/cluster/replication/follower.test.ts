@@ -83,7 +83,7 @@ describe('a follower', () => {
     expect(disconnected(ready)).to.include({ streamId: null, isReady: false });
   });
 
-  it('that lacks nothing has no lag, however long ago it was heard', () => {
+  it('that is caught up has no lag, however old its last confirmation is', () => {
     const follower = confirmed(
       { ...connected(undefined, claim), sentLsn: 100 },
       { ...confirmation, durableLsn: 100, appliedLsn: 100 },
@@ -92,7 +92,7 @@ describe('a follower', () => {
     expect(lagMs(follower, at(99_000))).to.equal(0);
   });
 
-  it('that went away while it lacked nothing lags from then on', () => {
+  it('that disconnects while caught up lags from then on', () => {
     const follower = disconnected(
       confirmed(
         { ...connected(undefined, claim), sentLsn: 100 },

@@ -148,7 +148,7 @@ describe('LogReceiver', () => {
     return lastError;
   }
 
-  it('names buffering where the stream was never steady before it fell silent', async () => {
+  it('hints at buffering if the stream was never steady before it fell silent', async () => {
     const plain = 'http://upstream was silent for 10000 ms';
     expect(await silenceAfter([1_000, 2_000, 3_000, 4_000])).to.equal(plain);
     for (const lumps of [[], [1_000], [1_000, 7_000, 13_000]]) {
@@ -245,20 +245,20 @@ describe('LogReceiver', () => {
       return commits;
     }
 
-    it('commits the frames of some milliseconds together where reads keep the node busy', async () => {
+    it('groups the frames of several milliseconds if reads keep the node busy', async () => {
       expect(await commitsOf(false, 64)).to.be.below(frameCount / 4);
     });
 
-    it('commits them at once where clients wait for it, or the primary does not say', async () => {
+    it('commits them at once if clients of the primary wait, or the heartbeat does not say', async () => {
       expect(await commitsOf(true, 64)).to.be.above(frameCount / 2);
       expect(await commitsOf(undefined, 64)).to.be.above(frameCount / 2);
     });
 
-    it('commits them at once where clients of this node wait for what they have written through it', async () => {
+    it('commits them at once if clients of this node wait for their forwarded writes', async () => {
       expect(await commitsOf(false, 64, true)).to.be.above(frameCount / 2);
     });
 
-    it('commits them at once where there are few reads', async () => {
+    it('commits them at once if there are few reads', async () => {
       expect(await commitsOf(false, 1)).to.be.above(frameCount / 4);
     });
   });

@@ -103,7 +103,7 @@ describe('StreamDecoder', () => {
     }
   });
 
-  it('keeps so little of a heartbeat that a replica can add its id and send it on', () => {
+  it('trims a heartbeat so that a replica can add its id and relay it', () => {
     const many = Array.from({ length: 10_000 }, (_, lsn) => ({ ...point, lsn }));
     const sent = encodeControl({ ...heartbeat, digests: [...many, { lsn: 1, digest: 'f'.repeat(500_000) }] });
     const [record] = decode(new StreamDecoder(), [sent]);
@@ -130,7 +130,7 @@ describe('StreamDecoder', () => {
     );
   });
 
-  it('never yields a record that was not sent where one bit of the stream is flipped, other than inside a payload (slow)', () => {
+  it('never yields a false record if one bit outside a frame payload is flipped (slow)', () => {
     for (let at = 0; at < stream.length; at += 1) {
       const flipped = Buffer.from(stream);
       flipped[at]! ^= 1 << (at % 8);
@@ -220,13 +220,13 @@ describe('StreamDecoder', () => {
     expect(process.memoryUsage().arrayBuffers - before).to.be.lessThan(10 * 1024 * 1024);
   });
 
-  it('passes over a kind of control frame that it does not know', () => {
+  it('skips a control frame of an unknown kind', () => {
     expect(
       decode(new StreamDecoder(), [rawControl(77, 'anything'), encodeControl(controls[4]!)]),
     ).to.deep.equal([{ type: 'control', control: controls[4] }]);
   });
 
-  it('does not let a payload say that it is of another kind than the one that was checked', () => {
+  it('ignores a kind field in the payload of a control frame', () => {
     const [record] = decode(new StreamDecoder(), [rawControl(4, '{"reason":"x","kind":"hello"}')]);
     expect(record).to.deep.equal({ type: 'control', control: { kind: 'end', reason: 'x' } });
   });

@@ -49,7 +49,7 @@ describe('replicas in step', () => {
     }
   });
 
-  it('delay writes once where one is cut off, which knows by then that it is behind, and comes back', async () => {
+  it('delay writes only until the lease of a partitioned replica expires, and let it rejoin', async () => {
     const [one, two] = replicas as [Machine, Machine];
     cluster.network.partition(primary.url, one.url);
     const tookMs = await put('new');
@@ -64,7 +64,7 @@ describe('replicas in step', () => {
     expect(one.get('key')).to.equal('newer');
   });
 
-  it('hold a read of what another one may not show yet, until all do', async () => {
+  it('delay a read of a write until every lease holder has applied it', async () => {
     const [one, two] = replicas as [Machine, Machine];
     await put('old');
     cluster.network.partition(primary.url, two.url);
@@ -85,7 +85,7 @@ describe('replicas in step', () => {
     await writing;
   });
 
-  it('delay nothing where one stops, which gives its lease back before it cuts the connection', async () => {
+  it('delay no write when a replica stops, because it releases its lease first', async () => {
     cluster.network.latencyMs = () => 5;
     const { node } = replicas[0]!;
     node.beginStop();
@@ -93,13 +93,13 @@ describe('replicas in step', () => {
     expect(await put('new')).to.be.lessThan(LEASE_MS / 4);
   });
 
-  it('leave the primary alone from the moment the last one stops', async () => {
+  it('let the primary proceed alone as soon as the last replica stops', async () => {
     for (const replica of replicas) await replica.stop();
     await put('only here');
     expect(primary.node.step.doubt).to.equal('alone');
   });
 
-  it('find their leases gone after a suspend, in which only the time of day goes on', async () => {
+  it('lose their leases in a suspend, during which only the wall clock advances', async () => {
     cluster.clock.jumpWall(LEASE_MS);
     expect([primary, ...replicas].map(({ node }) => node.step.doubt)).to.deep.equal([
       'alone',
@@ -109,7 +109,7 @@ describe('replicas in step', () => {
     await untilInStep();
   });
 
-  it('leave out one that is slow all the time, until it is quick again', async () => {
+  it('exclude a persistently slow replica until it keeps up again', async () => {
     const [slow, quick] = replicas as [Machine, Machine];
     cluster.network.latencyMs = (_from, to) =>
       to === slow.url && cluster.clock.monotonicMs() % 1_500 < 400 ? 400 : 1;
@@ -147,7 +147,7 @@ describe('replicas in step', () => {
     expect(await cluster.clock.until(writes[0]!)).to.include({ outcome: 'written', ack: 2 });
   });
 
-  it('have all that was answered when the primary dies, and the plan says so', async () => {
+  it('have every acknowledged write when the primary dies, and the promotion plan says so', async () => {
     await put('answered');
     primary.crash();
     const [first] = await cluster.clock.until(promotionEvents(replicas[0]!));
@@ -157,7 +157,7 @@ describe('replicas in step', () => {
     expect(replicas[0]!.get('key')).to.equal('answered');
   });
 
-  it('show what a primary answers that starts again', async () => {
+  it('show the writes that a restarted primary acknowledges', async () => {
     primary.crash({ survives: 'nothing' });
     await primary.start();
     await put('after');

@@ -4,17 +4,17 @@ import { parsePosition } from '../../lib/protocol/position.ts';
 import { problemText } from '../../lib/protocol/problem.ts';
 import { type TransportHandler, readBody } from '../../lib/env/network/transport.ts';
 import type {
-  CarryOutWrite,
+  ExecuteWrite,
   ForwardedResponse,
   ForwardedWriteSender,
   ReceivedWrite,
 } from '../../lib/cluster/forwarding/forwarded-write.ts';
 
 /** Answers writes that come over a replica's lasting connection as `handler` answers a request with each. */
-export function carryOutBy(
+export function executeBy(
   handler: TransportHandler,
   isReady: () => Promise<void> = () => Promise.resolve(),
-): CarryOutWrite {
+): ExecuteWrite {
   const answerTo = async (
     { method, target, headers, body }: ReceivedWrite,
     sender: ForwardedWriteSender,
