@@ -11,7 +11,7 @@ import type { FrameSource } from '../../storage/wal/wal.ts';
 import { type ControlFrame, type HelloFrame, StreamDecoder, type StreamRecord } from './stream-protocol.ts';
 import { ConfirmationSender, type ConfirmationSenderOptions } from './confirmation-sender.ts';
 import type { LogSink } from './log-sink.ts';
-import { SilenceTimer } from './silence-timer.ts';
+import type { SilenceTimer } from './silence-timer.ts';
 
 export interface StreamSessionOptions extends ConfirmationSenderOptions {
   readonly logger: Logger;
