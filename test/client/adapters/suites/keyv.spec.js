@@ -4,8 +4,8 @@ import { createCache } from 'cache-manager';
 import { Keyv as Keyv5 } from 'keyv';
 import { Keyv as Keyv6 } from 'keyv-6';
 import * as test from 'vitest';
-import { KeyvShiplog } from '../../../lib/adapters/keyv.ts';
-import { connect } from '../../../lib/connect/index.ts';
+import { KeyvShiplog } from '../../../../lib/client/adapters/keyv.ts';
+import { connect } from '../../../../lib/client/index.ts';
 
 const client = connect(process.env.URLS.split(','));
 let count = 0;

@@ -1,8 +1,8 @@
 // abstract-level's own suite. Each database gets a prefix of its own.
 import suite from 'abstract-level/test/index.js';
 import test from 'tape';
-import { ShiplogLevel } from '../../../lib/adapters/level.ts';
-import { connect } from '../../../lib/connect/index.ts';
+import { ShiplogLevel } from '../../../../lib/client/adapters/level.ts';
+import { connect } from '../../../../lib/client/index.ts';
 
 const client = connect(process.env.URLS.split(','));
 let count = 0;
