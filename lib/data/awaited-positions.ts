@@ -1,6 +1,6 @@
 /**
- * Those who wait until reads on this node show a position. One look at what is visible, or at a change of
- * history, serves them all.
+ * Tracks the requests that wait until reads on this node show a position. One loop checks them all whenever
+ * the visible LSN, the epoch history or the role changes.
  */
 import type { EpochHistory } from '../protocol/epoch-history.ts';
 import type { Broadcast } from '../base/async/broadcast.ts';
@@ -10,13 +10,16 @@ import { servesReads } from '../cluster/role-machine.ts';
 import { judgePosition } from './judge-position.ts';
 import type { EngineSource } from './engine-source.ts';
 
-/** One for all: an error costs more than all the rest. */
+/**
+ * Every wait is aborted with this one error, because creating an Error would cost more than the rest of the
+ * loop.
+ */
 const CHANGED = new Error('something has changed');
 
 export interface PositionWaiter {
   readonly awaited: Position;
   onShown(): void;
-  /** With `position-lost`, or `not-ready` where this node shows nothing any more. */
+  /** Reports `position-lost`, or `not-ready` if this node no longer serves reads. */
   onNeverShown(error: Error): void;
 }
 
@@ -29,14 +32,14 @@ export class AwaitedPositions {
   readonly #host: PositionsHost;
   readonly #waiters = new Set<PositionWaiter>();
   #isRunning = false;
-  /** By which all were judged. */
+  /** All waiters were last checked against this history. */
   #history: EpochHistory | undefined;
 
   constructor(host: PositionsHost) {
     this.#host = host;
   }
 
-  /** Tells the waiter at once where there is nothing to wait for. */
+  /** Registers a waiter, or calls it back at once if its position is already visible or lost. */
   add(waiter: PositionWaiter): void {
     this.#waiters.add(waiter);
     this.#check(waiter);
@@ -47,7 +50,10 @@ export class AwaitedPositions {
     this.#waiters.delete(waiter);
   }
 
-  /** @throws ShiplogError `position-lost`, `not-ready`, or the signal's reason when aborted first. */
+  /**
+   * Resolves once reads show the position.
+   * @throws ShiplogError `position-lost` or `not-ready`; the signal's reason if it aborts first.
+   */
   until(awaited: Position, signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       const onAbort = (): void => {
@@ -82,8 +88,8 @@ export class AwaitedPositions {
   }
 
   /**
-   * There may be hundreds who wait for what is not visible yet: only another history or role says more about
-   * that.
+   * Checks the waiters whose LSN is visible now. The others, which may be hundreds, need a check only if the
+   * history or the role has changed.
    */
   #checkWaiters(): void {
     const engine = servesReads(this.#host.state()) ? this.#host.engine() : undefined;
@@ -94,7 +100,7 @@ export class AwaitedPositions {
     }
   }
 
-  /** Resolves when more is visible, or history or role have changed. */
+  /** Resolves when more of the log is visible, or when the history or the role has changed. */
   async #untilChanged(): Promise<void> {
     const waiting = new AbortController();
     const events = [this.#host.changes.next(waiting.signal)];

@@ -130,8 +130,8 @@ export class ReadService implements Reads {
         `this node is at ${formatPosition(this.visiblePosition())}, ` +
         `and did not reach ${formatPosition(position)} within ${waitMs} ms`,
     );
-    const givingUp = signal === undefined ? deadline.signal : AbortSignal.any([deadline.signal, signal]);
-    await this.#awaited.until(position, givingUp).finally(deadline.cancel);
+    const aborting = signal === undefined ? deadline.signal : AbortSignal.any([deadline.signal, signal]);
+    await this.#awaited.until(position, aborting).finally(deadline.cancel);
   }
 
   #deadline(delayMs: number, message: () => string): Deadline {

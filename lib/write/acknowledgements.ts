@@ -1,8 +1,9 @@
 /**
- * Writes that are durable here and wait until enough replicas have them too. Nothing is polled: every
- * confirmation, and every change of the members, says who holds how much, and answers all whose turn
- * it is. Waiters of one level stand in the order of their LSNs, so that a confirmation looks at those
- * it answers and at one more. One timer serves them all.
+ * Holds writes that are synced on this node until enough replicas have them too.
+ *
+ * Nothing is polled: each confirmation, and each change of the members, completes the writes that have now
+ * reached their level. The waiters of a level are sorted by LSN, so a confirmation looks only at the waiters
+ * that it completes, and at one more. All waiters share one timer.
  */
 import { type AckLevel, strongerAck } from '../protocol/ack-level.ts';
 import { counted } from '../base/counted.ts';
@@ -11,18 +12,21 @@ import type { Clock } from '../env/time/clock.ts';
 import { SharedTimer } from '../env/time/shared-timer.ts';
 import type { AckPolicy, AckSettings, AcknowledgementWaiter, ReplicaLevel } from './ack-policy.ts';
 
-/** A member beside this node, and how much of this log it is known to have on its disk. */
+/** Another member, and how much of this node's log it has confirmed to be on its disk. */
 export interface ConfirmedMember {
   readonly nodeId: string;
-  /** Null while it counts for nothing: away, without a consistent state, or not known to all others yet. */
+  /**
+   * This is null while the member doesn't count: it is disconnected, has no consistent state, or is not yet
+   * known to all other members.
+   */
   readonly durableLsn: number | null;
 }
 
 export interface AcknowledgementsOptions {
   readonly clock: Clock;
-  /** All members but this node. */
+  /** Returns all members except this node. */
   readonly others: () => readonly ConfirmedMember[];
-  /** Up to where all replicas in step show this log; Infinity where there are none. */
+  /** Returns the highest LSN that all replicas in step show, or Infinity if no replica is in step. */
   readonly minAppliedLsn: () => number;
 }
 
@@ -30,12 +34,12 @@ const IN_USE_MS = 10_000;
 
 export class Acknowledgements implements AckPolicy {
   readonly #options: AcknowledgementsOptions;
-  /** By level, in the order of LSNs. */
+  /** Each level has a list of waiters, sorted by LSN. */
   readonly #waiting = new Map<ReplicaLevel, AcknowledgementWaiter[]>();
   #lastWaitMs = Number.NEGATIVE_INFINITY;
   /**
-   * The highest LSN that any of the others is known to have: what is written after that nobody has confirmed
-   * yet.
+   * This is the highest LSN that any other member has confirmed. `add` need not count replicas for a later
+   * write.
    */
   #heldLsn = Number.POSITIVE_INFINITY;
   readonly #timer: SharedTimer<AcknowledgementWaiter>;
@@ -49,7 +53,7 @@ export class Acknowledgements implements AckPolicy {
     );
   }
 
-  /** Has anybody waited in the last seconds? */
+  /** This is true if a write waits for replicas now, or has done so in the last ten seconds. */
   get isInUse(): boolean {
     return this.waiterCount > 0 || this.#nowMs() - this.#lastWaitMs < IN_USE_MS;
   }
@@ -59,13 +63,14 @@ export class Acknowledgements implements AckPolicy {
   }
 
   /**
-   * Before anything is stored: the level that a write gets. A minimum that can't be reached now refuses
-   * it, so that a primary which is cut off from its replicas collects nothing that they lack.
-   * @throws ShiplogError `too-few-members` (asked for more than there are), `too-few-replicas`.
+   * Returns the level that a write gets. It refuses the write if `ackMinimum` can't be reached now, so that a
+   * primary that is cut off from its replicas collects no writes that they lack.
+   * @throws ShiplogError `too-few-members` if the write asks for more replicas than exist, or
+   * `too-few-replicas`.
    */
-  admit(asked: AckLevel | undefined, server: AckSettings): AckLevel {
-    const level = strongerAck(asked ?? server.ackDefault, server.ackMinimum);
-    if (level === 'step' && !keepsStep(server)) {
+  admit(requested: AckLevel | undefined, settings: AckSettings): AckLevel {
+    const level = strongerAck(requested ?? settings.ackDefault, settings.ackMinimum);
+    if (level === 'step' && !keepsStep(settings)) {
       throw new ShiplogError(
         'bad-request',
         'ack=step needs ackDefault or ackMinimum "step" on the primary: no replica is in step otherwise',
@@ -73,14 +78,14 @@ export class Acknowledgements implements AckPolicy {
     }
     if (level === 'memory' || level === 'local' || level === 'step') return level;
     const others = this.#options.others();
-    if (typeof asked === 'number' && asked > others.length) {
+    if (typeof requested === 'number' && requested > others.length) {
       throw new ShiplogError(
         'too-few-members',
-        `ack=${asked} asks for ${counted(asked, 'replica')}, the cluster has ${others.length}`,
+        `ack=${requested} asks for ${counted(requested, 'replica')}, the cluster has ${others.length}`,
       );
     }
     const counting = others.filter(({ durableLsn }) => durableLsn !== null).length;
-    const needed = replicasOf(server.ackMinimum, others.length);
+    const needed = replicasOf(settings.ackMinimum, others.length);
     if (counting < needed) {
       throw new ShiplogError(
         'too-few-replicas',
@@ -98,7 +103,12 @@ export class Acknowledgements implements AckPolicy {
     return level;
   }
 
-  reached(lsn: number, level: ReplicaLevel, timeoutMs: number, timeoutError: () => ShiplogError): Promise<number> {
+  reached(
+    lsn: number,
+    level: ReplicaLevel,
+    timeoutMs: number,
+    timeoutError: () => ShiplogError,
+  ): Promise<number> {
     return new Promise((resolve, reject) => {
       this.add(level, {
         lsn,
@@ -110,12 +120,12 @@ export class Acknowledgements implements AckPolicy {
     });
   }
 
-  /** What `reached` promises is told to the waiter: at once where enough replicas have the write. */
+  /** Registers a waiter, or calls it back at once if enough replicas have its write already. */
   add(level: ReplicaLevel, waiter: AcknowledgementWaiter): void {
     if (level === 'step' ? waiter.lsn <= this.#options.minAppliedLsn() : waiter.lsn <= this.#heldLsn) {
-      const standing = this.#standing();
-      if (waiter.lsn <= this.#reachedLsn(level, standing)) {
-        return waiter.onReached(holdersOf(waiter.lsn, standing));
+      const confirmedLsns = this.#confirmedLsns();
+      if (waiter.lsn <= this.#reachedLsn(level, confirmedLsns)) {
+        return waiter.onReached(holdersOf(waiter.lsn, confirmedLsns));
       }
     }
     this.#insert(level, waiter);
@@ -129,7 +139,7 @@ export class Acknowledgements implements AckPolicy {
   #insert(level: ReplicaLevel, waiter: AcknowledgementWaiter): void {
     let waiters = this.#waiting.get(level);
     if (waiters === undefined) this.#waiting.set(level, (waiters = []));
-    // Nearly always at the end: answers of one group come in the order of its LSNs.
+    // The waiter nearly always belongs at the end, because the writes of a group complete in LSN order.
     let at = waiters.length;
     while (at > 0 && waiters[at - 1]!.lsn > waiter.lsn) at -= 1;
     if (at === waiters.length) waiters.push(waiter);
@@ -148,31 +158,35 @@ export class Acknowledgements implements AckPolicy {
     for (const waiter of late) waiter.onLate();
   }
 
-  /** Somebody has confirmed more, or counts now, or does not any more. */
+  /**
+   * Completes the waiters that have reached their level. Call this when a replica confirms more, or starts or
+   * stops counting.
+   */
   noteChange(): void {
-    const standing = this.#standing();
-    this.#heldLsn = standing[0] ?? Number.POSITIVE_INFINITY;
+    const confirmedLsns = this.#confirmedLsns();
+    this.#heldLsn = confirmedLsns[0] ?? Number.POSITIVE_INFINITY;
     for (const [level, waiters] of this.#waiting) {
-      const reachedLsn = this.#reachedLsn(level, standing);
+      const reachedLsn = this.#reachedLsn(level, confirmedLsns);
       let count = 0;
       while (count < waiters.length && waiters[count]!.lsn <= reachedLsn) count += 1;
       if (count === 0) continue;
       this.#lastWaitMs = this.#nowMs();
-      for (const waiter of waiters.splice(0, count)) waiter.onReached(holdersOf(waiter.lsn, standing));
+      for (const waiter of waiters.splice(0, count)) waiter.onReached(holdersOf(waiter.lsn, confirmedLsns));
     }
   }
 
   /**
-   * Ends all waiting: this node can't say any more who has what, but that everything is held by
-   * `heldBy` others, e.g. by the node to which it has handed over.
+   * Ends all waiting, because this node gets no more confirmations. A waiter succeeds if its level needs at
+   * most `heldBy` replicas, and fails otherwise.
+   * @param heldBy is the number of other nodes known to have the whole log, such as the target of a handover.
    */
   release(errorOf: (lsn: number) => ShiplogError, heldBy = 0): void {
     this.#timer.cancel();
     const others = this.#waiting.size === 0 ? 0 : this.#options.others().length;
     for (const [level, waiters] of this.#waiting) {
       for (const waiter of waiters.splice(0)) {
-        // Nobody is not enough for `all`, whoever was forgotten meanwhile.
-        // Those in step may be all, and hear of it later.
+        // Zero holders never satisfy `all`, even if every other member was forgotten meanwhile. `step` is
+        // treated as `all`, because every replica may be in step and may not show the write yet.
         if (heldBy > 0 && replicasOf(level === 'step' ? 'all' : level, others) <= heldBy) {
           waiter.onReached(heldBy);
         } else {
@@ -182,25 +196,27 @@ export class Acknowledgements implements AckPolicy {
     }
   }
 
-  /** What the others have on their disks, most first. */
-  #standing(): readonly number[] {
+  /** Returns the confirmed LSNs of the other members, highest first. A member that doesn't count has -1. */
+  #confirmedLsns(): readonly number[] {
     return this.#options
       .others()
       .map(({ durableLsn }) => durableLsn ?? -1)
       .toSorted((one, other) => other - one);
   }
 
-  /** Up to where a level is reached; with no other member, `all` asks for nobody. */
-  #reachedLsn(level: ReplicaLevel, standing: readonly number[]): number {
+  /**
+   * Returns the highest LSN that has reached `level`. In a cluster of one node, `all` needs no confirmation.
+   */
+  #reachedLsn(level: ReplicaLevel, confirmedLsns: readonly number[]): number {
     const held =
-      level === 'step' || (level === 'all' && standing.length === 0)
+      level === 'step' || (level === 'all' && confirmedLsns.length === 0)
         ? Number.POSITIVE_INFINITY
-        : (standing.at(level === 'all' ? -1 : level - 1) ?? -1);
+        : (confirmedLsns.at(level === 'all' ? -1 : level - 1) ?? -1);
     return Math.min(held, this.#options.minAppliedLsn());
   }
 }
 
-/** Do replicas get leases, for which writes wait? */
+/** Returns whether the primary grants step leases to replicas, and lets writes wait for their holders. */
 export function keepsStep({ ackDefault, ackMinimum }: AckSettings): boolean {
   return ackDefault === 'step' || ackMinimum === 'step';
 }
@@ -210,9 +226,9 @@ function replicasOf(level: AckLevel, others: number): number {
   return typeof level === 'number' ? level : 0;
 }
 
-/** @param standing sorted, the highest first. */
-function holdersOf(lsn: number, standing: readonly number[]): number {
+/** Counts the replicas that have `lsn`. The confirmed LSNs must be sorted, highest first. */
+function holdersOf(lsn: number, confirmedLsns: readonly number[]): number {
   let count = 0;
-  while (count < standing.length && standing[count]! >= lsn) count += 1;
+  while (count < confirmedLsns.length && confirmedLsns[count]! >= lsn) count += 1;
   return count;
 }

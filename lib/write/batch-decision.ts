@@ -1,4 +1,7 @@
-/** What becomes of the operations of a batch, each in the table that those before it leave. Pure. */
+/**
+ * Decides the operations of a batch in order, each against the state that the earlier ones leave. These
+ * functions are pure.
+ */
 import type { AnswerOutcome } from '../protocol/idempotency-record.ts';
 import type { CountRefusal } from '../protocol/increment.ts';
 import type { DataOperation } from '../protocol/operation.ts';
@@ -8,37 +11,39 @@ import type { BatchedOperation, Counts } from './commit-request.ts';
 
 export interface DecidedOperations {
   readonly operations: readonly { readonly operation: DataOperation }[];
-  /** False for deletes of what does not exist. */
+  /** An entry is false if its operation deletes a key that does not exist. */
   readonly isWritten: readonly boolean[];
-  /** Undefined where there is no increment. */
+  /** This is undefined if the batch has no increment. */
   readonly counts: Counts | undefined;
 }
 
-/** What a key holds. Without an LSN it was written in this group. */
+/** The current row of a key. It has no LSN if it was written in the group that is being closed. */
 export type PresentRow = RowContent & { readonly lsn?: number };
 
-/** @param present what a key holds before the batch. */
+/**
+ * Returns the operations to write, or the first increment that is refused.
+ * @param present returns the row of a key before the batch.
+ */
 export function decideBatch(
   batch: readonly BatchedOperation[],
   present: (key: string) => PresentRow | undefined,
   nowMs: number,
 ): DecidedOperations | { readonly index: number; readonly refusal: CountRefusal } {
-  // Only for deletes, and what has to be worked out, does it matter what a key holds. Most large batches have
-  // none.
+  // Plain puts don't depend on the current rows, and most large batches have nothing else.
   if (isOfPuts(batch)) return { operations: batch, isWritten: batch.map(() => true), counts: undefined };
   const last = new Map<string, PresentRow | undefined>();
   const counts = new Map<number, string>();
   const operations: { operation: DataOperation }[] = [];
   const isWritten: boolean[] = [];
-  for (const [index, { operation: wanted }] of batch.entries()) {
-    const { key } = wanted;
+  for (const [index, { operation: requested }] of batch.entries()) {
+    const { key } = requested;
     const before = (): PresentRow | undefined => (last.has(key) ? last.get(key) : present(key));
-    // A touch of what does not exist comes to as little as its delete.
-    const operation = isDerived(wanted)
-      ? (derive(wanted, before, nowMs) ?? ({ kind: 'delete', key } as const))
-      : wanted;
+    // A touch of a missing key writes nothing, so it is treated as a delete of that key.
+    const operation = isDerived(requested)
+      ? (derive(requested, before, nowMs) ?? ({ kind: 'delete', key } as const))
+      : requested;
     if ('code' in operation) return { index, refusal: operation };
-    if (wanted.kind === 'increment' && operation.kind === 'put') counts.set(index, operation.value);
+    if (requested.kind === 'increment' && operation.kind === 'put') counts.set(index, operation.value);
     operations.push({ operation });
     const happens = operation.kind === 'put' || before() !== undefined;
     isWritten.push(happens);
@@ -47,7 +52,7 @@ export function decideBatch(
   return { operations, isWritten, counts: counts.size === 0 ? undefined : counts };
 }
 
-/** What the log says of it, for a repeat. */
+/** Returns the outcome of a batch in the form that its idempotency record stores. */
 export function writtenOutcome({
   isWritten,
   counts,

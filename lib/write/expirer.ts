@@ -1,7 +1,7 @@
 /**
- * Deletes what has expired, on the primary: reads hide a key from its deadline on, but the log says when it
- * is gone from the tables of all nodes. Keys are found by an index, and deleted some hundred at a time beside
- * what clients write.
+ * Deletes expired keys on the primary. Reads hide a key from its deadline on, but only a delete in the log
+ * removes it from the tables of all nodes. The expirer finds keys through an index, and deletes a few hundred
+ * at a time between clients' writes.
  */
 import { messageOf } from '../base/errors.ts';
 import { KIB } from '../base/limits.ts';
@@ -20,15 +20,15 @@ export interface ExpirerOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly expired: Counter;
-  /** Does this node take writes? */
+  /** Returns whether this node accepts writes now. */
   readonly isWritable: () => boolean;
-  /** Called every second while there are keys that expire, on replicas, too. */
+  /** The expirer calls this once a second, on replicas too, once the table has had a key with a deadline. */
   readonly onSecond: () => void;
 }
 
 const INTERVAL_MS = 1_000;
 const KEYS_PER_BATCH = 512;
-/** While SQLite lacks more, clients need its time. */
+/** Expiry pauses while SQLite lags behind the log by more than this, so that clients' writes come first. */
 const UNAPPLIED_BYTES_MAX = 1024 * KIB;
 const BACKLOG_WAIT_MS = 20;
 
@@ -43,7 +43,10 @@ export class Expirer {
     this.noteApplied();
   }
 
-  /** The table may have its first row with a deadline: without any, there is nothing to look for. */
+  /**
+   * Schedules the next pass, unless the table has never had a row with a deadline. Call this after SQLite has
+   * applied writes.
+   */
   noteApplied(): void {
     if (
       this.#timer !== undefined ||
@@ -91,7 +94,7 @@ export class Expirer {
       const due = table.expiredKeys(last, KEYS_PER_BATCH);
       if (due.length === 0) return;
       last = due.at(-1);
-      // Where that fails, they are found again.
+      // If the delete fails, the next pass finds these keys again.
       await new Promise<Deletion>((onResult, onFailed) =>
         groupCommit.execute({
           kind: 'deletes',
@@ -105,7 +108,7 @@ export class Expirer {
         ({ deletedCount }) => expired.increment(deletedCount),
         () => {},
       );
-      // Half of the time is for others.
+      // Pause as long as the batch took, which leaves half of the time to clients.
       await sleep(clock, clock.monotonicMs() - begunMs, signal);
     }
   }

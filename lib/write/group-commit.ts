@@ -1,8 +1,11 @@
 /**
- * The primary's queue: while one write group syncs, the next one gathers. Conditions are decided
- * when a group is closed, against what is visible plus the earlier operations of that group; an
- * answer that rests on such an operation waits for its sync like the operation itself. Single writes
- * of several clients share frames; what one client wants to happen together is a frame of its own.
+ * The primary's write queue. While one group of writes syncs, the next group gathers.
+ *
+ * The queue checks conditions when it closes a group, against the visible table plus the earlier operations
+ * of that group. A result that depends on such an operation waits for the group's sync, like the operation
+ * itself.
+ *
+ * Single writes of several clients share log frames. A batch gets a frame of its own, which makes it atomic.
  */
 import type { EpochRef } from '../protocol/epoch-history.ts';
 import { Broadcast } from '../base/async/broadcast.ts';
@@ -38,13 +41,13 @@ import {
   type QueuedBatch,
   type SharedWrites,
   BatchFrame,
-  FoundKeys,
-  LoneAnswer,
+  QueuedDeletes,
+  LoneIdempotencyRecord,
   QueuedPutBatch,
   QueuedPuts,
   QueuedWrite,
   SharedFrame,
-  encodeWanted,
+  encodeRequested,
 } from './queued-writes.ts';
 import { replayedBatch, replayedWrite } from './idempotent-replay.ts';
 
@@ -54,28 +57,40 @@ export interface GroupCommitOptions {
   readonly clock: Clock;
   readonly metrics: Metrics;
   readonly logger: Logger;
-  /** The epoch in which this node may write now; undefined = it is not the primary. */
+  /** Returns the epoch in which this node may write now, or undefined if it is not the primary. */
   readonly writableEpoch: () => EpochRef | undefined;
-  /** Asked for every write: it may be changed while the node runs. */
+  /**
+   * Returns the size limit of the queue. The limit may change while the node runs, so every write calls this.
+   */
   readonly queueBytesMax: () => number;
-  /** Why nothing but deletes may be written. Undefined, also as the promise's result, where anything may. */
+  /**
+   * Returns the error with which to refuse all writes but deletes, or undefined if all writes are allowed.
+   * The result is a promise while the free disk space is being checked.
+   */
   readonly refusalOfPuts?: () => Promise<ShiplogError | undefined> | undefined;
 }
 
-/** Some tenths of a millisecond, where every turn is busy. */
+/**
+ * A group gathers writes for at most this many turns of the event loop: under load, less than a millisecond.
+ */
 const GATHER_TURNS_MAX = 8;
 /**
- * Beyond this a write takes time in proportion to its bytes, so waiting for more would only leave the disk
- * idle.
+ * A group stops gathering at this size. Larger disk writes take time in proportion to their bytes, so waiting
+ * for more would only leave the disk idle.
  */
 const GATHER_BYTES_MAX = 256 * KIB;
 const WARNING_INTERVAL_MS = 60_000;
-/** Of values that share a frame with others, though nobody has counted them. */
+/**
+ * A touch that rewrites a longer value starts a new group, because the queue has not counted the value's
+ * size.
+ */
 const TOUCHED_LENGTH_MAX = 16 * KIB;
 
-/** Who hears that nothing is written when the group is durable: the answer rests on it. */
+/**
+ * A request that writes nothing, but whose result depends on a write of the group, and so waits for the sync.
+ */
 interface Dependent {
-  /** @param restsOnLsn the end of the group. */
+  /** Reports the result after the sync. `restsOnLsn` is the last LSN of the group. */
   resolve(restsOnLsn: number): void;
   reject(error: unknown): void;
 }
@@ -83,14 +98,17 @@ interface Dependent {
 interface Group {
   readonly epoch: EpochRef;
   readonly frames: Frame[];
-  /** What is not written since an operation of this group comes before it. */
+  /** These requests write nothing because of an earlier operation in this group. */
   readonly dependents: Dependent[];
   readonly earlier: EarlierWrites;
-  /** Of requests that may come again. */
+  /** This set has the ids of the group's requests that carry an idempotency key. */
   readonly requestIds: Set<string>;
 }
 
-/** What a group does to its keys. Groups of nothing but puts never ask, so it is looked through only then. */
+/**
+ * Tracks the writes of a group by key. It decodes them only when asked, so a group of plain puts never pays
+ * for that.
+ */
 class EarlierWrites {
   readonly #noted: Encoded[] = [];
   readonly #last = new Map<string, DataOperation>();
@@ -103,16 +121,18 @@ class EarlierWrites {
     return this.last(key) !== undefined;
   }
 
-  /** Whether the key exists after the writes noted so far; undefined where none of them is of this key. */
+  /**
+   * Returns whether the key exists after the writes noted so far, or undefined if none of them has this key.
+   */
   exists(key: string): boolean | undefined {
     const last = this.last(key);
     return last && last.kind === 'put';
   }
 
-  /** Of the writes noted so far, the last one of this key. */
+  /** Returns the last write of this key among the writes noted so far. */
   last(key: string): DataOperation | undefined {
     for (const writes of this.#noted) {
-      for (const operation of writes instanceof FoundKeys
+      for (const operation of writes instanceof QueuedDeletes
         ? writes.deletes
         : decodeOperations(writes.payload, writes.operationCount)) {
         if (operation.kind === 'put' || operation.kind === 'delete') this.#last.set(operation.key, operation);
@@ -123,8 +143,9 @@ class EarlierWrites {
   }
 
   /**
-   * What has become of a write that had to be worked out. Mostly that has asked for `last`: a counter may
-   * have thousands in one group.
+   * Notes the put that an increment, a touch or a timed put has produced. The put goes straight into the map
+   * if no earlier write waits to be decoded. That is the usual case for a busy counter, which may have
+   * thousands of increments in one group.
    */
   noteResult(write: Encoded, put: PutOperation): void {
     if (this.#noted.length > 0) this.#noted.push(write);
@@ -134,14 +155,14 @@ class EarlierWrites {
 
 export class GroupCommit {
   readonly #options: GroupCommitOptions;
-  /** For the group that syncs, and the one that gathers. */
+  /** This pool recycles the buffers of the group that syncs and of the group that gathers. */
   readonly #spare = new SpareMemory(3 * LIMITS.batchBytesMax);
   #queue: QueueEntry[] = [];
   #queueBytes = 0;
   #queueOperations = 0;
   #isRunning = false;
   #isClosed = false;
-  /** As of the last group. */
+  /** This is the result of `refusalOfPuts` when the last group was closed. */
   #refusalOfPuts: ShiplogError | undefined;
   #nextWarningMs = Number.NEGATIVE_INFINITY;
   readonly #becameIdle = new Broadcast();
@@ -177,7 +198,7 @@ export class GroupCommit {
           checkBatchSize(write.puts.operationCount, write.puts.payload.length);
           return this.#queueEncoded(new QueuedPutBatch(write));
         case 'deletes':
-          return this.#queueEncoded(new FoundKeys(write));
+          return this.#queueEncoded(new QueuedDeletes(write));
         default:
           return unreachable(write);
       }
@@ -192,7 +213,7 @@ export class GroupCommit {
     const bytes = encodedPutSize(key, value, expiresAtMs);
     this.#admit(bytes, 1);
     let puts = this.#queue.at(-1);
-    if (puts?.kind !== 'puts' || !puts.hasRoomFor(bytes)) {
+    if (puts?.kind !== 'puts' || !puts.fits(bytes)) {
       puts = new QueuedPuts(this.#options.committer, this.#spare);
       this.#enqueue(puts);
     }
@@ -214,7 +235,7 @@ export class GroupCommit {
 
   #queueBatch({ operations, request, awaitsSync, onResult: resolve, onFailed: reject }: BatchCommit): void {
     const operationCount = operations.length;
-    const payload = encodeWanted(operations, request);
+    const payload = encodeRequested(operations, request);
     checkBatchSize(operationCount, payload.length);
     this.#queueEncoded({
       kind: 'batch',
@@ -228,12 +249,15 @@ export class GroupCommit {
     });
   }
 
-  #queueEncoded(entry: QueuedBatch | QueuedPutBatch | FoundKeys): void {
+  #queueEncoded(entry: QueuedBatch | QueuedPutBatch | QueuedDeletes): void {
     this.#admit(entry.payload.length, entry.operationCount);
     this.#enqueue(entry);
   }
 
-  /** Counts what is about to be queued. */
+  /**
+   * Counts a write against the limits of the queue.
+   * @throws ShiplogError `stopping`, or `overloaded` if the queue is full.
+   */
   #admit(bytes: number, operations: number): void {
     if (this.#isClosed) throw new ShiplogError('stopping', 'this node is stopping; ask another one');
     if (
@@ -260,8 +284,8 @@ export class GroupCommit {
 
   async #run(): Promise<void> {
     while (this.#queue.length > 0) {
-      const looking = this.#options.refusalOfPuts?.();
-      this.#refusalOfPuts = looking && (await looking);
+      const checking = this.#options.refusalOfPuts?.();
+      this.#refusalOfPuts = checking && (await checking);
       const epoch = this.#options.writableEpoch();
       if (epoch === undefined) {
         this.#rejectQueue(new ShiplogError('not-primary', 'this node is not the primary (any more)'));
@@ -276,9 +300,8 @@ export class GroupCommit {
   }
 
   /**
-   * Whoever was answered with the last group mostly writes again at once. These writes join those that have
-   * come meanwhile, as long as each turn of the event loop brings more: fewer syncs, and fewer groups to see
-   * through.
+   * Waits while each turn of the event loop brings more writes. Clients of the last group usually write again
+   * at once, and taking their writes into the next group saves syncs.
    */
   async #gather(): Promise<void> {
     for (
@@ -288,12 +311,12 @@ export class GroupCommit {
     ) {
       const before = this.#queueOperations;
       await nextTurn(this.#options.clock);
-      // With the first turn the answers leave.
+      // The first turn only sends the responses, so no new writes are expected in it.
       if (turn > 0 && this.#queueOperations === before) return;
     }
   }
 
-  /** Takes what fits into one group from the queue and decides every condition. */
+  /** Takes as many writes from the queue as fit into one group, and checks their conditions. */
   #closeGroup(epoch: EpochRef): Group {
     const group: Group = {
       epoch,
@@ -309,8 +332,8 @@ export class GroupCommit {
       const { operationCount } = entry;
       const bytes = entry.kind === 'write' ? entry.queuedBytes : entry.payload.length;
       if (groupBytes > 0 && groupBytes + bytes > LIMITS.batchBytesMax) break;
-      const framed = this.#judge(entry, group);
-      // Its condition names a position that does not exist yet: decide it against the durable state.
+      const framed = this.#decide(entry, group);
+      // The entry depends on a write of this group that has no LSN yet, so it waits for the next group.
       if (framed === 'depends') break;
       taken += 1;
       this.#queueBytes -= bytes;
@@ -327,7 +350,7 @@ export class GroupCommit {
         group.frames.push(framed);
         continue;
       }
-      if (shared === undefined || !shared.hasRoomFor(framed)) {
+      if (shared === undefined || !shared.fits(framed)) {
         shared = new SharedFrame();
         group.frames.push(shared);
       }
@@ -338,15 +361,15 @@ export class GroupCommit {
   }
 
   /**
-   * What goes into the log is returned; whether the entry is answered by now or depends on the group, is
-   * told.
+   * Returns what the entry adds to the log. Returns `answered` if it adds nothing, and `depends` if it has to
+   * wait for the next group.
    */
-  #judge(
+  #decide(
     entry: QueueEntry,
     group: Group,
   ): SharedWrites | BatchFrame | QueuedPutBatch | 'answered' | 'depends' {
     if ('request' in entry && entry.request !== undefined) {
-      // Its first answer is on its way to the disk.
+      // This is a retry, and the idempotency record of the first attempt is not on the disk yet.
       if (isAmong(group.requestIds, entry.request)) return 'depends';
       if (this.#replay(entry, entry.request)) return 'answered';
     }
@@ -365,10 +388,10 @@ export class GroupCommit {
           group.earlier.note(entry);
           return entry;
         case 'write':
-          return this.#judgeWrite(entry, group);
+          return this.#decideWrite(entry, group);
         case 'batch':
-          return this.#judgeBatch(entry, group);
-        case 'found':
+          return this.#decideBatchEntry(entry, group);
+        case 'deletes':
           if (entry.keepUnless((key) => group.earlier.has(key))) {
             group.earlier.note(entry);
             return entry;
@@ -379,13 +402,16 @@ export class GroupCommit {
           return unreachable(entry);
       }
     } catch (error) {
-      // The store can't be read: nothing is written, and the others are none the worse.
+      // The store can't be read. Only this entry fails, and it has written nothing.
       entry.reject(error);
       return 'answered';
     }
   }
 
-  /** @returns false for a request that comes for the first time, or was refused for the moment. */
+  /**
+   * Gives a retry the result that its idempotency record holds. Returns false if there is no record: the
+   * request is new, or its earlier attempts were refused without one.
+   */
   #replay(entry: QueuedWrite | QueuedBatch | QueuedPutBatch, request: AliasedRequest): boolean {
     try {
       const { table } = this.#options;
@@ -402,7 +428,7 @@ export class GroupCommit {
     return true;
   }
 
-  #judgeWrite(
+  #decideWrite(
     write: QueuedWrite,
     { earlier, dependents, frames, requestIds }: Group,
   ): SharedWrites | 'answered' | 'depends' {
@@ -417,7 +443,7 @@ export class GroupCommit {
         if (!write.awaitsSync) write.resolve(refusal);
         const outcome =
           refusal.outcome === 'absent' ? { absent: true as const } : { failed: refusal.currentLsn };
-        return new LoneAnswer(request, outcome, {
+        return new LoneIdempotencyRecord(request, outcome, {
           onWritten: (restsOnLsn) => write.resolve({ ...refusal, restsOnLsn }),
           reject: write.reject,
         });
@@ -438,29 +464,34 @@ export class GroupCommit {
   }
 
   /**
-   * Makes the put of an operation that has to be worked out.
-   * @returns why there is none.
+   * Computes the put for an increment, a touch or a timed put. Returns undefined on success, and otherwise
+   * the reason why there is no put.
    */
   #derive(
     write: QueuedWrite,
-    wanted: DerivedOperation,
+    requested: DerivedOperation,
     earlier: EarlierWrites,
     isFirst: boolean,
   ): NotWritten | 'depends' | undefined {
     const { table } = this.#options;
-    const put = derive(wanted, () => this.#present(wanted.key, earlier.last(wanted.key)), table.nowMs());
+    const put = derive(
+      requested,
+      () => this.#present(requested.key, earlier.last(requested.key)),
+      table.nowMs(),
+    );
     if (put === undefined) return { outcome: 'absent', restsOnLsn: table.visible.lsn };
     if ('code' in put) return { outcome: 'not-counted', refusal: put, restsOnLsn: table.visible.lsn };
-    // The queue did not know how long the value is. One that could be too much for the frame gets another.
-    if (wanted.kind === 'touch' && !isFirst && put.value.length > TOUCHED_LENGTH_MAX) return 'depends';
+    // The queue has not counted this value's size. A long value could overflow the frame, so it starts a new
+    // group.
+    if (requested.kind === 'touch' && !isFirst && put.value.length > TOUCHED_LENGTH_MAX) return 'depends';
     write.become(put);
     earlier.noteResult(write, put);
     return undefined;
   }
 
   /**
-   * What a key holds.
-   * @param last its last write that is not visible yet
+   * Returns the current row of a key.
+   * @param last is the key's last write in this group, which overrides the table.
    */
   #present(key: string, last: DataOperation | undefined): PresentRow | undefined {
     if (last !== undefined) return last.kind === 'put' ? last : undefined;
@@ -468,8 +499,11 @@ export class GroupCommit {
     return row && { key, value: row.value, lsn: row.lsn, expiresAtMs: row.expiresAtMs };
   }
 
-  /** What of a batch goes into the log: all but deletes of what does not exist, or nothing. */
-  #judgeBatch(batch: QueuedBatch, group: Group): SharedWrites | BatchFrame | 'answered' | 'depends' {
+  /**
+   * Decides a batch. Either nothing of it goes into the log, or all operations except deletes of missing
+   * keys.
+   */
+  #decideBatchEntry(batch: QueuedBatch, group: Group): SharedWrites | BatchFrame | 'answered' | 'depends' {
     const { table } = this.#options;
     const { operations, request } = batch;
     if (
@@ -487,7 +521,7 @@ export class GroupCommit {
       if (condition(currentLsn)) continue;
       if (request !== undefined) {
         group.requestIds.add(request.requestId);
-        return new LoneAnswer(
+        return new LoneIdempotencyRecord(
           request,
           { failed: currentLsn, index },
           {
@@ -508,7 +542,7 @@ export class GroupCommit {
     );
     if ('refusal' in decided) {
       const refusal = { outcome: 'not-counted', ...decided, restsOnLsn } as const;
-      // An increment may rest on any operation before it.
+      // The refusal may depend on any earlier write of this group, so it waits for the group's sync.
       if (batch.awaitsSync && group.frames.length > 0) {
         group.dependents.push({
           resolve: (endLsn) => batch.resolve({ ...refusal, restsOnLsn: endLsn }),
@@ -530,20 +564,20 @@ export class GroupCommit {
       return frame;
     }
     if (request !== undefined) {
-      return new LoneAnswer(request, writtenOutcome(decided), {
-        onWritten: (lsn) => whollyAbsent(batch).resolve(lsn),
+      return new LoneIdempotencyRecord(request, writtenOutcome(decided), {
+        onWritten: (lsn) => emptyBatchWaiter(batch).resolve(lsn),
         reject: batch.reject,
       });
     }
     if (operations.some(({ operation }) => group.earlier.has(operation.key))) {
-      group.dependents.push(whollyAbsent(batch));
+      group.dependents.push(emptyBatchWaiter(batch));
     } else {
       batch.resolve({ outcome: 'written', lsns: operations.map(() => null), endLsn: restsOnLsn });
     }
     return 'answered';
   }
 
-  /** Why an operation is not written, or undefined where it is. */
+  /** Returns why an operation must not be written, or undefined if it may be written. */
   #refusal(write: QueuedWrite, earlier: EarlierWrites): NotWritten | 'depends' | undefined {
     const { operation, condition } = write;
     if (condition === undefined && operation.kind !== 'delete') return undefined;
@@ -573,7 +607,7 @@ export class GroupCommit {
     }));
     try {
       const batches = await committer.commit(sources);
-      // The role again, after the sync: whoever took over meanwhile may not have these operations.
+      // Check the role again after the sync: a node that took over meanwhile may lack these operations.
       if (writableEpoch()?.id !== group.epoch.id) {
         throw new ShiplogError(
           'outcome-unknown',
@@ -591,7 +625,10 @@ export class GroupCommit {
     }
   }
 
-  /** Now and then: there may be room for some writes and not for others, thousands of times a second. */
+  /**
+   * Logs a full disk at most once a minute. A nearly full disk may accept and refuse writes in turn,
+   * thousands of times a second.
+   */
   #warnOfFullDisk(error: ShiplogError): void {
     const { clock, logger } = this.#options;
     const nowMs = clock.monotonicMs();
@@ -608,27 +645,27 @@ export class GroupCommit {
     for (const write of queue) write.reject(error);
   }
 
-  /** Takes no more, and resolves when all that was taken is answered. */
+  /** Refuses new writes, and resolves when every queued write has its result. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.idle();
   }
 
-  /** Resolves when all that was taken is answered. */
+  /** Resolves when every queued write has its result. */
   async idle(): Promise<void> {
     if (this.#isRunning) await this.#becameIdle.next();
   }
 }
 
 function onlyDeletes(entry: QueueEntry): boolean {
-  if (entry.kind === 'found') return true;
+  if (entry.kind === 'deletes') return true;
   if (entry.kind === 'puts' || entry.kind === 'put-batch') return false;
   return entry.kind === 'write'
     ? entry.operation.kind === 'delete'
     : entry.operations.every(({ operation }) => operation.kind === 'delete');
 }
 
-/** Nothing can keep it from being written but the disk. */
+/** Returns true for a put that only the disk can fail. */
 function isUnconditional({ operation, condition }: BatchedOperation): boolean {
   return condition === undefined && operation.kind === 'put';
 }
@@ -649,8 +686,10 @@ function checkBatchSize(count: number, bytes: number): void {
   }
 }
 
-/** A batch of which nothing is left, since the group deletes its keys before it. */
-function whollyAbsent({ operations, resolve, reject }: QueuedBatch): Dependent {
+/**
+ * Returns the waiter for a batch that writes nothing, because all keys that it deletes are missing by then.
+ */
+function emptyBatchWaiter({ operations, resolve, reject }: QueuedBatch): Dependent {
   return {
     resolve: (endLsn) => resolve({ outcome: 'written', lsns: operations.map(() => null), endLsn }),
     reject,
@@ -663,7 +702,7 @@ function unknownOutcome(cause: unknown): ShiplogError {
   });
 }
 
-/** Whether the request is among these ids, in either spelling of its idempotency key. */
+/** Returns whether the set has the request's id, in either spelling of its idempotency key. */
 function isAmong(requestIds: ReadonlySet<string>, { requestId, aliasId }: AliasedRequest): boolean {
   return requestIds.has(requestId) || (aliasId !== undefined && requestIds.has(aliasId));
 }

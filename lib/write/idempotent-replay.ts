@@ -1,9 +1,12 @@
-/** What a request is answered that has come before, from what the log said of it then. Pure. */
+/** Rebuilds the outcome of a request from its idempotency record, for a retry. These functions are pure. */
 import { expectedError } from '../base/errors.ts';
 import { type IdempotencyRecord, type IdempotentRequest, outcomeOf } from '../protocol/idempotency-record.ts';
 import type { BatchOutcome, CommitOutcome } from './commit-request.ts';
 
-/** @throws ShiplogError `idempotency-key-reused` where it was another request. */
+/**
+ * Returns the stored outcome of a write of one key.
+ * @throws ShiplogError `idempotency-key-reused` if the record belongs to a different request.
+ */
 export function replayedWrite(request: IdempotentRequest, first: IdempotencyRecord): CommitOutcome {
   const { absent, failed, count } = outcomeFor(request, first);
   const replay = { restsOnLsn: first.lsn, isReplayed: true } as const;
@@ -12,7 +15,10 @@ export function replayedWrite(request: IdempotentRequest, first: IdempotencyReco
   return { outcome: 'written', lsn: first.lsn - 1, ...(count !== undefined && { count }), isReplayed: true };
 }
 
-/** @throws as `replayedWrite`. */
+/**
+ * Returns the stored outcome of a batch.
+ * @throws ShiplogError `idempotency-key-reused` if the record belongs to a different request.
+ */
 export function replayedBatch(request: IdempotentRequest, first: IdempotencyRecord): BatchOutcome {
   const { written = '', counts, failed, index } = outcomeFor(request, first);
   if (failed !== undefined) {
@@ -30,7 +36,7 @@ export function replayedBatch(request: IdempotentRequest, first: IdempotencyReco
     counts === undefined
       ? {}
       : { counts: new Map(Object.entries(counts).map(([at, count]) => [Number(at), count])) };
-  // Where nothing was written, the answer rests on its own LSN.
+  // If the batch wrote nothing, the outcome depends on the LSN of the record itself.
   return {
     outcome: 'written',
     lsns,

@@ -1,6 +1,6 @@
 /**
- * What waits in the queue of group commit, and the frames that become of it: encoded once, with whoever is to
- * hear how it went.
+ * The entries of the group commit's queue, and the log frames that are built from them. Each entry holds its
+ * encoded operations and the callbacks for its result.
  */
 import { KIB, LIMITS } from '../base/limits.ts';
 import { type AnswerOutcome, type IdempotentRequest, answerOf } from '../protocol/idempotency-record.ts';
@@ -28,15 +28,15 @@ import type {
 } from './commit-request.ts';
 import type { Committer } from '../storage/committer.ts';
 
-/** Operations that are to happen in their place in the queue, encoded. */
+/** Operations in the encoding of the log. */
 export interface Encoded {
   readonly payload: Buffer;
   readonly operationCount: number;
 }
 
-/** Some of the writes that share a frame. */
+/** Writes that may share a log frame with the writes of other clients. */
 export interface SharedWrites extends Encoded {
-  /** @param firstLsn of its operations, which are durable. */
+  /** Reports that the operations are synced, with consecutive LSNs from `firstLsn` on. */
   onWritten(firstLsn: number): void;
   reject(error: unknown): void;
 }
@@ -44,9 +44,11 @@ export interface SharedWrites extends Encoded {
 export class QueuedWrite implements SharedWrites {
   readonly kind = 'write';
   readonly operationCount: number;
-  /** Bytes that count against the bound of the queue: of the payload, or an estimate of it. */
+  /**
+   * The write counts this many bytes against the queue's limit. For a derived operation this is an estimate.
+   */
   readonly queuedBytes: number;
-  /** The payload of a derived operation is empty until `become`. */
+  /** The payload of an increment, a touch or a timed put is empty until `become` is called. */
   payload: Buffer;
   readonly operation: RequestedOperation;
   readonly condition: CommitCondition | undefined;
@@ -65,7 +67,7 @@ export class QueuedWrite implements SharedWrites {
         0,
       );
     } else {
-      this.payload = encodeWanted([write], write.request);
+      this.payload = encodeRequested([write], write.request);
       this.queuedBytes = this.payload.length;
     }
     this.operationCount = write.request === undefined ? 1 : 2;
@@ -76,10 +78,10 @@ export class QueuedWrite implements SharedWrites {
     this.reject = write.onFailed;
   }
 
-  /** What the log gets of an operation that had to be worked out. */
+  /** Encodes the put that was computed for an increment, a touch or a timed put. */
   become(put: PutOperation): void {
     if (this.operation.kind === 'increment') this.#count = put.value;
-    this.payload = encodeOperations(withAnswer([put], this.request, countOf(this.#count)));
+    this.payload = encodeOperations(withIdempotencyRecord([put], this.request, countOf(this.#count)));
   }
 
   onTaken(): void {
@@ -101,27 +103,30 @@ function countOf(count: string | undefined): { readonly count?: string } {
   return count === undefined ? {} : { count };
 }
 
-/** As long as the operations wait, what is to be worked out takes as much room as what can become of it. */
-export function encodeWanted(
-  wanted: readonly Pick<BatchedOperation, 'operation'>[],
+/**
+ * Encodes operations for the queue. An operation whose put is not computed yet gets a placeholder, which
+ * estimates its size.
+ */
+export function encodeRequested(
+  requested: readonly Pick<BatchedOperation, 'operation'>[],
   request: IdempotentRequest | undefined,
 ): Buffer {
-  return encodeOperations(standInsFor(wanted, request));
+  return encodeOperations(standInsFor(requested, request));
 }
 
 function standInsFor(
-  wanted: readonly Pick<BatchedOperation, 'operation'>[],
+  requested: readonly Pick<BatchedOperation, 'operation'>[],
   request: IdempotentRequest | undefined,
 ): readonly Operation[] {
-  return withAnswer(
-    wanted.map(({ operation }) => standInFor(operation)),
+  return withIdempotencyRecord(
+    requested.map(({ operation }) => standInFor(operation)),
     request,
     {},
   );
 }
 
-/** What the log gets of a request: one that may come again leaves its answer behind what it has written. */
-function withAnswer(
+/** Appends the idempotency record to the operations, if the request has an idempotency key. */
+function withIdempotencyRecord(
   operations: readonly DataOperation[],
   request: IdempotentRequest | undefined,
   outcome: AnswerOutcome,
@@ -129,8 +134,8 @@ function withAnswer(
   return request === undefined ? operations : [...operations, answerOf(request, outcome)];
 }
 
-/** Of a request that has written nothing, its answer alone, among the writes of others. */
-export class LoneAnswer implements SharedWrites {
+/** The idempotency record of a request that wrote nothing else. It shares a frame with other writes. */
+export class LoneIdempotencyRecord implements SharedWrites {
   readonly operationCount = 1;
   readonly payload: Buffer;
   readonly onWritten: (lsn: number) => void;
@@ -148,8 +153,8 @@ export class LoneAnswer implements SharedWrites {
 }
 
 /**
- * Puts without conditions, of several clients, that came one after another: there may be a hundred thousand a
- * second.
+ * Consecutive plain sets of any clients, encoded into one buffer. There may be a hundred thousand a second,
+ * so they get no queue entry each.
  */
 export class QueuedPuts implements SharedWrites {
   readonly kind = 'puts';
@@ -162,7 +167,7 @@ export class QueuedPuts implements SharedWrites {
   constructor(committer: Committer, spare: SpareMemory) {
     this.#committer = committer;
     this.#spare = spare;
-    this.#bytes = spare.take(PUTS_BYTES_AT_FIRST);
+    this.#bytes = spare.take(PUTS_BYTES_INITIAL);
   }
 
   get payload(): Buffer {
@@ -173,7 +178,7 @@ export class QueuedPuts implements SharedWrites {
     return this.#listeners.length;
   }
 
-  hasRoomFor(bytes: number): boolean {
+  fits(bytes: number): boolean {
     return this.#listeners.length < LIMITS.batchOperationsMax && this.#length + bytes <= LIMITS.batchBytesMax;
   }
 
@@ -197,7 +202,7 @@ export class QueuedPuts implements SharedWrites {
   }
 
   onWritten(firstLsn: number): void {
-    // The log has a copy.
+    // The log has copied the bytes, so the buffer can be reused.
     this.#spare.give(this.#bytes);
     const { history } = this.#committer;
     let lsn = firstLsn;
@@ -212,16 +217,13 @@ export class QueuedPuts implements SharedWrites {
   }
 }
 
-const PUTS_BYTES_AT_FIRST = 4 * KIB;
+const PUTS_BYTES_INITIAL = 4 * KIB;
 
-/**
- * Keys that somebody has found in the table, to be deleted unless they have changed by the time it is their
- * turn.
- */
-export class FoundKeys implements SharedWrites {
-  readonly kind = 'found';
-  /** Asked of each when its turn comes. */
-  readonly isMeant: (key: string) => boolean;
+/** Deletes of keys that a scan found. A key is skipped if it has changed by the time its group is closed. */
+export class QueuedDeletes implements SharedWrites {
+  readonly kind = 'deletes';
+  /** Decides for each key, when the group is closed, whether it is still to be deleted. */
+  readonly shouldDelete: (key: string) => boolean;
   readonly reject: (error: unknown) => void;
   readonly #resolve: (deletion: Deletion) => void;
   deletes: readonly DeleteOperation[];
@@ -231,15 +233,18 @@ export class FoundKeys implements SharedWrites {
     this.deletes = keys.map((key) =>
       cause === 'expired' ? { kind: 'delete', key, requestId: NO_REQUEST } : { kind: 'delete', key },
     );
-    this.isMeant = shouldDelete;
+    this.shouldDelete = shouldDelete;
     this.payload = encodeOperations(this.deletes);
     this.#resolve = onResult;
     this.reject = onFailed;
   }
 
-  /** @returns whether any are left. */
+  /**
+   * Drops the keys that this group has written, or that `shouldDelete` rejects. Returns whether any key is
+   * left.
+   */
   keepUnless(isWritten: (key: string) => boolean): boolean {
-    const left = this.deletes.filter(({ key }) => !isWritten(key) && this.isMeant(key));
+    const left = this.deletes.filter(({ key }) => !isWritten(key) && this.shouldDelete(key));
     if (left.length < this.deletes.length) this.payload = encodeOperations(left);
     this.deletes = left;
     return left.length > 0;
@@ -258,7 +263,7 @@ export class FoundKeys implements SharedWrites {
   }
 }
 
-export type QueueEntry = QueuedPuts | QueuedWrite | QueuedBatch | QueuedPutBatch | FoundKeys;
+export type QueueEntry = QueuedPuts | QueuedWrite | QueuedBatch | QueuedPutBatch | QueuedDeletes;
 
 export interface QueuedBatch extends Encoded {
   readonly kind: 'batch';
@@ -270,8 +275,9 @@ export interface QueuedBatch extends Encoded {
 }
 
 /**
- * A batch of nothing but puts. Nothing of it has to be judged, so it waits as bytes: thousands of objects
- * that wait for a sync outlive the young generation, and cost more than all else.
+ * A batch of unconditional puts. It needs no checks, so it waits as bytes. As objects, its thousands of
+ * operations would outlive the young generation during the sync, and garbage collection would dominate the
+ * cost.
  */
 export class QueuedPutBatch implements Encoded {
   readonly kind = 'put-batch';
@@ -291,7 +297,7 @@ export class QueuedPutBatch implements Encoded {
     this.#awaitsSync = awaitsSync;
   }
 
-  /** Its turn has come. */
+  /** Returns the batch's frame when its group is closed. A batch that awaits no sync gets its result now. */
   take(): Frame {
     const { payload, operationCount, request, reject } = this;
     if (!this.#awaitsSync) {
@@ -312,22 +318,22 @@ export class QueuedPutBatch implements Encoded {
   }
 }
 
-/** A frame to be, and who is to hear of it. */
+/** The content of a log frame that is not written yet, with the callbacks for its result. */
 export interface Frame {
   readonly operationCount: number;
   readonly payloads: readonly Buffer[];
-  /** @param firstLsn of its operations, which are durable. */
+  /** Reports that the operations are synced, with consecutive LSNs from `firstLsn` on. */
   resolve(firstLsn: number): void;
   reject(error: unknown): void;
 }
 
-/** Single writes of several clients. */
+/** A log frame that holds the single writes of several clients. */
 export class SharedFrame implements Frame {
   readonly payloads: Buffer[] = [];
   operationCount = 0;
   readonly #writes: SharedWrites[] = [];
 
-  hasRoomFor({ operationCount }: Encoded): boolean {
+  fits({ operationCount }: Encoded): boolean {
     return this.operationCount + operationCount <= LIMITS.batchOperationsMax;
   }
 
@@ -350,7 +356,7 @@ export class SharedFrame implements Frame {
   }
 }
 
-/** What is written of a batch. */
+/** The log frame of one batch, without the deletes of missing keys. */
 export class BatchFrame implements Frame, Encoded {
   readonly operationCount: number;
   readonly payload: Buffer;
@@ -359,12 +365,13 @@ export class BatchFrame implements Frame, Encoded {
 
   constructor(batch: QueuedBatch, decided: DecidedOperations) {
     const { request, payload } = batch;
-    // Puts alone are written as they were queued, but for the answer behind them.
+    // A batch of only puts keeps its queued encoding; only its idempotency record is encoded again.
     const isAsQueued = decided.operations === batch.operations;
     const changed = isAsQueued
       ? []
       : decided.operations.map(({ operation }) => operation).filter((_, index) => decided.isWritten[index]);
-    const rest = request === undefined ? changed : withAnswer(changed, request, writtenOutcome(decided));
+    const rest =
+      request === undefined ? changed : withIdempotencyRecord(changed, request, writtenOutcome(decided));
     this.operationCount = (isAsQueued ? batch.operationCount : 0) + rest.length;
     if (!isAsQueued) {
       this.payload = encodeOperations(rest);

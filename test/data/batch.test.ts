@@ -76,7 +76,7 @@ describe('a batch', () => {
     await cluster.stopAll();
   });
 
-  it('that too few replicas confirm says that it is stored, and where', async () => {
+  it('reports its stored position if too few replicas confirm it', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair();
     await cluster.clock.untilTrue(() =>
       primary.node.report.status().members.every((member) => member.isSettled === true),
@@ -93,7 +93,7 @@ describe('a batch', () => {
     await cluster.stopAll();
   });
 
-  it('is synced before it is answered where that is asked for, whatever the default is', async () => {
+  it('is synced before it is answered if it awaits the sync, whatever the default level is', async () => {
     const cluster = new MemoryCluster();
     const machine = cluster.machine('a', {
       live: {

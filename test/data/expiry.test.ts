@@ -75,7 +75,7 @@ describe('a key that expires', () => {
   });
 
   // redis#8474, etcd#9888
-  it('lives no longer through lag or a change of the primary', async () => {
+  it('does not live longer because of lag or a failover', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair();
     await cluster.clock.until(setFor(primary, 'session', 60_000));
     const { expiresAtMs } = primary.node.reads.read('session')!;
@@ -102,7 +102,7 @@ describe('a key that expires', () => {
   });
 
   // nats-server#6959
-  it('keeps its deadline with an update only where that asks for it, and says what it has', async () => {
+  it('keeps its deadline in an update only on request, and reports the deadline', async () => {
     const { cluster, primary } = await MemoryCluster.pair();
     const { clock } = cluster;
     await clock.until(setFor(primary, 'k', HOUR_MS));
@@ -116,7 +116,7 @@ describe('a key that expires', () => {
     await cluster.stopAll();
   });
 
-  it('does not expire early where the clock of the primary is set an hour ahead, also after a restart', async () => {
+  it('does not expire early if the clock of the primary is set an hour ahead, even after a restart', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair();
     await cluster.clock.until(setFor(primary, 'session', 30 * 60_000));
     cluster.clock.jumpWall(HOUR_MS);
@@ -132,7 +132,7 @@ describe('a key that expires', () => {
     await cluster.stopAll();
   });
 
-  it('does not expire early where the clock of a primary is set while that is down: the replicas know the time', async () => {
+  it('does not expire early if the clock of a stopped primary is changed, because the replicas know the time', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair();
     await cluster.clock.until(setFor(primary, 'session', 30 * 60_000));
     await cluster.clock.untilTrue(() => replica.get('session') === 'v');

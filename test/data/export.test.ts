@@ -99,7 +99,7 @@ describe('an export', () => {
     await machine.stop();
   });
 
-  it('is refused beyond a few at once, and possible again when one of them is closed', async () => {
+  it('is refused while too many are open, and possible again when one is closed', async () => {
     const { cluster, primary } = await MemoryCluster.pair();
     await cluster.clock.until(primary.put('k', 'v'));
     const open = await cluster.clock.until(
@@ -117,7 +117,7 @@ describe('an export', () => {
     await cluster.stopAll();
   });
 
-  it('is refused where the disk has no room for it', async () => {
+  it('is refused if the disk has no space for its copy', async () => {
     const { cluster, primary } = await MemoryCluster.pair();
     primary.disk.setCapacity(1 << 20);
     expect(await rejectionOf(cluster.clock.until(primary.node.reads.exportTable()))).to.include({

@@ -69,7 +69,7 @@ describe('keys of a node', () => {
     await cluster.stopAll();
   });
 
-  it('are deleted as they were at the beginning: what is written meanwhile stays', async () => {
+  it('survive a range delete if they are written after it began', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair();
     await primary.fill(5_000, 'a');
     await primary.fill(10, 'b');

@@ -15,13 +15,13 @@ async function lastOf<Item>(items: AsyncIterable<Item>): Promise<Item | undefine
   return last;
 }
 
-describe('a request that comes again', () => {
+describe('a retry with an idempotency key', () => {
   const count = (cluster: MemoryCluster, machine: Machine, id: string): Promise<WriteResult> =>
     cluster.clock.until(
       executeSingle(machine.node.writes, { kind: 'increment', key: 'n', by: 1n }, {}, {}, request(id)),
     );
 
-  it('finds its answer after a restart, and on a new primary that began with a snapshot', async () => {
+  it('finds its idempotency record after a restart, and on a new primary that began with a snapshot', async () => {
     const cluster = new MemoryCluster();
     const a = cluster.machine('a');
     await a.start();

@@ -131,7 +131,7 @@ describe('the batch route', () => {
     ]);
   });
 
-  it('refuses what is no batch, saying where it is wrong, and writes nothing', async () => {
+  it('refuses an invalid batch, names the invalid part, and writes nothing', async () => {
     const wrong: readonly (readonly [body: string, code: string, detail: RegExp])[] = [
       ['', 'bad-json', /not JSON/],
       ['[]', 'bad-json', /the body is an array/],
@@ -406,7 +406,7 @@ describe('the mget route', () => {
     );
   });
 
-  it('says how many keys fit where their values are too large for one answer, and sends the largest that fits', async () => {
+  it('says how many keys fit if their values are too large for one answer, and sends the largest that fits', async () => {
     const value = 'ü'.repeat(3 * MIB);
     for (const key of ['a', 'b', 'c']) await server.post(`/set/${key}`, value);
     const problem = await problemOf(await mget(['a', 'b', 'c']), 413, 'answer-too-large');

@@ -175,7 +175,7 @@ describe('the data routes', () => {
     }
   });
 
-  it('refuse parameters that there are not', async () => {
+  it('refuse unknown parameters', async () => {
     await problemOf(await server.fetch('/get/k?foo'), 400, 'unknown-parameter');
     await problemOf(await server.post('/set/k?foo', 'v'), 400, 'unknown-parameter');
     for (const name of ['ack', 'timeout']) {
@@ -200,7 +200,7 @@ describe('the data routes', () => {
   });
 
   describe('say how durable a write has to be', () => {
-    it('by level and time, and are told what was reached', async () => {
+    it('by level and timeout, and get the level that was reached', async () => {
       for (const [query, asked, reached] of [
         ['', {}, 'local'],
         ['?ack=local', { ack: 'local' }, 'local'],
@@ -307,7 +307,7 @@ describe('the data routes', () => {
     });
   });
 
-  it('ask for a body where there is none', async () => {
+  it('refuse a set without a body', async () => {
     for (const method of ['POST', 'PUT']) {
       const answer = await server.raw(`${method} /set/k HTTP/1.1\r\nHost: localhost\r\n\r\n`);
       expect(answer!.status).to.equal(411);
@@ -419,7 +419,7 @@ describe('the data routes', () => {
     }
   });
 
-  it('tell clients nothing of an internal error but that there was one, and log it', async () => {
+  it('hide the details of an internal error from clients, and log them', async () => {
     server.node.beforeWrite = () => Promise.reject(new TypeError('secret of /var/lib'));
     const response = await server.post('/set/k', 'v');
     const problem = await problemOf(response, 500, 'internal');

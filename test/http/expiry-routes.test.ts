@@ -18,7 +18,7 @@ for (const isFast of [true, false]) {
       await server.stop();
     });
 
-    it('are told with their values', async () => {
+    it('are reported with their values', async () => {
       expect(await (await server.post('/set/session/42?ttl=30m', 'ann')).text()).to.equal('OK');
       expect(await expiresOf('session/42')).to.equal(deadline(1_800_000));
       await server.post('/set/plain', 'x');

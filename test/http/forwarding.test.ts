@@ -70,7 +70,7 @@ describe('writes on a replica', () => {
     }
   });
 
-  it('are answered in full where the primary has only said where a put stands', async () => {
+  it('are answered in full if the primary has sent only the position of a put', async () => {
     const inFull = await server.post('/set/k?ack=local', 'v');
     server.node.forward = (_url, _write, listener) =>
       listener.onPut({ epochNumber: 1, epochTag: 'c04d', lsn: 99 });
@@ -87,7 +87,7 @@ describe('writes on a replica', () => {
     }
   });
 
-  it('are carried out here where this node is the primary by then', async () => {
+  it('are executed locally if this node has become the primary', async () => {
     server.node.forward = (_url, _write, listener) => {
       server.node.route = { kind: 'local' };
       listener.onAnswer('local');

@@ -46,7 +46,7 @@ describe('a client that leaves while it waits', () => {
     });
   }
 
-  it('writes nothing where it was the primary that was changing', async () => {
+  it('writes nothing if it left while the primary was changing', async () => {
     server = await TestServer.start();
     const settledRole = Promise.withResolvers<void>();
     let isAsked = false;
@@ -81,7 +81,7 @@ describe('a client that leaves while it waits', () => {
     });
   }
 
-  it('waits no longer: the bound on those who wait holds for all of them', async () => {
+  it('stops waiting, so that the limit on waiting requests holds', async () => {
     server = await TestServer.start();
     let waitingCount = 0;
     server.node.whenMissing = async (_position, _waitMs, signal) => {

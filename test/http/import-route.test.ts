@@ -305,7 +305,7 @@ describe('the import route', () => {
       expect(server.node.batches.flat()).to.have.length(2);
     });
 
-    it('goes on behind the lines that it is told to skip, and knows the header all the same', async () => {
+    it('resumes after the skipped lines, and still recognizes the header', async () => {
       await start();
       for (const skip of [0, 1, 2, 3, 4]) {
         server.node.rows.clear();
@@ -614,7 +614,7 @@ describe('the import route', () => {
     sent.destroy();
   });
 
-  it('waits where the node has too much to do, and says what it can not wait for', async () => {
+  it('waits while the node is overloaded, and reports other errors', async () => {
     await start();
     let refusals = 3;
     server.node.beforeWrite = () =>

@@ -96,7 +96,7 @@ describe('the list of keys', () => {
     expect(await lines('/keys?delimiter=/&after=user/')).to.deep.equal(['user0', 'z%25']);
   });
 
-  it('says where to go on, until there is no more', async () => {
+  it('links to the next page, until the last page', async () => {
     const found: string[] = [];
     let target: string | undefined = '/keys?prefix=user&limit=2&wait=1s&min=1.c04d-48';
     for (let pages = 0; target !== undefined; pages += 1) {

@@ -131,7 +131,7 @@ describe('requests between nodes', () => {
     client.close();
   });
 
-  it('hear by their signal that the peer is gone, and leave their body', async () => {
+  it('get an aborted signal and close their body when the peer disconnects', async () => {
     let ended = (): void => {};
     const left = new Promise<void>((resolve) => (ended = resolve));
     server.node.serve = ({ signal }) =>
@@ -155,7 +155,7 @@ describe('requests between nodes', () => {
     while (server.streams.responses().length > 0) await new Promise((resolve) => setTimeout(resolve, 2));
   });
 
-  it('end without a word in the log where the peer leaves while it waits, and are told where the node stops', async () => {
+  it('log nothing if the peer disconnects while it waits, and are notified if the node stops', async () => {
     let waiting = 0;
     // As a snapshot that is being made.
     server.node.serve = ({ signal }) =>
@@ -175,7 +175,7 @@ describe('requests between nodes', () => {
     expect(server.errors).to.deep.equal([]);
   });
 
-  it('break the connection where the body fails half-way, so that nobody takes it for whole', async () => {
+  it('break the connection if the body fails half-way, so that it does not look complete', async () => {
     server.node.serve = () =>
       Promise.resolve({
         status: 200,
@@ -194,7 +194,7 @@ describe('requests between nodes', () => {
     await server.expectAlive();
   });
 
-  it('are refused before the node hears of them where they are too large, too slow, or one too many', async () => {
+  it('are refused before they reach the node if they are too large, too slow, or too many', async () => {
     let heard = 0;
     server.node.serve = ({ body }) => {
       heard += 1;

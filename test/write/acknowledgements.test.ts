@@ -27,7 +27,7 @@ function underTest(...durable: (number | null)[]) {
 }
 
 describe('Acknowledgements', () => {
-  it('wait for replicas in step at every level, and for nobody else at `step`', async () => {
+  it('wait for replicas in step at every level, and for no other replica at `step`', async () => {
     const { acknowledgements, confirm, step } = underTest(0, 0);
     const answers: string[] = [];
     step.lsn = 4;
@@ -47,7 +47,7 @@ describe('Acknowledgements', () => {
     expect(await acknowledgements.reached(9, 'step', 1_000, late), 'nobody is in step').to.equal(0);
   });
 
-  it('wait for as many as asked for, and say how many there were', async () => {
+  it('wait for the requested number of replicas, and report how many confirmed', async () => {
     const { acknowledgements, confirm } = underTest(0, 0, 0);
     const answers: string[] = [];
     for (const level of [1, 2, 'all'] as const) {
@@ -70,12 +70,12 @@ describe('Acknowledgements', () => {
     expect(acknowledgements.waiterCount).to.equal(0);
   });
 
-  it('answer at once what is confirmed already, and ask nobody where there is nobody', async () => {
+  it('complete at once if the write is confirmed already, or at `all` without other members', async () => {
     expect(await underTest(7, 3).acknowledgements.reached(3, 2, 1_000, late)).to.equal(2);
     expect(await underTest().acknowledgements.reached(3, 'all', 1_000, late)).to.equal(0);
   });
 
-  it('count nobody twice, and nobody who counts for nothing', async () => {
+  it('count each replica once, and ignore members that do not count', async () => {
     const { clock, acknowledgements, confirm } = underTest(null, 0);
     const two = acknowledgements.reached(5, 2, 1_000, late);
     confirm(1, 100);
@@ -86,7 +86,7 @@ describe('Acknowledgements', () => {
     expect(acknowledgements.waiterCount).to.equal(0);
   });
 
-  it('are judged again when a member leaves', async () => {
+  it('are checked again when a member leaves', async () => {
     const { acknowledgements, others } = underTest(9, null);
     const all = acknowledgements.reached(5, 'all', 1_000, late);
     others.pop();
@@ -94,7 +94,7 @@ describe('Acknowledgements', () => {
     expect(await all).to.equal(1);
   });
 
-  it('end together, but for those for whom it is enough who has everything', async () => {
+  it('fail on release, except those that the known holders of the whole log satisfy', async () => {
     const { acknowledgements } = underTest(0, 0);
     const one = acknowledgements.reached(5, 1, 1_000, late);
     const two = rejectionOf(acknowledgements.reached(6, 2, 1_000, late));
@@ -105,7 +105,7 @@ describe('Acknowledgements', () => {
     expect(acknowledgements.waiterCount).to.equal(0);
   });
 
-  it('answer everybody exactly when enough have everything, whatever the order', () => {
+  it('complete each write exactly when enough replicas have it, in any order of confirmations', () => {
     const confirmation = fc.tuple(fc.nat({ max: 2 }), fc.option(fc.nat({ max: 12 })));
     const wait = fc.tuple(
       fc.nat({ max: 12 }),
@@ -157,7 +157,7 @@ describe('Acknowledgements', () => {
       return 'none';
     };
 
-    it('take the default where nothing is asked for, and the minimum where less is', () => {
+    it('use the default if no level is requested, and raise a weaker level to the minimum', () => {
       expect(admit([], undefined)).to.equal('local');
       expect(admit([], 'memory')).to.equal('memory');
       expect(admit([], 'memory', 'local', 'local')).to.equal('local');
@@ -166,13 +166,13 @@ describe('Acknowledgements', () => {
       expect(admit([0, 0], 'all', 'local', 1)).to.equal('all');
     });
 
-    it('refuse more than there are members, whoever is away', () => {
+    it('refuse a level above the number of members, connected or not', () => {
       expect(codeOf(() => admit([0], 2))).to.equal('too-few-members');
       expect(admit([null], 1), 'may come back in time').to.equal(1);
       expect(() => admit([], 1)).to.throw('ack=1 asks for 1 replica, the cluster has 0');
     });
 
-    it('refuse where fewer replicas than the minimum could confirm', () => {
+    it('refuse a write if fewer replicas than the minimum can confirm it', () => {
       expect(codeOf(() => admit([null, null], undefined, 'local', 1))).to.equal('too-few-replicas');
       expect(codeOf(() => admit([0, null], undefined, 'local', 'all'))).to.equal('too-few-replicas');
       expect(codeOf(() => admit([], undefined, 'local', 1))).to.equal('too-few-replicas');

@@ -53,7 +53,7 @@ describe('a batch of encoded puts in group commit', () => {
     expect(test.count('sync'), 'one group').to.equal(1);
   });
 
-  it('happens once, also where it comes again within its group or as a list of operations', async () => {
+  it('is written once, even if it is retried within its group or as a list of operations', async () => {
     const test = await CommitUnderTest.create();
     const { groupCommit } = test;
     const outcomes = [
@@ -70,7 +70,7 @@ describe('a batch of encoded puts in group commit', () => {
     expect(await framesOf(test)).to.deep.equal([['a', 'b', 'answer']]);
   });
 
-  it('is answered before its sync only where that is asked for', async () => {
+  it('is answered before its sync only on request', async () => {
     const syncs = new Gate();
     syncs.open();
     const test = await CommitUnderTest.create({
@@ -91,7 +91,7 @@ describe('a batch of encoded puts in group commit', () => {
     expect([synced.isSettled, test.table.get('c')?.lsn]).to.deep.equal([true, 4]);
   });
 
-  it('is refused where the disk takes only deletes', async () => {
+  it('is refused while the disk has space only for deletes', async () => {
     const test = await CommitUnderTest.create();
     test.refusalOfPuts = () => Promise.resolve(new ShiplogError('disk-full', 'no room'));
     expect(
@@ -104,7 +104,7 @@ describe('a batch of encoded puts in group commit', () => {
 });
 
 describe('a batch in group commit', () => {
-  it('is one frame of its own with consecutive LSNs, whoever else is in its group', async () => {
+  it('is one frame of its own with consecutive LSNs, whatever else is in its group', async () => {
     const test = await CommitUnderTest.create();
     const single = test.put('before', 'v');
     const batch = commitBatch(test.groupCommit, [put('a'), put('b'), del('a')]);
@@ -121,7 +121,7 @@ describe('a batch in group commit', () => {
     expect([test.table.get('a'), test.table.get('b')?.lsn]).to.deep.equal([undefined, 4]);
   });
 
-  it('takes a key several times, in order, and leaves deletes of nothing out', async () => {
+  it('takes a key several times, in order, and leaves out deletes of missing keys', async () => {
     const test = await CommitUnderTest.create();
     const outcome = await test.clock.until(
       commitBatch(test.groupCommit, [del('k'), put('k', '1'), del('k'), del('k'), put('k', '2')]),
@@ -131,7 +131,7 @@ describe('a batch in group commit', () => {
     expect(await framesOf(test)).to.deep.equal([['k', 'k', 'k']]);
   });
 
-  it('of which nothing is left says what that rests on, after the sync where it rests on its own group', async () => {
+  it('that writes nothing names the LSN it depends on, and waits for the sync if that is in its own group', async () => {
     const syncs = new Gate();
     const test = await CommitUnderTest.create({
       delay: (call) => (call.name === 'sync' ? syncs.pass() : Promise.resolve()),
@@ -153,7 +153,7 @@ describe('a batch in group commit', () => {
     expect(batch.value).to.deep.equal({ outcome: 'written', lsns: [null], endLsn: 3 });
   });
 
-  it('writes nothing where one condition fails, and says which', async () => {
+  it('writes nothing if one condition fails, and says which', async () => {
     const test = await CommitUnderTest.create();
     await test.clock.until(test.put('there', 'v'));
     const outcome = await test.clock.until(
@@ -172,7 +172,7 @@ describe('a batch in group commit', () => {
     ]).to.deep.equal([undefined, 'v', undefined, 2]);
   });
 
-  it('judges its conditions by the state before it, with what came earlier in the queue', async () => {
+  it('checks its conditions against the state before it, including earlier writes in the queue', async () => {
     const test = await CommitUnderTest.create();
     const seen: (number | null)[] = [];
     const see = (lsn: number | null): boolean => seen.push(lsn) > 0;
@@ -186,7 +186,7 @@ describe('a batch in group commit', () => {
     expect(both.map(({ outcome }) => outcome)).to.deep.equal(['written', 'precondition-failed']);
   });
 
-  it('is never split, and shares a group only as far as the group has room', async () => {
+  it('is never split, and shares a group only if it fits', async () => {
     const test = await CommitUnderTest.create();
     const half = 'x'.repeat(LIMITS.batchBytesMax / 2 - 100);
     const outcomes = await test.clock.until(
@@ -206,7 +206,7 @@ describe('a batch in group commit', () => {
     expect((await framesOf(test)).map((frame) => frame.join(''))).to.deep.equal(['a', 'bc', 'de']);
   });
 
-  it('is refused beyond the bounds of a frame, but for a single operation', async () => {
+  it('is refused if it exceeds a frame, unless it has a single operation', async () => {
     const test = await CommitUnderTest.create();
     const half = 'x'.repeat(LIMITS.batchBytesMax / 2);
     expect(await rejectionOf(commitBatch(test.groupCommit, [put('a', half), put('b', half)]))).to.include({
@@ -241,7 +241,7 @@ describe('a batch in group commit', () => {
     expect([test.groupCommit.queueOperations, test.groupCommit.queueBytes]).to.deep.equal([0, 0]);
   });
 
-  it('hears of a disk without space, and of a role that was lost while it synced', async () => {
+  it('fails on a full disk, and if the node loses the primary role during the sync', async () => {
     let isFull = true;
     const test = await CommitUnderTest.create({
       onCall: (call) => (isFull && call.name === 'writeAt' ? { kind: 'error', code: 'ENOSPC' } : undefined),
@@ -255,7 +255,7 @@ describe('a batch in group commit', () => {
     expect(test.wal.end.lsn).to.equal(1);
   });
 
-  it('that waits for no sync is answered when it is taken', async () => {
+  it('that awaits no sync is answered when its group accepts it', async () => {
     const syncs = new Gate();
     const test = await CommitUnderTest.create({
       delay: (call) => (call.name === 'sync' ? syncs.pass() : Promise.resolve()),

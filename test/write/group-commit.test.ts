@@ -55,11 +55,11 @@ describe('group commit', () => {
     return test.count('sync');
   }
 
-  it('lets whoever was just answered, and writes again, join those who have waited meanwhile', async () => {
+  it('puts the next writes of the clients just answered into one group with the waiting writes', async () => {
     expect(await syncsWhereOthersWrite('v'), 'one for the first two, one for all others').to.equal(2);
   });
 
-  it('waits for nobody with a group that is large already', async () => {
+  it('does not wait for more writes if the group is large already', async () => {
     expect(await syncsWhereOthersWrite('v'.repeat(150_000))).to.equal(3);
   });
 
@@ -78,7 +78,7 @@ describe('group commit', () => {
     expect(test.table.get('key')).to.deep.equal(row('value', 2));
   });
 
-  it('closes a frame at its most operations, and a group at its most bytes', async () => {
+  it('closes a frame at its limit of operations, and a group at its limit of bytes', async () => {
     const test = await CommitUnderTest.create();
     await test.clock.until(
       Promise.all(
@@ -162,7 +162,7 @@ describe('group commit', () => {
     });
   });
 
-  it('answers a write that waits for no sync as soon as it is certain to be tried', async () => {
+  it('answers a write that awaits no sync as soon as only the disk can fail it', async () => {
     const syncs = new Gate();
     const test = await CommitUnderTest.create({
       delay: (call) => (call.name === 'sync' ? syncs.pass() : Promise.resolve()),
@@ -218,7 +218,7 @@ describe('group commit', () => {
     ]);
   });
 
-  it('and does not say 404 where that earlier delete is not certain to be durable', async () => {
+  it('does not answer 404 if the earlier delete may not be durable', async () => {
     let isFailing = false;
     const test = await CommitUnderTest.create({
       onCall: (call) => (isFailing && call.name === 'sync' ? { kind: 'error', code: 'EIO' } : undefined),
@@ -231,7 +231,7 @@ describe('group commit', () => {
     for (const error of errors) expect(error).to.include({ code: 'outcome-unknown' });
   });
 
-  it('refuses what does not fit its queue, and takes writes again when it has room', async () => {
+  it('refuses writes while its queue is full, and accepts them again afterwards', async () => {
     const syncs = new Gate();
     const test = await CommitUnderTest.create({
       delay: (call) => (call.name === 'sync' ? syncs.pass() : Promise.resolve()),
@@ -264,7 +264,7 @@ describe('group commit', () => {
     expect(test.groupCommit.queueBytes).to.equal(0);
   });
 
-  it('answers disk-full where nothing was written, and the same write succeeds when there is room', async () => {
+  it('answers disk-full if nothing was written, and accepts the same write once there is space', async () => {
     const test = await CommitUnderTest.create();
     test.disk.setCapacity(0);
     expect(await rejectionOf(test.clock.until(test.put('key', 'x'.repeat(2 << 20))))).to.include({
@@ -276,7 +276,7 @@ describe('group commit', () => {
     expect(test.poisons).to.deep.equal([]);
   });
 
-  it('takes deletes while the last room of the disk is left for them, and refuses all else', async () => {
+  it('accepts only deletes while the last disk space is reserved for them', async () => {
     const test = await CommitUnderTest.create();
     await test.clock.until(Promise.all(['a', 'b', 'c'].map((key) => test.put(key, '1'))));
     test.refusalOfPuts = () => Promise.resolve(new ShiplogError('disk-full', 'the rest is for deletes'));
@@ -310,7 +310,7 @@ describe('group commit', () => {
     expect(await test.clock.until(test.put('a', '3'))).to.include({ outcome: 'written' });
   });
 
-  it('says now and then that the disk is full, not for each write', async () => {
+  it('logs a full disk periodically, not for each write', async () => {
     const test = await CommitUnderTest.create();
     const refused = async (): Promise<void> =>
       void (await rejectionOf(test.clock.until(test.put('key', 'x'.repeat(2 << 20)))));
@@ -336,7 +336,7 @@ describe('group commit', () => {
     expect(test.count('sync'), 'that descriptor is never synced again').to.equal(1);
   });
 
-  it('answers outcome-unknown where the role was lost during the sync', async () => {
+  it('answers outcome-unknown if the primary role was lost during the sync', async () => {
     const syncs = new Gate();
     const test = await CommitUnderTest.create({
       delay: (call) => (call.name === 'sync' ? syncs.pass() : Promise.resolve()),
@@ -354,7 +354,7 @@ describe('group commit', () => {
     await test.clock.until(queued);
   });
 
-  it('rejects the one write that the store can not judge, and no other', async () => {
+  it('rejects only the write whose key can not be read from the store', async () => {
     const test = await CommitUnderTest.create();
     test.gate.beforeGet = () => {
       throw new ShiplogError('store-failed', 'disk I/O error');
@@ -370,7 +370,7 @@ describe('group commit', () => {
     await test.clock.until(test.put('e', '5'));
   });
 
-  it('closes when all that it took is answered, and takes no more', async () => {
+  it('refuses new writes on close, and closes once the queued writes are answered', async () => {
     const syncs = new Gate();
     const test = await CommitUnderTest.create({
       delay: (call) => (call.name === 'sync' ? syncs.pass() : Promise.resolve()),
@@ -391,7 +391,7 @@ describe('group commit', () => {
     ]);
   });
 
-  it('turns away, as not written, a group that waits for room when the table stops', async () => {
+  it('rejects, as not written, a group that waits for the table when the table stops', async () => {
     const test = await CommitUnderTest.create();
     test.waitForCheckpoint = () => Promise.reject(new ShiplogError('stopping', 'this node is stopping'));
     expect(await test.clock.until(rejectionOf(test.put('a', '1')))).to.include({ code: 'stopping' });
@@ -430,7 +430,7 @@ describe('Committer', () => {
     expect(test.committer.writtenCount).to.equal(writtenBefore + 1);
   });
 
-  it('lets a promotion through where writes have no room', async () => {
+  it('commits a promotion even while writes have to wait for space', async () => {
     const test = await CommitUnderTest.create();
     test.waitForCheckpoint = () => Promise.reject(new ShiplogError('disk-full', 'no space for a checkpoint'));
     expect(await rejectionOf(test.clock.until(test.put('a', '1')))).to.include({ code: 'disk-full' });

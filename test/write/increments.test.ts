@@ -68,7 +68,7 @@ describe('increments in group commit', () => {
     expect(test.table.get('k')).to.deep.equal(row('1', 11));
   });
 
-  it('that are refused write nothing, and say so when what they rest on is durable', async () => {
+  it('that are refused write nothing, and are answered once the writes they depend on are durable', async () => {
     const syncs = new Gate();
     const test = await CommitUnderTest.create({
       delay: (call) => (call.name === 'sync' ? syncs.pass() : Promise.resolve()),
@@ -95,7 +95,7 @@ describe('increments in group commit', () => {
     });
   });
 
-  it('are judged by a condition, too, and answered before the sync where nobody waits for it', async () => {
+  it('honour conditions, and are answered before the sync if they await none', async () => {
     const test = await CommitUnderTest.create();
     expect(
       await test.clock.until(commitSingle(test.groupCommit, incr('k'), (lsn) => lsn !== null)),

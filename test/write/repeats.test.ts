@@ -21,7 +21,7 @@ async function kindsOf(test: CommitUnderTest): Promise<string[][]> {
   return frames;
 }
 
-describe('a request that comes again', () => {
+describe('a retry with an idempotency key', () => {
   let test: CommitUnderTest;
   beforeEach(async () => {
     test = await CommitUnderTest.create();
@@ -34,7 +34,7 @@ describe('a request that comes again', () => {
   ): ReturnType<typeof commitSingle> =>
     test.clock.until(commitSingle(test.groupCommit, operation, condition, { request: request(id) }));
 
-  it('is carried out once, and gets its first answer again, whatever has happened since', async () => {
+  it('is not executed again, and gets the first result whatever has happened since', async () => {
     expect(await submit(incr('n'), 'a')).to.deep.equal({ outcome: 'written', lsn: 2, count: '1' });
     expect(await submit(del('none'), 'b')).to.deep.equal({ outcome: 'absent', restsOnLsn: 4 });
     expect(await submit(put('n'), 'c', (lsn) => lsn === null)).to.deep.equal({
@@ -68,7 +68,7 @@ describe('a request that comes again', () => {
     expect(test.wal.end.lsn, 'nothing was written').to.equal(lsn);
   });
 
-  it('waits while the first one is under way', async () => {
+  it('waits while the first attempt is in flight', async () => {
     const both = [
       commitSingle(test.groupCommit, incr('n'), undefined, { request: request('a') }),
       commitSingle(test.groupCommit, incr('n'), undefined, { request: request('a') }),
@@ -81,7 +81,7 @@ describe('a request that comes again', () => {
     ]);
   });
 
-  it('is decided anew where it was refused for the moment', async () => {
+  it('is decided again if the first attempt was a refused increment', async () => {
     await test.clock.until(test.put('n', '5'));
     expect(await submit(incr('n', 5n), 'a')).to.include({ outcome: 'not-counted' });
     await test.clock.until(test.delete('n'));
@@ -89,7 +89,7 @@ describe('a request that comes again', () => {
     expect(await submit(incr('n', 5n), 'a')).to.include({ count: '1', isReplayed: true });
   });
 
-  it('and is another one is refused, and changes nothing', async () => {
+  it('is refused and changes nothing if its content differs from the first attempt', async () => {
     await submit(put('k', '1'), 'a');
     const error = await rejectionOf(
       test.clock.until(
@@ -135,7 +135,7 @@ describe('a request that comes again', () => {
     });
   });
 
-  it('gets its answer on a full disk, too', async () => {
+  it('gets the first result even on a full disk', async () => {
     await submit(put('k'), 'a');
     const full = new Error('full');
     test.refusalOfPuts = () => Promise.resolve(full as never);

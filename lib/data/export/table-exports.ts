@@ -1,7 +1,7 @@
 /**
- * Tables as they were at one position, to be read row by row. Each is read from a copy, made for it and
- * removed after it: a read transaction that lasts as long as a client takes would keep checkpoints, and with
- * them writers, waiting for that client.
+ * Opens exports of the table at one position. Each export reads from its own temporary copy. A read
+ * transaction on the live table would last as long as the client takes, and would block checkpoints, and so
+ * writers, all that time.
  */
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import { ShiplogError, isDiskFull } from '../../base/errors.ts';
@@ -10,23 +10,26 @@ import type { KeyedRow } from '../../protocol/row.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import type { Store, TableCopy } from '../../storage/table/store.ts';
 
-/** Left free beside a copy, for the log. */
+/** A copy must leave this much disk space free for the log. */
 const FREE_BYTES_MARGIN = 64 * MIB;
 
 export interface TableExportsOptions {
   readonly disk: Disk;
-  /** For the copies. Whoever owns it empties it at start: a crash may leave copies behind. */
+  /**
+   * The copies go into this directory. Its owner must empty it at start, because a crash may leave copies
+   * behind.
+   */
   readonly directory: string;
 }
 
 export interface OpenedExport {
   readonly clusterId: string;
   readonly history: EpochHistory;
-  /** Where all rows are from. */
+  /** All rows are as of this LSN. */
   readonly lsn: number;
   readonly rowCount: number;
   rows(prefix: string): AsyncIterable<KeyedRow>;
-  /** May be called again. */
+  /** Removes the copy. Further calls do nothing more. */
   close(): Promise<void>;
 }
 
@@ -40,7 +43,7 @@ export class TableExports {
   }
 
   /**
-   * Of what `store` has applied by now, or of more.
+   * Copies the table, with at least all that `store` has applied by now.
    * @throws ShiplogError `overloaded`, `disk-full`, `store-failed`.
    */
   async open(store: Store): Promise<OpenedExport> {
@@ -84,7 +87,7 @@ export class TableExports {
     try {
       return await store.copyTable(path);
     } catch (error) {
-      // The copy may be whole, and only have found no way to be opened.
+      // The file may exist, for example if the copy was written but could not be opened.
       await disk.remove(path).catch(() => {});
       if (isDiskFull(error)) {
         throw new ShiplogError('disk-full', `no space for an export: ${error.message}`, { cause: error });

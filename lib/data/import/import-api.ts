@@ -5,31 +5,31 @@ import type { WriteDurability } from '../write-api.ts';
 import type { Position } from '../../protocol/position.ts';
 
 export interface ImportOptions {
-  /** By which it can be asked for later. */
+  /** The client can ask for the import's outcome by this id later. */
   readonly id: string | undefined;
   readonly durability: WriteDurability;
-  /** The first so many lines are in the cluster already. */
+  /** The import skips this many lines, which an earlier attempt has stored. */
   readonly skip: number;
   /**
-   * Where chunks of the body come from, undefined at its end; `stop` makes the one that is waited for reject.
+   * `next` returns the next chunk of the body, or undefined at its end. `stop` makes a pending `next` reject.
    */
   readonly body: { next(): Promise<Buffer | undefined>; stop(reason: Error): void };
   readonly budget: BodyBudget;
-  /** Called after each batch that is durable. */
+  /** The import calls this after each batch has become durable. */
   readonly onProgress: (running: RunningImport) => void;
 }
 
 export interface RunningImport {
-  /** The first so many lines of the body, those that were skipped included, are as durable as asked for. */
+  /** This many lines from the start of the body, skipped lines included, are as durable as requested. */
   readonly durableLines: number;
-  /** Of the last operation that is stored, also where too few replicas have confirmed it. */
+  /** This is the position of the last stored operation, even if too few replicas have confirmed it. */
   readonly position: Position;
   /**
-   * Resolves when nothing is on its way any more: undefined where the whole body is durable, else why not,
-   * with what is. Never rejects.
+   * Resolves when no batch is in flight any more: with undefined if the whole body is durable, and otherwise
+   * with an error that says how many lines are. It never rejects.
    */
   readonly ended: Promise<ShiplogError | undefined>;
-  /** Ends it: what is on its way is finished, what was gathered is dropped. */
+  /** Stops the import. The batch in flight is completed, and the pending batch is dropped. */
   stop(reason: Error): void;
 }
 
@@ -37,16 +37,16 @@ export interface ImportAccount {
   readonly state: 'running' | 'done' | 'failed';
   readonly lines: number;
   readonly position: string;
-  /** Lines up to this one may be there, too. */
+  /** Further lines, through this one, may also be stored. */
   readonly uncertainThroughLine?: number;
 }
 
 export interface NodeImports {
-  /** One of the same name has to have ended. */
+  /** Starts an import. An earlier import with the same id must have ended; see `supersede`. */
   begin(options: ImportOptions): RunningImport;
   /**
-   * Ends the import that has this name, and resolves when nothing of it is on its way any more.
-   * @throws ShiplogError `stopping` where yet another one has come meanwhile.
+   * Stops the import with this id, and resolves when none of its batches is in flight any more.
+   * @throws ShiplogError `stopping` if a later import with this id has arrived meanwhile.
    */
   supersede(id: string): Promise<void>;
   account(id: string): ImportAccount | undefined;

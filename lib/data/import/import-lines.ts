@@ -1,5 +1,6 @@
 /**
- * What the lines of an import say, one after another: operations, or an export from its header to its footer.
+ * Parses the lines of an import in order. They are either operations, or an export from its header to its
+ * footer.
  */
 import { counted } from '../../base/counted.ts';
 import { ShiplogError } from '../../base/errors.ts';
@@ -17,11 +18,10 @@ import { EXPIRY_FIELDS, type RequestedOperation, putIn } from '../../protocol/re
 
 const EXPECTED = '{"key":"…","value":"…"} or {"del":"…"}';
 /**
- * More fields than any line has, the header of an export included: a line of a hundred megabytes could have
- * ten million.
+ * The limit allows more fields than any valid line has. Without it, a line of 100 MB could have ten million.
  */
 const LINE_SHAPE: DocumentShape = { depthMax: 1, entriesMax: 32 };
-/** A longer line of white space is left to the parser's bounds. */
+/** A longer line of white space does not count as empty, and goes to the JSON parser with its limits. */
 const EMPTY_LINE_BYTES_MAX = 1 * KIB;
 const SPACE = 0x20;
 const TAB = 0x09;
@@ -36,25 +36,25 @@ export class ImportLines {
   #hasFooter = false;
 
   /**
-   * The first `skip` lines are in the cluster already: they are counted, and not read, but for the header and
-   * the footer of an export.
+   * The first `skip` lines were imported earlier. They are only counted, except for the header and footer of
+   * an export.
    */
   constructor(skip: number) {
     this.#skip = skip;
   }
 
-  /** Number of the line that was taken last; the first is 1. */
+  /** This is the number of the last line taken, counted from 1. */
   get line(): number {
     return this.#line;
   }
 
   /**
-   * The operation of the next line; undefined where it has none, or is skipped.
-   * @throws ShiplogError saying what is wrong with it.
+   * Parses the next line. Returns its operation, or undefined if the line has none or is skipped.
+   * @throws ShiplogError if the line is invalid.
    */
   take(line: Buffer): RequestedOperation | undefined {
     this.#line += 1;
-    const bytes = withoutMark(line);
+    const bytes = withoutByteOrderMark(line);
     if (isEmpty(bytes)) {
       this.#emptyLines += 1;
       return undefined;
@@ -76,9 +76,8 @@ export class ImportLines {
   }
 
   /**
-   * After the last line.
-   * @throws ShiplogError `export-incomplete`, `bad-request` where there were fewer lines than were to be
-   * skipped.
+   * Checks that the input was complete. Call this after the last line.
+   * @throws ShiplogError `export-incomplete`, or `bad-request` if there were fewer lines than `skip`.
    */
   end(): void {
     if (this.#line < this.#skip) {
@@ -95,7 +94,7 @@ export class ImportLines {
     }
   }
 
-  /** Of the lines that are not empty. */
+  /** Returns whether the current line is the first line that is not empty. */
   #isFirst(): boolean {
     return this.#line === this.#emptyLines + 1;
   }
@@ -147,8 +146,10 @@ export class ImportLines {
   }
 }
 
-/** At any line: several files may have been joined. */
-function withoutMark(line: Buffer): Buffer {
+/**
+ * Strips a byte order mark. Any line may have one, because the input may be several files joined together.
+ */
+function withoutByteOrderMark(line: Buffer): Buffer {
   return line[0] === BYTE_ORDER_MARK[0] && line.subarray(0, BYTE_ORDER_MARK.length).equals(BYTE_ORDER_MARK)
     ? line.subarray(BYTE_ORDER_MARK.length)
     : line;
@@ -165,7 +166,7 @@ function typeOf(bytes: Buffer): unknown {
   try {
     return parseJsonObject(bytes, 'the line', LINE_SHAPE)['type'];
   } catch {
-    // It was taken before, so it was fine; and what is skipped is not judged.
+    // Skipped lines are not validated, because an earlier import has accepted them.
     return undefined;
   }
 }

@@ -1,9 +1,9 @@
 /**
- * One import: lines come in, batches go out, one after another, so that what is in the cluster is always
- * the first so many lines and nothing behind them. While one batch is on its way to the disk the next one
- * is gathered; when that is full, nothing more is read, and the client has to wait.
+ * Runs one import. It commits the lines in batches, one batch at a time, so the cluster always holds a prefix
+ * of the input. While one batch is being committed, the next one fills. If that one is full too, reading
+ * stops and the client has to wait.
  *
- *   http ─▶ body ─▶ LineSplitter ─▶ ImportLines ─▶ gathered ─▶ on its way ─▶ node.writeBatch
+ *   body ─▶ LineSplitter ─▶ ImportLines ─▶ pending batch ─▶ batch in flight ─▶ Writes.execute
  */
 import { Broadcast } from '../../base/async/broadcast.ts';
 import type { BodyReservation } from '../../base/body-budget.ts';
@@ -19,28 +19,28 @@ import type { RequestedOperation } from '../../protocol/requested-operation.ts';
 import { ImportLines } from './import-lines.ts';
 import { LineSplitter } from '../../base/line-splitter.ts';
 
-interface Gathered {
+interface PendingBatch {
   writes: BatchWrite[];
-  /** As they came: never less than what they take in the log. */
+  /** This counts the bytes of the input lines, which is never less than the operations take in the log. */
   bytes: number;
   throughLine: number;
 }
 
-/** Why it came to its end before its body did. */
+/** Explains why an import ended before the end of its body. */
 interface ImportFailure {
   readonly error: unknown;
-  /** The line that is to blame, where one is. */
+  /** This is the number of the invalid line, if a line caused the failure. */
   readonly line?: number;
   /**
-   * Lines behind those that are durable up to this one may be in the cluster, too: a batch was sent on and
-   * not confirmed.
+   * Lines after the durable ones, through this line, may also be stored: their batch was sent but not
+   * confirmed.
    */
   readonly uncertainThroughLine?: number;
 }
 
 /**
- * Counted for a delete. It has to look for its key, and a batch of thousands would hold up all reads
- * meanwhile.
+ * A delete counts as this many bytes in a batch. It has to look up its key, and thousands of lookups in one
+ * batch would block all reads.
  */
 const DELETE_BYTES = 8 * KIB;
 
@@ -59,8 +59,8 @@ export class ImportRun implements RunningImport {
   readonly #memory: BodyReservation;
   readonly #stopped = new AbortController();
   #lineBytes = 0;
-  #gathered: Gathered = { writes: [], bytes: 0, throughLine: 0 };
-  #onItsWayBytes = 0;
+  #pending: PendingBatch = { writes: [], bytes: 0, throughLine: 0 };
+  #inFlightBytes = 0;
   #isRead = false;
   #failure: ImportFailure | undefined;
   #durableLines: number;
@@ -95,7 +95,7 @@ export class ImportRun implements RunningImport {
 
   stop(reason: Error): void {
     this.#fail({ error: reason });
-    this.#gathered = { writes: [], bytes: 0, throughLine: 0 };
+    this.#pending = { writes: [], bytes: 0, throughLine: 0 };
     this.#stopped.abort(reason);
   }
 
@@ -108,7 +108,7 @@ export class ImportRun implements RunningImport {
     return this.#failure && this.#errorOf(this.#failure);
   }
 
-  /** Says with the reason what is in the cluster, and from where to go on. */
+  /** Builds the error for the client, which says how many lines are stored and so where to resume. */
   #errorOf({ error, line, uncertainThroughLine }: ImportFailure): ShiplogError {
     const known = isPublicError(error)
       ? error
@@ -132,50 +132,50 @@ export class ImportRun implements RunningImport {
     try {
       for (let chunk = await body.next(); chunk !== undefined; chunk = await body.next()) {
         for (const line of this.#splitter.lines(chunk)) {
-          const room = this.#takeLine(line);
-          if (room !== undefined) await room;
+          const untilSpace = this.#takeLine(line);
+          if (untilSpace !== undefined) await untilSpace;
         }
       }
       const rest = this.#splitter.end();
       if (rest !== undefined) await this.#takeLine(rest);
       this.#lines.end();
-      this.#gathered.throughLine = this.#lines.line;
+      this.#pending.throughLine = this.#lines.line;
     } catch (error) {
-      const isOfClient = isShiplogError(error) && error.status < 500 && error.code !== 'body-timeout';
-      if (isOfClient) this.#fail({ error, line: this.#lines.line });
+      const isClientError = isShiplogError(error) && error.status < 500 && error.code !== 'body-timeout';
+      if (isClientError) this.#fail({ error, line: this.#lines.line });
       else this.stop(error as Error);
     }
     this.#isRead = true;
     this.#hasWork.fire();
   }
 
-  /** A promise only where it has to wait: nearly all lines find room. */
+  /** Adds a line to the pending batch. Returns a promise only if the batch is full, which is rare. */
   #takeLine(line: Buffer): Promise<void> | undefined {
     this.#throwIfFailed();
     const operation = this.#lines.take(line);
     if (operation === undefined) {
-      if (this.#lines.line > this.#options.skip) this.#gathered.throughLine = this.#lines.line;
+      if (this.#lines.line > this.#options.skip) this.#pending.throughLine = this.#lines.line;
       return undefined;
     }
-    if (!this.#hasRoomFor(line.length)) {
-      return this.#room(line.length).then(() => this.#gather(operation, line.length));
+    if (!this.#fits(line.length)) {
+      return this.#untilSpace(line.length).then(() => this.#gather(operation, line.length));
     }
     this.#gather(operation, line.length);
     return undefined;
   }
 
-  async #room(bytes: number): Promise<void> {
-    while (!this.#hasRoomFor(bytes)) {
+  async #untilSpace(bytes: number): Promise<void> {
+    while (!this.#fits(bytes)) {
       await this.#hasSpace.next();
       this.#throwIfFailed();
     }
   }
 
   #gather(operation: RequestedOperation, bytes: number): void {
-    const gathered = this.#gathered;
-    gathered.writes.push({ operation, condition: {} });
-    gathered.bytes += operation.kind === 'delete' ? Math.max(bytes, DELETE_BYTES) : bytes;
-    gathered.throughLine = this.#lines.line;
+    const pending = this.#pending;
+    pending.writes.push({ operation, condition: {} });
+    pending.bytes += operation.kind === 'delete' ? Math.max(bytes, DELETE_BYTES) : bytes;
+    pending.throughLine = this.#lines.line;
     this.#reserve(this.#lineBytes);
     this.#hasWork.fire();
   }
@@ -184,24 +184,24 @@ export class ImportRun implements RunningImport {
     if (this.#failure !== undefined) throw this.#failure.error;
   }
 
-  #hasRoomFor(bytes: number): boolean {
-    const { writes, bytes: gatheredBytes } = this.#gathered;
+  #fits(bytes: number): boolean {
+    const { writes, bytes: pendingBytes } = this.#pending;
     return (
       writes.length === 0 ||
-      (writes.length < LIMITS.importBatchOperations && gatheredBytes + bytes <= LIMITS.importBatchBytes)
+      (writes.length < LIMITS.importBatchOperations && pendingBytes + bytes <= LIMITS.importBatchBytes)
     );
   }
 
   async #commitAll(): Promise<void> {
     for (;;) {
-      const batch = this.#gathered;
+      const batch = this.#pending;
       if (batch.writes.length === 0) {
         if (this.#isRead) return this.#noteDurable(batch.throughLine);
         await this.#hasWork.next();
         continue;
       }
-      this.#gathered = { writes: [], bytes: 0, throughLine: 0 };
-      this.#onItsWayBytes = batch.bytes;
+      this.#pending = { writes: [], bytes: 0, throughLine: 0 };
+      this.#inFlightBytes = batch.bytes;
       this.#hasSpace.fire();
       try {
         const position = await this.#commit(batch.writes);
@@ -213,12 +213,12 @@ export class ImportRun implements RunningImport {
           isShiplogError(error, 'outcome-unknown') ||
           !isShiplogError(error);
         if (isUncertain) this.#position = positionIn(error) ?? this.#position;
-        // Whatever the reader has found meanwhile lies behind this.
+        // This failure overrides any failure of the reader, because it concerns earlier lines.
         this.#failure = { error, ...(isUncertain && { uncertainThroughLine: batch.throughLine }) };
         this.stop(error as Error);
         return;
       } finally {
-        this.#onItsWayBytes = 0;
+        this.#inFlightBytes = 0;
         this.#reserve(this.#lineBytes);
       }
     }
@@ -242,10 +242,7 @@ export class ImportRun implements RunningImport {
     return result.position;
   }
 
-  /**
-   * What came first counts. The reader ends; what it had gathered before a line that is wrong is still
-   * written.
-   */
+  /** Records the first failure and stops the reader. The lines before an invalid line are still committed. */
   #fail(failure: ImportFailure): void {
     this.#failure ??= failure;
     this.#options.body.stop(this.#failure.error as Error);
@@ -254,11 +251,11 @@ export class ImportRun implements RunningImport {
   }
 
   /**
-   * Counts what is in memory, with a piece of a line of `lineBytes`.
-   * @throws ShiplogError `overloaded`.
+   * Reserves memory for both batches, and for `lineBytes` of an incomplete line.
+   * @throws ShiplogError `overloaded` if the budget is used up.
    */
   #reserve(lineBytes: number): void {
-    const bytes = lineBytes + this.#gathered.bytes + this.#onItsWayBytes;
+    const bytes = lineBytes + this.#pending.bytes + this.#inFlightBytes;
     if (!this.#memory.resizeTo(bytes)) {
       throw new ShiplogError(
         'overloaded',
@@ -270,7 +267,7 @@ export class ImportRun implements RunningImport {
   }
 }
 
-/** Where a batch is stored that nobody has confirmed, as far as the node says. */
+/** Returns the position of a batch that is stored but unconfirmed, if the error names one. */
 function positionIn(error: unknown): Position | undefined {
   return isShiplogError(error) ? parsePosition(String(error.extra['position'])) : undefined;
 }

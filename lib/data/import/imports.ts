@@ -1,7 +1,7 @@
 /**
- * Imports into this node, and what became of those that were given a name. An answer that is lost with its
- * connection would leave the client with the last progress that it heard of; here it can ask how far its
- * lines really came. Kept in memory, the latest ones.
+ * Starts imports, and keeps in memory the outcome of the latest imports that have an id. If a connection
+ * breaks, its client knows only the last progress that it received. With the id it can ask how many lines
+ * were stored.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -13,11 +13,11 @@ import type { ImportAccount, ImportOptions, NodeImports, RunningImport } from '.
 export class Imports implements NodeImports {
   readonly #node: ImportingNode;
   readonly #clock: Clock;
-  /** The oldest first. */
+  /** This map has the imports by id, oldest first. */
   readonly #named = new Map<string, NamedImport>();
   /**
-   * Of those that wait for an earlier import to end, the latest for each name, by the reason that it came
-   * with.
+   * For each id, this identifies the latest caller of `supersede` that is waiting, by the error that the
+   * caller created.
    */
   readonly #latest = new Map<string, Error>();
 
@@ -37,8 +37,8 @@ export class Imports implements NodeImports {
   }
 
   /**
-   * Whoever begins again has given up what was before, and a late line of that must not come after the lines
-   * of this.
+   * Stops the running import with this id. The client has abandoned it, and its late lines must not overwrite
+   * those of the new import.
    */
   async supersede(id: string): Promise<void> {
     const reason = new ShiplogError('stopping', 'another import with this id has begun');
@@ -64,7 +64,8 @@ export class Imports implements NodeImports {
 class NamedImport {
   readonly ended: Promise<void>;
   /**
-   * Undefined when it has ended: an account is kept for long, and a run holds the line that it was reading.
+   * The run is dropped when it ends: the outcome is kept for a long time, and the run would keep its last
+   * line in memory.
    */
   run: ImportRun | undefined;
   #account: ImportAccount | undefined;

@@ -3,13 +3,14 @@ import type { Engine } from '../../storage/engine.ts';
 import { countKeys, listedOf } from './key-listing.ts';
 
 /**
- * A count walks all keys, and lists of keys wait meanwhile. So the pause after it is this many times as long.
+ * A count scans all keys and blocks key listings meanwhile, so the next count waits this many times its
+ * duration.
  */
 const PAUSE_FACTOR = 200;
 
-/** The number of keys, for metrics. */
+/** Counts the keys from time to time, for the metrics. */
 export class KeyCensus {
-  /** Null while it is not known. */
+  /** This is null before the first count, and after a failed count. */
   count: number | null = null;
   readonly #clock: Clock;
   #dueMs = 0;
@@ -18,7 +19,7 @@ export class KeyCensus {
     this.#clock = clock;
   }
 
-  /** Counts again if that is due. Expired keys count until they are deleted. */
+  /** Counts the keys again if the pause has passed. Expired keys count until they are deleted. */
   async refresh(engine: Engine | undefined): Promise<void> {
     const beganMs = this.#clock.monotonicMs();
     if (engine === undefined || beganMs < this.#dueMs) return;

@@ -1,4 +1,4 @@
-/** Pages of keys. They show all that reads show when the page is asked for: the store gets it first. */
+/** Lists and counts keys in SQLite. The caller first waits until SQLite has applied all that reads show. */
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import { type KeyRange, boundsOf } from '../../protocol/key-range.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -7,11 +7,11 @@ import type { Store } from '../../storage/table/store.ts';
 import type { Engine } from '../../storage/engine.ts';
 import type { KeyCount, KeyList, KeyListRequest } from '../read-api.ts';
 
-/** A table that has everything that is to be listed. */
+/** A table that has applied all writes that the listing must show. */
 export interface Listed {
   readonly store: Store;
   readonly history: EpochHistory;
-  /** See `ListedRange`. */
+  /** Rows that have expired by this time are left out. If undefined, deadlines are not checked. */
   readonly nowMs: number | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** Batches of the log for watchers: the newest from memory, older ones from its files. */
+/** Reads batches of the log for watchers: recent batches from memory, and older ones from the log's files. */
 import { ShiplogError } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
 import type { Batch } from '../../protocol/operation.ts';
@@ -6,17 +6,17 @@ import { formatPosition } from '../../protocol/position.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 
 const RECENT_BYTES_MAX = 8 * MIB;
-/** What a small batch keeps in memory beside its payload, about. */
+/** A cached batch takes about this much memory in addition to its payload. */
 const BATCH_EXTRA_BYTES = 1024;
-/** One read of the files ends here, and the next watcher has its turn. */
+/** A read of the log's files stops after this many bytes, so that the next watcher gets its turn. */
 const READ_BYTES_MAX = MIB;
 
-/** Looks at one batch, and returns false when it wants no more. */
+/** Processes one batch, and returns false to stop the read. */
 export type BatchVisitor = (batch: Batch) => boolean;
 
 export class BatchReader {
   readonly #wal: Wal;
-  /** Without a gap, up to the last one that is visible. */
+  /** These batches are consecutive, and end with the last visible batch. */
   readonly #recent: Batch[] = [];
   #recentBytes = 0;
   #lastTurn: Promise<unknown> = Promise.resolve();
@@ -36,9 +36,9 @@ export class BatchReader {
   }
 
   /**
-   * Visits batches from the one that holds the operation after `afterLsn`, which has to be visible. It visits
-   * at least that one.
-   * @returns a promise if it has to read files. That rejects with ShiplogError `position-compacted` or
+   * Visits at least one batch, starting with the batch that holds the operation after `afterLsn`. That
+   * operation must be visible.
+   * @returns a promise only if files have to be read. It may reject with ShiplogError `position-compacted` or
    * `log-damaged`.
    */
   read(afterLsn: number, visit: BatchVisitor): Promise<void> | undefined {
@@ -52,8 +52,8 @@ export class BatchReader {
   }
 
   /**
-   * Reads of the disk run one at a time: thousands of watchers may come back at once, and each read takes a
-   * megabyte.
+   * Runs disk reads one at a time. Thousands of watchers may reconnect at once, and each read takes a
+   * megabyte of memory.
    */
   inTurn<Result>(read: () => Promise<Result>): Promise<Result> {
     const reading = this.#lastTurn.then(read);
@@ -64,7 +64,10 @@ export class BatchReader {
     return reading;
   }
 
-  /** @throws ShiplogError `position-compacted` where the log lacks what follows `afterLsn`. */
+  /**
+   * Checks that the log still has the operations after `afterLsn`.
+   * @throws ShiplogError `position-compacted` if retention has removed them.
+   */
   refuseCompacted(afterLsn: number): void {
     const { start, history } = this.#wal;
     if (afterLsn >= start.lsn) return;

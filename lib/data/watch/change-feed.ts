@@ -1,9 +1,9 @@
 /**
- * One pass over new operations for all watchers of a node. It hands nothing out: it tells each watcher
- * concerned that the log has something for it, and the watcher reads that when its client has room.
+ * Scans new operations once for all watchers of a node. The feed delivers no events. It only notifies each
+ * matching watcher of an LSN, and the watcher reads the log when its client can take more.
  *
- *   committer ─▶ batch-reader ─▶ change-feed ── "LSN 42 is for you" ─▶ watcher ─▶ GET /watch
- *                     └────────────────── the operations ─────────────────▲
+ *   committer ─▶ batch-reader ─▶ change-feed ── "LSN 42 matches" ─▶ watcher ─▶ GET /watch
+ *                     └────────────────── the operations ──────────────▲
  */
 import { LIMITS } from '../../base/limits.ts';
 import type { Batch } from '../../protocol/operation.ts';
@@ -15,7 +15,10 @@ import { type KeySelection, SelectionIndex } from './key-selection.ts';
 
 export interface FeedMember {
   readonly selection: KeySelection;
-  /** The operation at `lsn` is on a selected key. All of one batch are told in the same turn. */
+  /**
+   * Reports that the operation at `lsn` changes a selected key. All matches of a batch are reported in one
+   * turn of the event loop.
+   */
   noteMatch(lsn: number): void;
   fail(error: Error): void;
 }
@@ -23,7 +26,10 @@ export interface FeedMember {
 export interface ChangeFeedOptions {
   readonly batches: BatchReader;
   readonly clock: Clock;
-  /** The end of the last batch that watchers may see. Throws when they may see nothing any more. */
+  /**
+   * Returns the last LSN of the last batch that watchers may see. Throws if the node can no longer serve
+   * watchers.
+   */
   readonly shownLsn: () => number;
 }
 
@@ -42,7 +48,10 @@ export class ChangeFeed {
     this.#notifier = new Notifier(clock);
   }
 
-  /** The pass has come so far. A member that is added now hears of all matches after it. */
+  /**
+   * The feed has scanned the log through this LSN. A member that is added now is notified of all later
+   * matches.
+   */
   get lsn(): number {
     return this.#lsn;
   }
@@ -59,7 +68,7 @@ export class ChangeFeed {
     if (this.#members.size === 0) this.wake();
   }
 
-  /** `shownLsn` may say something else by now. */
+  /** Wakes the scan, because the result of `shownLsn` may have changed. */
   wake(): void {
     this.#notifier.ring();
   }
@@ -79,14 +88,14 @@ export class ChangeFeed {
     this.#isRunning = false;
   }
 
-  /** @returns how far the pass has come. */
+  /** Notifies the members that match an operation of the batch, and returns the batch's last LSN. */
   #pass({ payload, firstLsn, lastLsn }: Batch): number {
     const operation = new OperationCursor(payload);
     let lsn = firstLsn;
-    const tell = (member: FeedMember): void => member.noteMatch(lsn);
+    const notify = (member: FeedMember): void => member.noteMatch(lsn);
     for (; operation.next(); lsn += 1) {
       if (operation.isData) {
-        this.#index.forEachOf(payload.toString('utf8', operation.keyStart, operation.valueStart), tell);
+        this.#index.forEachOf(payload.toString('utf8', operation.keyStart, operation.valueStart), notify);
       }
     }
     this.#lsn = lastLsn;

@@ -1,12 +1,12 @@
-/** Which keys a watcher wants, and which watchers want a key. */
+/** Describes the keys that a watcher selects, and finds the watchers of a key. */
 import type { KeyRange } from '../../protocol/key-range.ts';
 
 export class KeySelection {
-  /** No key is covered by two of these prefixes and keys. */
+  /** The prefixes and keys don't overlap, so a key matches at most one of them. */
   readonly prefixes: readonly string[];
   readonly keys: readonly string[];
 
-  /** Without any prefix or key, it selects all keys. */
+  /** If `wanted` has no prefix and no key, the selection covers all keys. */
   constructor(wanted: Pick<KeySelection, 'prefixes' | 'keys'>) {
     const prefixes = wanted.prefixes.length + wanted.keys.length === 0 ? [''] : [...new Set(wanted.prefixes)];
     this.prefixes = prefixes.filter(
@@ -27,12 +27,12 @@ export class KeySelection {
   }
 }
 
-/** Stands for the length of whole keys. */
+/** The index files exact keys under this length, so that slicing a key to it keeps the whole key. */
 const WHOLE = Number.POSITIVE_INFINITY;
 
 /**
- * Finds the members that have selected a key with one look-up for each length of prefix, however many members
- * there are.
+ * Finds the members that have selected a key. It takes one lookup for each distinct prefix length, however
+ * many members there are.
  */
 export class SelectionIndex<Member> {
   readonly #byLength = new Map<number, Map<string, Set<Member>>>();
@@ -44,7 +44,7 @@ export class SelectionIndex<Member> {
     }
   }
 
-  /** @param selection the one that `member` was added with. */
+  /** Removes a member. `selection` must be the selection that the member was added with. */
   delete(member: Member, selection: KeySelection): void {
     for (const [length, text] of entriesOf(selection)) {
       const byText = this.#byLength.get(length)!;

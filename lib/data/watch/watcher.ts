@@ -1,10 +1,10 @@
 /**
- * One client's place in the log. It has no queue: two LSNs say which part of the log it still has to read, so
- * a client that reads nothing costs no more than one that keeps up.
+ * Tracks one client's position in the log. A watcher has no queue: two LSNs delimit what it still has to
+ * read, so a stalled client costs no more than a client that keeps up.
  *
- * With `initial` it first lists the rows that were written up to one LSN, page by page, and then reads the
- * log from there. A row that changes meanwhile may be missing from its page, and comes from the log. So it
- * names no position until it has read the log as far as the last page.
+ * With `initial`, the watcher first lists the rows written up to one LSN, page by page, and then reads the
+ * log from that LSN. A row that changes meanwhile may be missing from its page, and arrives from the log
+ * instead. So the watcher reports no position until it has read the log up to the LSN of the last page.
  */
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import type { KeyRange, PageRange } from '../../protocol/key-range.ts';
@@ -18,21 +18,21 @@ import type { KeyPage } from '../../storage/table/store.ts';
 import type { ChangeFeed, FeedMember } from './change-feed.ts';
 import type { KeySelection } from './key-selection.ts';
 
-/** A change of a key, or a position alone. */
+/** An event reports either a change of a key, or only a position. */
 export interface WatchEvent {
   readonly key?: string;
-  /** From the log it comes as UTF-8, which all watchers share. */
+  /** A value from the log is a UTF-8 buffer, which all watchers share. */
   readonly value?: string | Buffer | undefined;
   readonly expiresAtMs?: number | null | undefined;
   readonly deleted?: 'request' | 'expired';
   /**
-   * A watcher that begins after it gets exactly the events that follow. Only the last event of a batch has
-   * one.
+   * A watch that resumes from this position gets exactly the events that follow. Only the last event of a
+   * batch has a position.
    */
   position?: Position | undefined;
 }
 
-/** Lists rows of the table, without those written after `throughLsn`. */
+/** Lists rows of the table, leaving out rows that were written after `throughLsn`. */
 export type ReadPage = (range: PageRange, throughLsn: number) => Promise<KeyPage>;
 
 export interface WatcherOptions {
@@ -42,11 +42,13 @@ export interface WatcherOptions {
   readonly selection: KeySelection;
   readonly hasValues: boolean;
   readonly afterLsn: number;
-  /** Where the rows come first. The table has to hold all up to `afterLsn`. */
+  /**
+   * If given, the watcher lists the current rows first. SQLite must have applied the log through `afterLsn`.
+   */
   readonly readPage: ReadPage | undefined;
 }
 
-/** One call of `next` brings about so much, or one value. */
+/** One call of `next` returns about this many bytes at most, unless a single value is larger. */
 export const PIECE_BYTES = 256 * KIB;
 const PAGE_POLL_MS = 5;
 
@@ -55,14 +57,17 @@ export class Watcher implements FeedMember {
   readonly #options: WatcherOptions;
   readonly #notifier: Notifier;
   /**
-   * Every match that the feed has passed and the client lacks is after the first of these, and at most at the
-   * second.
+   * All matches that the feed has scanned and the client has not received lie after `#afterLsn`, through
+   * `#dueLsn`.
    */
   #afterLsn: number;
   #dueLsn: number;
-  /** Rows that are still to be listed. */
+  /** The initial listing has not finished these ranges yet. */
   readonly #ranges: (KeyRange & { after?: string })[];
-  /** The first position that the client hears is this one or a later one; undefined once it has heard it. */
+  /**
+   * The first position sent to the client must be at least this LSN. The field is undefined once that
+   * position is sent.
+   */
   #firstLsn: number | undefined;
   #failure: Error | undefined;
 
@@ -78,9 +83,9 @@ export class Watcher implements FeedMember {
   }
 
   /**
-   * The next events, at least one. If no selected key changes for `timeoutMs`, that is a position alone.
-   * Calls must not overlap.
-   * @throws what `fail` was called with; ShiplogError `position-compacted`, `log-damaged`, `store-failed`.
+   * Returns the next events, at least one. If no selected key changes within `timeoutMs`, it returns an event
+   * with only a position. Calls must not overlap.
+   * @throws the error given to `fail`; ShiplogError `position-compacted`, `log-damaged` or `store-failed`.
    */
   async next(timeoutMs: number): Promise<readonly WatchEvent[]> {
     const { feed, clock } = this.#options;
@@ -89,9 +94,10 @@ export class Watcher implements FeedMember {
       const events: WatchEvent[] = [];
       if (this.#ranges.length > 0) {
         await feed.batches.inTurn(() => this.#list(events));
-        // The table may be ahead of what watchers may see.
-        while (feed.lsn < this.#firstLsn! && this.#failure === undefined)
+        // The page may have rows that watchers may not see yet, so hold it until the feed has caught up.
+        while (feed.lsn < this.#firstLsn! && this.#failure === undefined) {
           await this.#notifier.next(PAGE_POLL_MS);
+        }
         if (feed.lsn < this.#firstLsn!) continue;
       } else if (this.#firstLsn !== undefined) {
         if (this.#afterLsn < this.#firstLsn) await this.#read(events, this.#firstLsn);
@@ -116,7 +122,7 @@ export class Watcher implements FeedMember {
     this.#notifier.ring();
   }
 
-  /** Ends it: `next` throws `error` from now on. */
+  /** Ends the watch. From now on, `next` throws `error`. */
   fail(error: Error): void {
     this.#failure ??= error;
     this.#options.feed.delete(this);
@@ -137,7 +143,7 @@ export class Watcher implements FeedMember {
     this.#firstLsn = lsn;
   }
 
-  /** @param throughLsn no later operation of its batch is a match. */
+  /** Reads matches from the log into `events`. No match may follow `throughLsn` within its batch. */
   #read(events: WatchEvent[], throughLsn: number): Promise<void> | undefined {
     const piece = { events, bytes: 0 };
     return this.#options.feed.batches.read(
@@ -147,8 +153,8 @@ export class Watcher implements FeedMember {
   }
 
   /**
-   * @returns false where the piece is full: then it stops before a match, so that the last one of the batch
-   * gets the position.
+   * Adds the matches of a batch to the piece, and returns false if the piece is full. It stops only before a
+   * match, so that the batch's last match still gets the position.
    */
   #take(
     { payload, firstLsn, lastLsn }: Batch,

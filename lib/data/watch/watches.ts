@@ -1,4 +1,4 @@
-/** Where a watcher begins, and how much of the log watchers may see on this node. */
+/** Opens watches: decides where each one starts, and how much of the log watchers may see on this node. */
 import type { Broadcast } from '../../base/async/broadcast.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
@@ -72,7 +72,8 @@ export class Watches implements NodeWatches {
       await this.#reads.waitFor(position, LIMITS.positionWaitMs, signal);
     } catch (error) {
       if (!isShiplogError(error, 'position-lost')) throw error;
-      // Of an epoch that this history never had, the position does not tell where it began.
+      // The fork is the last LSN that this history has of the position's epoch. It is unknown if the history
+      // lacks that epoch.
       const epoch = engine.history.epochs.find(
         ({ number, id }) => number === position.epochNumber && id.startsWith(position.epochTag),
       );
@@ -100,8 +101,8 @@ export class Watches implements NodeWatches {
   }
 
   /**
-   * In step, watchers see a write when reads do: once all nodes in step show it. Then the death of the
-   * primary takes no event back.
+   * Returns the highest LSN that watchers may see. On a node in step they see a write only once all nodes in
+   * step show it, as reads do. A failure of the primary then can't undo an event.
    */
   #shownLsn(engine: Engine): number {
     const host = this.#host;

@@ -1,4 +1,4 @@
-/** `POST /batch`: writes many keys together or not at all. */
+/** `POST /batch` writes many keys atomically. */
 import { ShiplogError, unreachable } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { ByteRange, EncodedPuts } from '../../protocol/operation-codec.ts';
@@ -37,7 +37,7 @@ export function batch(request: DataRequest, calls: CallContext): void {
 }
 
 /**
- * Judges all but the body.
+ * Validates everything but the body; the getters of the head throw on invalid input.
  * @throws ShiplogError
  */
 export function admitBatch({ head }: DataRequest): void {
@@ -84,16 +84,18 @@ function answerTo(
 }
 
 const WRITTEN = Buffer.from('{"outcome":"written","position":');
-/** Of an outcome beside its position and its count, and of the document beside its outcomes. */
+/**
+ * This bounds the JSON of one result without its position and count, and also the JSON around the results.
+ */
 const FIXED_BYTES_MAX = 52;
 
-/** As JSON: no position needs an escape, nor does a number. */
+/** Writes the result as JSON by hand, which is safe because positions and numbers need no escaping. */
 function documentOf({
   position,
   ack,
   results,
 }: Extract<BatchResult, { readonly outcome: 'written' }>): ByteRange {
-  // No position is longer than the last one.
+  // The batch's position is its last one, so no position in the results is longer.
   const bytesEach = FIXED_BYTES_MAX + (position === null ? 0 : formatPosition(position).length);
   const json = new ByteWriter(
     Buffer.allocUnsafe(
@@ -119,7 +121,7 @@ function documentOf({
           : `,"value":"${result.count}"},`,
     );
   }
-  // In place of the last comma.
+  // The closing bracket overwrites the last comma.
   json.end -= 1;
   json.addAscii(']}\n');
   return json;
@@ -154,7 +156,10 @@ function conditionFailed(
 const SHAPE: DocumentShape = { depthMax: 3, entriesMax: ENTRIES_PER_ITEM * LIMITS.batchOperationsMax };
 const EXAMPLE = '{"operations":[{"set":"key","value":"text"},{"del":"key"}]}';
 
-/** @throws ShiplogError saying which operation is wrong, and how. */
+/**
+ * Parses the body of a batch.
+ * @throws ShiplogError that says which operation is invalid, and why.
+ */
 function batchIn(body: ByteRange): readonly BatchWrite[] {
   return checkEach(
     listOf(body, SHAPE, 'operations', LIMITS.batchOperationsMax, EXAMPLE),
@@ -164,7 +169,7 @@ function batchIn(body: ByteRange): readonly BatchWrite[] {
 }
 
 const CONDITION_FIELDS = ['ifMatch', 'ifAbsent'];
-/** By the field that names the key. */
+/** Each kind of operation is listed under the name of the JSON field that holds its key. */
 const KINDS = {
   set: {
     fields: ['set', 'value', ...EXPIRY_FIELDS, ...CONDITION_FIELDS],
@@ -229,7 +234,7 @@ function textIn(value: unknown, where: string): string | undefined {
   return value;
 }
 
-/** Numbers that programs would round come as text. */
+/** Parses an integer. A number beyond 2^53 must come as a string, because JSON parsers would round it. */
 function countOf(value: unknown, where: string): bigint {
   if (typeof value === 'number' && !Number.isSafeInteger(value)) {
     throw new ShiplogError(

@@ -1,10 +1,13 @@
 /**
- * What data calls mean. A request comes in as plain data, an answer goes out: nothing here knows of Koa or of
- * sockets.
+ * Executes data calls. A request comes in as plain data and a response goes out; this folder knows neither
+ * Koa nor sockets.
  *
- *   node:http ─▶ Koa ─▶ routes/data ─┐                  ┌─▶ get, mget, keys ─▶ node
- *                                    ├─▶ DataCalls ─────┤
- *   socket ─▶ fast-connection ───────┘                  └─▶ set, touch, del, incr, batch ─▶ write ─▶ node, or on to the primary
+ *   node:http ─▶ Koa ─▶ routes/data ─┐               ┌─▶ get, mget, keys ─▶ node.reads
+ *                                    ├─▶ DataCalls ──┤
+ *   socket ─▶ fast-connection ───────┘               └─▶ set, touch, del, incr, batch ─▶ write-call
+ *
+ * write-call continues with `node.writes.execute` on the primary, and with `node.routing.forward` on a
+ * replica.
  */
 import { BodyBudget } from '../../base/body-budget.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -82,7 +85,7 @@ export interface DataCallsOptions {
   readonly logger: Logger;
   readonly requestBodies: BodyBudget;
   readonly metrics?: Pick<Metrics, 'callSeconds'>;
-  /** Memory for answers of 64 KiB and more that are on their way. Default: a new one of 256 MiB. */
+  /** Bounds the memory of unsent responses of 64 KiB or more. The default is a new budget of 256 MiB. */
   readonly largeAnswers?: BodyBudget;
 }
 
@@ -94,7 +97,7 @@ export class DataCalls implements CallContext {
   readonly #seconds: ReadonlyMap<DataCall, BulkHistogram | undefined>;
   readonly #writeBodies: BodyBudget;
   readonly #readBodies = new BodyBudget(LIMITS.readRequestBodiesBytesMax);
-  /** Requests that `executeAll` has answered so far; undefined outside of it. */
+  /** This counts the requests that `executeAll` has completed so far. It is undefined outside that method. */
   #answeredTogether: number | undefined;
 
   constructor(options: DataCallsOptions) {
@@ -108,17 +111,17 @@ export class DataCalls implements CallContext {
     this.#writeBodies = options.requestBodies;
   }
 
-  /** Whoever brings a request counts its body there until the answer. */
+  /** Returns the budget against which the caller must count a request's body until the response. */
   budgetOf({ bodies }: DataCall): BodyBudget {
     return bodies === 'of reads' ? this.#readBodies : this.#writeBodies;
   }
 
-  /** Whether it would be queued if it began now. */
+  /** Returns whether the request could be pipelined (`DataRequest.isQueued`) if it began now. */
   mayQueue(request: DataRequest): boolean {
     return this.takesBody(request) && request.call.mayQueue?.(request.head) === true;
   }
 
-  /** False where this node may refuse a request before its body is there. */
+  /** Returns false if this node may refuse the request before its body has arrived. */
   takesBody(request: DataRequest): boolean {
     try {
       request.call.admit?.(request);
@@ -128,7 +131,9 @@ export class DataCalls implements CallContext {
     return request.call.bodies !== 'of writes' || routeAtOnce(this.node)?.kind === 'local';
   }
 
-  /** Whatever happens, the requester hears of it once: at once, or later. */
+  /**
+   * Executes a request. The requester's `onAnswer` is called exactly once, now or later, even on an error.
+   */
   execute(request: DataRequest, beganMs = this.clock.monotonicMs()): void {
     request.beganMs = beganMs;
     let answering;
@@ -146,8 +151,8 @@ export class DataCalls implements CallContext {
   }
 
   /**
-   * Carries out a group of requests of one call. The metrics record the duration of the group for each
-   * request that did not have to wait.
+   * Executes a group of requests of the same call. For each request that did not have to wait, the metrics
+   * record the duration of the whole group.
    */
   executeAll(requests: readonly DataRequest[]): void {
     const beganMs = this.clock.monotonicMs();

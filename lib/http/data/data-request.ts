@@ -10,17 +10,18 @@ import type { Client } from '../request/client.ts';
 import { decodeKey } from '../request/key.ts';
 import type { RequestHead } from '../request/request-head.ts';
 
-/** The way by which a data request came, and its answer goes. */
+/** The connection on which a data request arrived, and on which its response leaves. */
 export interface Requester extends Client {
   /**
-   * Where bodies don't come with their heads.
-   * @throws ShiplogError `length-required`, `overloaded`, `body-timeout` or what `tooLarge` says;
+   * Reads the body. This is absent if the body arrived together with the head.
+   * @throws ShiplogError `length-required`, `overloaded`, `body-timeout` or the result of `tooLarge`;
    * ClientGoneError.
    */
   readonly readBody?: (bounds: BodyBounds) => Promise<ByteRange>;
   /**
-   * Called once.
-   * @param answer undefined where the client has left; its body is valid until this returns.
+   * Receives the response, exactly once for each request.
+   * @param answer is undefined if the client has disconnected. Its body is valid only until this method
+   * returns.
    */
   onAnswer(request: DataRequest, answer: DataAnswer | undefined): void;
 }
@@ -70,29 +71,35 @@ export interface CallContext {
   fail(request: DataRequest, error: unknown): void;
 }
 
-/** Any request that may have to wait. */
+/** A request that may have to wait, for example for a position or for a new primary. */
 export interface WaitingRequest extends StampedRequest {
   readonly head: RequestHead;
   readonly requester: Client;
 }
 
-/** A data request that has been let in, whichever way it came. */
+/**
+ * A data request that has passed the access checks. It may come from the fast path, from Koa or from a
+ * replica.
+ */
 export class DataRequest implements WaitingRequest {
   readonly call: DataCall;
   readonly head: RequestHead;
   readonly requester: Requester;
-  /** Where the next request begins; beyond the bytes where the body is not all there yet. */
+  /** The next request begins at this offset, which lies beyond the buffer if the body is still incomplete. */
   readonly end: number;
-  /** Of a body that came with the head. */
+  /** This is the size of a body that arrived together with the head. */
   readonly bodyBytes: number;
-  /** It stands beside the head, which many requests share. */
+  /** The idempotency key is kept here because many requests share one `head` object. */
   idempotencyKey: string | undefined;
-  /** Others like it may begin before it is answered, and happen behind it all the same. */
+  /**
+   * If true, later plain sets of the connection may start before this one has its response. They commit after
+   * it.
+   */
   isQueued = false;
   isVerified = false;
   earlierDoubt: StepDoubt | undefined;
   beganMs = 0;
-  /** While it waits for the answers before it. */
+  /** A finished response waits here until the connection has sent all earlier responses. */
   answer: DataAnswer | undefined;
   #bytes: Buffer;
   #isKept = false;
@@ -101,9 +108,7 @@ export class DataRequest implements WaitingRequest {
   #bodyStart: number;
   #key: ByteRange | undefined;
 
-  /**
-   * The places are those in `bytes`. The key is still percent-encoded, and empty where the route takes none.
-   */
+  /** All offsets refer to `bytes`. The key is still percent-encoded, and is empty if the route takes none. */
   constructor(
     call: DataCall,
     head: RequestHead,
@@ -131,19 +136,19 @@ export class DataRequest implements WaitingRequest {
   }
 
   /**
-   * As UTF-8.
+   * Returns the decoded key as UTF-8.
    * @throws ShiplogError `bad-key`.
    */
   get key(): ByteRange {
     return (this.#key ??= decodeKey({ bytes: this.#bytes, start: this.#keyStart, end: this.#keyEnd }));
   }
 
-  /** Path and query, still encoded: fit to be sent on. */
+  /** Returns the path and the query, still percent-encoded, so that they can be forwarded. */
   get target(): string {
     return this.head.route + this.#bytes.toString('latin1', this.#keyStart, this.#keyEnd) + this.head.search;
   }
 
-  /** A promise only where the requester has to read it. */
+  /** Returns the body, as a promise only if the requester still has to read it. */
   body(bounds: BodyBounds): ByteRange | Promise<ByteRange> {
     return (
       this.requester.readBody?.(bounds) ?? {
@@ -154,15 +159,18 @@ export class DataRequest implements WaitingRequest {
     );
   }
 
-  /** To be called before anything is waited for: the next request may come into the same bytes. */
+  /**
+   * Copies key and body out of the connection's buffer. Call this before any wait, because the next request
+   * may overwrite that buffer.
+   */
   keep(): void {
     if (!this.#isKept) this.moveTo(Buffer.allocUnsafe(this.#keyEnd - this.#keyStart + this.bodyBytes), 0);
     this.#isKept = true;
   }
 
   /**
-   * Copies key and body to `memory`, and reads them from there.
-   * @returns where the copy ends.
+   * Copies key and body to `memory` at offset `at`, and uses that copy from now on.
+   * @returns the offset after the copy.
    */
   moveTo(memory: Buffer, at: number): number {
     const keyEnd = at + this.#keyEnd - this.#keyStart;

@@ -1,4 +1,4 @@
-/** `DELETE /del/KEY` */
+/** `DELETE /del/KEY` deletes a key. */
 import { textOf } from '../../protocol/operation-codec.ts';
 import type { CallContext, DataRequest } from './data-request.ts';
 import { singleWrite } from './one-key.ts';

@@ -1,4 +1,6 @@
-/** What of a client's write goes on to the primary, and what of the primary's answer comes back. */
+/**
+ * Converts a client's request into a forwarded write, and the primary's response into the client's response.
+ */
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
 import type { ForwardedResponse, ForwardedWrite } from '../../cluster/forwarding/forwarded-write.ts';
@@ -17,9 +19,9 @@ import { rangeOf } from '../answer/json-value.ts';
 import { IDEMPOTENCY_HEADER } from '../request/idempotency-key.ts';
 import type { DataRequest } from './data-request.ts';
 
-/** Marks a request as passed on once already; its value is the id of the node that did it. */
+/** This header marks a request as forwarded. Its value is the id of the forwarding node. */
 export const FORWARDED_HEADER = 'shiplog-forwarded';
-/** The cluster of the node that passed it on. Nodes up to 0.4.0 don't say. */
+/** This header names the cluster of the forwarding node. Nodes up to 0.4.0 don't send it. */
 export const CLUSTER_HEADER = 'shiplog-cluster';
 
 export function forwardedWriteOf(
@@ -34,14 +36,14 @@ export function forwardedWriteOf(
 }
 
 /**
- * The primary's answer, without what belongs to one connection.
- * @param visible for an answer that names no position.
+ * Converts the primary's response for the client, without hop-by-hop headers.
+ * @param visible is the position to report if the primary's response names none.
  */
 export function relayedAnswer({ status, headers, body }: ForwardedResponse, visible: Position): DataAnswer {
   const position = parsePosition(headers['shiplog-position'] ?? '');
   const ack = headers['shiplog-ack'] ?? '';
-  // Nearly all are as this node would say it of its own. Another node may say anything: what it reached is
-  // remembered, so it is bounded.
+  // Most responses are a plain OK, which this node can build from a cached template. Templates are cached by
+  // ack level, so the pattern bounds the levels that a peer can make this node store.
   if (
     status === 200 &&
     position !== undefined &&
@@ -65,7 +67,7 @@ export function relayedAnswer({ status, headers, body }: ForwardedResponse, visi
   return { status, headers: { ...relayed, 'Content-Length': String(bytes.length) }, body: rangeOf(bytes) };
 }
 
-/** Headers of one connection rather than of the answer, and those that are written anew. */
+/** These headers are not relayed: they are hop-by-hop, or this node sets them itself. */
 const NOT_RELAYED: ReadonlySet<string> = new Set([
   'connection',
   'content-length',

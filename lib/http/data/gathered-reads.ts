@@ -1,6 +1,6 @@
 /**
- * Holds `GET /get/KEY` requests until the turn of the event loop ends: their rows are found faster together
- * (`RowCache.prefetch`).
+ * Holds `GET /get/KEY` requests until the end of the event loop's turn, because the row cache finds many rows
+ * faster together (`RowCache.prefetch`).
  */
 import { LIMITS } from '../../base/limits.ts';
 import type { DataCalls } from './data-calls.ts';
@@ -11,7 +11,7 @@ const READS_MAX = 64;
 export class GatheredReads {
   readonly #calls: DataCalls;
   readonly #requests: DataRequest[] = [];
-  /** Their keys, one behind another. */
+  /** This buffer holds the keys of the waiting requests, back to back. */
   readonly #keys = Buffer.allocUnsafeSlow(2 * LIMITS.requestHeadBytesMax);
   readonly #keyEnds = new Uint32Array(1 + READS_MAX);
 
@@ -19,7 +19,7 @@ export class GatheredReads {
     this.#calls = calls;
   }
 
-  /** Copies the key, so the caller may use the request's bytes again. */
+  /** Adds a request and copies its key, so the caller may reuse the request's buffer. */
   add(request: DataRequest): void {
     const count = this.#requests.push(request);
     this.#keyEnds[count] = request.moveTo(this.#keys, this.#keyEnds[count - 1]!);

@@ -1,4 +1,4 @@
-/** `GET /get/KEY`: a value, as text or as JSON. */
+/** `GET /get/KEY` returns a value, as text or as JSON. */
 import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
 import type { Position } from '../../protocol/position.ts';
 import type { Reads } from '../../data/read-api.ts';
@@ -36,8 +36,9 @@ export function get(request: DataRequest, calls: CallContext): Answering {
 }
 
 /**
- * Not from the rows in memory: until a promised answer leaves, one of them may become another.
- * @param hasTurn what takes long to answer has waited for others.
+ * Reads the key after a wait. It bypasses the cached bytes, which may be overwritten before an asynchronous
+ * response leaves.
+ * @param hasTurn is true if the request has already waited for its turn to build a large response.
  */
 async function readAfter(
   waiting: Promise<void>,
@@ -50,14 +51,17 @@ async function readAfter(
   return whenEverywhere(calls.node.reads.read(textOf(request.key)), request, calls, hasTurn);
 }
 
-/** Whoever comes later may find another row here, and what it finds is to be shown by all nodes, too. */
+/**
+ * Responds once all nodes in step show the row, so that a later read on another node can't return an older
+ * value.
+ */
 function whenEverywhere(
   row: Row | undefined,
   request: DataRequest,
   calls: CallContext,
   hasTurn: boolean,
 ): Answering {
-  // The position is taken with the row: a client that watches from a later one would miss a change.
+  // Take the position together with the row. A client that watched from a later position would miss a change.
   const visible = calls.node.reads.visiblePosition();
   const waiting = untilEverywhere(request, calls.node, row?.position.lsn, request.key);
   if (waiting === undefined) return answerWith(row, visible, request, calls, hasTurn);
@@ -109,7 +113,8 @@ interface Row {
 }
 
 /**
- * A row that was read lately costs no string. Null where there is none, undefined where it has to be read.
+ * Looks a key up in the row cache, without creating a string. Returns null if the key is known to be missing,
+ * and undefined on a cache miss.
  */
 function cachedRow(reads: Reads, key: ByteRange): Row | null | undefined {
   const hot = reads.hotReads();
@@ -125,7 +130,9 @@ function cachedRow(reads: Reads, key: ByteRange): Row | null | undefined {
   };
 }
 
-/** The length of costly JSON is known only when it is made. */
+/**
+ * Drops `Content-Length` from a HEAD response, because the length of large JSON is known only by building it.
+ */
 function unmeasured({ status, headers, body }: DataAnswer): DataAnswer {
   const { 'Content-Length': _length, ...others } = headers;
   return { status, headers: others, body };

@@ -1,4 +1,4 @@
-/** `POST /incr/KEY`: adds to a number, and answers the result. */
+/** `POST /incr/KEY` adds to a number, and responds with the new value. */
 import { textOf } from '../../protocol/operation-codec.ts';
 import type { CallContext, DataRequest } from './data-request.ts';
 import { admitWrite, singleWrite, emptyBodyBounds, refuseBody } from './one-key.ts';
@@ -14,7 +14,7 @@ export function incr(request: DataRequest, calls: CallContext): void {
   );
 }
 
-/** As `admitWrite`. */
+/** Validates an increment before it begins, and throws a ShiplogError if it is invalid. */
 export function admitIncrement(request: DataRequest): void {
   admitWrite(request);
   void request.head.counting;

@@ -1,6 +1,5 @@
 /**
- * `GET /keys`: which keys there are, a page at a time. The cursor is a key, so it works on any node and never
- * expires.
+ * `GET /keys` lists keys, a page at a time. The cursor is a key, so it works on any node and never expires.
  */
 import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -79,12 +78,15 @@ function documentOf({ entries }: KeyList, { delimiter }: KeyListRequest, next: s
 }
 
 function nextTarget(asked: Query, after: string): string {
-  // What was waited for is shown by then.
+  // The next page needs no `min` or `wait`, because this node shows that position already.
   const kept = [...asked].filter(([name]) => name !== 'after' && name !== 'min' && name !== 'wait');
   return `/keys?${[...kept, ['after', after] as const].map(([name, value]) => `${name}=${encodeKeepingSlashes(value)}`).join('&')}`;
 }
 
-/** @throws ShiplogError `bad-request`, `bad-key`. */
+/**
+ * Parses the query of a listing.
+ * @throws ShiplogError `bad-request`, `bad-key`.
+ */
 function pageOf(asked: Query, format: ValueFormat): KeyListRequest {
   if (asked.get('delimiter') === '') {
     throw new ShiplogError('bad-request', 'delimiter is empty, expected text like /');

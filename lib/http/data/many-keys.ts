@@ -1,10 +1,13 @@
-/** What the bodies of requests for many keys have in common. */
+/** Parses the JSON bodies of `/batch` and `/mget`. */
 import { ShiplogError } from '../../base/errors.ts';
 import { type DocumentShape, checkFields, kindOf, parseJsonObject } from '../../protocol/json-document.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import type { BodyBounds } from '../request/body-bounds.ts';
 
-/** More than there can be: up to here a list that is too long is told so. */
+/**
+ * The parser allows this many JSON entries per list item. That is generous, so that a list that is somewhat
+ * too long gets the more helpful error `batch-too-large`.
+ */
 export const ENTRIES_PER_ITEM = 16;
 
 export function boundsOf(bytesMax: number): BodyBounds {
@@ -19,8 +22,8 @@ export function boundsOf(bytesMax: number): BodyBounds {
 }
 
 /**
- * Reads the list that is the only field of a body.
- * @throws ShiplogError `bad-request`, `batch-too-large`, or as `parseJsonObject`.
+ * Returns the list that is the only field of a JSON body.
+ * @throws ShiplogError `bad-request`, `batch-too-large`, or the errors of `parseJsonObject`.
  */
 export function listOf(
   { bytes, start, end }: ByteRange,
@@ -46,8 +49,9 @@ export function listOf(
 }
 
 /**
- * Only a message needs the place of an item, and its text would cost more than the checks.
- * @throws as `check`.
+ * Validates each item. Building an item's path for error messages costs more than the check, so the list is
+ * checked again with paths only after a failure.
+ * @throws the error of `check`.
  */
 export function checkEach<Item>(
   list: readonly unknown[],

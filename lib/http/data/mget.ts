@@ -1,4 +1,4 @@
-/** `POST /mget`: reads many keys at one position. */
+/** `POST /mget` reads many keys at one position. */
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
@@ -20,8 +20,8 @@ export async function mget(request: DataRequest, calls: CallContext): Promise<Da
 }
 
 /**
- * In one turn: the values and the position are of one state.
- * @param hasTurn what takes long to answer has waited for others.
+ * Reads the values and the position in one turn of the event loop, so that they belong to the same state.
+ * @param hasTurn is true if the request has already waited for its turn to build a large response.
  */
 function answerWith(
   keys: readonly string[],
@@ -52,7 +52,7 @@ function answerWith(
   return waiting.length === 0 ? answer() : Promise.all(waiting).then(answer);
 }
 
-/** The parts of an object each, since most are short: to build them all first takes half as long again. */
+/** Builds the JSON of one key by hand. For short values, serializing objects takes 50% longer. */
 function shownText(key: string, found: ReadResult | undefined): string {
   if (found === undefined) return `{"key":${JSON.stringify(key)},"value":null}`;
   const expires =
@@ -60,7 +60,10 @@ function shownText(key: string, found: ReadResult | undefined): string {
   return `{"key":${JSON.stringify(key)},"value":${JSON.stringify(found.value)}${expires},"position":"${formatPosition(found.position)}"}`;
 }
 
-/** @throws ShiplogError `answer-too-large` naming how many keys would fit. */
+/**
+ * Reads the keys within the size limit of a response.
+ * @throws ShiplogError `answer-too-large`, which says how many keys would fit.
+ */
 function readWithin(reads: Reads, keys: readonly string[]): readonly (ReadResult | undefined)[] {
   let bytes = 0;
   return reads.readAll(keys, (value, index) => {
@@ -84,7 +87,10 @@ const SHAPE: DocumentShape = { depthMax: 2, entriesMax: ENTRIES_PER_ITEM * LIMIT
 const BOUNDS = boundsOf(LIMITS.readBodyBytesMax);
 const EXAMPLE = '{"keys":["one","two"]}';
 
-/** @throws ShiplogError saying which key is wrong, and how. */
+/**
+ * Parses the body of the request.
+ * @throws ShiplogError that says which key is invalid, and why.
+ */
 function keysIn(body: ByteRange): readonly string[] {
   return checkEach(listOf(body, SHAPE, 'keys', LIMITS.readKeysMax, EXAMPLE), 'keys', checkKey);
 }

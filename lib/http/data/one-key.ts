@@ -1,4 +1,4 @@
-/** What the writes of one key have in common. */
+/** Validation and responses that set, del, incr and touch share. */
 import { ShiplogError, unreachable } from '../../base/errors.ts';
 import type { RequestedOperation } from '../../protocol/requested-operation.ts';
 import type { WriteResult } from '../../data/write-api.ts';
@@ -18,12 +18,13 @@ import type { DataRequest } from './data-request.ts';
 import type { ParsedWrite, WriteCall } from './write-call.ts';
 
 /**
- * Judges all but the body, in the order in which it is told.
+ * Validates everything but the body. The getters of the head throw on invalid input, so their order here
+ * decides which error the client gets.
  * @throws ShiplogError
  */
 export function admitWrite(request: DataRequest): void {
   const { head } = request;
-  // It was meant as a part of the key, and another key would be written.
+  // A bare question mark was probably meant as part of the key. Ignoring it would write a different key.
   if (head.search !== '' && head.query.size === 0) {
     throw new ShiplogError(
       'unknown-parameter',
@@ -42,8 +43,8 @@ export function admitWrite(request: DataRequest): void {
 }
 
 /**
- * Refuses a body that the head announces.
- * @param hint where its content belongs.
+ * Refuses a request whose `Content-Length` announces a body.
+ * @param hint tells the client where that content belongs.
  * @throws ShiplogError
  */
 export function refuseBody({ headers }: RequestHead, hint: string): void {
@@ -51,8 +52,9 @@ export function refuseBody({ headers }: RequestHead, hint: string): void {
 }
 
 /**
- * The bounds for a call that takes no body. A chunked body has to be read, because it may turn out empty.
- * @param hint as for `refuseBody`.
+ * Returns the bounds for a call that takes no body. A chunked body has to be read, because it may turn out to
+ * be empty.
+ * @param hint tells the client where the content of a body belongs.
  */
 export function emptyBodyBounds({ headers }: RequestHead, hint: string): BodyBounds | undefined {
   if (headers['transfer-encoding'] === undefined) return undefined;
@@ -90,7 +92,7 @@ function answerTo(result: WriteResult, operation: RequestedOperation, call: Writ
         ? writtenAnswer(result, isPut, visible)
         : countedAnswer(result, result.count, call.request.head.format, visible);
     case 'precondition-failed':
-      // Conditions count only where the request would succeed without them (RFC 9110, 13.2.1).
+      // A condition applies only if the request would succeed without it (RFC 9110, 13.2.1).
       if (result.current !== null || isPut) return preconditionFailed(result.current, 'text', visible);
       return problemAnswer(noSuchKey(operation.key), visible);
     case 'absent':

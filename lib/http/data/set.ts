@@ -1,4 +1,4 @@
-/** `POST /set/KEY`: stores the body. */
+/** `POST /set/KEY` stores the body as the key's value. */
 import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
 import type { RequestHead } from '../request/request-head.ts';
 import { VALUE_BOUNDS, valueBytesOf } from '../request/value.ts';
@@ -11,8 +11,8 @@ export function set(request: DataRequest, calls: CallContext): void {
 }
 
 /**
- * Asks for nothing but to be stored: nearly all do. Several of one connection may be under way, and happen in
- * their order.
+ * Returns whether a set has no condition, idempotency key, `ttl=keep` or `min`; most sets have none. A
+ * connection may have several plain sets in flight, and they are committed in order.
  */
 export function isPlainSet(head: RequestHead): boolean {
   return (
@@ -27,7 +27,7 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
   const { head, key } = call.request;
   const { expiry } = head;
   const value = valueBytesOf(head.bodyKind, body!);
-  // Of such a write no string is made.
+  // A plain set goes to the log as bytes, without being decoded into strings.
   if (expiry !== 'keep' && isPlainSet(head)) {
     return {
       kind: 'plain-set',

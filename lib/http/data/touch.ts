@@ -1,4 +1,4 @@
-/** `POST /touch/KEY`: gives a key another deadline. Its value is not sent again. */
+/** `POST /touch/KEY` changes a key's deadline, without the client sending the value again. */
 import { ShiplogError } from '../../base/errors.ts';
 import { textOf } from '../../protocol/operation-codec.ts';
 import type { CallContext, DataRequest } from './data-request.ts';
@@ -14,7 +14,7 @@ export function touch(request: DataRequest, calls: CallContext): void {
   );
 }
 
-/** As `admitWrite`. */
+/** Validates a touch before it begins, and throws a ShiplogError if it is invalid. */
 export function admitTouch(request: DataRequest): void {
   admitWrite(request);
   if (!request.head.query.has('ttl')) {

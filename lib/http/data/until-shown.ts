@@ -8,22 +8,22 @@ import type { WaitingRequest } from './data-request.ts';
 
 type ReadingNode = Pick<NodeApi, 'reads' | 'step'>;
 
-/** Whether reads here show the position by now. */
+/** Returns whether reads on this node show the position already. */
 export function isShown(node: ReadingNode, position: Position): boolean {
   const hot = node.reads.hotReads();
   return hot !== undefined && position.lsn <= hot.visibleLsn && hot.history.contains(position);
 }
 
-/** Whether nothing has to be waited for before a read. */
+/** Returns whether the node meets the request's `min` and `read=step` without waiting. */
 export function isFresh(node: ReadingNode, { min, isSure }: Freshness): boolean {
   return (min === undefined || isShown(node, min)) && (!isSure || node.step.isSure);
 }
 
 /**
- * Resolves once the node shows what the request asks for: a position, or all that was answered. Whoever
- * leaves meanwhile waits no longer, and nothing comes of the request: a client that gave up has looked what
- * became of its write, and must not find it minutes later.
- * @throws ClientGoneError; ShiplogError as `NodeApi.waitFor`, `StepReadsApi.untilSure` and
+ * Resolves once the node shows the request's `min` position and, for `read=step`, all acknowledged writes. If
+ * the client disconnects meanwhile, the request is dropped: that client may have checked that its write did
+ * not happen, so the write must not happen minutes later.
+ * @throws ClientGoneError; ShiplogError from `Reads.waitFor`, `StepReadsApi.untilSure` and
  * `RequestHead.checkAccess`.
  */
 export async function untilShown(
@@ -32,7 +32,7 @@ export async function untilShown(
   freshness: Freshness,
 ): Promise<void> {
   if (!isFresh(node, freshness)) await waitUntilFresh(request, node, freshness);
-  // A read that begins out of step may be old, even if the node is back in step when the answer leaves.
+  // A read that begins out of step may be stale, even if the node is back in step when the response leaves.
   if (request.isRead) noteDoubt(request, node.step);
 }
 
@@ -42,23 +42,22 @@ async function waitUntilFresh(
   freshness: Freshness,
 ): Promise<void> {
   const { min, waitMs, isSure } = freshness;
-  const leaving = new AbortController();
-  const stay = requester.onGone(() => leaving.abort(new ClientGoneError()));
+  const disconnect = new AbortController();
+  const removeListener = requester.onGone(() => disconnect.abort(new ClientGoneError()));
   try {
-    if (min !== undefined) await node.reads.waitFor(min, waitMs, leaving.signal);
-    if (isSure) await node.step.untilSure(waitMs, leaving.signal);
+    if (min !== undefined) await node.reads.waitFor(min, waitMs, disconnect.signal);
+    if (isSure) await node.step.untilSure(waitMs, disconnect.signal);
   } finally {
-    stay();
+    removeListener();
   }
-  leaving.signal.throwIfAborted();
+  disconnect.signal.throwIfAborted();
   head.checkAccess(requester.access());
 }
 
 /**
- * Undefined where all nodes in step show what was read, else resolves once they do.
- * @param lsn undefined for a key that has no row
- * @throws ShiplogError `not-in-step` where the request wants to be sure, and this node has fallen out of step
- * meanwhile.
+ * Waits until all nodes in step show what was read. Returns undefined if they do already.
+ * @param lsn is the LSN of the row, or undefined if the key is missing.
+ * @throws ShiplogError `not-in-step` if the request has `read=step` and this node has fallen out of step.
  */
 export function untilEverywhere(
   request: WaitingRequest,
@@ -73,8 +72,8 @@ export function untilEverywhere(
 }
 
 /**
- * Call this once the data is read.
- * @throws ShiplogError `not-in-step` if `read=step` can't be honoured.
+ * Checks, after the data is read, that the node is still in step if the request has `read=step`.
+ * @throws ShiplogError `not-in-step` otherwise.
  */
 export function verifyStep(request: WaitingRequest, node: ReadingNode): void {
   if (!request.head.reading.isSure) return;

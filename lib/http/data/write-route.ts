@@ -1,6 +1,6 @@
 /**
- * Where a client's write is carried out: here, or at the primary, to which this node passes it on or sends
- * the client.
+ * Decides where an HTTP write goes: this node executes it, forwards it to the primary, or redirects the
+ * client.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import type { NodeApi } from '../../node/node-api.ts';
@@ -15,7 +15,10 @@ import { CLUSTER_HEADER, FORWARDED_HEADER } from './forwarded-write.ts';
 
 type RoutingNode = Pick<NodeApi, 'clusterId' | 'reads' | 'routing'>;
 
-/** Undefined where that can't be said at once: `routeOfWrite` then says what this one would have said. */
+/**
+ * Returns the route if it is known without waiting. Returns undefined if the caller has to wait or the write
+ * is refused; `routeOfWrite` then gives the route or the error.
+ */
 export function routeAtOnce(node: RoutingNode): WriteRoute | undefined {
   try {
     const route = node.routing.writeRoute();
@@ -28,7 +31,8 @@ export function routeAtOnce(node: RoutingNode): WriteRoute | undefined {
 }
 
 /**
- * While the primary is changing that takes a while; nothing comes of a write whose client has left by then.
+ * Returns the route, waiting if the primary is changing. The write is dropped if its client disconnects
+ * during the wait.
  * @throws ClientGoneError, ShiplogError.
  */
 export async function routeOfWrite(
@@ -37,7 +41,8 @@ export async function routeOfWrite(
 ): Promise<WriteRoute> {
   const known = routeAtOnce(node);
   const route = known ?? (await node.routing.writeRoute());
-  // A client that has only ended its side is answered. A replica that has given up has told its client so.
+  // A client may have only half-closed its connection, so a local write that did not wait goes ahead. A
+  // forwarded write does not: the replica has given up and has reported that to its client.
   if (requester.isGone && (known?.kind !== 'local' || head.headers[FORWARDED_HEADER] !== undefined)) {
     throw new ClientGoneError();
   }
@@ -46,13 +51,13 @@ export async function routeOfWrite(
 }
 
 /**
- * Of a write that a replica may have passed on.
+ * Checks that this node may execute a forwarded write. Other writes always pass.
  * @throws ShiplogError `other-cluster`, `not-primary`.
  */
 export function checkForwarded({ headers }: RequestHead, route: WriteRoute, node: RoutingNode): void {
   if (headers[FORWARDED_HEADER] === undefined) return;
-  // A primary that lost its disk may have founded a cluster of its own, where its replicas still send their
-  // clients' writes.
+  // A primary that lost its disk may have founded a new cluster, while its former replicas still forward
+  // writes to it.
   const clusterId = headers[CLUSTER_HEADER];
   if (clusterId !== undefined && clusterId !== node.clusterId) {
     throw new ShiplogError(
@@ -60,7 +65,8 @@ export function checkForwarded({ headers }: RequestHead, route: WriteRoute, node
       `this node belongs to cluster ${node.clusterId}, not to ${String(clusterId).slice(0, 100)}`,
     );
   }
-  // Two nodes that take each other for the primary would pass it to and fro for ever.
+  // A write is forwarded only once. Otherwise two nodes that each take the other for the primary would loop
+  // forever.
   if (route.kind !== 'local') {
     throw new ShiplogError(
       'not-primary',
@@ -69,7 +75,7 @@ export function checkForwarded({ headers }: RequestHead, route: WriteRoute, node
   }
 }
 
-/** Sends the client to the primary. */
+/** Returns the 307 response that redirects the client to the primary. */
 export function redirectTo(primaryUrl: string, target: string, node: RoutingNode): DataAnswer {
   const location = `${primaryUrl.replace(/\/$/, '')}${targetForRedirect(target)}`;
   return {

@@ -1,6 +1,4 @@
-/**
- * The console's page and its files. They are the same on all nodes and hold no data, so they need no token.
- */
+/** Serves the web console's files. They are the same on all nodes and hold no data, so they need no token. */
 import { extname } from 'node:path';
 import type { Router } from '@koa/router';
 

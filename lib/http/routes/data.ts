@@ -1,4 +1,4 @@
-/** Data calls that came through node:http: what they mean is in data/. */
+/** Passes the data calls that arrive through Koa, rather than the fast path, to http/data. */
 import type { Router } from '@koa/router';
 
 import type { DataAnswer } from '../answer/data-answer.ts';
@@ -37,7 +37,7 @@ export function addDataRoutes(
         if (answer.memory === undefined) show(ctx, answer);
         else await sendLarge(ctx, answer, new ResponseWriter(ctx.res, { clock, stallMs }));
       } finally {
-        // Not before the answer: until then the values are in memory, and somebody has to count them.
+        // Release the body's memory only after the response, because the values stay in memory until then.
         reservation.release();
       }
     });
@@ -48,14 +48,14 @@ function copyOf({ status, headers, body, memory }: DataAnswer): DataAnswer {
   return { status, headers, body: rangeOf(Buffer.from(body.bytes.subarray(body.start, body.end))), memory };
 }
 
-/** A client that takes nothing of it for a while is dropped. */
+/** Sends a large response, and disconnects a client that stops reading it. */
 async function sendLarge(
   ctx: HttpContext,
   { status, headers, body, memory }: DataAnswer,
   writer: ResponseWriter,
 ): Promise<void> {
   const { res } = ctx;
-  // It left while it waited, and has closed already: nobody would give the memory back.
+  // The client disconnected during the wait, so no `close` event will come to release the memory.
   if (res.destroyed) {
     memory!.release();
     throw new ClientGoneError();

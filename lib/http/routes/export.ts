@@ -1,5 +1,5 @@
 /**
- * `GET /export`: all keys at one position, as lines of JSON that `POST /import` takes. See
+ * `GET /export` sends all keys at one position, as JSON lines that `POST /import` accepts. The format is in
  * protocol/export-document.ts.
  */
 import type { Router } from '@koa/router';

@@ -1,6 +1,6 @@
 /**
- * Data calls that replicas pass on over lasting connections. Each is judged as if its client had sent it
- * here: by its own access token, and by what the certificate of the connection allows.
+ * Executes the writes that replicas forward over lasting connections. Each write is authorized as if its
+ * client had sent it here: by the client's access token, and by the certificate of the connection.
  */
 import type { Scope } from '../../protocol/access-token.ts';
 import { ShiplogError } from '../../base/errors.ts';
@@ -20,18 +20,21 @@ import type { RouteOptions } from '../http-context.ts';
 import { RequestHead } from '../request/request-head.ts';
 import { parseRequestTarget } from '../request/request-target.ts';
 
-/** Of one node: its connections share the bounds. */
+/** A node has one instance, so the limits apply to all its connections together. */
 export class ForwardedWrites {
   readonly options: RouteOptions;
-  #underWayCount = 0;
-  /** Most writes have the head of the one before them: then it is neither read nor judged again. */
+  #inFlightCount = 0;
+  /** Most writes have the same head as the previous write, which then is not parsed or validated again. */
   #last: { readonly headers: ReceivedWrite['headers']; readonly head: RequestHead } | undefined;
 
   constructor(options: RouteOptions) {
     this.options = options;
   }
 
-  /** @param checkCertificate of the connection; throws where it does not allow the scope. */
+  /**
+   * Returns the handler for the writes of one connection.
+   * @param checkCertificate throws if the connection's certificate does not allow the scope.
+   */
   from(checkCertificate: (needed: Scope) => void): ExecuteWrite {
     const { access, calls, node } = this.options;
     return (write, sender) => {
@@ -41,7 +44,7 @@ export class ForwardedWrites {
         request = this.#requestOf(write, new Replica(this, sender));
         request.head.checkAccess(access());
         if (
-          this.#underWayCount >= LIMITS.waitingRequestsMax ||
+          this.#inFlightCount >= LIMITS.waitingRequestsMax ||
           !calls.budgetOf(request.call).take(request.bodyBytes)
         ) {
           throw new ShiplogError('overloaded', 'too many requests are waiting already; try again shortly');
@@ -49,12 +52,16 @@ export class ForwardedWrites {
       } catch (error) {
         return sender.onAnswer(responseOf(problemAnswer(error, node.reads.visiblePosition())));
       }
-      this.#underWayCount += 1;
+      this.#inFlightCount += 1;
       calls.execute(request);
     };
   }
 
-  /** @throws ShiplogError `no-such-route` where it is no write, or as `parseRequestTarget`. */
+  /**
+   * Converts a forwarded write into a data request.
+   * @throws ShiplogError `no-such-route` if the request is not a write, or the errors of
+   * `parseRequestTarget`.
+   */
   #requestOf(
     { method, target: { bytes, start, end }, headers, body }: ReceivedWrite,
     requester: Requester,
@@ -68,7 +75,7 @@ export class ForwardedWrites {
     }
     let head = this.#last?.headers === headers ? this.#last.head : undefined;
     if (head?.method !== method || head.route !== route || head.search !== search) {
-      // Should this node not be the primary any more, the write must not go on from here.
+      // The header keeps this node from forwarding the write again if it is no longer the primary.
       head = new RequestHead(method, call, search, { ...headers, [FORWARDED_HEADER]: 'a replica' });
       this.#last = { headers, head };
     }
@@ -86,12 +93,12 @@ export class ForwardedWrites {
   }
 
   noteAnswer({ call, bodyBytes }: DataRequest): void {
-    this.#underWayCount -= 1;
+    this.#inFlightCount -= 1;
     this.options.calls.budgetOf(call).take(-bodyBytes);
   }
 }
 
-/** Where one write came from, and its answer goes. */
+/** Represents the forwarding replica as the requester of one write. */
 class Replica implements Requester {
   readonly #writes: ForwardedWrites;
   readonly #sender: ForwardedWriteSender;
@@ -105,7 +112,7 @@ class Replica implements Requester {
     return !this.#sender.isAwaited;
   }
 
-  /** It is looked at again after each wait. */
+  /** Registers nothing, because callers check `isGone` again after each wait. */
   onGone(): () => void {
     return () => {};
   }
@@ -128,7 +135,9 @@ class Replica implements Requester {
   }
 }
 
-/** Without what the replica says itself with every answer. */
+/**
+ * Converts a response for the replica, without the headers that the replica adds to every response itself.
+ */
 function responseOf({ status, headers, body }: DataAnswer): ForwardedResponse {
   const own: Record<string, string> = {};
   for (const name in headers) {

@@ -1,7 +1,7 @@
 /**
- * `POST /import`: lines of JSON, as many as there are. The answer grows while the body is read, and says at
- * its end how many of the lines are in the cluster: exactly the first so many. `GET /import?id=…` says it
- * again.
+ * `POST /import` stores any number of JSON lines. The response streams progress while the body is read, and
+ * ends with `lines`: exactly that many lines from the start of the body are stored. `GET /import?id=…`
+ * repeats that outcome.
  */
 import type { Router } from '@koa/router';
 

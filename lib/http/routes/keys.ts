@@ -1,4 +1,6 @@
-/** `DELETE /keys`: all keys in a range, in many batches. The answer grows meanwhile, as that of an import. */
+/**
+ * `DELETE /keys` deletes all keys in a range, in many batches. The response streams the progress meanwhile.
+ */
 import type { Router } from '@koa/router';
 
 import { ShiplogError, messageOf, isPublicError } from '../../base/errors.ts';

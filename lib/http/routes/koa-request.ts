@@ -1,4 +1,4 @@
-/** Requests of node:http as those know them that say what they mean. */
+/** Adapts Koa's requests and responses to the types of http/data. */
 import type { NodeApi } from '../../node/node-api.ts';
 import { type DataAnswer, STEP_HEADER } from '../answer/data-answer.ts';
 import { stepStamp } from '../answer/step-stamp.ts';
@@ -9,7 +9,10 @@ import { redirectTo, routeOfWrite } from '../data/write-route.ts';
 import type { HttpContext } from '../http-context.ts';
 import { RequestHead } from '../request/request-head.ts';
 
-/** @param parameters those that only its route has */
+/**
+ * Converts a Koa request into a `WaitingRequest`.
+ * @param parameters lists the query parameters that this route takes in addition to the common ones.
+ */
 export function requestOf(
   { method, req, res, state: { target, access } }: HttpContext,
   parameters: readonly string[] = [],
@@ -30,8 +33,8 @@ export function requestOf(
 }
 
 /**
- * Like `requestOf`, for a route that sends its answer itself. Whichever code sends the head of that answer,
- * be it a success or a problem, the head is stamped with `Shiplog-Step` at that moment.
+ * Calls `requestOf` for a route that sends its response itself. The head of that response, success or error,
+ * gets the `Shiplog-Step` header at the moment when it is sent.
  */
 export function stampedRequestOf(
   ctx: HttpContext,
@@ -51,8 +54,9 @@ export function stampedRequestOf(
 }
 
 /**
- * For a write that may take any time, which a replica does not pass on.
- * @returns true where it is answered: the client is sent to the primary.
+ * Redirects the client to the primary unless this node is the primary. Replicas don't forward writes of
+ * unbounded duration, such as imports.
+ * @returns true if the client was redirected.
  */
 export async function redirectsToPrimary(
   ctx: HttpContext,

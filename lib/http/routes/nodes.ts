@@ -1,4 +1,4 @@
-/** What nodes ask of each other; the log and the snapshot are open to people too. */
+/** The routes that nodes call on each other. People may call `/wal` and `/snapshot` too. */
 import type { Router } from '@koa/router';
 
 import { untilShown, verifyStep } from '../data/until-shown.ts';
@@ -25,7 +25,7 @@ export function addNodeRoutes(router: Router<HttpState>, options: RouteOptions):
   });
   const routes: Readonly<Record<string, NodeRoute>> = {
     'POST /peer/confirm': transportRoute(options, (request) => node.peers.servePeer(request), 'endless'),
-    // What the connection may do is asked for each write, too.
+    // The connection's certificate is checked again for each forwarded write.
     'POST /peer/writes': (ctx) =>
       transportRoute(
         options,

@@ -1,4 +1,4 @@
-/** What changes the cluster itself: promote, forget, rejoin. */
+/** The routes with which an operator changes the cluster: promote, forget and rejoin. */
 import type { Router } from '@koa/router';
 
 import { ShiplogError } from '../../base/errors.ts';
@@ -32,7 +32,10 @@ export function addOperationRoutes(router: Router<HttpState>, options: RouteOpti
   });
 }
 
-/** One event a line, each sent when it happens. The promotion runs on where nobody listens any more. */
+/**
+ * Streams the promotion's events as they happen, one per line. The promotion continues if the client
+ * disconnects.
+ */
 function promote(admin: AdminApi, { body }: TransportRequest): TransportResponse {
   const events = admin.promote(
     promoteOptionsIn(Buffer.from((body as Uint8Array | undefined) ?? []).toString('utf8')),

@@ -1,4 +1,4 @@
-/** For people, monitors and load balancers. */
+/** The routes that report status, health and metrics to people, monitors and load balancers. */
 import type { Router } from '@koa/router';
 
 import { ShiplogError } from '../../base/errors.ts';
@@ -54,7 +54,10 @@ function showText(ctx: HttpContext, status: number, text: string): void {
   ctx.body = text;
 }
 
-/** `lagMsMax` is undefined where the request doesn't say: then the node's own bound counts. */
+/**
+ * Parses the query of a readiness probe. Without `max_lag`, `lagMsMax` is undefined and the node's own bound
+ * applies.
+ */
 function demandsOf(ctx: HttpContext): {
   readonly lagMsMax: number | undefined;
   readonly mustBeInStep: boolean;

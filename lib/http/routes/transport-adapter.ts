@@ -1,8 +1,8 @@
 /**
- * Node-to-node requests, as the node sees them: Koa on one side, TransportRequest and
- * TransportResponse on the other. Answers are streams, with no bound on size or idleness: whoever sends
- * them has rules of their own, heartbeats among them. So are confirmations; any other request has to be
- * small, and here in time.
+ * Adapts Koa to the `TransportRequest` and `TransportResponse` with which a node serves other nodes.
+ * Responses are streams without a limit on size or idle time, because their senders have their own rules,
+ * such as heartbeats. The same holds for request bodies with confirmations or forwarded writes. Any other
+ * request body must be small and arrive in time.
  */
 
 import { ShiplogError, messageOf } from '../../base/errors.ts';
@@ -15,14 +15,14 @@ import { announcesBody, readRequestBody } from '../request/request-body.ts';
 import { ResponseWriter, UNBUFFERED } from '../answer/response-writer.ts';
 
 /**
- * An `endless` body is handed on as it comes, also one of `writes`; any other is there, and within its
- * bounds, before the node hears of it.
+ * `endless` and `writes` bodies are streamed to the handler. A `whole` body is read completely, within its
+ * limits, before the handler is called.
  */
 export type RequestBodyKind = 'whole' | 'endless' | 'writes';
 
 export type NodeRoute = (ctx: HttpContext) => Promise<void>;
 
-/** Makes a route of what a node offers to others. */
+/** Returns a Koa route that calls a transport handler of the node. */
 export function transportRoute(
   options: RouteOptions,
   handler: TransportHandler,
@@ -47,7 +47,8 @@ export function transportRoute(
     try {
       await send(ctx, response);
     } catch (error) {
-      // Half an answer is out. A connection that breaks is the only way left to say that it is not whole.
+      // Part of the response is sent. Breaking the connection is the only way left to signal that it is
+      // incomplete.
       if (!signal.aborted) {
         logger.warn('an answer to a node broke off', {
           route: ctx.state.target.route,
@@ -92,7 +93,7 @@ async function bodyOf(
     });
   }
   if (req.headers.expect !== undefined) res.writeContinue();
-  // A handler that has read enough still wants to answer: leaving the loop must not close the connection.
+  // A handler may stop reading and still respond, so ending the iteration must not close the connection.
   return req.iterator({ destroyOnReturn: false }) as AsyncIterable<Uint8Array>;
 }
 
@@ -112,10 +113,10 @@ async function send(ctx: HttpContext, response: TransportResponse): Promise<void
     await dropBody(response);
     return;
   }
-  // A log that has nothing new sends nothing for a while: the head must not wait for it.
+  // Send the head now, because an idle log may produce no body for a while.
   res.flushHeaders();
   const writer = new ResponseWriter(res);
-  // Also while the client reads nothing and `write` waits for it.
+  // An abort must close the connection even while `write` is waiting for a client that reads nothing.
   response.abort?.addEventListener('abort', () => res.destroy(), { once: true });
   for await (const chunk of response.body) {
     if (chunk.length > 0 && !(await writer.write(chunk))) return;
@@ -123,7 +124,7 @@ async function send(ctx: HttpContext, response: TransportResponse): Promise<void
   res.end();
 }
 
-/** A body that nobody reads may hold a file open. */
+/** Closes a response body that will not be sent, because it may hold a file open. */
 async function dropBody(response: TransportResponse): Promise<void> {
   await response.body[Symbol.asyncIterator]().return?.();
 }

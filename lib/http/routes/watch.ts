@@ -1,4 +1,4 @@
-/** `GET /watch`: changes of keys as they happen, or as a long poll. */
+/** `GET /watch` sends changes of keys, as a stream or as a long poll. */
 import type { ServerResponse } from 'node:http';
 import type { Router } from '@koa/router';
 
@@ -16,7 +16,9 @@ import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { type WatchParameters, watchParametersOf } from '../request/watch-parameters.ts';
 import { stampedRequestOf } from './koa-request.ts';
 
-/** So much may wait for each client. Larger pieces share one budget. */
+/**
+ * Each client may have this many unsent bytes. Larger pieces count against a budget that all clients share.
+ */
 const OWN_BYTES = 16 * KIB;
 
 export function addWatchRoute(router: Router<HttpState>, options: RouteOptions): void {
@@ -52,7 +54,7 @@ class WatchAnswer {
   readonly #options: WatchAnswerOptions;
   readonly #writer: ResponseWriter;
   #changeCount = 0;
-  /** When the last change, or the first line, was sent. */
+  /** This is the time when the last change, or else the first line, was sent. */
   #activeMs: number | undefined;
   #isOver = false;
 
@@ -65,7 +67,8 @@ class WatchAnswer {
   async send(watch: Watch): Promise<void> {
     const { format, logger } = this.#options;
     try {
-      // No variable holds the events while the client reads: they refer to whole batches.
+      // Keep the events out of variables while a slow client reads, because they hold whole batches in
+      // memory.
       while (!this.#isOver) {
         await watch
           .next(Math.min(LIMITS.watchHeartbeatMs, this.#quietLeftMs))
@@ -85,10 +88,12 @@ class WatchAnswer {
       : this.#activeMs + asked.quietMs - clock.monotonicMs();
   }
 
-  /** @returns a promise where the client has to read first. */
+  /**
+   * Writes events to the response. Returns a promise if the client has to read before more may be written.
+   */
   #write(events: readonly WatchEvent[]): Promise<unknown> | undefined {
     const { largePieces } = this.#options;
-    // Before any text is made: thousands may watch one large value.
+    // Check the budget before building the text, because thousands of clients may watch one large value.
     const valueBytes = events.reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
     if (valueBytes > OWN_BYTES && largePieces.usedBytes + valueBytes > LIMITS.watchPiecesBytesMax) {
       throw overloaded();
@@ -101,7 +106,10 @@ class WatchAnswer {
     return this.#writer.write(bytes).finally(() => largePieces.take(-sharedBytes));
   }
 
-  /** A long poll ends at a position, so that the next one can begin there. */
+  /**
+   * Formats events. A long poll ends only at an event with a position, so that the next poll can resume
+   * there.
+   */
   #textOf(events: readonly WatchEvent[]): string {
     const { asked, format, node, clock } = this.#options;
     const hasChanges = events[0]!.key !== undefined;

@@ -3,7 +3,7 @@ import type { Wal } from '../../../lib/storage/wal/wal.ts';
 import { BatchReader } from '../../../lib/data/watch/batch-reader.ts';
 
 describe('BatchReader', () => {
-  it('has the newest batches as they were, though the log uses their memory again', async () => {
+  it('keeps recent batches intact although the log reuses their memory', async () => {
     const reader = new BatchReader({} as Wal);
     const payload = Buffer.from('first');
     reader.keep([{ firstLsn: 1, lastLsn: 1, epochNumber: 1, wallMs: 0, chain: 0, payload }]);

@@ -84,7 +84,7 @@ describe('a watcher', () => {
   });
 
   // etcd#18089
-  it('hears of a compaction that took its changes, and of none that took only those of others', async () => {
+  it('fails if compaction removed its changes, but not if it removed only changes of other keys', async () => {
     await begin({ retention: { bytesMin: 1024, msMin: 0, bytesMax: 1 << 30, msMax: 3_600_000 } });
     const start = primary.node.reads.visiblePosition();
     const [stalled, idle] = [await open(primary), await open(primary, { keys: ['rare'] })];
@@ -100,7 +100,7 @@ describe('a watcher', () => {
   });
 
   // couchdb#3788
-  it('hears where the histories part when a failover has lost its position', async () => {
+  it('gets the fork position if a failover has lost its position', async () => {
     await begin();
     await cluster.clock.advance(3_000);
     await untilEqual(cluster, primary, replica);
@@ -121,7 +121,7 @@ describe('a watcher', () => {
   });
 
   // nats.rs#1596, etcd3#72
-  it('hears the position while nothing matches', async () => {
+  it('gets position events while no key matches', async () => {
     await begin();
     const watch = await open(primary, { prefixes: ['none/'] });
     await next(watch);

@@ -663,7 +663,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'data/read-service.ts',
-        from: '    await this.#awaited.until(position, givingUp).finally(deadline.cancel);',
+        from: '    await this.#awaited.until(position, aborting).finally(deadline.cancel);',
         to: '    await Promise.resolve().finally(deadline.cancel);',
       },
     ],
@@ -895,8 +895,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'write/group-commit.ts',
-        from: 'this.#present(wanted.key, earlier.last(wanted.key))',
-        to: 'this.#present(wanted.key, undefined)',
+        from: 'this.#present(requested.key, earlier.last(requested.key))',
+        to: 'this.#present(requested.key, undefined)',
       },
     ],
     plan: COUNTING,

@@ -159,7 +159,7 @@ describe('a write that comes over the lasting connection of a replica', () => {
     await other.stop();
   });
 
-  it('is refused where this node is not the primary, and where it is no write', async () => {
+  it('is refused if this node is not the primary, or if it is not a write', async () => {
     server.node.route = { kind: 'forward', primaryUrl: 'http://other' };
     expect(await pass(set('a'))).to.have.property('status', 503);
     server.node.route = { kind: 'local' };
@@ -179,7 +179,7 @@ describe('a write that comes over the lasting connection of a replica', () => {
     expect(server.node.rows.size).to.equal(0);
   });
 
-  it('is not carried out where the replica has given it up while it waited for a position', async () => {
+  it('is not executed if the replica gave up while it waited for a position', async () => {
     server.node.whenMissing = () => new Promise((resolve) => setTimeout(resolve, 50));
     const answer = await new Promise<ForwardedResponse>(
       (resolve, reject) =>
@@ -198,7 +198,7 @@ describe('a write that comes over the lasting connection of a replica', () => {
     expect((await pass(set('a'))).status).to.equal(401);
   });
 
-  it('is answered before the node stops, and later ones are known not to be carried out', async () => {
+  it('is answered before the node stops, and later ones are known not to be executed', async () => {
     let finish: (() => void) | undefined;
     server.node.beforeWrite = () => new Promise((resolve) => (finish = resolve));
     const underWay = pass(set('a'));
