@@ -1,26 +1,22 @@
 /** Produces a node's status for operators, its health for load balancers, and its gauges for Prometheus. */
-import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
-import type { DataDirectory } from '../storage/directory/data-directory.ts';
-import type { Role } from '../cluster/role.ts';
-import type { UpstreamAddress } from '../cluster/replication/upstream-address.ts';
-import type { MemberList } from '../cluster/membership/member-list.ts';
+import { messageOf } from '../base/errors.ts';
+import type { DataReplacement } from '../cluster/bootstrap/data-replacement.ts';
+import type { Failover } from '../cluster/failover/failover.ts';
 import type { VoteBook } from '../cluster/failover/vote-book.ts';
-import type { GenerationSlot } from './generation-slot.ts';
-import type { UpstreamLink } from '../cluster/replication/upstream-link.ts';
+import type { MemberList } from '../cluster/membership/member-list.ts';
+import type { Member } from '../cluster/membership/member-list.ts';
 import type { ReadGate } from '../cluster/read-gate.ts';
+import type { UpstreamAddress } from '../cluster/replication/upstream-address.ts';
+import type { UpstreamLink } from '../cluster/replication/upstream-link.ts';
+import { commitsWrites, isEnding, servesReads } from '../cluster/role-machine.ts';
+import type { Role } from '../cluster/role.ts';
+import type { StepReads } from '../cluster/step/step-reads.ts';
+import { KeyCensus } from '../data/keys/key-census.ts';
+import type { FollowerGauges, NodeGauges } from '../env/observe/metrics.ts';
+import { sleep } from '../env/time/clock.ts';
 import type { TableFinding } from '../protocol/digest-point.ts';
 import { EpochHistory } from '../protocol/epoch-history.ts';
-import { messageOf } from '../base/errors.ts';
 import { POSITION_ZERO, epochTagOf, formatPosition } from '../protocol/position.ts';
-import { keepsStep } from '../write/acknowledgements.ts';
-import { sleep } from '../env/time/clock.ts';
-import type { Failover } from '../cluster/failover/failover.ts';
-import type { FollowerGauges, NodeGauges } from '../env/observe/metrics.ts';
-import type { Member } from '../cluster/membership/member-list.ts';
-import { commitsWrites, isEnding, servesReads } from '../cluster/role-machine.ts';
-import type { SnapshotService } from '../storage/snapshot/snapshot-service.ts';
-import type { DataReplacement } from '../cluster/bootstrap/data-replacement.ts';
-import { KeyCensus } from '../data/keys/key-census.ts';
 import type {
   DiskStatus,
   FollowerStatus,
@@ -29,8 +25,12 @@ import type {
   TableStatus,
   UpstreamStatus,
 } from '../protocol/status-document.ts';
+import type { DataDirectory } from '../storage/directory/data-directory.ts';
+import type { SnapshotService } from '../storage/snapshot/snapshot-service.ts';
+import { keepsStep } from '../write/acknowledgements.ts';
+import type { GenerationSlot } from './generation-slot.ts';
 import type { Verdict } from './node-api.ts';
-import type { StepReads } from '../cluster/step/step-reads.ts';
+import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
 
 const DISK_WAIT_MS = 200;
 
@@ -76,8 +76,7 @@ export class NodeReport {
   // ——— health ———
 
   health(): Verdict {
-    const { state } = this.#options.role;
-    const { failure } = this.#options.role;
+    const { state, failure } = this.#options.role;
     const { engine } = this.#options.generation;
     if (failure !== undefined) return { ok: false, reason: failure.message };
     if (engine === undefined || !servesReads(state)) {
@@ -105,11 +104,11 @@ export class NodeReport {
    * away.
    */
   async freshStatus(): Promise<NodeStatus> {
-    const { node } = this.#options;
-    const { state } = this.#options.role;
+    const { node, role, replacement } = this.#options;
+    const { state } = role;
     await this.#refreshFreeBytes();
-    if (this.#options.replacement.salvage.length > 0 && !isEnding(state)) {
-      await this.#options.replacement
+    if (replacement.salvage.length > 0 && !isEnding(state)) {
+      await replacement
         .listSalvage()
         .catch((error: unknown) =>
           node.logger.warn('the salvage files could not be listed', { reason: messageOf(error) }),
@@ -119,10 +118,10 @@ export class NodeReport {
   }
 
   status(): NodeStatus {
-    const { node, directory, members, book } = this.#options;
-    const { nodeId } = this.#options.directory.identity;
-    const { state } = this.#options.role;
-    const { engine } = this.#options.generation;
+    const { node, directory, members, book, role, generation, step, replacement, snapshots } = this.#options;
+    const { nodeId } = directory.identity;
+    const { state } = role;
+    const { engine } = generation;
     const current = engine?.history.current;
     const finding = engine?.tableHealth.finding;
     return {
@@ -143,12 +142,10 @@ export class NodeReport {
         applied: this.#position(engine?.table.applied.lsn),
         checkpointed: this.#position(engine?.wal.checkpointedLsn),
       },
-      inStep: this.#options.step.isInStep,
+      inStep: step.isInStep,
       doubt:
-        this.#options.step.doubt ??
-        (this.role === 'primary' && this.#options.generation.downstream?.membership.isIsolated === true
-          ? 'alone'
-          : null),
+        step.doubt ??
+        (this.role === 'primary' && generation.downstream?.membership.isIsolated === true ? 'alone' : null),
       uptimeMs: Math.round(node.environment.clock.monotonicMs() - this.#startedMs),
       upstream: this.#upstreamStatus(),
       members: members.all,
@@ -156,8 +153,8 @@ export class NodeReport {
       promise: book.promise,
       fence: directory.identity.fence,
       table: { ...this.#tableStatus(finding), reason: finding?.reason ?? null },
-      salvage: this.#options.replacement.salvage,
-      tasks: [...this.#options.snapshots.tasks, ...this.#options.replacement.tasks],
+      salvage: replacement.salvage,
+      tasks: [...snapshots.tasks, ...replacement.tasks],
       log: {
         segments: engine?.wal.segments.length ?? 0,
         bytes: engine?.wal.sizeBytes ?? 0,
@@ -199,7 +196,7 @@ export class NodeReport {
 
   #followers(): readonly FollowerStatus[] {
     const { generation } = this.#options;
-    const { engine } = this.#options.generation;
+    const { engine } = generation;
     const { downstream } = generation;
     if (engine === undefined || downstream === undefined) return [];
     return downstream.followers.all.map((follower) => ({
@@ -218,9 +215,9 @@ export class NodeReport {
   }
 
   #upstreamStatus(): UpstreamStatus | null {
-    const { upstream, directory } = this.#options;
-    const upstreamUrl = this.#options.upstreamAddress.url;
-    const { engine } = this.#options.generation;
+    const { upstream, directory, upstreamAddress, generation, replacement, failover } = this.#options;
+    const upstreamUrl = upstreamAddress.url;
+    const { engine } = generation;
     if (upstreamUrl === null) return null;
     const { status } = upstream;
     const heartbeat = status?.heartbeat;
@@ -240,10 +237,10 @@ export class NodeReport {
         heartbeat === undefined ? null : Math.max(0, heartbeat.lsn - (engine?.table.visible.lsn ?? 0)),
       lagMs: upstream.lagMs,
       lastError:
-        this.#options.replacement.snapshotFailure?.reason ??
+        replacement.snapshotFailure?.reason ??
         directory.identity.fence?.reason ??
         status?.lastError ??
-        (connected ? null : (this.#options.failover.trouble ?? null)),
+        (connected ? null : (failover.trouble ?? null)),
     };
   }
 
@@ -271,8 +268,8 @@ export class NodeReport {
   }
 
   #gauges(): NodeGauges {
-    const { node, generation } = this.#options;
-    const { engine } = this.#options.generation;
+    const { node, generation, replacement, live, step } = this.#options;
+    const { engine } = generation;
     const upstream = this.#upstreamStatus();
     const disk = this.#diskStatus();
     const endLsn = engine?.wal.end.lsn ?? 0;
@@ -290,12 +287,12 @@ export class NodeReport {
       logBytes: engine?.wal.sizeBytes ?? 0,
       keyCount: this.#census.count,
       tableBytes: engine?.store.sizeBytes() ?? 0,
-      salvageFileCount: this.#options.replacement.salvage.length,
+      salvageFileCount: replacement.salvage.length,
       diskUsedBytes: disk.usedBytes,
       diskFreeBytes: disk.freeBytes,
       segmentCount: engine?.wal.segments.length ?? 0,
       isTableSound: engine?.tableHealth.finding?.isSound ?? null,
-      isInStep: keepsStep(this.#options.live()) ? this.#options.step.isInStep : null,
+      isInStep: keepsStep(live()) ? step.isInStep : null,
       requestBodyBytes: node.requestBodyBytes?.() ?? 0,
       upstreamLagOperations: upstream?.lagOperations ?? null,
       upstreamLagSeconds: upstream?.lagMs == null ? null : upstream.lagMs / 1000,

@@ -9,38 +9,38 @@
  */
 import { EventEmitter, on } from 'node:events';
 import { endInTurn } from '../base/async/end-in-turn.ts';
-import { LIMITS } from '../base/limits.ts';
 import { ShiplogError, assert } from '../base/errors.ts';
-import type { Position } from '../protocol/position.ts';
-import { BearerTransport } from '../env/network/bearer-transport.ts';
-import { sleep } from '../env/time/clock.ts';
-import { randomId } from '../env/random.ts';
-import { type TransportRequest, type TransportResponse, bodyOf } from '../env/network/transport.ts';
+import { LIMITS } from '../base/limits.ts';
 import { findClone } from '../cluster/failover/find-clone.ts';
 import { judgePeer } from '../cluster/failover/judge-peer.ts';
-import { VoteBook } from '../cluster/failover/vote-book.ts';
-import type { PromoteEvent, PromoteOptions } from '../protocol/promotion-document.ts';
 import { Promotion } from '../cluster/failover/promotion.ts';
-import { LogOnce } from '../env/observe/log-once.ts';
-import { type Member, MemberList } from '../cluster/membership/member-list.ts';
-import { type RoleEvent, type RoleState, commitsWrites, isEnding } from '../cluster/role-machine.ts';
-import { SnapshotService, takesRecentFile } from '../storage/snapshot/snapshot-service.ts';
-import { DataDirectory } from '../storage/directory/data-directory.ts';
-import { type DataServices, createDataServices } from '../data/data-services.ts';
-import { dataHostOf } from './data-host.ts';
-import { serveDigest } from '../cluster/replication/digest-route.ts';
-import { DirectoryMonitor } from '../storage/directory/directory-monitor.ts';
+import { VoteBook } from '../cluster/failover/vote-book.ts';
 import type { ExecuteWrite } from '../cluster/forwarding/forwarded-write.ts';
-import type { AdminApi, NodeApi, PeerApi } from './node-api.ts';
+import { type Member, MemberList } from '../cluster/membership/member-list.ts';
+import { serveDigest } from '../cluster/replication/digest-route.ts';
+import { type RoleEvent, type RoleState, commitsWrites, isEnding } from '../cluster/role-machine.ts';
+import type { StepReads } from '../cluster/step/step-reads.ts';
+import { type DataServices, createDataServices } from '../data/data-services.ts';
+import { BearerTransport } from '../env/network/bearer-transport.ts';
+import { type TransportRequest, type TransportResponse, bodyOf } from '../env/network/transport.ts';
+import { LogOnce } from '../env/observe/log-once.ts';
+import { randomId } from '../env/random.ts';
+import { sleep } from '../env/time/clock.ts';
+import type { Position } from '../protocol/position.ts';
+import type { PromoteEvent, PromoteOptions } from '../protocol/promotion-document.ts';
 import type { NodeRole } from '../protocol/status-document.ts';
+import { DataDirectory } from '../storage/directory/data-directory.ts';
+import { DirectoryMonitor } from '../storage/directory/directory-monitor.ts';
 import { LossMark } from '../storage/directory/loss-mark.ts';
-import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
+import { SnapshotService, takesRecentFile } from '../storage/snapshot/snapshot-service.ts';
+import { WriteProbe } from '../storage/write-probe.ts';
 import { type ClusterParts, assembleCluster } from './assemble-cluster.ts';
+import { dataHostOf } from './data-host.ts';
+import type { AdminApi, NodeApi, PeerApi } from './node-api.ts';
+import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
 import { NodeReport } from './node-report.ts';
 import { Recovery } from './recovery.ts';
 import { RestoredPrimary } from './restored-primary.ts';
-import type { StepReads } from '../cluster/step/step-reads.ts';
-import { WriteProbe } from '../storage/write-probe.ts';
 
 /**
  * A starting primary repeats its check for a clone at this interval, because replicas may still report its
@@ -239,7 +239,7 @@ export class Node implements NodeApi {
    * members whether it has been replaced. Members that do not answer delay this briefly.
    */
   async takeUpRole(): Promise<void> {
-    const { failover, fullDisk } = this.#cluster;
+    const { role, failover, fullDisk } = this.#cluster;
     const directory = this.#directory;
     const { fence } = directory.identity;
     if (this.#state !== 'starting' || this.#firstEvent === undefined) return;
@@ -250,8 +250,8 @@ export class Node implements NodeApi {
     }
     if (this.#state !== 'starting') return;
     if (fence !== null) {
-      this.#cluster.role.apply(fence.kind === 'diverged' ? 'history-diverged' : 'superseded');
-    } else if (this.#firstEvent !== 'recovered-as-primary') this.#cluster.role.apply(this.#firstEvent);
+      role.apply(fence.kind === 'diverged' ? 'history-diverged' : 'superseded');
+    } else if (this.#firstEvent !== 'recovered-as-primary') role.apply(this.#firstEvent);
     else await this.#beginAsPrimary();
     if (isEnding(this.#state)) return;
     // The search for the original node has finished, so a copied directory now becomes this node's own.
@@ -328,7 +328,7 @@ export class Node implements NodeApi {
       if (downstream === undefined) throw this.#cluster.readGate.notReady();
       return downstream.confirmations.serve(request);
     }
-    // A replica probes this route before it opens a write channel, because releases up to 0.5 have none.
+    // A replica that has forwarded writes to this node uses this route to check that the node is still alive.
     if (path === '/peer/writes' && request.method === 'GET') {
       return { status: 200, headers: {}, body: bodyOf() };
     }

@@ -2,17 +2,17 @@
  * Connects the storage engine of one generation to its input, the clients' writes, and to its output, the
  * followers.
  */
+import type { MemberList } from '../cluster/membership/member-list.ts';
+import { Downstream } from '../cluster/replication/downstream.ts';
+import { neededAfterLsn } from '../cluster/replication/log-holder.ts';
+import type { HeartbeatFrame } from '../cluster/replication/stream-protocol.ts';
+import type { DataDirectory } from '../storage/directory/data-directory.ts';
+import { Engine } from '../storage/engine.ts';
+import type { ClusterTime } from '../storage/table/cluster-time.ts';
+import type { LogNeeds } from '../storage/wal/retention.ts';
 import type { Acknowledgements } from '../write/acknowledgements.ts';
 import { Expirer } from '../write/expirer.ts';
 import { GroupCommit } from '../write/group-commit.ts';
-import { Downstream } from '../cluster/replication/downstream.ts';
-import { neededAfterLsn } from '../cluster/replication/log-holder.ts';
-import type { MemberList } from '../cluster/membership/member-list.ts';
-import type { HeartbeatFrame } from '../cluster/replication/stream-protocol.ts';
-import type { LogNeeds } from '../storage/wal/retention.ts';
-import type { ClusterTime } from '../storage/table/cluster-time.ts';
-import type { DataDirectory } from '../storage/directory/data-directory.ts';
-import { Engine } from '../storage/engine.ts';
 import type { NodeOptions } from './node-options.ts';
 
 export interface OpenGenerationOptions {

@@ -1,27 +1,27 @@
 /**
  * Opens the data directory of a starting node, finishes interrupted changes, and determines the first role.
  */
-import type { NodeOptions } from './node-options.ts';
-import type { DataDirectory } from '../storage/directory/data-directory.ts';
-import type { Role } from '../cluster/role.ts';
-import type { UpstreamAddress } from '../cluster/replication/upstream-address.ts';
-import type { MemberList } from '../cluster/membership/member-list.ts';
-import type { VoteBook } from '../cluster/failover/vote-book.ts';
-import type { CurrentGeneration } from '../cluster/current-generation.ts';
-import type { Fencing } from '../cluster/failover/fencing.ts';
-import type { EpochChanges } from '../cluster/failover/epoch-changes.ts';
-import type { NodeIdChange } from '../cluster/node-id-change.ts';
-import type { FullDiskPolicy } from '../cluster/full-disk-policy.ts';
-import { storedTerm, termOf } from '../cluster/failover/term.ts';
-import { DAMAGE_REMEDY } from '../storage/damage-remedy.ts';
-import { EpochHistory } from '../protocol/epoch-history.ts';
 import { ShiplogError, messageOf, unreachable } from '../base/errors.ts';
+import { findNodeId, findUpstream, findUpstreamOfFirst } from '../cluster/bootstrap/peer-search.ts';
+import type { CurrentGeneration } from '../cluster/current-generation.ts';
+import type { EpochChanges } from '../cluster/failover/epoch-changes.ts';
+import type { Fencing } from '../cluster/failover/fencing.ts';
+import { storedTerm, termOf } from '../cluster/failover/term.ts';
+import type { VoteBook } from '../cluster/failover/vote-book.ts';
+import type { FullDiskPolicy } from '../cluster/full-disk-policy.ts';
+import type { MemberList } from '../cluster/membership/member-list.ts';
+import type { NodeIdChange } from '../cluster/node-id-change.ts';
+import type { UpstreamAddress } from '../cluster/replication/upstream-address.ts';
+import type { RoleEvent } from '../cluster/role-machine.ts';
+import type { Role } from '../cluster/role.ts';
+import { randomId } from '../env/random.ts';
+import { EpochHistory } from '../protocol/epoch-history.ts';
 import { isLoopback } from '../protocol/node-url.ts';
 import { OWN_WRITE_LEVEL } from '../protocol/write-level.ts';
-import { randomId } from '../env/random.ts';
-import type { RoleEvent } from '../cluster/role-machine.ts';
+import { DAMAGE_REMEDY } from '../storage/damage-remedy.ts';
+import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import { LossMark } from '../storage/directory/loss-mark.ts';
-import { findNodeId, findUpstream, findUpstreamOfFirst } from '../cluster/bootstrap/peer-search.ts';
+import type { NodeOptions } from './node-options.ts';
 import { isRestoredWithFollow } from './restored-primary.ts';
 import { type StartPlan, planStart } from './start-plan.ts';
 
@@ -118,10 +118,10 @@ export class Recovery {
    * @throws ShiplogError `bad-config`, `no-primary`.
    */
   async beginWithoutData(): Promise<RoleEvent> {
-    const { node, directory } = this.#options;
-    const { nodeId } = this.#options.directory.identity;
+    const { node, directory, upstreamAddress } = this.#options;
+    const { nodeId } = directory.identity;
     const { environment, logger, follow, peers, isNewCluster } = node;
-    const upstreamUrl = this.#options.upstreamAddress.url!;
+    const upstreamUrl = upstreamAddress.url!;
     if ((await findNodeId(upstreamUrl, environment)) !== nodeId) {
       if (isNewCluster && follow !== undefined) {
         throw new ShiplogError(
@@ -155,7 +155,7 @@ export class Recovery {
       if (joinedUrl !== undefined) return this.#join(joinedUrl, true);
     }
     await directory.setIdentity({ role: null, upstreamUrl: null, configuredFollow: null });
-    this.#options.upstreamAddress.clear();
+    upstreamAddress.clear();
     return this.#found();
   }
 
@@ -222,11 +222,11 @@ export class Recovery {
   }
 
   async #openAsPrimary(): Promise<RoleEvent> {
-    const { node, directory, members } = this.#options;
-    const { nodeId } = this.#options.directory.identity;
+    const { node, directory, members, generation } = this.#options;
+    const { nodeId } = directory.identity;
     if (directory.identity.role === null) await directory.setIdentity({ role: 'primary' });
-    await this.#options.generation.open();
-    const { wal } = this.#options.generation.engine!;
+    await generation.open();
+    const { wal } = generation.engine!;
     // A crash can leave a segment without any frame, so the log's content decides whether an epoch exists.
     if (wal.end.lsn === directory.current!.base.lsn) await this.#openFirstEpoch();
     const currentEpochId = wal.history.current!.id;
@@ -252,11 +252,11 @@ export class Recovery {
 
   /** Opens the first epoch of a cluster that is new or was restored from a snapshot. */
   async #openFirstEpoch(): Promise<void> {
-    const { node } = this.#options;
-    const { engine } = this.#options.generation;
-    const { failed } = this.#options.role;
+    const { node, generation, role, epochs } = this.#options;
+    const { engine } = generation;
+    const { failed } = role;
     const { wal, table } = engine!;
-    await this.#options.epochs.commitEpochBegin(
+    await epochs.commitEpochBegin(
       'first',
       { number: (wal.history.current?.number ?? 0) + 1, id: randomId(node.environment.random) },
       0,
@@ -266,7 +266,7 @@ export class Recovery {
   }
 
   async #openAsReplica(upstreamUrl: string): Promise<RoleEvent> {
-    const { node, directory, book } = this.#options;
+    const { node, directory, book, fencing, upstreamAddress, generation, epochs, fullDisk } = this.#options;
     const { fence, configuredFollow } = directory.identity;
     // The fence of a diverged node is lifted if the operator has changed `follow`, or if the upstream
     // belonged to another cluster. The handshake then checks the history and the cluster again.
@@ -274,12 +274,12 @@ export class Recovery {
       fence?.kind === 'diverged' &&
       (fence.isForeign === true || (node.follow ?? null) !== configuredFollow)
     ) {
-      await this.#options.fencing.saveFence(null);
+      await fencing.saveFence(null);
     }
-    await this.#options.upstreamAddress.set(upstreamUrl, this.#storedFollowsPrimary(upstreamUrl));
-    await this.#options.generation.open();
+    await upstreamAddress.set(upstreamUrl, this.#storedFollowsPrimary(upstreamUrl));
+    await generation.open();
     this.#throwIfFailed();
-    this.#options.fencing.setRejoinAllowed(
+    fencing.setRejoinAllowed(
       book.promises.some(({ epoch }) => epoch.id === directory.identity.installedUnder),
     );
     const begin = book.isPromised ? 'recovered-promised' : 'recovered-as-replica';
@@ -287,16 +287,14 @@ export class Recovery {
     if (own === undefined) return begin;
     // A crash interrupted this node's promotion. If the new epoch is in the log, the promotion is completed.
     // If only the old epoch has ended, failover decides after asking the peers. Otherwise it is abandoned.
-    const { wal } = this.#options.generation.engine!;
+    const { wal } = generation.engine!;
     if (wal.history.current?.id === own.epoch.id) {
-      await this.#options.epochs.becomePrimary(own.epoch);
+      await epochs.becomePrimary(own.epoch);
       return 'recovered-as-primary';
     }
     if (wal.ended?.nextEpoch.id === own.epoch.id) return begin;
     // On a full disk the node serves reads but does not follow. Failover retries the withdrawal every second.
-    return (await this.#options.fullDisk.trySave('give up an interrupted promotion', () =>
-      book.withdraw(own.epoch.id),
-    ))
+    return (await fullDisk.trySave('give up an interrupted promotion', () => book.withdraw(own.epoch.id)))
       ? begin
       : 'recovered-promised';
   }

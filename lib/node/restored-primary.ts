@@ -10,20 +10,20 @@
  * Silence can mean the old primary, which is gone for good, or a restored node that starts later. So the
  * node goes on asking while it is the primary, and the first row still applies then.
  */
-import type { NodeOptions } from './node-options.ts';
-import type { DataDirectory } from '../storage/directory/data-directory.ts';
-import type { Role } from '../cluster/role.ts';
-import type { UpstreamAddress } from '../cluster/replication/upstream-address.ts';
-import type { MemberList } from '../cluster/membership/member-list.ts';
-import type { CurrentGeneration } from '../cluster/current-generation.ts';
-import type { NodeIdChange } from '../cluster/node-id-change.ts';
 import { ShiplogError, isShiplogError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import { sleep } from '../env/time/clock.ts';
+import type { CurrentGeneration } from '../cluster/current-generation.ts';
 import type { Failover } from '../cluster/failover/failover.ts';
 import { isPrimary } from '../cluster/failover/find-clone.ts';
 import type { PeerState } from '../cluster/failover/peer-state.ts';
+import type { MemberList } from '../cluster/membership/member-list.ts';
+import type { NodeIdChange } from '../cluster/node-id-change.ts';
+import type { UpstreamAddress } from '../cluster/replication/upstream-address.ts';
 import { isEnding } from '../cluster/role-machine.ts';
+import type { Role } from '../cluster/role.ts';
+import { sleep } from '../env/time/clock.ts';
+import type { DataDirectory } from '../storage/directory/data-directory.ts';
+import type { NodeOptions } from './node-options.ts';
 
 export interface RestoredPrimaryOptions {
   readonly node: NodeOptions;
@@ -117,9 +117,9 @@ export class RestoredPrimary {
 
   /** Returns the state of the node at `follow` if that node belongs to another cluster that has a primary. */
   async #findOtherCluster(): Promise<PeerState | undefined> {
-    const { node } = this.#options;
-    const { engine } = this.#options.generation;
-    const [peer] = (await this.#options.failover.peers.askStates([node.follow!])).values();
+    const { node, generation, failover } = this.#options;
+    const { engine } = generation;
+    const [peer] = (await failover.peers.askStates([node.follow!])).values();
     if (peer === undefined || peer.clusterId === null) return undefined;
     if (peer.clusterId === engine?.clusterId) return undefined;
     return isPrimary(peer) || peer.isFollowing ? peer : undefined;
@@ -139,9 +139,9 @@ export class RestoredPrimary {
 
   /** Returns true if no replica has joined and the log holds only the record that opened the epoch. */
   get #isUnused(): boolean {
-    const { directory, members } = this.#options;
-    const { engine } = this.#options.generation;
-    const { nodeId } = this.#options.directory.identity;
+    const { directory, members, generation } = this.#options;
+    const { engine } = generation;
+    const { nodeId } = directory.identity;
     const isAlone = members.all.every((member) => member.nodeId === nodeId);
     return isAlone && engine!.wal.end.lsn === directory.current!.base.lsn + 1;
   }

@@ -91,7 +91,7 @@ describe('a copy of a data directory', () => {
     await expectReplica(cluster, primary, replica, await copyOf(cluster, replica, { follow: primary.url }));
   });
 
-  it('of a replica that is away while the copy begins leaves that one its data, and another id', async () => {
+  it('of a replica that is down when the copy starts ends up with another id than the original', async () => {
     const { cluster, primary, replica } = await pair();
     const copy = await copyOf(cluster, replica, { follow: primary.url });
     await replica.stop();
@@ -103,7 +103,7 @@ describe('a copy of a data directory', () => {
     await cluster.stopAll();
   });
 
-  it('that was made while the node wrote is replaced by a snapshot where there is somebody to follow, else refused', async () => {
+  it('that was made while the node wrote is replaced by a snapshot if it has an upstream, and refused otherwise', async () => {
     const { cluster, primary, replica } = await pair();
     let snapshots = 0;
     cluster.network.faultOf = ({ target }) => {
@@ -142,7 +142,7 @@ describe('a copy of a data directory', () => {
     await cluster.stopAll();
   });
 
-  it('with the whole machine finds its original where that was', async () => {
+  it('made by cloning the machine finds the original at its former address', async () => {
     const { cluster, primary, replica } = await pair();
     await expectReplica(cluster, primary, replica, await copyOf(cluster, primary, {}, {}));
   });
@@ -166,7 +166,7 @@ describe('a copy of a data directory', () => {
     ['of its files', COPY],
     ['of the whole machine', {}],
   ] as const) {
-    it(`${what}, which went on beside the original, sets that aside once they meet`, async () => {
+    it(`${what}, which took writes beside the original, sets them aside once the two meet`, async () => {
       const { cluster, primary, replica } = await pair();
       const copy = await copyOf(cluster, primary, {}, disk);
       for (const { url } of [primary, replica]) cluster.network.partition(copy.url, url);
@@ -243,7 +243,7 @@ describe('a copy of a data directory', () => {
     await cluster.stopAll();
   });
 
-  it('of the one primary, which is gone, goes on as that', async () => {
+  it('of the only primary continues as the primary if the original is gone', async () => {
     const { cluster, primary, replica } = await pair();
     const { nodeId } = primary.node;
     const moved = await copyOf(cluster, primary, {});

@@ -21,12 +21,12 @@ describe('a table that was copied file by file', () => {
     await room.remove();
   });
 
-  it('is right where nothing was written meanwhile, also beside transactions that no checkpoint has covered', async () => {
+  it('is accepted if nothing was written during the copy, even with transactions after the last checkpoint', async () => {
     await node.write(put(1, 'new'));
     expect(await findDamage(node.copyKilled(join(room.path, 'copy')))).to.equal(undefined);
   });
 
-  it('is found out although it looks sound, and the log no longer knows of the rows that are old', async () => {
+  it('is detected as damaged although it looks sound and the log no longer covers its stale rows', async () => {
     const older = join(room.path, 'older');
     expect(spawnSync('cp', [node.generation.databasePath, older]).status).to.equal(0);
     await node.write(put(1, 'new'));

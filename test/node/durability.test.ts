@@ -119,7 +119,7 @@ describe('a write', () => {
     await cluster.stopAll();
   });
 
-  it('that did not happen is said only when what that rests on is as durable', async () => {
+  it('that changes nothing is answered only when the writes it depends on meet its ack level', async () => {
     const {
       cluster,
       machines: [a, b],
@@ -252,7 +252,7 @@ describe('a replica', () => {
     await cluster.stopAll();
   });
 
-  it('stores who is there as soon as its disk has room for it again', async () => {
+  it('saves the member list as soon as its disk has space again', async () => {
     const {
       cluster,
       machines: [a, b],
@@ -276,7 +276,7 @@ describe('a replica', () => {
     await cluster.stopAll();
   });
 
-  it('counts also where something between the nodes doubles what it hands on', async () => {
+  it('counts even if a proxy between the nodes duplicates what it relays', async () => {
     const cluster = new MemoryCluster();
     const a = cluster.machine('a');
     await a.start();
@@ -309,7 +309,7 @@ describe('a position that a client hands back', () => {
     return result.position!;
   };
 
-  it('is waited for, without asking again and again', async () => {
+  it('is waited for without polling', async () => {
     const {
       cluster,
       machines: [a, b],
@@ -351,7 +351,7 @@ describe('a position that a client hands back', () => {
     await cluster.stopAll();
   });
 
-  it('is told to be lost where the cluster went on without it, also to who waits already', async () => {
+  it('is reported as lost if the cluster continued without it, also to requests that already wait', async () => {
     const {
       cluster,
       machines: [a, b, c],

@@ -71,7 +71,7 @@ describe('a node that is told to follow itself', () => {
     await cluster.stopAll();
   });
 
-  it('founds none in the place of data that went away', async () => {
+  it('founds no cluster in place of a data directory that disappeared', async () => {
     const { cluster, a, b, c } = nodes();
     await a.start({ isNewCluster: true });
     await a.disk.rename('/data/node', '/data/aside');
@@ -83,7 +83,7 @@ describe('a node that is told to follow itself', () => {
     await cluster.stopAll();
   });
 
-  it('founds none where each machine would', async () => {
+  it('founds no cluster if follow is a loopback address, which leads every machine to itself', async () => {
     const { cluster, a, b } = nodes();
     for (const machine of [a, b]) {
       cluster.network.lead(machine.url, 'http://localhost', machine.url);

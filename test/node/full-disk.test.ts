@@ -44,7 +44,7 @@ describe('a node whose table finds no disk space', () => {
     isFull = true;
   });
 
-  it('says so to who wants a backup or an export of what it shows, also where they wait already', async () => {
+  it('reports the full disk to backups and exports, including those that already wait', async () => {
     const outcomes: unknown[] = [];
     const note = (error: unknown): void =>
       void outcomes.push(error instanceof ShiplogError ? error.code : error);
@@ -120,7 +120,7 @@ describe('a node that is asked how full its disk is', () => {
 });
 
 describe('a node that starts on a full disk', () => {
-  it('removes log that is kept for others, where that has filled it (slow)', async () => {
+  it('removes log that it keeps for replicas if that log has filled the disk (slow)', async () => {
     const cluster = new MemoryCluster();
     const options = {
       checkpointOperations: 1_000_000,
@@ -203,8 +203,8 @@ describe('a replica whose disk is full, in its status', () => {
   });
 });
 
-describe('a primary that has no room for a snapshot', () => {
-  it('says so once, and so does the node that waits for one, however the room changes', async () => {
+describe('a primary that has no disk space for a snapshot', () => {
+  it('logs that once, as does the waiting replica, however the free space changes', async () => {
     const cluster = new MemoryCluster();
     const warnings: string[] = [];
     const logger: Logger = { ...SILENT_LOGGER, warn: (message) => void warnings.push(message) };
@@ -224,7 +224,7 @@ describe('a primary that has no room for a snapshot', () => {
 });
 
 describe('a replica that fetches a snapshot while the primary changes', () => {
-  it('lives on where the disk is full when it strikes out its promise', async () => {
+  it('keeps running if the disk is full when it removes its vote', async () => {
     const retention = { bytesMin: 0, msMin: 0, bytesMax: 20_000, msMax: 1_000 };
     const cluster = new MemoryCluster();
     const a = cluster.machine('a', { retention });

@@ -14,7 +14,7 @@ function codeOf(line: string): string {
 }
 
 describe('the shape of a long line', () => {
-  it('has neither numbers nor gaps that would keep everybody waiting while they are read', () => {
+  it('has no numbers or whitespace long enough to block the event loop', () => {
     expect(codeOf(`{"key":${'1'.repeat(100_000)}}`)).to.equal('bad-json');
     expect(codeOf(`{"key":"k",${' '.repeat(100_000)}"value":""}`)).to.equal('bad-json');
     expect(codeOf(`{"key":"k",${' '.repeat(1_000)}"value":"${'v'.repeat(100_000)}"}`)).to.equal('taken');

@@ -32,7 +32,7 @@ describe('the log that is kept', () => {
     await cluster.stopAll();
   });
 
-  it('leaves room on the disk, however long a replica is away', async () => {
+  it('leaves free space on the disk, however long a replica is away', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair({
       retention: { bytesMin: 20_000, msMin: 3_600_000, bytesMax: 1 << 30, msMax: 3_600_000 },
     });
@@ -52,7 +52,7 @@ describe('the log that is kept', () => {
     await cluster.stopAll();
   });
 
-  it('goes after a snapshot that nobody reads any more, where the disk has no room for both', async () => {
+  it('outlasts an idle snapshot if the disk has no space for both', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair({
       retention: { bytesMin: 20_000, msMin: 0, bytesMax: 1 << 30, msMax: 3_600_000 },
     });
@@ -81,7 +81,7 @@ describe('the log that is kept', () => {
     await cluster.stopAll();
   });
 
-  it('is kept where nobody can tell how much room there is, and the primary goes on', async () => {
+  it('is kept if the free disk space is unknown, and the primary continues', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair({
       retention: { bytesMin: 0, msMin: 0, bytesMax: 1 << 30, msMax: 3_600_000 },
     });
@@ -182,7 +182,7 @@ describe('the log that is kept', () => {
     await cluster.stopAll();
   });
 
-  it('is there for a replica that was away for a minute, though somebody set the clock', async () => {
+  it('is there for a replica that was away for a minute, although the clock was set', async () => {
     const retention = { bytesMin: 0, msMin: 0, bytesMax: 1 << 30, msMax: 3_600_000 };
     const { cluster, primary, replica } = await MemoryCluster.pair({ retention });
     await primary.fill(100);

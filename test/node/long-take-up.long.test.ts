@@ -5,7 +5,7 @@ import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 const retention = { bytesMin: 0, msMin: 0, bytesMax: 1 << 30, msMax: 3_600_000 };
 
 describe('a newcomer with more log beside its snapshot than its table may lack at once', () => {
-  it('stops while it waits for room in the table', async () => {
+  it('stops while it waits for the table to catch up', async () => {
     const { cluster, newcomer } = await waitingForRoom('primary');
     let isStopped = false;
     void newcomer.stopping().then(() => {

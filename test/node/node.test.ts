@@ -47,7 +47,7 @@ describe('Node', () => {
     expect(replica.disk.openFiles).to.deep.equal([]);
   });
 
-  it('has ended its log cleanly before it waits for a snapshot that is being made: whoever stops it may not be that patient', async () => {
+  it('closes its log before it waits for a snapshot in progress, because it may be killed meanwhile', async () => {
     const copying = Promise.withResolvers<void>();
     const cluster = new MemoryCluster();
     const machine = cluster.machine(
@@ -223,7 +223,7 @@ describe('Node', () => {
     await machine.stop();
   });
 
-  it('answers a write 503 and keeps serving while the disk is full, and takes writes again when there is room', async () => {
+  it('answers a write 503 and keeps serving while the disk is full, and takes writes again when there is disk space', async () => {
     const cluster = new MemoryCluster();
     const machine = cluster.machine('primary');
     await machine.start();
@@ -239,7 +239,7 @@ describe('Node', () => {
     await machine.stop();
   });
 
-  it('starts on a full disk after a crash, shows what it has, and takes writes when there is room', async () => {
+  it('starts on a full disk after a crash, shows what it has, and takes writes when there is disk space', async () => {
     const cluster = new MemoryCluster();
     const primary = cluster.machine('primary');
     await primary.start();
@@ -261,7 +261,7 @@ describe('Node', () => {
     await cluster.stopAll();
   });
 
-  it('has stopped for all who stop it, whenever they came', async () => {
+  it('resolves every call of stop only when it has stopped', async () => {
     const cluster = new MemoryCluster();
     const machine = cluster.machine(
       'primary',
@@ -282,7 +282,7 @@ describe('Node', () => {
     expect(new Set(await Promise.all(others))).to.deep.equal(new Set([true]));
   });
 
-  it('gives whoever asks a snapshot with all that was written by then', async () => {
+  it('serves a snapshot with everything that was written before the request', async () => {
     const { cluster, primary } = await MemoryCluster.pair();
     for (let round = 0; round < 3; round += 1) {
       await primary.fill(1, `round${round}`);
@@ -301,7 +301,7 @@ describe('Node', () => {
     await cluster.stopAll();
   });
 
-  it('takes a snapshot into use when there is room again, and does not fetch another one', async () => {
+  it('takes a snapshot into use when there is disk space again, and does not fetch another one', async () => {
     const cluster = new MemoryCluster();
     const primary = cluster.machine('primary');
     await primary.start();
@@ -580,7 +580,7 @@ describe('a replica', () => {
     await cluster.stopAll();
   });
 
-  it('believes no byte that was changed on the way', async () => {
+  it('rejects every byte that was corrupted in transit', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair();
     let flips = 0;
     cluster.network.faultOf = ({ target }) => {
@@ -675,7 +675,7 @@ describe('a replica', () => {
     await cluster.stopAll();
   });
 
-  it('never calls a forwarded write refused once the primary has carried it out', async () => {
+  it('never calls a forwarded write refused once the primary has executed it', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair();
     // The answer comes at the very moment at which this replica no longer has a state to show it in.
     cluster.network.faultOf = ({ target }) =>
@@ -912,7 +912,7 @@ describe('a replica', () => {
     await cluster.stopAll();
   });
 
-  describe('whose primary has a twin, made by copying its data directory,', () => {
+  describe('whose primary has a clone, made by copying its data directory,', () => {
     async function twins() {
       const { cluster, primary, replica } = await MemoryCluster.pair();
       await primary.fill(10);
@@ -931,7 +931,7 @@ describe('a replica', () => {
       return { cluster, primary, clone, replica };
     }
 
-    it('stops following the twin where both went on, and keeps everything', async () => {
+    it('stops following the clone if both took writes, and keeps everything', async () => {
       const { cluster, primary, clone, replica } = await twins();
       await primary.fill(5, 'true');
       await clone.fill(5, 'fake');
@@ -952,7 +952,7 @@ describe('a replica', () => {
       await cluster.stopAll();
     });
 
-    it('has the twin fenced where that has less of their epoch than it holds itself', async () => {
+    it('has the clone fenced if the clone has less of their epoch than the replica', async () => {
       const { cluster, primary, clone, replica } = await twins();
       await primary.fill(5, 'true');
       await replica.start();

@@ -53,7 +53,7 @@ describe('a cluster with members of earlier releases', () => {
     await cluster.stopAll();
   });
 
-  it('remembers what a member knows that is away, also after a restart and on a new primary', async () => {
+  it('remembers which writes an absent member supports, also after a restart and on a new primary', async () => {
     const cluster = clusterWith(new Set());
     const a = cluster.machine('a');
     await a.start();

@@ -111,7 +111,7 @@ describe('planStart', () => {
     it(title, () => expect(planStart({ ...nothing, ...facts })).to.deep.equal(plan));
   }
 
-  it('refuses data of a replica that nobody tells whom to follow', () => {
+  it('refuses the data of a replica that has no known upstream', () => {
     expect(() => planStart({ ...nothing, ...asReplica, storedUpstreamUrl: null }))
       .to.throw('set follow')
       .with.property('code', 'bad-config');

@@ -61,7 +61,7 @@ describe('the search for a cluster among peers', () => {
   const primary = { clusterId: CLUSTER, role: 'primary', upstream: null };
   const replica = { clusterId: CLUSTER, role: 'replica', upstream: { url: 'http://p' } };
 
-  it('asks whom they named before, too, and stays with that one where nobody answers', async () => {
+  it('also asks the previous upstream, and keeps it if no peer answers', async () => {
     expect(
       await search({ 'http://a': 'down' }, { 'http://known': replica, 'http://p': primary }, 'http://known')
         .found,
@@ -70,7 +70,7 @@ describe('the search for a cluster among peers', () => {
   });
   const empty = { clusterId: null, role: 'replica', upstream: null };
 
-  it('ends at the primary, whoever else answers', async () => {
+  it('prefers the primary to every other peer that answers', async () => {
     expect(await search({ 'http://r': replica, 'http://x': 'down', 'http://p': primary }).found).to.equal(
       'http://p',
     );
@@ -87,7 +87,7 @@ describe('the search for a cluster among peers', () => {
     expect(await clock.until(found)).to.equal('http://p');
   });
 
-  it('takes a replica where its upstream does not answer: that may be gone, or be the very node that asks', async () => {
+  it('takes a replica if its upstream, which may be gone or be the asking node, does not answer', async () => {
     expect(await search({ 'http://e': empty, 'http://r': replica }, { 'http://p': 'down' }).found).to.equal(
       'http://r',
     );
@@ -96,7 +96,7 @@ describe('the search for a cluster among peers', () => {
     );
   });
 
-  it('says why a peer refuses to tell', async () => {
+  it('logs why a peer refuses to report its status', async () => {
     const { found, warnings } = search({ 'http://x': 'refusing', 'http://p': primary });
     expect(await found).to.equal('http://p');
     expect(warnings).to.deep.equal(['who are you?']);
