@@ -2,7 +2,7 @@
  * An error with a stable code, which the package exports as `ShiplogError`. It does not load the table of
  * codes, so the client stays small and accepts codes from newer nodes. Nodes use the subclass in errors.ts.
  */
-import type { ErrorCode } from './errors.ts';
+import type { ErrorCode } from './error-codes.ts';
 
 export interface ErrorDetails {
   readonly cause?: unknown;

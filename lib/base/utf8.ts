@@ -11,7 +11,7 @@ export function decodeUtf8(bytes: Buffer): Utf8Decoded {
 }
 
 /** Returns the index of the first byte that is not valid UTF-8, or undefined if all are valid. */
-export function firstNoUtf8(bytes: Buffer): number | undefined {
+export function indexOfInvalidUtf8(bytes: Buffer): number | undefined {
   return isUtf8(bytes) ? undefined : firstInvalidIndex(bytes);
 }
 

@@ -10,17 +10,17 @@
  *   {"written":"101","counts":{"2":"5"}}   a batch: 1 for each operation that was written; by index, what increments have made
  *   {"failed":null,"index":2}           a batch that was not written, since the condition of that operation did not hold
  */
-import type { AnswerOperation } from './operation.ts';
+import type { IdempotencyOperation } from './operation.ts';
 
 /** Identifies a request that has an idempotency key, and may therefore be retried. */
-export type IdempotentRequest = Pick<AnswerOperation, 'requestId' | 'fingerprint'>;
+export type IdempotentRequest = Pick<IdempotencyOperation, 'requestId' | 'fingerprint'>;
 
-export interface IdempotencyRecord extends Omit<AnswerOperation, 'kind' | 'requestId'> {
+export interface IdempotencyRecord extends Omit<IdempotencyOperation, 'kind' | 'requestId'> {
   /** The LSN of the record itself. */
   readonly lsn: number;
 }
 
-export interface AnswerOutcome {
+export interface RequestOutcome {
   readonly count?: string;
   readonly absent?: true;
   readonly failed?: number | null;
@@ -29,16 +29,16 @@ export interface AnswerOutcome {
   readonly counts?: Readonly<Record<string, string>>;
 }
 
-export function answerOf(
+export function idempotencyOperationOf(
   { requestId, fingerprint }: IdempotentRequest,
-  outcome: AnswerOutcome,
-): AnswerOperation {
+  outcome: RequestOutcome,
+): IdempotencyOperation {
   const { count, absent, failed, written } = outcome;
   const saysNothing =
     count === undefined && absent === undefined && failed === undefined && written === undefined;
   return { kind: 'answer', requestId, fingerprint, outcome: saysNothing ? '' : JSON.stringify(outcome) };
 }
 
-export function outcomeOf({ outcome }: Pick<IdempotencyRecord, 'outcome'>): AnswerOutcome {
-  return outcome === '' ? {} : (JSON.parse(outcome) as AnswerOutcome);
+export function outcomeOf({ outcome }: Pick<IdempotencyRecord, 'outcome'>): RequestOutcome {
+  return outcome === '' ? {} : (JSON.parse(outcome) as RequestOutcome);
 }

@@ -43,7 +43,7 @@ export function parseJsonObject(bytes: Buffer, what: string, shape: DocumentShap
   try {
     parsed = JSON.parse(text);
   } catch (error) {
-    throw new ShiplogError('bad-json', `${what} is not JSON: ${complaintOf(error)}`);
+    throw new ShiplogError('bad-json', `${what} is not JSON: ${parserMessageOf(error)}`);
   }
   if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) {
     throw new ShiplogError('bad-json', `${what} is ${kindOf(parsed)}, expected an object`);
@@ -124,7 +124,7 @@ export function kindOf(parsed: unknown): string {
 }
 
 /** Returns the JSON parser's message without its quote of the input, which may be long or secret. */
-export function complaintOf(error: unknown): string {
+export function parserMessageOf(error: unknown): string {
   return (error as Error).message.replace(/, "?\.{0,3}"[^]* is not valid JSON$/, '').slice(0, 200);
 }
 

@@ -7,7 +7,7 @@ import { assert, unreachable } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { isZero, readU64, writeU64 } from '../base/integers.ts';
 import type {
-  AnswerOperation,
+  IdempotencyOperation,
   Batch,
   ControlOperation,
   DataOperation,
@@ -467,7 +467,7 @@ function checkAnswer(payload: Buffer, { flags, keyStart, valueStart, end }: Oper
 export function decodeAnswer(
   payload: Buffer,
   { keyStart, valueStart, end }: OperationCursor,
-): AnswerOperation {
+): IdempotencyOperation {
   const outcomeStart = valueStart + FINGERPRINT_BYTES;
   return {
     kind: 'answer',

@@ -25,7 +25,7 @@ export const NO_REQUEST = '0'.repeat(32);
  * An idempotency record in the log. It shares a frame with the request's writes, or stands alone if the
  * request wrote nothing.
  */
-export interface AnswerOperation {
+export interface IdempotencyOperation {
   readonly kind: 'answer';
   /** The request's id: 32 hex digits derived from its idempotency key. */
   readonly requestId: string;
@@ -61,7 +61,7 @@ export interface EpochEndOperation {
 /** The operations that change rows. */
 export type DataOperation = PutOperation | DeleteOperation;
 export type ControlOperation = EpochBeginOperation | EpochEndOperation;
-export type Operation = DataOperation | AnswerOperation | ControlOperation;
+export type Operation = DataOperation | IdempotencyOperation | ControlOperation;
 
 /** Operations that were committed together: one frame in the log, atomic everywhere. */
 export interface Batch {

@@ -123,7 +123,7 @@ export function putIn(
  * Returns a placeholder for estimating the encoded size of an operation before it is executed. For a touch it
  * is too small, because the key's value is not known yet.
  */
-export function standInFor(wanted: RequestedOperation): DataOperation {
+export function sizePlaceholderOf(wanted: RequestedOperation): DataOperation {
   if (!isDerived(wanted)) return wanted;
   const value = wanted.kind === 'increment' ? LONGEST_COUNT : wanted.kind === 'touch' ? '' : wanted.value;
   return { kind: 'put', key: wanted.key, value, expiresAtMs: 0 };

@@ -42,7 +42,7 @@ export interface NodeStatus {
   /** Long work that is under way: bootstrap, snapshot, replay. */
   readonly tasks: readonly TaskStatus[];
   /** The vote that this node has durably cast for a promotion that has not finished yet. */
-  readonly promise: PromiseStatus | null;
+  readonly promise: VoteStatus | null;
   /** Why this node is fenced or diverged. It then takes no part in the cluster until it has rejoined. */
   readonly fence: FenceStatus | null;
   /** Whether the table's rows match what the log has written. */
@@ -69,7 +69,7 @@ export interface TableStatus {
   readonly position: string | null;
 }
 
-export interface PromiseStatus {
+export interface VoteStatus {
   readonly epoch: EpochRef;
   readonly targetNodeId: string;
   readonly targetUrl: string;

@@ -129,7 +129,7 @@ export class Acknowledgements implements AckPolicy {
       }
     }
     this.#insert(level, waiter);
-    this.#timer.watch(waiter.deadlineMs);
+    this.#timer.schedule(waiter.deadlineMs);
   }
 
   #nowMs(): number {

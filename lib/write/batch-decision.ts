@@ -2,7 +2,7 @@
  * Decides the operations of a batch in order, each against the state that the earlier ones leave. These
  * functions are pure.
  */
-import type { AnswerOutcome } from '../protocol/idempotency-record.ts';
+import type { RequestOutcome } from '../protocol/idempotency-record.ts';
 import type { CountRefusal } from '../protocol/increment.ts';
 import type { DataOperation } from '../protocol/operation.ts';
 import type { RowContent } from '../protocol/row.ts';
@@ -56,7 +56,7 @@ export function decideBatch(
 export function writtenOutcome({
   isWritten,
   counts,
-}: Pick<DecidedOperations, 'isWritten' | 'counts'>): AnswerOutcome {
+}: Pick<DecidedOperations, 'isWritten' | 'counts'>): RequestOutcome {
   return {
     written: isWritten.map(Number).join(''),
     ...(counts !== undefined && { counts: Object.fromEntries(counts) }),

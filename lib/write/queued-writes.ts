@@ -3,7 +3,11 @@
  * encoded operations and the callbacks for its result.
  */
 import { KIB, LIMITS } from '../base/limits.ts';
-import { type AnswerOutcome, type IdempotentRequest, answerOf } from '../protocol/idempotency-record.ts';
+import {
+  type RequestOutcome,
+  type IdempotentRequest,
+  idempotencyOperationOf,
+} from '../protocol/idempotency-record.ts';
 import {
   type DataOperation,
   type DeleteOperation,
@@ -13,7 +17,7 @@ import {
 } from '../protocol/operation.ts';
 import { type ByteRange, encodeOperations, encodedSize, encodePut } from '../protocol/operation-codec.ts';
 import type { SpareMemory } from '../base/spare-memory.ts';
-import { type RequestedOperation, isDerived, standInFor } from '../protocol/requested-operation.ts';
+import { type RequestedOperation, isDerived, sizePlaceholderOf } from '../protocol/requested-operation.ts';
 import { type DecidedOperations, writtenOutcome } from './batch-decision.ts';
 import type {
   BatchOutcome,
@@ -119,7 +123,7 @@ function standInsFor(
   request: IdempotentRequest | undefined,
 ): readonly Operation[] {
   return withIdempotencyRecord(
-    requested.map(({ operation }) => standInFor(operation)),
+    requested.map(({ operation }) => sizePlaceholderOf(operation)),
     request,
     {},
   );
@@ -129,9 +133,9 @@ function standInsFor(
 function withIdempotencyRecord(
   operations: readonly DataOperation[],
   request: IdempotentRequest | undefined,
-  outcome: AnswerOutcome,
+  outcome: RequestOutcome,
 ): readonly Operation[] {
-  return request === undefined ? operations : [...operations, answerOf(request, outcome)];
+  return request === undefined ? operations : [...operations, idempotencyOperationOf(request, outcome)];
 }
 
 /** The idempotency record of a request that wrote nothing else. It shares a frame with other writes. */
@@ -143,10 +147,10 @@ export class LoneIdempotencyRecord implements SharedWrites {
 
   constructor(
     request: IdempotentRequest,
-    outcome: AnswerOutcome,
+    outcome: RequestOutcome,
     { onWritten, reject }: Pick<SharedWrites, 'onWritten' | 'reject'>,
   ) {
-    this.payload = encodeOperations([answerOf(request, outcome)]);
+    this.payload = encodeOperations([idempotencyOperationOf(request, outcome)]);
     this.onWritten = onWritten;
     this.reject = reject;
   }
@@ -311,7 +315,10 @@ export class QueuedPutBatch implements Encoded {
     if (request === undefined) return { operationCount, payloads: [payload], resolve, reject };
     return {
       operationCount: operationCount + 1,
-      payloads: [payload, encodeOperations([answerOf(request, { written: '1'.repeat(operationCount) })])],
+      payloads: [
+        payload,
+        encodeOperations([idempotencyOperationOf(request, { written: '1'.repeat(operationCount) })]),
+      ],
       resolve,
       reject,
     };
@@ -379,7 +386,10 @@ export class BatchFrame implements Frame, Encoded {
       this.payload =
         request === undefined
           ? payload
-          : Buffer.concat([payload.subarray(0, -encodedSize(answerOf(request, {}))), encodeOperations(rest)]);
+          : Buffer.concat([
+              payload.subarray(0, -encodedSize(idempotencyOperationOf(request, {}))),
+              encodeOperations(rest),
+            ]);
     }
     this.#batch = batch;
     this.#decided = decided;

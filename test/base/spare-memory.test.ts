@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { SpareMemory } from '../../lib/base/spare-memory.ts';
 
 describe('SpareMemory', () => {
-  it('gives a buffer out again, once, and only where it fits', () => {
+  it('reuses a buffer once, and only if its size fits', () => {
     const spare = new SpareMemory(1_000);
     const memory = spare.take(100);
     spare.give(memory);

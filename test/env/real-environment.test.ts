@@ -4,7 +4,7 @@ import { TransportError } from '../../lib/env/network/transport.ts';
 import { rejectionOf } from './rejection.ts';
 
 describe('createRealEnvironment', () => {
-  it('makes a world of its own, whose transport closes alone', async () => {
+  it('creates separate environments whose transports close independently', async () => {
     const one = createRealEnvironment();
     const other = createRealEnvironment();
     const request = { method: 'GET', target: '/', headers: {} };

@@ -48,7 +48,7 @@ describe('an increment', () => {
     expect(add(0n, '20', 10n)).to.include({ value: '20' });
   });
 
-  it('gives a new key its deadline, which later ones leave, and tells who is refused when it is over', () => {
+  it('sets the deadline only on a new key, and reports it with a refusal', () => {
     const limited = { kind: 'increment', key: 'k', by: 1n, max: 2n, ttlMs: 60_000 } as const;
     expect(incremented(limited, undefined, 1_000)).to.deep.equal({
       kind: 'put',

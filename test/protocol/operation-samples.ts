@@ -1,7 +1,7 @@
 /** Operations as fast-check draws them: every kind, every optional field, awkward texts. */
 import * as fc from 'fast-check';
 import type {
-  AnswerOperation,
+  IdempotencyOperation,
   DataOperation,
   EpochBeginOperation,
   EpochEndOperation,
@@ -44,7 +44,7 @@ const del: fc.Arbitrary<DataOperation> = fc.record(
   { requiredKeys: ['kind', 'key'] },
 );
 
-const answer: fc.Arbitrary<AnswerOperation> = fc.record({
+const answer: fc.Arbitrary<IdempotencyOperation> = fc.record({
   kind: fc.constant('answer' as const),
   requestId: id,
   fingerprint: id.map((text) => text.slice(16)),

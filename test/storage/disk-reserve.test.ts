@@ -35,7 +35,7 @@ describe('DiskReserve', () => {
     expect([room.refusal(), asked.disk]).to.deep.equal([undefined, 0]);
   });
 
-  it('refuses what is no delete when the last room is reached, and has old log removed', async () => {
+  it('refuses all but deletes once only the reserve is left, and triggers retention', async () => {
     const { room, asked } = roomUnderTest({ freeBytes: 15 * MIB });
     expect(await room.refusal()).to.include({ code: 'disk-full' });
     expect(asked.log).to.equal(1);
@@ -60,11 +60,11 @@ describe('DiskReserve', () => {
     ).to.include({ code: 'disk-full' });
   });
 
-  it('refuses nothing any more when there is room again', async () => {
+  it('stops refusing when space is free again', async () => {
     expect(await roomUnderTest({ freeBytes: 0, freeNowBytes: GIB }).room.refusal()).to.equal(undefined);
   });
 
-  it('leaves a small table no more room than it takes itself', async () => {
+  it('reserves no more than the size of a small table', async () => {
     expect(await roomUnderTest({ freeBytes: MIB, tableBytes: 100_000 }).room.refusal()).to.equal(undefined);
   });
 });

@@ -4,7 +4,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { EpochHistory, type EpochRef } from '../../lib/protocol/epoch-history.ts';
-import type { AnswerOperation, Batch, DataOperation, Operation } from '../../lib/protocol/operation.ts';
+import type { IdempotencyOperation, Batch, DataOperation, Operation } from '../../lib/protocol/operation.ts';
 import { encodeOperations, operationsOf } from '../../lib/protocol/operation-codec.ts';
 import { type KeyedRow, type StoredRow, rowOf } from '../../lib/protocol/row.ts';
 
@@ -32,7 +32,7 @@ export class LogWriter {
     ]);
   }
 
-  write(...operations: readonly (DataOperation | AnswerOperation)[]): Batch {
+  write(...operations: readonly (DataOperation | IdempotencyOperation)[]): Batch {
     return this.#append(operations);
   }
 
@@ -89,6 +89,6 @@ export function del(key: string): DataOperation {
 }
 
 /** The answer to a request whose id and fingerprint are made of one digit each. */
-export function answer(id: string, outcome = '', fingerprint = '0'): AnswerOperation {
+export function answer(id: string, outcome = '', fingerprint = '0'): IdempotencyOperation {
   return { kind: 'answer', requestId: id.repeat(32), fingerprint: fingerprint.repeat(16), outcome };
 }

@@ -1,28 +1,16 @@
-import type { Clock, Timer } from '../../env/time/clock.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import { IdleTimer } from '../../env/time/idle-timer.ts';
 
-/** An idle timeout: it aborts a request that makes no progress for too long, whatever its total duration. */
-export class IdleTimeout {
-  readonly #clock: Clock;
-  readonly #abort = new AbortController();
-  #timer: Timer | undefined;
+/**
+ * An `IdleTimer` with a signal: it aborts a request that makes no progress for too long, whatever its total
+ * duration.
+ */
+export class IdleTimeout extends IdleTimer {
+  readonly signal: AbortSignal;
 
   constructor(clock: Clock) {
-    this.#clock = clock;
-  }
-
-  get signal(): AbortSignal {
-    return this.#abort.signal;
-  }
-
-  /** Restarts the timer: the signal aborts unless there is more progress within `withinMs`. */
-  restart(withinMs: number): void {
-    this.#timer?.cancel();
-    this.#timer = this.#clock.setTimer(withinMs, () =>
-      this.#abort.abort(new Error(`nothing happened for ${withinMs} ms`)),
-    );
-  }
-
-  cancel(): void {
-    this.#timer?.cancel();
+    const controller = new AbortController();
+    super(clock, (timeoutMs) => controller.abort(new Error(`nothing happened for ${timeoutMs} ms`)));
+    this.signal = controller.signal;
   }
 }

@@ -102,7 +102,7 @@ export class Forwarding {
   forward(primaryUrl: string, write: ForwardedWrite, timeoutMs: number, listener: ForwardListener): void {
     const forwarded = new WriteInFlight(this, primaryUrl, write, timeoutMs, listener);
     this.#inFlight.add(forwarded);
-    this.#timer.watch(forwarded.deadlineMs);
+    this.#timer.schedule(forwarded.deadlineMs);
     this.#formerPrimaries.startChecking();
     const channel = this.#channelTo(primaryUrl);
     if (channel?.takes(write) === true) forwarded.sendOver(channel);

@@ -12,7 +12,8 @@ import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Position } from '../../protocol/position.ts';
 import { Notifier } from '../../env/time/notifier.ts';
-import { type Clock, type Timer, deadlineAfter } from '../../env/time/clock.ts';
+import { type Clock, deadlineAfter } from '../../env/time/clock.ts';
+import { IdleTimer } from '../../env/time/idle-timer.ts';
 import { type Transport, TransportError, readBody } from '../../env/network/transport.ts';
 import type { ForwardedResponse, ForwardedWrite } from './forwarded-write.ts';
 import {
@@ -73,11 +74,14 @@ export class WriteChannel {
   /** The primary's `end` message has promised that it reads no write with a higher number than this. */
   #endNumber = Number.POSITIVE_INFINITY;
   #isFlushScheduled = false;
-  #silence: Timer | undefined;
+  readonly #idleTimer: IdleTimer;
 
   constructor(options: WriteChannelOptions) {
     this.#options = options;
     this.#notifier = new Notifier(options.clock);
+    this.#idleTimer = new IdleTimer(options.clock, () =>
+      this.close(new Error(`the primary was silent for ${LIMITS.peerSilentMs} ms`)),
+    );
     this.ended = this.#run();
   }
 
@@ -151,7 +155,7 @@ export class WriteChannel {
         return this.#gather(turn + 1);
       }
       this.#isFlushScheduled = false;
-      this.#notifier.ring();
+      this.#notifier.notify();
     });
   }
 
@@ -166,7 +170,7 @@ export class WriteChannel {
     } catch (error) {
       reason = signal.aborted ? signal.reason : error;
     }
-    this.#silence?.cancel();
+    this.#idleTimer.cancel();
     this.close(new Error('the connection has ended'));
     this.#notifier.close();
     for (const [number, listener] of this.#pending) {
@@ -209,7 +213,7 @@ export class WriteChannel {
 
   async #exchange(): Promise<void> {
     const { transport, primaryUrl, nodeId, clusterId } = this.#options;
-    this.#startSilenceTimer();
+    this.#idleTimer.restart(LIMITS.peerSilentMs);
     const response = await transport.request(primaryUrl, {
       method: 'POST',
       target: '/peer/writes',
@@ -230,16 +234,9 @@ export class WriteChannel {
     }
     const incoming = new IncomingMessages();
     for await (const chunk of response.body) {
-      this.#silence?.cancel();
-      this.#startSilenceTimer();
+      this.#idleTimer.restart(LIMITS.peerSilentMs);
       for (const message of incoming.push(chunk)) this.#handle(message);
     }
-  }
-
-  #startSilenceTimer(): void {
-    this.#silence = this.#options.clock.setTimer(LIMITS.peerSilentMs, () =>
-      this.close(new Error(`the primary was silent for ${LIMITS.peerSilentMs} ms`)),
-    );
   }
 
   #handle(message: WriteMessage): void {

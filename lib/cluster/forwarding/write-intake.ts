@@ -10,7 +10,8 @@ import { Broadcast } from '../../base/async/broadcast.ts';
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { LIMITS, MIB } from '../../base/limits.ts';
 import { Notifier } from '../../env/time/notifier.ts';
-import type { Clock, Timer } from '../../env/time/clock.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import { IdleTimer } from '../../env/time/idle-timer.ts';
 import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Position } from '../../protocol/position.ts';
@@ -55,11 +56,12 @@ export class WriteIntake {
   #isFlushScheduled = false;
   /** Fires when the replica has read the buffered answers, or the connection is dropped. */
   readonly #drained = new Broadcast();
-  #silence: Timer | undefined;
+  readonly #idleTimer: IdleTimer;
 
   constructor(options: WriteIntakeOptions) {
     this.#options = options;
     this.#notifier = new Notifier(options.clock);
+    this.#idleTimer = new IdleTimer(options.clock, () => this.#drop(new Error('the replica was silent')));
   }
 
   /**
@@ -84,14 +86,13 @@ export class WriteIntake {
   /** Reads and executes writes until the connection ends. Never rejects. */
   async #read(body: AsyncIterable<Uint8Array>): Promise<void> {
     const incoming = new IncomingMessages();
-    this.#startSilenceTimer();
+    this.#idleTimer.restart(LIMITS.peerSilentMs);
     try {
       for await (const chunk of body) {
         // The remaining writes are never executed. The `end` message tells the replica which write was read
         // last.
         if (this.#isEnding) return;
-        this.#silence?.cancel();
-        this.#startSilenceTimer();
+        this.#idleTimer.restart(LIMITS.peerSilentMs);
         for (const message of incoming.push(chunk)) this.#handle(message);
         while (this.#outgoing.length > UNREAD_BYTES_MAX && !this.#dropping.signal.aborted) {
           await this.#drained.next();
@@ -107,14 +108,8 @@ export class WriteIntake {
       }
       this.#drop(error);
     } finally {
-      this.#silence?.cancel();
+      this.#idleTimer.cancel();
     }
-  }
-
-  #startSilenceTimer(): void {
-    this.#silence = this.#options.clock.setTimer(LIMITS.peerSilentMs, () =>
-      this.#drop(new Error('the replica was silent')),
-    );
   }
 
   #handle(message: WriteMessage): void {
@@ -164,20 +159,20 @@ export class WriteIntake {
     this.#isFlushScheduled = true;
     this.#options.clock.defer(() => {
       this.#isFlushScheduled = false;
-      this.#notifier.ring();
+      this.#notifier.notify();
     });
   }
 
   #end(): void {
     this.#isEnding = true;
-    this.#notifier.ring();
+    this.#notifier.notify();
   }
 
   #drop(reason: unknown): void {
     this.#isEnding = true;
     this.#dropping.abort(reason);
     this.#drained.fire();
-    this.#notifier.ring();
+    this.#notifier.notify();
   }
 
   async *#answers(): AsyncGenerator<Buffer> {

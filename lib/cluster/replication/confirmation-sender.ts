@@ -53,7 +53,7 @@ export class ConfirmationSender {
 
   noteHeartbeat({ keepsStep = false, path }: HeartbeatFrame): void {
     const canRequestLease = keepsStep && path.length === 1;
-    if (canRequestLease && !this.#canRequestLease) this.#notifier.ring();
+    if (canRequestLease && !this.#canRequestLease) this.#notifier.notify();
     this.#canRequestLease = canRequestLease;
   }
 
@@ -63,7 +63,7 @@ export class ConfirmationSender {
     // The primary announces `minAppliedLsn` after the grant. Until then the value is unknown.
     if (this.minAppliedLsn === Number.POSITIVE_INFINITY) this.minAppliedLsn = -1;
     this.#lease.accept(grant, this.#options.sink.visibleLsn);
-    if (!wasInStep) this.#notifier.ring();
+    if (!wasInStep) this.#notifier.notify();
   }
 
   get isInStep(): boolean {
@@ -80,14 +80,14 @@ export class ConfirmationSender {
     const timer = this.#options.clock.setTimer(RELEASE_TIMEOUT_MS, released.resolve);
     this.#lease.release();
     this.#onReleased = released.resolve;
-    this.#notifier.ring();
+    this.#notifier.notify();
     await released.promise;
     timer.cancel();
   }
 
   /** Sends a confirmation at once. */
   confirm(): void {
-    this.#notifier.ring();
+    this.#notifier.notify();
   }
 
   close(): void {

@@ -238,7 +238,7 @@ export class LogSender implements LogHolder {
     ]);
     // The notifier wakes the loop when the log grows, the member list changes, or the stream must end.
     const notifier = new Notifier(clock);
-    const wake = (): void => notifier.ring();
+    const wake = (): void => notifier.notify();
     const subscriptions = [members.onChange(wake), wal.durable.onAdvance(wake)];
     stream.wake = wake;
     gone.addEventListener('abort', wake, { once: true });

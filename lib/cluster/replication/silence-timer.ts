@@ -1,5 +1,6 @@
 import { LIMITS } from '../../base/limits.ts';
-import type { Clock, Timer } from '../../env/time/clock.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import { IdleTimer } from '../../env/time/idle-timer.ts';
 
 /** A stream counts as steady as long as it never misses two heartbeats in a row. */
 const STEADY_GAP_MS_MAX = 3 * LIMITS.heartbeatIntervalMs;
@@ -10,18 +11,17 @@ const STEADY_GAP_MS_MAX = 3 * LIMITS.heartbeatIntervalMs;
 export class SilenceTimer {
   readonly #clock: Clock;
   readonly #silentMs: number;
-  readonly #onSilent: () => void;
+  readonly #idleTimer: IdleTimer;
   #lastDataMs: number;
   #chunkCount = 0;
   #longestGapMs = 0;
-  #timer: Timer | undefined;
 
   constructor(clock: Clock, silentMs: number, onSilent: () => void) {
     this.#clock = clock;
     this.#silentMs = silentMs;
-    this.#onSilent = onSilent;
+    this.#idleTimer = new IdleTimer(clock, onSilent);
     this.#lastDataMs = clock.monotonicMs();
-    this.#schedule(silentMs);
+    this.#idleTimer.restart(silentMs);
   }
 
   noteData(): void {
@@ -29,6 +29,7 @@ export class SilenceTimer {
     if (this.#chunkCount > 0) this.#longestGapMs = Math.max(this.#longestGapMs, nowMs - this.#lastDataMs);
     this.#chunkCount += 1;
     this.#lastDataMs = nowMs;
+    this.#idleTimer.restart(this.#silentMs);
   }
 
   /** True if data has arrived more than once, and without long gaps. */
@@ -36,15 +37,7 @@ export class SilenceTimer {
     return this.#chunkCount > 1 && this.#longestGapMs < STEADY_GAP_MS_MAX;
   }
 
-  #schedule(delayMs: number): void {
-    this.#timer = this.#clock.setTimer(delayMs, () => {
-      const leftMs = this.#lastDataMs + this.#silentMs - this.#clock.monotonicMs();
-      if (leftMs > 0) this.#schedule(leftMs);
-      else this.#onSilent();
-    });
-  }
-
   cancel(): void {
-    this.#timer?.cancel();
+    this.#idleTimer.cancel();
   }
 }

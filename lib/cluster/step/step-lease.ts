@@ -138,7 +138,7 @@ export class GrantedLeases {
   #set(lease: Omit<GrantedLease, 'deadlineMs'>): void {
     const deadlineMs = this.#clock.monotonicMs() + LEASE_MS * (1 + DRIFT_MAX);
     this.#leases.set(lease.nodeId, { ...lease, deadlineMs });
-    this.#timer.watch(deadlineMs);
+    this.#timer.schedule(deadlineMs);
   }
 
   /**

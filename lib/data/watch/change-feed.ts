@@ -70,7 +70,7 @@ export class ChangeFeed {
 
   /** Wakes the scan, because the result of `shownLsn` may have changed. */
   wake(): void {
-    this.#notifier.ring();
+    this.#notifier.notify();
   }
 
   async #run(): Promise<void> {

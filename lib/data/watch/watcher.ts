@@ -119,7 +119,7 @@ export class Watcher implements FeedMember {
     if (lsn <= this.#afterLsn) return;
     if (this.#dueLsn <= this.#afterLsn && this.#firstLsn === undefined) this.#afterLsn = lsn - 1;
     this.#dueLsn = lsn;
-    this.#notifier.ring();
+    this.#notifier.notify();
   }
 
   /** Ends the watch. From now on, `next` throws `error`. */

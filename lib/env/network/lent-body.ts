@@ -7,6 +7,7 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { type NetConnectOpts, type Socket, connect } from 'node:net';
+import { Broadcast } from '../../base/async/broadcast.ts';
 import { assert } from '../../base/errors.ts';
 
 const READ_BYTES = 64 * 1024;
@@ -22,7 +23,7 @@ export class LentBody implements AsyncIterator<Uint8Array> {
   #missingBytes: number | undefined;
   #isPaused = false;
   #lost: Error | undefined;
-  #wake: () => void = () => {};
+  readonly #progress = new Broadcast();
 
   /** Opens the connection for a request whose response body `take` may read. */
   connect(options: NetConnectOpts): Socket {
@@ -67,7 +68,7 @@ export class LentBody implements AsyncIterator<Uint8Array> {
         return { done: true, value: undefined };
       }
       if (this.#lost !== undefined) throw this.#lost;
-      await new Promise<void>((resolve) => (this.#wake = resolve));
+      await this.#progress.next();
     }
     const chunk = this.#filling.subarray(0, this.#filledBytes);
     [this.#filling, this.#lent] = [this.#lent, this.#filling];
@@ -86,13 +87,13 @@ export class LentBody implements AsyncIterator<Uint8Array> {
     bytes.copy(this.#filling, this.#filledBytes, 0, count);
     this.#filledBytes += count;
     this.#missingBytes! -= count;
-    this.#wake();
+    this.#progress.fire();
     this.#isPaused = this.#filledBytes + READ_BYTES > CHUNK_BYTES;
     return !this.#isPaused;
   }
 
   #end(error: Error): void {
     this.#lost ??= error;
-    this.#wake();
+    this.#progress.fire();
   }
 }

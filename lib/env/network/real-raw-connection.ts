@@ -23,7 +23,7 @@ export function realRawConnect(clock: Clock, tls: () => TlsCredentials = () => N
     if (isSecure) context ??= contextOf(tls());
     const connection = new RealRawConnection(baseUrl, handlers, isSecure ? context : undefined);
     const timer = clock.setTimer(CONNECT_TIMEOUT_MS, () =>
-      connection.giveUp(new Error(`no connection within ${CONNECT_TIMEOUT_MS} ms`)),
+      connection.abort(new Error(`no connection within ${CONNECT_TIMEOUT_MS} ms`)),
     );
     try {
       await connection.opened;
@@ -98,7 +98,7 @@ class RealRawConnection implements RawConnection {
     this.#socket.destroy();
   }
 
-  giveUp(reason: Error): void {
+  abort(reason: Error): void {
     this.#opening.reject(reason);
     this.close();
   }

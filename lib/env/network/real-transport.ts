@@ -54,7 +54,7 @@ export class RealTransport implements Transport {
   readonly #tls: () => TlsCredentials;
   readonly #agent = new http.Agent(AGENT_OPTIONS);
   /** The agent for `leavesUnread` requests. Its sockets stop reading as soon as they have buffered a byte. */
-  readonly #unhurriedAgent = new http.Agent({ ...AGENT_OPTIONS, readableHighWaterMark: 1 } as AgentOptions);
+  readonly #unbufferedAgent = new http.Agent({ ...AGENT_OPTIONS, readableHighWaterMark: 1 } as AgentOptions);
   /** The HTTPS agent, and the credentials that it was created with. */
   #secureAgent: { readonly agent: SecureAgent; readonly credentials: TlsCredentials } | undefined;
   readonly #exchanges = new Set<Exchange>();
@@ -77,7 +77,7 @@ export class RealTransport implements Transport {
     const agent = isSecure
       ? this.#agentOf(this.#tls())
       : request.leavesUnread === true
-        ? this.#unhurriedAgent
+        ? this.#unbufferedAgent
         : this.#agent;
     let outgoing: ClientRequest;
     try {
@@ -109,10 +109,10 @@ export class RealTransport implements Transport {
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.all(
-      [...this.#exchanges].map((exchange) => exchange.breakOff(new Error('the transport is closed'))),
+      [...this.#exchanges].map((exchange) => exchange.abort(new Error('the transport is closed'))),
     );
     this.#agent.destroy();
-    this.#unhurriedAgent.destroy();
+    this.#unbufferedAgent.destroy();
     this.#secureAgent?.agent.destroy();
   }
 
@@ -154,7 +154,7 @@ class Exchange {
   #isAnswered = false;
   #connectTimer: Timer | undefined;
   /** Why this side aborted the exchange. It says more than the `socket hang up` that follows. */
-  #brokenOffBy: unknown;
+  #abortReason: unknown;
 
   constructor(label: string, outgoing: ClientRequest, request: TransportRequest, lent: LentBody | undefined) {
     this.#label = label;
@@ -180,7 +180,7 @@ class Exchange {
 
     const { signal } = request;
     if (signal !== undefined) {
-      const onAbort = (): void => void this.breakOff(signal.reason);
+      const onAbort = (): void => void this.abort(signal.reason);
       signal.addEventListener('abort', onAbort, { once: true });
       outgoing.once('close', () => signal.removeEventListener('abort', onAbort));
     }
@@ -190,13 +190,13 @@ class Exchange {
   limitConnecting(clock: Clock, connectTimeoutMs: number): void {
     if (this.#isConnected) return;
     this.#connectTimer = clock.setTimer(connectTimeoutMs, () => {
-      void this.breakOff(new Error(`no connection within ${connectTimeoutMs} ms`));
+      void this.abort(new Error(`no connection within ${connectTimeoutMs} ms`));
     });
   }
 
   /** Destroys the connection; resolves when it is gone. */
-  breakOff(reason: unknown): Promise<void> {
-    this.#brokenOffBy ??= reason;
+  abort(reason: unknown): Promise<void> {
+    this.#abortReason ??= reason;
     return new Promise((resolve) => {
       if (this.#outgoing.closed) {
         resolve();
@@ -206,7 +206,7 @@ class Exchange {
       // If the response ends in this same turn, Node removes its error listener from the socket. The
       // unhandled error would then end the process.
       this.#outgoing.socket?.on('error', () => {});
-      if (this.#isConnected && !(this.#isAnswered && this.#isRequestComplete)) this.#takeBack();
+      if (this.#isConnected && !(this.#isAnswered && this.#isRequestComplete)) this.#resetConnection();
       this.#outgoing.destroy(this.describe(reason));
     });
   }
@@ -215,7 +215,7 @@ class Exchange {
    * Resets the connection, so that the kernel drops unsent bytes. After a normal close and a network outage,
    * they could arrive minutes later and execute a write that the client has already found missing.
    */
-  #takeBack(): void {
+  #resetConnection(): void {
     const socket: (Socket & { resetAndClosing?: boolean }) | null = this.#outgoing.socket;
     // A reset fails once the socket has been ended.
     if (socket === null || socket.writableEnded) return;
@@ -225,7 +225,7 @@ class Exchange {
   }
 
   describe(error: unknown): TransportError {
-    const cause = this.#brokenOffBy ?? error;
+    const cause = this.#abortReason ?? error;
     const isWithoutAnswer = this.#isWithoutAnswer(cause);
     // Node keeps the whole request back until there is a connection.
     return new TransportError(`${this.#label}: ${isWithoutAnswer ? WITHOUT_ANSWER : reasonOf(cause)}`, {
@@ -258,7 +258,7 @@ class Exchange {
     message.once('end', () => {
       // The response is complete. Continuing to send would hold the connection forever.
       if (!this.#isRequestComplete) {
-        void this.breakOff(new Error('the peer answered without reading the whole request'));
+        void this.abort(new Error('the peer answered without reading the whole request'));
       }
     });
     const chunks =
@@ -302,7 +302,7 @@ class Exchange {
         if (!outgoing.write(value)) await this.#drained();
       }
     } catch (error) {
-      await this.breakOff(error);
+      await this.abort(error);
     }
   }
 
@@ -368,7 +368,7 @@ class ResponseBody implements AsyncIterable<Uint8Array> {
       return: async () => {
         // A body that was read to its end leaves its connection to the next request.
         if (!this.#message.readableEnded) {
-          await this.#exchange.breakOff(new Error('the reader left the body early'));
+          await this.#exchange.abort(new Error('the reader left the body early'));
         }
         return { done: true, value: undefined };
       },

@@ -1,29 +1,32 @@
 import type { Clock, Timer } from './clock.ts';
 
 /**
- * Calls back once a connection has had no activity for `timeoutMs`. The first `touch` starts the timer. Later
- * calls only read the clock, so a reader can afford one for every chunk.
+ * Calls back once a connection has had no activity for too long. Restarting it with the same timeout only
+ * reads the clock, so a reader can afford to do so for every chunk.
  */
 export class IdleTimer {
   readonly #clock: Clock;
-  readonly #timeoutMs: number;
-  readonly #onIdle: () => void;
+  readonly #onIdle: (timeoutMs: number) => void;
+  #timeoutMs = 0;
   #deadlineMs = 0;
   #timer: Timer | undefined;
 
-  constructor(clock: Clock, timeoutMs: number, onIdle: () => void) {
+  constructor(clock: Clock, onIdle: (timeoutMs: number) => void) {
     this.#clock = clock;
-    this.#timeoutMs = timeoutMs;
     this.#onIdle = onIdle;
   }
 
-  /** Records activity: the timeout counts from now. */
-  touch(): void {
-    this.#deadlineMs = this.#clock.monotonicMs() + this.#timeoutMs;
-    if (this.#timer === undefined) this.#arm(this.#timeoutMs);
+  /**
+   * Starts the timer, or records activity: `onIdle` runs unless the next restart comes within `timeoutMs`.
+   */
+  restart(timeoutMs: number): void {
+    if (timeoutMs < this.#timeoutMs) this.cancel();
+    this.#timeoutMs = timeoutMs;
+    this.#deadlineMs = this.#clock.monotonicMs() + timeoutMs;
+    if (this.#timer === undefined) this.#arm(timeoutMs);
   }
 
-  /** Stops the timer until the next `touch`. */
+  /** Stops the timer until the next `restart`. */
   cancel(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
@@ -34,7 +37,7 @@ export class IdleTimer {
       this.#timer = undefined;
       const remainingMs = this.#deadlineMs - this.#clock.monotonicMs();
       if (remainingMs > 0) this.#arm(remainingMs);
-      else this.#onIdle();
+      else this.#onIdle(this.#timeoutMs);
     });
   }
 }

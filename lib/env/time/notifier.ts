@@ -10,7 +10,7 @@ export class Notifier implements TimedWaiter {
   readonly #clock: Clock;
   /** The timer stays armed after a notification, because arming one for each wait would cost the most. */
   readonly #timer: SharedTimer<Notifier>;
-  #wake: ((isRung: boolean) => void) | undefined;
+  #wake: ((isNotified: boolean) => void) | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -24,7 +24,7 @@ export class Notifier implements TimedWaiter {
   }
 
   /** Wakes the waiting loop. Does nothing if the loop is not waiting. */
-  ring(): void {
+  notify(): void {
     this.#end(true);
   }
 
@@ -33,19 +33,19 @@ export class Notifier implements TimedWaiter {
     this.deadlineMs = this.#clock.monotonicMs() + Math.max(0, timeoutMs);
     return new Promise((resolve) => {
       this.#wake = resolve;
-      this.#timer.watch(this.deadlineMs);
+      this.#timer.schedule(this.deadlineMs);
     });
   }
 
   /** Wakes the waiting loop and cancels the timer. */
   close(): void {
     this.#timer.cancel();
-    this.ring();
+    this.notify();
   }
 
-  #end(isRung: boolean): void {
+  #end(isNotified: boolean): void {
     const wake = this.#wake;
     this.#wake = undefined;
-    wake?.(isRung);
+    wake?.(isNotified);
   }
 }

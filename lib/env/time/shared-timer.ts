@@ -26,12 +26,12 @@ export class SharedTimer<Waiter extends TimedWaiter> {
   }
 
   /** Makes sure that the timer fires by `deadlineMs`. Call it for each new waiter. */
-  watch(deadlineMs: number): void {
+  schedule(deadlineMs: number): void {
     if (this.#next !== undefined && this.#next.atMs <= deadlineMs) return;
     this.cancel();
     this.#next = {
       atMs: deadlineMs,
-      timer: this.#clock.setTimer(deadlineMs - this.#clock.monotonicMs(), () => this.#look()),
+      timer: this.#clock.setTimer(deadlineMs - this.#clock.monotonicMs(), () => this.#onTimer()),
     };
   }
 
@@ -41,7 +41,7 @@ export class SharedTimer<Waiter extends TimedWaiter> {
     this.#next = undefined;
   }
 
-  #look(): void {
+  #onTimer(): void {
     this.#next = undefined;
     const nowMs = this.#clock.monotonicMs();
     const late: Waiter[] = [];
@@ -50,7 +50,7 @@ export class SharedTimer<Waiter extends TimedWaiter> {
       if (waiter.deadlineMs <= nowMs) late.push(waiter);
       else nextMs = Math.min(nextMs, waiter.deadlineMs);
     }
-    if (nextMs < Number.POSITIVE_INFINITY) this.watch(nextMs);
+    if (nextMs < Number.POSITIVE_INFINITY) this.schedule(nextMs);
     this.#onLate(late);
   }
 }

@@ -1,5 +1,5 @@
 import { ShiplogError } from '../../base/errors.ts';
-import { complaintOf, kindOf } from '../../protocol/json-document.ts';
+import { parserMessageOf, kindOf } from '../../protocol/json-document.ts';
 import { KIB, MIB } from '../../base/limits.ts';
 
 /**
@@ -14,7 +14,7 @@ export function parseJsonString(text: string): string {
   } catch (error) {
     throw new ShiplogError(
       'bad-json',
-      text.length > DIAGNOSED_LENGTH_MAX ? `the body is not JSON: ${complaintOf(error)}` : diagnose(text),
+      text.length > DIAGNOSED_LENGTH_MAX ? `the body is not JSON: ${parserMessageOf(error)}` : diagnose(text),
     );
   }
   if (typeof parsed !== 'string') throw noString(kindOf(parsed));

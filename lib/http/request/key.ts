@@ -2,7 +2,7 @@ import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { percentDecode } from './percent.ts';
-import { firstNoUtf8 } from '../../base/utf8.ts';
+import { indexOfInvalidUtf8 } from '../../base/utf8.ts';
 
 /**
  * Percent-decodes a key strictly, exactly once. `a/b` and `a%2Fb` are the same key; `..`, `__proto__`, NUL
@@ -34,7 +34,7 @@ export function decodeKey(raw: ByteRange): ByteRange {
       `the key is ${bytes.length} bytes long, expected at most ${LIMITS.keyBytesMax}`,
     );
   }
-  const wrongIndex = firstNoUtf8(bytes);
+  const wrongIndex = indexOfInvalidUtf8(bytes);
   if (wrongIndex !== undefined) {
     const byte = bytes[wrongIndex]!.toString(16).padStart(2, '0');
     throw new ShiplogError(

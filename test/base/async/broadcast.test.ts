@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { Broadcast } from '../../../lib/base/async/broadcast.ts';
 
 describe('Broadcast', () => {
-  it('wakes those who wait, and those who come later only the next time', async () => {
+  it('wakes current waiters, and later ones only on the next fire', async () => {
     const broadcast = new Broadcast();
     const woken: string[] = [];
     const first = broadcast.next().then(() => {
@@ -18,7 +18,7 @@ describe('Broadcast', () => {
     expect(woken).to.deep.equal(['first', 'again']);
   });
 
-  it('forgets who was aborted', async () => {
+  it('removes an aborted waiter', async () => {
     const broadcast = new Broadcast();
     const leaving = new AbortController();
     const waiting = broadcast.next(leaving.signal);

@@ -3,7 +3,7 @@ import { Watermark } from '../../../lib/base/async/watermark.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 
 describe('Watermark', () => {
-  it('wakes those whose LSN is reached, and only them', async () => {
+  it('wakes only the waiters whose LSN is reached', async () => {
     const mark = new Watermark('durable', 5);
     const woken: number[] = [];
     for (const lsn of [8, 6, 7, 20]) void mark.reached(lsn).then(() => woken.push(lsn));
@@ -24,7 +24,7 @@ describe('Watermark', () => {
     expect(() => new Watermark('durable', 5).advance(4)).to.throw('durable would fall from 5 to 4');
   });
 
-  it('forgets who gave up, and the listener on the signal of who did not', async () => {
+  it('removes an aborted waiter, and the abort listener of a woken one', async () => {
     const mark = new Watermark('durable', 5);
     const giving = new AbortController();
     const gaveUp = rejectionOf(mark.reached(6, giving.signal));

@@ -49,7 +49,7 @@ describe('BearerTransport', () => {
     ]);
   });
 
-  it('shows the next one where a peer forgets the last', async () => {
+  it('sends the next token if a peer no longer accepts the last', async () => {
     expect(await ask('a')).to.equal(200);
     known['a'] = 'new';
     expect(await ask('a')).to.equal(200);
@@ -57,7 +57,7 @@ describe('BearerTransport', () => {
     expect(await ask('a')).to.equal(200);
   });
 
-  it('sends no body twice that flows; the next request shows another token', async () => {
+  it('does not resend a streamed body, and uses another token for the next request', async () => {
     expect(await ask('b', once())).to.equal(401);
     expect(await ask('b', once())).to.equal(200);
   });
@@ -68,7 +68,7 @@ describe('BearerTransport', () => {
     expect(shown).to.have.lengthOf(2);
   });
 
-  it('shows nothing where there is nothing to show', async () => {
+  it('sends no Authorization header without tokens', async () => {
     tokens = [];
     expect(await ask('a')).to.equal(401);
     expect(shown).to.deep.equal(['a nothing']);

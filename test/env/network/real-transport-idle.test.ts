@@ -7,7 +7,7 @@ import { RealTransport } from '../../../lib/env/network/real-transport.ts';
 import { readBody } from '../../../lib/env/network/transport.ts';
 
 describe('RealTransport and a server that says for how long it keeps an idle connection', () => {
-  it('sends no write into one that is just being closed', async () => {
+  it('sends no write on a connection that is being closed', async () => {
     const sockets = new Set<Socket>();
     const server = createServer((socket) => {
       sockets.add(socket);

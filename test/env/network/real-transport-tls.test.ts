@@ -69,7 +69,7 @@ describe('RealTransport over HTTPS', () => {
     return (await readBody((await transport.request(url, GET)).body, 1_000)).toString();
   }
 
-  it('reaches a server whose CA it believes, by address and by name, on one connection', async () => {
+  it('reaches a server with a trusted CA, by address and by name, on one connection', async () => {
     const url = await serve(ca.issue('server'));
     let connectionCount = 0;
     servers[0]!.on('connection', () => (connectionCount += 1));
@@ -79,7 +79,7 @@ describe('RealTransport over HTTPS', () => {
     expect(connectionCount).to.equal(2);
   });
 
-  it('shows its own certificate to who asks, and another one when it has changed', async () => {
+  it('presents its client certificate on request, and the new one after a change', async () => {
     const url = await serve(ca.issue('server'), { requestCert: true, ca: ca.certificate });
     for (const name of ['one', 'other']) {
       credentials = { ...credentials, identity: identityIn(ca.issue(name)) };
@@ -141,7 +141,7 @@ describe('RealTransport over HTTPS', () => {
     expect(error).to.have.property('involvesTls', true);
   });
 
-  it('takes back what is still on its way: a write that was given up must not arrive when the network is whole again', async () => {
+  it('drops unsent bytes, so that an aborted write does not arrive after a network outage', async () => {
     const { certificates, key } = identityIn(ca.issue('server'));
     // It reads next to nothing at first, so that most of the body waits in the kernel of the sender.
     const server = tls.createServer({ cert: certificates, key });
@@ -163,7 +163,7 @@ describe('RealTransport over HTTPS', () => {
     expect(receivedBytes).to.be.below(body.length);
   });
 
-  it('believes nobody but the CAs of the system where it is told of no others', async () => {
+  it('trusts only the system CAs by default', async () => {
     const url = await serve(ca.issue('server'));
     credentials = NO_TLS;
     expect((await rejectionOf(transport.request(url, GET))).message).to.include('no trusted CA has signed');

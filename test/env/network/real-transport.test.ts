@@ -195,7 +195,7 @@ for (const { of, asked } of WAYS) {
     });
 
     if ('leavesUnread' in asked) {
-      it('reads small pieces together that came while nobody asked', async () => {
+      it('joins small pieces that arrived between two reads', async () => {
         const pieces = ['one', 'two', 'three', 'four', 'five', 'six'];
         const url = await serve(async (_request, response) => {
           for (const piece of pieces) {
@@ -440,7 +440,7 @@ for (const { of, asked } of WAYS) {
         expect(error.cause).to.equal(reason);
       });
 
-      it('takes back what is still on its way: a write that was given up must not arrive when the network is whole again', async () => {
+      it('drops unsent bytes, so that an aborted write does not arrive after a network outage', async () => {
         const controller = new AbortController();
         const body = Buffer.alloc(1_000_000, 'v');
         let receivedBytes = 0;
@@ -467,7 +467,7 @@ for (const { of, asked } of WAYS) {
         expect(receivedBytes).to.be.below(body.length);
       });
 
-      it('takes back what an endless request still has on its way, also where the answer has begun', async () => {
+      it('drops the unsent bytes of an endless request, even after the response has begun', async () => {
         const controller = new AbortController();
         // It says that it takes the request, and then takes nothing of it.
         const server = net.createServer({ pauseOnConnect: true }, (socket) => {
@@ -513,7 +513,7 @@ for (const { of, asked } of WAYS) {
         expect((await failureOf(readBody(response.body, 1_000))).cause).to.equal(reason);
       });
 
-      it('tells the source of the request body', async () => {
+      it('closes the source of the request body', async () => {
         const controller = new AbortController();
         const url = await serve((_request, response) => response.flushHeaders());
         const source = new ManualSource();

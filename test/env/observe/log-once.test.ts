@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { LogOnce } from '../../../lib/env/observe/log-once.ts';
 
-describe('Trouble', () => {
+describe('LogOnce', () => {
   it('is logged when it begins, becomes another one, or comes back, and not when only its numbers change', () => {
     const reasons: unknown[] = [];
     const trouble = new LogOnce(

@@ -186,7 +186,7 @@ describe('createMetrics', () => {
     expect(await valueOf(metrics, 'shiplog_durable_lsn')).to.equal(200);
   });
 
-  it('shows no lag to the primary where none is known, instead of none', async () => {
+  it('omits an unknown lag instead of reporting 0', async () => {
     const metrics = create();
     let gauges: NodeGauges = { ...GAUGES, upstreamLagOperations: 0, upstreamLagSeconds: 1.5 };
     metrics.readGaugesFrom(() => gauges);
@@ -218,7 +218,7 @@ describe('createMetrics', () => {
     expect(await valueOf(metrics, 'shiplog_uptime_seconds')).to.equal(2.5);
   });
 
-  it('watches the process, unless told not to', async () => {
+  it('exports process metrics unless they are disabled', async () => {
     const metrics = create();
     expect(await valueOf(metrics, 'shiplog_process_resident_memory_bytes')).to.be.greaterThan(1024 * 1024);
     expect(await valueOf(metrics, 'shiplog_process_cpu_seconds_total')).to.be.greaterThan(0);

@@ -237,7 +237,7 @@ describe('createLogger', () => {
     }
   });
 
-  it('gets its last words out also where the process dies without closing it', () => {
+  it('writes its last lines even if the process dies without closing it', () => {
     const { stderr } = runWithLogger(
       'json',
       "logger.info('one'); logger.error('the last words'); process.abort();",

@@ -11,13 +11,13 @@ describe('IdleTimer', () => {
   beforeEach(() => {
     clock = new FakeClock();
     idleCount = 0;
-    timer = new IdleTimer(clock, 1_000, () => (idleCount += 1));
+    timer = new IdleTimer(clock, () => (idleCount += 1));
   });
 
   it('fires once, a full timeout after the last activity', async () => {
-    timer.touch();
+    timer.restart(1_000);
     await clock.advance(600);
-    timer.touch();
+    timer.restart(1_000);
     await clock.advance(999);
     expect(idleCount).to.equal(0);
     await clock.advance(1);
@@ -26,13 +26,26 @@ describe('IdleTimer', () => {
     expect(idleCount).to.equal(1);
   });
 
-  it('runs only between a touch and a cancel, and can start again', async () => {
+  it('uses the timeout of the last restart, whether shorter or longer', async () => {
+    timer.restart(1_000);
+    timer.restart(100);
+    await clock.advance(100);
+    expect(idleCount).to.equal(1);
+    timer.restart(100);
+    timer.restart(1_000);
+    await clock.advance(999);
+    expect(idleCount).to.equal(1);
+    await clock.advance(1);
+    expect(idleCount).to.equal(2);
+  });
+
+  it('runs only between a restart and a cancel, and can start again', async () => {
     await clock.advance(5_000);
-    timer.touch();
+    timer.restart(1_000);
     timer.cancel();
     await clock.advance(5_000);
     expect(idleCount).to.equal(0);
-    timer.touch();
+    timer.restart(1_000);
     await clock.advance(1_000);
     expect(idleCount).to.equal(1);
   });

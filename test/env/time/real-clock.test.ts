@@ -40,7 +40,7 @@ describe('RealClock', () => {
     );
   });
 
-  it('asks for no negative time where the process was held up meanwhile: Node would say so in the log', () => {
+  it('passes no negative delay to setTimeout after a stall, which Node would warn about', () => {
     const moments = stub(performance, 'now').callsFake(() => 8 * moments.callCount);
     const timeouts = spy(globalThis, 'setTimeout');
     try {

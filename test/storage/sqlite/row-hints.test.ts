@@ -28,7 +28,7 @@ describe('RowHints', () => {
     expect(hintedShare(new RowHints(hints.shared), KEY_COUNT)).to.be.above(0.9);
   });
 
-  it('names a row for few of the keys that it never heard of', () => {
+  it('rarely returns a hint for an unknown key', () => {
     giveAll(KEY_COUNT);
     let named = 0;
     for (let index = 0; index < KEY_COUNT; index += 1) if (hints.find(`other:${index}`) !== 0) named += 1;
@@ -41,7 +41,7 @@ describe('RowHints', () => {
     expect(hints.find('key')).to.equal(8);
   });
 
-  it('keeps as many as it has room for, and makes no less room', () => {
+  it('keeps as many hints as it has grown for, and never shrinks', () => {
     giveAll(KEY_COUNT);
     hints.growTo(10);
     expect(hintedShare(hints, KEY_COUNT)).to.be.above(0.9);

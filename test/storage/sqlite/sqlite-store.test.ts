@@ -106,7 +106,7 @@ describe('SqliteStore', () => {
     expect(nicenessOfThreads().get(String(process.pid))).to.include({ niceness: ofMain });
   });
 
-  it('reads in one transaction until the turn ends, and yet sees all that an apply has told of', async () => {
+  it('reads in one transaction until the turn ends, and still sees every finished apply', async () => {
     createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
     const ends: (() => void)[] = [];
     const store = await SqliteStore.open({ path, clock: { defer: (end) => void ends.push(end) } });
@@ -308,7 +308,7 @@ describe('SqliteStore', () => {
     expect((await refusal(path)).message).to.match(/file is not a database/);
   });
 
-  it('names the file and says what to do where a damaged page is met, and fails nobody but who has asked', async () => {
+  it('names the file and says what to do where a damaged page is met, and fails only that read', async () => {
     createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
     await (
       await openStore()

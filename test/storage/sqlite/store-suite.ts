@@ -478,7 +478,7 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
         expect(await rowsAfter(2501)).to.have.lengthOf(1251);
       });
 
-      it('lets checkpoints reach the end again after somebody left early', async () => {
+      it('unblocks checkpoints after a reader leaves the loop early', async () => {
         await store.apply([
           log.beginEpoch(1),
           log.write(...range(2500).map((index) => put(`key ${index}`, 'x'))),

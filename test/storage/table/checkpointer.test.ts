@@ -71,7 +71,7 @@ describe('Checkpointer', () => {
     expect(points).to.deep.equal([100]);
   });
 
-  it('begins while there is still room in the log, so that no write has to wait for it', async () => {
+  it('starts before the log reaches its limit, so that no write waits for it', async () => {
     const { points, state, apply } = checkpointerUnderTest();
     state.uncheckpointedBytes = LIMITS.uncheckpointedBytesMax / 2;
     await apply(1);
@@ -111,7 +111,7 @@ describe('Checkpointer', () => {
     await clock.until(room);
   });
 
-  it('lets no more log gather during a copy than otherwise where the disk has little room', async () => {
+  it('keeps the normal log limit during a copy if disk space is low', async () => {
     const { clock, checkpointer, state, apply } = checkpointerUnderTest(() => Promise.resolve(undefined));
     state.uncheckpointedBytes = LIMITS.uncheckpointedBytesMax + 1;
     state.freeBytes = LIMITS.diskFreeBytesMin - 1;
@@ -124,7 +124,7 @@ describe('Checkpointer', () => {
     await clock.until(room);
   });
 
-  it('leaves the room on a full disk to the checkpoint, also where a copy of the table was in its way before', async () => {
+  it('leaves the space on a full disk to the checkpoint, even after a table copy blocked it', async () => {
     let isCopying = true;
     const { clock, checkpointer, state, apply } = checkpointerUnderTest(async () => {
       if (isCopying) return undefined;
@@ -172,7 +172,7 @@ describe('Checkpointer', () => {
     expect(broken.failures).to.have.length(1);
   });
 
-  it('says that the disk is full to who needs a checkpoint to go on, also after a start from a longer log than that', async () => {
+  it('rejects waiting commits on a full disk, also after a start with a log above the limit', async () => {
     let isFull = true;
     const checkpoint = async (): Promise<LogPoint> => {
       if (isFull) throw new DiskFullError('no space');
@@ -194,7 +194,7 @@ describe('Checkpointer', () => {
     expect(await waiting).to.include({ code: 'stopping' });
   });
 
-  it('begins at once where somebody waits for room and something was applied', async () => {
+  it('starts at once if a commit waits for capacity and something was applied', async () => {
     const { checkpointer, clock, apply, points, state } = checkpointerUnderTest();
     state.uncheckpointedBytes = LIMITS.uncheckpointedBytesMax + 1;
     const room = checkpointer.waitForCapacity();

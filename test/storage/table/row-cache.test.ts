@@ -195,7 +195,7 @@ describe('RowCache', () => {
     expect(none.find('a')).to.equal(undefined);
   });
 
-  it('renews what it has, whatever the size, and nothing else', () => {
+  it('updates cached rows of any size, and adds no others', () => {
     const cache = new TextCache(10_000);
     cache.update('a', row('1'));
     expect(cache.get('a')).to.equal(undefined);

@@ -15,7 +15,7 @@ describe('TableAgreement', () => {
     agreement = new TableAgreement(() => HISTORY);
   });
 
-  it('says nothing before both were at one LSN, whoever is there first', () => {
+  it('has no finding until both nodes have a digest at one LSN, in either order', () => {
     agreement.noteOwn({ lsn: 110, digest: 'a' });
     agreement.notePrimary(
       [
@@ -56,7 +56,7 @@ describe('TableAgreement', () => {
     expect(agreement.finding).to.deep.equal({ isSound: true, lsn: 105 });
   });
 
-  it('remembers only so much, and tells its followers the newest', () => {
+  it('keeps a bounded number of digests, and sends the newest to its followers', () => {
     for (let lsn = 101; lsn <= 200; lsn += 1) agreement.noteOwn({ lsn, digest: `${lsn}` });
     expect(agreement.newest.map(({ lsn }) => lsn)).to.deep.equal([197, 198, 199, 200]);
     agreement.notePrimary([{ lsn: 101, digest: 'x' }], SECOND);

@@ -130,7 +130,7 @@ describe('a table that is watched', () => {
     await cluster.stopAll();
   });
 
-  it('is not called damaged for long on a new primary, where that of the one before it was', async () => {
+  it('is soon reported as sound on a new primary if the damage was on the former one', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await damage(cluster, a, a, [b, c]);
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'switchover' });
@@ -149,7 +149,7 @@ describe('a table that is watched', () => {
     await cluster.stopAll();
   });
 
-  it('is not read where that is turned off, and then nobody says that it is sound', async () => {
+  it('is not scanned if scrubbing is off, and is then not reported as sound', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair({ scrubIntervalMs: 0 });
     await primary.fill(30);
     await cluster.clock.advance(600_000);

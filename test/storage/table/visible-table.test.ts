@@ -172,7 +172,7 @@ describe('VisibleTable', () => {
     expect(test.clock.timerCount).to.equal(0);
   });
 
-  it('turns away who waits for room when it stops', async () => {
+  it('rejects commits that wait for capacity when it stops', async () => {
     const applies = new Gate();
     const test = await CommitUnderTest.create();
     test.gate.beforeApply = () => applies.pass();
@@ -186,7 +186,7 @@ describe('VisibleTable', () => {
     applies.open();
   });
 
-  it('reports a store that failed, once, and keeps nobody waiting for it', async () => {
+  it('reports a failed store once, and rejects waiting commits', async () => {
     const applies = new Gate();
     const test = await CommitUnderTest.create();
     test.gate.beforeApply = () =>
@@ -252,7 +252,7 @@ describe('VisibleTable', () => {
       expect(later.value?.lsn).to.equal(4);
     });
 
-    it('forgets who gave up', async () => {
+    it('removes an aborted request', async () => {
       const test = await CommitUnderTest.create();
       const giving = new AbortController();
       const digests = Array.from({ length: 100 }, () =>

@@ -1,0 +1,158 @@
+/** The stable error codes. This table is the only place that knows how a code looks over HTTP. */
+interface ErrorKind {
+  readonly status: number;
+  readonly title: string;
+  /** True if the request was not executed and may succeed later unchanged. */
+  readonly retryable: boolean;
+}
+
+export const ERROR_KINDS = {
+  // These errors are caused by the request.
+  'bad-request': { status: 400, title: 'The request is malformed', retryable: false },
+  'bad-key': { status: 400, title: 'The key is not acceptable', retryable: false },
+  'bad-json': { status: 400, title: 'The body is not the JSON that is expected', retryable: false },
+  'bad-form': { status: 400, title: 'The form body is not exactly one field named value', retryable: false },
+  'bad-utf8': { status: 400, title: 'The text is not valid UTF-8', retryable: false },
+  'export-incomplete': { status: 400, title: 'The export is not complete', retryable: false },
+  'unknown-parameter': { status: 400, title: 'The query has an unknown parameter', retryable: false },
+  'too-few-members': {
+    status: 400,
+    title: 'The cluster is smaller than what the request asks for',
+    retryable: false,
+  },
+  'token-required': {
+    status: 401,
+    title: 'The request needs an access token that this node knows',
+    retryable: false,
+  },
+  'scope-required': { status: 403, title: 'The access token does not allow this', retryable: false },
+  'certificate-required': {
+    status: 403,
+    title: 'The certificate of the client does not allow this',
+    retryable: false,
+  },
+  'foreign-origin': { status: 403, title: 'A page of another origin may not change data', retryable: false },
+  'foreign-host': { status: 403, title: 'The Host header does not name this node', retryable: false },
+  'not-found': { status: 404, title: 'There is nothing by this name', retryable: false },
+  'no-such-route': { status: 404, title: 'There is nothing at this path', retryable: false },
+  'method-not-allowed': { status: 405, title: 'This path does not take this method', retryable: false },
+  'head-timeout': { status: 408, title: 'The request head did not arrive in time', retryable: true },
+  'body-timeout': { status: 408, title: 'The body did not arrive in time', retryable: true },
+  'history-diverged': {
+    status: 409,
+    title: 'The histories of the two nodes have diverged',
+    retryable: false,
+  },
+  'chain-mismatch': { status: 409, title: 'The same position has another checksum here', retryable: false },
+  'follower-ahead': {
+    status: 409,
+    title: 'The follower holds operations that this node does not have',
+    retryable: false,
+  },
+  'duplicate-node': { status: 409, title: 'Another live stream has this node id', retryable: true },
+  'not-a-number': { status: 409, title: 'The value is not a number that can be added to', retryable: false },
+  'out-of-range': { status: 409, title: 'The number would leave the range of counters', retryable: false },
+  'promotion-refused': { status: 409, title: 'The promotion was refused', retryable: false },
+  'promotion-under-way': {
+    status: 409,
+    title: 'Another change of the primary is under way',
+    retryable: true,
+  },
+  'position-gone': {
+    status: 410,
+    title: 'The log no longer reaches back to this position',
+    retryable: false,
+  },
+  'position-compacted': {
+    status: 410,
+    title: 'The log no longer has the changes after this position',
+    retryable: false,
+  },
+  'position-lost': { status: 410, title: 'This position is in no surviving history', retryable: false },
+  'length-required': { status: 411, title: 'The request has no body', retryable: false },
+  'precondition-failed': { status: 412, title: 'The condition does not hold', retryable: false },
+  'value-too-large': { status: 413, title: 'The value is too large', retryable: false },
+  'batch-too-large': { status: 413, title: 'The batch is too large', retryable: false },
+  'answer-too-large': { status: 413, title: 'The answer would be too large', retryable: false },
+  'unsupported-media-type': { status: 415, title: 'This content type is not supported', retryable: false },
+  'range-not-satisfiable': { status: 416, title: 'The range lies outside the file', retryable: false },
+  'expectation-failed': { status: 417, title: 'Only Expect: 100-continue is understood', retryable: false },
+  'other-cluster': { status: 421, title: 'This node belongs to another cluster', retryable: false },
+  'idempotency-key-reused': {
+    status: 422,
+    title: 'Another request came under this idempotency key',
+    retryable: false,
+  },
+  'limit-reached': { status: 429, title: 'The counter is at its limit', retryable: true },
+  'head-too-large': { status: 431, title: 'The request head is too large', retryable: false },
+  // These errors are caused by the state of the node or the cluster.
+  'not-ready': { status: 503, title: 'This node has no consistent state yet', retryable: true },
+  'not-primary': { status: 503, title: 'This node is not the primary', retryable: true },
+  'no-primary': { status: 503, title: 'The primary can not be reached', retryable: true },
+  'read-only-replica': {
+    status: 503,
+    title: 'This replica is configured to reject writes',
+    retryable: false,
+  },
+  'too-few-replicas': {
+    status: 503,
+    title: 'Fewer replicas can confirm a write than the server requires',
+    retryable: true,
+  },
+  'outdated-member': {
+    status: 503,
+    title: 'A node of the cluster is too old for this kind of write',
+    retryable: true,
+  },
+  'not-in-step': { status: 503, title: 'This node may be behind the others', retryable: true },
+  'position-not-reached': {
+    status: 503,
+    title: 'This node does not show this position yet',
+    retryable: true,
+  },
+  overloaded: { status: 503, title: 'Too much is waiting already', retryable: true },
+  stopping: { status: 503, title: 'This node is stopping', retryable: true },
+  'outcome-unknown': {
+    status: 504,
+    title: 'It is not known whether the write was carried out',
+    retryable: false,
+  },
+  'not-shown-yet': {
+    status: 504,
+    title: 'The write was carried out, but this node does not show it yet',
+    retryable: false,
+  },
+  'ack-timeout': {
+    status: 504,
+    title: 'Fewer replicas than asked for have confirmed in time',
+    retryable: false,
+  },
+  timeout: { status: 504, title: 'The node did not get there in time', retryable: true },
+  'disk-full': { status: 507, title: 'The disk is full', retryable: true },
+  internal: { status: 500, title: 'The node failed', retryable: false },
+  'peer-protocol': { status: 502, title: 'The peer sent something that does not fit', retryable: true },
+  // These errors are failures of the node itself. HTTP responses show the code, but not the message.
+  'log-damaged': { status: 500, title: 'The log is damaged', retryable: false },
+  'log-poisoned': {
+    status: 500,
+    title: 'A write to disk failed; the log takes no more writes',
+    retryable: false,
+  },
+  'store-failed': { status: 500, title: 'SQLite reported an error', retryable: false },
+  'data-directory-in-use': {
+    status: 500,
+    title: 'Another process uses the data directory',
+    retryable: false,
+  },
+  'data-directory-invalid': { status: 500, title: 'The data directory can not be used', retryable: false },
+  'bad-config': { status: 500, title: 'The configuration is wrong', retryable: false },
+  'bad-flag': { status: 500, title: 'The command line is wrong', retryable: false },
+  'no-such-address': { status: 500, title: 'This machine does not have the address', retryable: true },
+  'port-in-use': { status: 500, title: 'The port is taken', retryable: false },
+} as const satisfies Record<string, ErrorKind>;
+
+export type ErrorCode = keyof typeof ERROR_KINDS;
+
+export function isErrorCode(code: unknown): code is ErrorCode {
+  return typeof code === 'string' && Object.hasOwn(ERROR_KINDS, code);
+}
