@@ -13,7 +13,7 @@ import { COUNTS } from './rows/row.ts';
 describe('npm run bench -- --headline', () => {
   it('measures every figure, for sections that the pages have', async function () {
     requires(this, 'redis-server');
-    this.timeout(180_000);
+    this.timeout(300_000);
     const directory = mkdtempSync(join(tmpdir(), 'shiplog-headline-'));
     try {
       const result = await runHeadline({

@@ -40,16 +40,22 @@ export async function runHeadline(options: RowsOptions): Promise<HeadlineResult>
     ...options,
     runs: Math.min(options.runs, SHORT_RUNS_MAX),
     seconds: Math.min(options.seconds, SHORT_SECONDS_MAX),
-    warmUp: false,
   };
-  const rig = new Rig(shortOptions);
+  // A warm-up round of all sizes would take half a minute. Filling the tables warms those servers instead.
+  const sizes = await withRig({ ...shortOptions, warmUp: false }, measureValueSizes);
+  const replicated = await withRig(shortOptions, measureReplicatedSet);
+  const halfRate = Math.round(rateOf(pairsOf(peers, 'set'), 'shiplog') / 2);
+  const lag = await withRig(shortOptions, (rig) => measureReplicaLag(rig, halfRate));
+  return { peers, shortOptions, sizes, replicated, lag, loadAverageAtEnd: loadavg()[0]! };
+}
+
+async function withRig<Result>(
+  options: RowsOptions,
+  measure: (rig: Rig) => Promise<Result>,
+): Promise<Result> {
+  const rig = new Rig(options);
   try {
-    const sizes = await measureValueSizes(rig);
-    await rig.stopAll();
-    const replicated = await measureReplicatedSet(rig);
-    await rig.stopAll();
-    const lag = await measureReplicaLag(rig, Math.round(rateOf(pairsOf(peers, 'set'), 'shiplog') / 2));
-    return { peers, shortOptions, sizes, replicated, lag, loadAverageAtEnd: loadavg()[0]! };
+    return await measure(rig);
   } finally {
     await rig.close();
   }
