@@ -1,43 +1,40 @@
 /**
- * Assembles a node, starts it, routes the requests of peers and operators to its parts, and stops it.
+ * Assembles a node, starts it and stops it.
  *
  *   assemble-cluster   creates the role, the upstream, the open generation and failover
  *   data-host          connects those parts to the services that clients use
+ *   peer-service       serves the requests of other nodes
+ *   admin-service      executes an operator's commands
  *   recovery           opens the data directory and determines the first role
  *   restored-primary   resolves the case of one backup restored on two machines
  *   node-report        produces status, health and metrics
  */
-import { EventEmitter, on } from 'node:events';
 import { endInTurn } from '../base/async/end-in-turn.ts';
-import { ShiplogError, assert } from '../base/errors.ts';
+import { assert } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { findClone } from '../cluster/failover/find-clone.ts';
 import { judgePeer } from '../cluster/failover/judge-peer.ts';
-import { Promotion } from '../cluster/failover/promotion.ts';
 import { VoteBook } from '../cluster/failover/vote-book.ts';
-import type { ExecuteWrite } from '../cluster/forwarding/forwarded-write.ts';
-import { type Member, MemberList } from '../cluster/membership/member-list.ts';
-import { serveDigest } from '../cluster/replication/digest-route.ts';
+import { MemberList } from '../cluster/membership/member-list.ts';
 import { type RoleEvent, type RoleState, commitsWrites, isEnding } from '../cluster/role-machine.ts';
 import type { StepReads } from '../cluster/step/step-reads.ts';
 import { type DataServices, createDataServices } from '../data/data-services.ts';
 import { BearerTransport } from '../env/network/bearer-transport.ts';
-import { type TransportRequest, type TransportResponse, bodyOf } from '../env/network/transport.ts';
 import { LogOnce } from '../env/observe/log-once.ts';
 import { randomId } from '../env/random.ts';
 import { sleep } from '../env/time/clock.ts';
-import type { Position } from '../protocol/position.ts';
-import type { PromoteEvent, PromoteOptions } from '../protocol/promotion-document.ts';
 import type { NodeRole } from '../protocol/status-document.ts';
 import { DataDirectory } from '../storage/directory/data-directory.ts';
 import { DirectoryMonitor } from '../storage/directory/directory-monitor.ts';
 import { LossMark } from '../storage/directory/loss-mark.ts';
-import { SnapshotService, takesRecentFile } from '../storage/snapshot/snapshot-service.ts';
+import { SnapshotService } from '../storage/snapshot/snapshot-service.ts';
 import { WriteProbe } from '../storage/write-probe.ts';
 import { type ClusterParts, assembleCluster } from './assemble-cluster.ts';
 import { dataHostOf } from './data-host.ts';
 import type { AdminApi, NodeApi, PeerApi } from './node-api.ts';
 import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
+import { AdminService } from './admin-service.ts';
+import { PeerService } from './peer-service.ts';
 import { NodeReport } from './node-report.ts';
 import { Recovery } from './recovery.ts';
 import { RestoredPrimary } from './restored-primary.ts';
@@ -55,8 +52,8 @@ export class Node implements NodeApi {
   readonly writes: NodeApi['writes'];
   readonly routing: NodeApi['routing'];
   readonly imports: NodeApi['imports'];
-  readonly peers: PeerApi = this;
-  readonly admin: AdminApi = this;
+  readonly peers: PeerApi;
+  readonly admin: AdminApi;
   readonly report: NodeReport;
   readonly #options: NodeOptions;
   readonly #directory: DataDirectory;
@@ -133,6 +130,16 @@ export class Node implements NodeApi {
     this.writes = this.#data.writes;
     this.routing = this.#data.routing;
     this.imports = this.#data.imports;
+    this.peers = new PeerService({
+      role,
+      generation,
+      readGate,
+      failover,
+      clock: environment.clock,
+      snapshots: this.#snapshots,
+      routing: this.#data.routing,
+    });
+    this.admin = new AdminService({ ...this.#cluster, node: options, directory, members });
     this.#recovery = new Recovery({
       node: options,
       directory,
@@ -287,7 +294,7 @@ export class Node implements NodeApi {
     }
   }
 
-  // ——— identity ———
+  // ——— identity and options ———
 
   get nodeId(): string {
     return this.#directory.identity.nodeId;
@@ -301,98 +308,9 @@ export class Node implements NodeApi {
     return this.#options.name;
   }
 
-  // ——— requests from peers ———
-
-  async serveLog(request: TransportRequest): Promise<TransportResponse> {
-    const { downstream } = this.#cluster.generation;
-    if (downstream === undefined || this.#state === 'failed') throw this.#cluster.readGate.notReady();
-    return downstream.sender.serve(request);
-  }
-
-  async serveSnapshot(request: TransportRequest, min?: Position): Promise<TransportResponse> {
-    const { table } = this.#cluster.readGate.readableEngine();
-    return this.#snapshots.serve(
-      request,
-      min?.lsn ?? (takesRecentFile(request) ? undefined : table.visible.lsn),
-    );
-  }
-
-  serveWrites(request: TransportRequest, execute: ExecuteWrite): TransportResponse {
-    return this.#data.routing.serveWrites(request, execute);
-  }
-
-  async servePeer(request: TransportRequest): Promise<TransportResponse> {
-    const path = request.target.split('?')[0];
-    if (path === '/peer/confirm' && request.method === 'POST') {
-      const { downstream } = this.#cluster.generation;
-      if (downstream === undefined) throw this.#cluster.readGate.notReady();
-      return downstream.confirmations.serve(request);
-    }
-    // A replica that has forwarded writes to this node uses this route to check that the node is still alive.
-    if (path === '/peer/writes' && request.method === 'GET') {
-      return { status: 200, headers: {}, body: bodyOf() };
-    }
-    if (path === '/peer/digest' && request.method === 'GET') {
-      return serveDigest(request, this.#cluster.readGate.readableEngine(), this.#options.environment.clock);
-    }
-    const answer = path === undefined ? undefined : await this.#cluster.failover.servePeer(path, request);
-    if (answer !== undefined) return answer;
-    throw new ShiplogError('no-such-route', `there is nothing at ${path}`);
-  }
-
-  // ——— requests from operators ———
-
   /** Applies the options that may change while the node runs. */
   reconfigure(live: LiveNodeOptions): void {
     this.#live = live;
-  }
-
-  async *promote(options: PromoteOptions): AsyncGenerator<PromoteEvent> {
-    const { environment, logger } = this.#options;
-    const { facts, following, epochs, failover } = this.#cluster;
-    const progress = new EventEmitter();
-    // `on` buffers the events, so the promotion runs to its end even if the caller reads slowly or leaves.
-    const events = on(progress, 'event', { close: ['end'] });
-    const parts = { environment, logger, facts, following, epochs, failover };
-    const promotion = new Promotion(parts, options, (event) => progress.emit('event', event));
-    void promotion.run().then(() => progress.emit('end'));
-    for await (const [event] of events) yield event as PromoteEvent;
-  }
-
-  async forget(nodeIdOrName: string): Promise<void> {
-    const { generation, facts, dropMember } = this.#cluster;
-    if (this.#state !== 'primary') {
-      throw new ShiplogError('not-primary', 'only the primary can forget a node');
-    }
-    const isMatch = ({ nodeId, name }: Member): boolean =>
-      nodeId !== this.nodeId && (nodeId === nodeIdOrName || name === nodeIdOrName);
-    // A follower that has never confirmed anything is not a member, but can be forgotten too.
-    const matches = [...this.#members.all, ...(generation.downstream?.followers.all ?? [])].filter(isMatch);
-    // A wiped node keeps its name, so prefer the entry that is not streaming.
-    const node = matches.find(({ nodeId }) => !facts.isStreamingTo(nodeId)) ?? matches[0];
-    if (node === undefined) {
-      throw new ShiplogError('not-found', `no other member or follower is called ${nodeIdOrName}`);
-    }
-    if (facts.isStreamingTo(node.nodeId)) {
-      throw new ShiplogError('bad-request', `${node.name} follows this node at this moment: stop it first`);
-    }
-    await dropMember(node.nodeId);
-  }
-
-  async rejoin(): Promise<void> {
-    const { role, generation, fencing, failover, replacement } = this.#cluster;
-    const { state } = role;
-    const { engine } = generation;
-    if (state === 'following' && engine?.tableHealth.finding?.isSound === false) {
-      const change = { kind: 'other', activity: 'replacing its table' } as const;
-      return failover.exclusivelySoon(change, () => replacement.replaceTable());
-    }
-    if (state !== 'diverged' || engine === undefined) {
-      throw new ShiplogError('bad-request', `this node is ${state}: it needs no rejoin`);
-    }
-    fencing.setRejoinAllowed(true);
-    role.apply('rejoin-allowed');
-    failover.wake();
   }
 
   // ——— status ———

@@ -1,35 +1,35 @@
-/** Reads of cached rows that allocate neither a string nor an object. */
+/** Gives the GET path access to cached rows without allocating a string or an object. */
 import type { EpochHistory } from '../protocol/epoch-history.ts';
 
 /**
- * Rows in memory, found by the bytes of their keys. What a place says is valid until the next `find`, and
- * within this turn.
+ * Finds cached rows by the bytes of their keys. A place is the handle of one row. It is valid only until the
+ * next `find`, and only in the current turn of the event loop.
  */
 export interface CachedRows {
-  /** Keys and values, UTF-8. */
+  /** This buffer holds the cached keys and values as UTF-8. */
   readonly bytes: Buffer;
-  /** @returns the place of the row whose key is `source[start, end)`; undefined where it has to be read. */
+  /** Returns the place of the row whose key is `source[start, end)`, or undefined on a cache miss. */
   find(source: Uint8Array, start: number, end: number): number | undefined;
   /**
-   * Brings the rows of `count` keys into the processor's cache, for `find`. Key `i` is
+   * Loads the rows of `count` keys into the processor's cache, to speed up `find`. Key `i` is
    * `keys[ends[i], ends[i + 1])`.
    */
   prefetch(keys: Uint8Array, ends: Uint32Array, count: number): void;
-  /** There is no such key. */
+  /** Returns true if the cache entry records that the key does not exist. */
   isAbsentAt(place: number): boolean;
-  /** LSN of the row's last write. */
+  /** Returns the LSN of the row's last write. */
   lsnAt(place: number): number;
-  /** Null where the row never expires. */
+  /** Returns the row's deadline, or null if the row never expires. */
   expiresAtMsAt(place: number): number | null;
   valueStartAt(place: number): number;
   valueEndAt(place: number): number;
 }
 
-/** What a read is answered with, without a string or an object in between. */
+/** Provides all that a GET needs to respond from the row cache. */
 export interface HotReads {
   readonly rows: CachedRows;
   readonly history: EpochHistory;
   readonly visibleLsn: number;
-  /** Counts a read that was answered. */
+  /** Counts one read for the node's statistics. */
   noteRead(): void;
 }

@@ -83,7 +83,7 @@ describe('a key that expires', () => {
     const events: string[] = [];
     await cluster.clock.until(
       (async () => {
-        for await (const { type } of replica.node.promote({
+        for await (const { type } of replica.node.admin.promote({
           force: false,
           acceptLoss: null,
           isDryRun: false,

@@ -38,7 +38,9 @@ describe('a retry with an idempotency key', () => {
     const second = await count(cluster, a, '2');
     await cluster.clock.untilTrue(() => b.get('n') === '2');
     expect(
-      await cluster.clock.until(lastOf(b.node.promote({ force: false, acceptLoss: null, isDryRun: false }))),
+      await cluster.clock.until(
+        lastOf(b.node.admin.promote({ force: false, acceptLoss: null, isDryRun: false })),
+      ),
     ).to.include({ type: 'promoted' });
     expect(await count(cluster, b, '1')).to.deep.equal({ ...first, isReplayed: true });
     expect(await count(cluster, b, '2')).to.deep.equal({ ...second, isReplayed: true });

@@ -26,7 +26,7 @@ describe('a hostile follower', () => {
   /** `GET /wal` as a node asks for it. */
   function follow(parameters: Readonly<Record<string, string>>): Promise<TransportResponse> {
     const query = new URLSearchParams({ after: '0', name: 'evil', advertise: EVIL_URL, ...parameters });
-    return primary.node.serveLog({ method: 'GET', target: `/wal?${query.toString()}`, headers: {} });
+    return primary.node.peers.serveLog({ method: 'GET', target: `/wal?${query.toString()}`, headers: {} });
   }
 
   it('cannot impersonate the primary or a connected replica', async () => {
@@ -56,7 +56,7 @@ describe('a hostile follower', () => {
       isConfirmed.resolve();
       await new Promise(() => {});
     }
-    void primary.node.servePeer({
+    void primary.node.peers.servePeer({
       method: 'POST',
       target: `/peer/confirm?stream=${response.headers['shiplog-stream']}`,
       headers: {},

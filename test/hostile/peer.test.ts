@@ -67,7 +67,7 @@ describe('a hostile peer', () => {
     const before = heapBytes();
     for (let index = 0; index < 150; index += 1) {
       // Without letting time pass: nobody looks at what was told meanwhile.
-      await b.node.servePeer(
+      await b.node.peers.servePeer(
         callOf('/peer/state', state({ nodeId: String(index).padStart(32, 'e'), members })),
       );
     }
@@ -90,12 +90,12 @@ describe('a hostile peer', () => {
       return peerAnswer(state({ nodeId, members: more }));
     };
     cluster.network.listen(EVIL_URL, answer(EVIL_ID));
-    const stream = await a.node.serveLog({
+    const stream = await a.node.peers.serveLog({
       method: 'GET',
       target: `/wal?node=${EVIL_ID}&name=evil&advertise=${EVIL_URL}`,
       headers: {},
     });
-    await a.node.servePeer({
+    await a.node.peers.servePeer({
       method: 'POST',
       target: `/peer/confirm?stream=${stream.headers['shiplog-stream']}`,
       headers: {},

@@ -140,7 +140,7 @@ describe('a hostile upstream', () => {
     upstream.answer = async (request, path) => {
       if (path === '/wal') throw new ShiplogError('position-gone', 'take a snapshot');
       if (path !== '/snapshot') return undefined;
-      const { body, ...head } = await stranger.node.serveSnapshot(request);
+      const { body, ...head } = await stranger.node.peers.serveSnapshot(request);
       return { ...head, body: counted(body, (bytes) => (takenBytes += bytes)) };
     };
     cluster.network.cut(({ from }) => from === replica.url);

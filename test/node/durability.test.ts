@@ -190,7 +190,7 @@ describe('a write', () => {
     } = await clusterOf(3);
     const writes = Array.from({ length: 50 }, (_, index) => put(a!, `k${index}`, { ack: 1 }));
     const promoting = (async () => {
-      for await (const event of b!.node.promote({ force: false, acceptLoss: null, isDryRun: false })) {
+      for await (const event of b!.node.admin.promote({ force: false, acceptLoss: null, isDryRun: false })) {
         if (event.type === 'refused') throw new Error(event.message);
       }
     })();
@@ -218,7 +218,11 @@ describe('a write', () => {
     const waiting = rejectionOf(put(a!, 'alone', { ack: 1, timeoutMs: 60_000 }));
     await cluster.clock.until(
       (async () => {
-        for await (const event of b!.node.promote({ force: false, acceptLoss: null, isDryRun: false })) {
+        for await (const event of b!.node.admin.promote({
+          force: false,
+          acceptLoss: null,
+          isDryRun: false,
+        })) {
           if (event.type === 'refused') throw new Error(event.message);
         }
       })(),
@@ -337,7 +341,11 @@ describe('a position that a client hands back', () => {
     cluster.network.partition(b!.url, c!.url);
     await cluster.clock.until(
       (async () => {
-        for await (const event of b!.node.promote({ force: false, acceptLoss: null, isDryRun: false })) {
+        for await (const event of b!.node.admin.promote({
+          force: false,
+          acceptLoss: null,
+          isDryRun: false,
+        })) {
           if (event.type === 'refused') throw new Error(event.message);
         }
       })(),
@@ -363,7 +371,11 @@ describe('a position that a client hands back', () => {
     const waiting = rejectionOf(c!.node.reads.waitFor(position, 60_000));
     await cluster.clock.until(
       (async () => {
-        for await (const event of b!.node.promote({ force: false, acceptLoss: null, isDryRun: false })) {
+        for await (const event of b!.node.admin.promote({
+          force: false,
+          acceptLoss: null,
+          isDryRun: false,
+        })) {
           if (event.type === 'refused') throw new Error(event.message);
         }
       })(),

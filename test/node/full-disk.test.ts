@@ -49,7 +49,7 @@ describe('a node whose table finds no disk space', () => {
     const note = (error: unknown): void =>
       void outcomes.push(error instanceof ShiplogError ? error.code : error);
     const ask = (): void => {
-      machine.node.serveSnapshot({ method: 'GET', target: '/snapshot', headers: {} }).then(note, note);
+      machine.node.peers.serveSnapshot({ method: 'GET', target: '/snapshot', headers: {} }).then(note, note);
       machine.node.reads.exportTable().then(note, note);
     };
     await cluster.clock.until(machine.put('key', 'value'));

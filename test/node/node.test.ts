@@ -60,7 +60,7 @@ describe('Node', () => {
     );
     await machine.start();
     await machine.fill(3);
-    const snapshot = machine.node
+    const snapshot = machine.node.peers
       .serveSnapshot({ method: 'GET', target: '/snapshot', headers: {} })
       .catch((error: unknown) => error);
     await cluster.clock.settle();
@@ -179,7 +179,7 @@ describe('Node', () => {
       const digests = await Promise.all(
         [primary, replica].map((machine) =>
           cluster.clock.until(
-            machine.node.servePeer({
+            machine.node.peers.servePeer({
               method: 'GET',
               target: `/peer/digest?at=${primary.node.reads.visiblePosition().lsn}`,
               headers: {},
@@ -212,8 +212,8 @@ describe('Node', () => {
       });
     await machine.start();
     await machine.fill(10);
-    const digestAt = (lsn: number): ReturnType<typeof machine.node.servePeer> =>
-      machine.node.servePeer({ method: 'GET', target: `/peer/digest?at=${lsn}`, headers: {} });
+    const digestAt = (lsn: number): ReturnType<typeof machine.node.peers.servePeer> =>
+      machine.node.peers.servePeer({ method: 'GET', target: `/peer/digest?at=${lsn}`, headers: {} });
     const { status, body } = await cluster.clock.until(digestAt(machine.node.reads.visiblePosition().lsn));
     expect(status).to.equal(200);
     expect((await readBody(body, 1_000)).toString()).to.contain('"rowCount":10,');
@@ -287,12 +287,16 @@ describe('Node', () => {
     for (let round = 0; round < 3; round += 1) {
       await primary.fill(1, `round${round}`);
       const { headers } = await cluster.clock.until(
-        primary.node.serveSnapshot({ method: 'HEAD', target: '/snapshot', headers: {} }),
+        primary.node.peers.serveSnapshot({ method: 'HEAD', target: '/snapshot', headers: {} }),
       );
       expect(headers['shiplog-position']).to.equal(primary.node.report.status().positions.visible);
       await primary.fill(1, `later${round}`);
       const again = await cluster.clock.until(
-        primary.node.serveSnapshot({ method: 'HEAD', target: '/snapshot', headers: { prefer: 'wait=5' } }),
+        primary.node.peers.serveSnapshot({
+          method: 'HEAD',
+          target: '/snapshot',
+          headers: { prefer: 'wait=5' },
+        }),
       );
       expect(again.headers['shiplog-position'], 'or who asks until it is made would never get one').to.equal(
         headers['shiplog-position'],
@@ -361,7 +365,7 @@ describe('Node', () => {
     const node = await machine.start();
     await machine.fill(10);
     const snapshot = await cluster.clock.until(
-      node.serveSnapshot({ method: 'GET', target: '/snapshot', headers: {} }),
+      node.peers.serveSnapshot({ method: 'GET', target: '/snapshot', headers: {} }),
     );
     await cluster.clock.until(readBody(snapshot.body, 1_000_000));
     isReadOnly = true;
@@ -505,18 +509,18 @@ describe('Node', () => {
 
   it('forgets a follower that went before it was a member', async () => {
     const { cluster, primary } = await MemoryCluster.pair();
-    const { body } = await primary.node.serveLog({
+    const { body } = await primary.node.peers.serveLog({
       method: 'GET',
       target: `/wal?after=0&node=${'f'.repeat(32)}&name=passer-by&advertise=http://passer-by`,
       headers: {},
     });
     const names = (): string[] => primary.node.report.status().followers.map(({ name }) => name);
-    expect(await rejectionOf(primary.node.forget('passer-by'))).to.include({ code: 'bad-request' });
+    expect(await rejectionOf(primary.node.admin.forget('passer-by'))).to.include({ code: 'bad-request' });
     await body[Symbol.asyncIterator]().return?.();
     expect(names()).to.deep.equal(['replica', 'passer-by']);
-    await cluster.clock.until(primary.node.forget('passer-by'));
+    await cluster.clock.until(primary.node.admin.forget('passer-by'));
     expect(names()).to.deep.equal(['replica']);
-    expect(await rejectionOf(primary.node.forget('passer-by'))).to.include({ code: 'not-found' });
+    expect(await rejectionOf(primary.node.admin.forget('passer-by'))).to.include({ code: 'not-found' });
     await cluster.stopAll();
   });
 

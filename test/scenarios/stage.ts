@@ -379,7 +379,7 @@ export class Stage {
   // ——— operators ———
 
   async promote(name: string, options: PromoteOptions): Promise<readonly string[]> {
-    const last = await this.#unlessGone(name, lastOf(this.#node(name).promote(options)));
+    const last = await this.#unlessGone(name, lastOf(this.#node(name).admin.promote(options)));
     if (last === undefined) return [`no answer, ${name} is gone`];
     if (last.type === 'plan') {
       return [
@@ -407,7 +407,7 @@ export class Stage {
 
   async rejoin(name: string): Promise<readonly string[]> {
     try {
-      await this.#node(name).rejoin();
+      await this.#node(name).admin.rejoin();
       return [];
     } catch (error) {
       return [refusalOf(error)];
@@ -423,7 +423,7 @@ export class Stage {
           member.name === name &&
           followers.every((follower) => follower.nodeId !== member.nodeId || !follower.connected),
       );
-      await this.#node(at).forget(away?.nodeId ?? name);
+      await this.#node(at).admin.forget(away?.nodeId ?? name);
       return [];
     } catch (error) {
       return [refusalOf(error)];

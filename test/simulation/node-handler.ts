@@ -19,10 +19,10 @@ import { executeSingle } from '../support/execute.ts';
 export function nodeHandler(node: Node): TransportHandler {
   return async (request) => {
     const path = request.target.split('?')[0]!;
-    if (path === '/wal') return await node.serveLog(request);
+    if (path === '/wal') return await node.peers.serveLog(request);
     if (path === '/snapshot') return await serveSnapshotOf(node, request);
     if (path === '/peer/writes' && request.method === 'POST') {
-      return node.serveWrites(
+      return node.peers.serveWrites(
         request,
         executeBy(
           (write) => dataCall(node, write),
@@ -30,7 +30,7 @@ export function nodeHandler(node: Node): TransportHandler {
         ),
       );
     }
-    if (path.startsWith('/peer/')) return await node.servePeer(request);
+    if (path.startsWith('/peer/')) return await node.peers.servePeer(request);
     if (path === '/status') {
       return { status: 200, headers: {}, body: once(Buffer.from(JSON.stringify(node.report.status()))) };
     }

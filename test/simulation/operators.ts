@@ -113,7 +113,7 @@ export class Operators {
       machine,
       async (node) => {
         let end: PromotionEnd | undefined;
-        for await (const event of node.promote(options)) {
+        for await (const event of node.admin.promote(options)) {
           if (event.type === 'plan') {
             trace.note(
               'operator',
@@ -152,14 +152,14 @@ export class Operators {
   async forget(machine: SimulatedMachine, nodeId: string): Promise<boolean> {
     this.#world.trace.event('operator', `forget ${nodeId.slice(0, 6)} at ${machine.name}`);
     this.#world.forgotten.add(nodeId);
-    const outcome = await this.#connection.call(machine, (node) => node.forget(nodeId), PATIENCE_MS);
+    const outcome = await this.#connection.call(machine, (node) => node.admin.forget(nodeId), PATIENCE_MS);
     this.#world.trace.event('operator', `forget: ${outcome.kind}`);
     return outcome.kind === 'answered';
   }
 
   async rejoin(machine: SimulatedMachine): Promise<boolean> {
     this.#world.trace.event('operator', `rejoin ${machine.name}`);
-    const outcome = await this.#connection.call(machine, (node) => node.rejoin(), PATIENCE_MS);
+    const outcome = await this.#connection.call(machine, (node) => node.admin.rejoin(), PATIENCE_MS);
     this.#world.trace.event('operator', `rejoin: ${outcome.kind}`);
     return outcome.kind === 'answered';
   }

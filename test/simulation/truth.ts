@@ -237,7 +237,7 @@ function soundEnd(files: ReadonlyMap<string, Uint8Array>, mayHaveRotted: boolean
 
 /** As the digest route tells it. */
 async function digestOf(node: Node): Promise<NodeEnd['digest']> {
-  const response: TransportResponse = await node.servePeer({
+  const response: TransportResponse = await node.peers.servePeer({
     method: 'GET',
     target: '/peer/digest?at=0',
     headers: {},

@@ -19,6 +19,10 @@ export function areAllEqual(machines: readonly Machine[]): boolean {
 /** Of log and table, as `shiplog verify URL URL` compares them. */
 export async function digestOf({ node }: Machine): Promise<string> {
   const { lsn } = node.reads.visiblePosition();
-  const response = await node.servePeer({ method: 'GET', target: `/peer/digest?at=${lsn}`, headers: {} });
+  const response = await node.peers.servePeer({
+    method: 'GET',
+    target: `/peer/digest?at=${lsn}`,
+    headers: {},
+  });
   return (await readBody(response.body, 10_000)).toString('utf8').trim();
 }

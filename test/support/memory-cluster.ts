@@ -248,11 +248,11 @@ export function handlerOf(node: Node): (request: TransportRequest) => Promise<Tr
   const handler: TransportHandler = async (request) => {
     const path = request.target.split('?')[0]!;
     if (path === '/peer/writes' && request.method === 'POST') {
-      return node.serveWrites(request, executeBy(handler));
+      return node.peers.serveWrites(request, executeBy(handler));
     }
-    if (path === '/wal') return await node.serveLog(request);
+    if (path === '/wal') return await node.peers.serveLog(request);
     if (path === '/snapshot') return await serveSnapshotOf(node, request);
-    if (path.startsWith('/peer/')) return await node.servePeer(request);
+    if (path.startsWith('/peer/')) return await node.peers.servePeer(request);
     if (path === '/status') {
       return { status: 200, headers: {}, body: once(Buffer.from(JSON.stringify(node.report.status()))) };
     }

@@ -83,7 +83,11 @@ async function tableOf(node: Node, atLsn: number): Promise<TableAt> {
     node.reads.visiblePosition().lsn >= atLsn && node.report.status().state !== 'bootstrapping';
   while (!isThere() && performance.now() < deadlineMs) await sleep(POLL_INTERVAL_MS);
   const { lsn } = node.reads.visiblePosition();
-  const response = await node.servePeer({ method: 'GET', target: `/peer/digest?at=${lsn}`, headers: {} });
+  const response = await node.peers.servePeer({
+    method: 'GET',
+    target: `/peer/digest?at=${lsn}`,
+    headers: {},
+  });
   return { lsn, digest: (await readBody(response.body, DIGEST_BYTES_MAX)).toString('utf8').trim() };
 }
 

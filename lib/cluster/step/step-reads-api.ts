@@ -1,22 +1,30 @@
-/** What a read has to check to be consistent with writes at `ack=step`. */
+/** Defines the checks that make a read consistent with writes at `ack=step`. */
 import type { ShiplogError } from '../../base/errors.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import type { StepDoubt } from '../../protocol/status-document.ts';
 
-/** See cluster/step/step-lease. */
+/**
+ * Reports whether this node is in step, which means that it shows every acknowledged write (see
+ * step-lease.ts).
+ */
 export interface StepReadsApi {
-  /** Undefined where there is none, and where no node is ever in step. */
+  /**
+   * Says why reads may be stale. It is undefined if they can't be, or if the cluster does not use `ack=step`.
+   */
   readonly doubt: StepDoubt | undefined;
-  /** Do reads show all that was answered, here and elsewhere? */
+  /** This is true if reads on this node show every write that any node has acknowledged. */
   readonly isSure: boolean;
-  /** @throws ShiplogError `not-in-step` after `waitMs`; `bad-request` where no node is ever in step. */
+  /**
+   * Resolves once `isSure` is true.
+   * @throws ShiplogError `not-in-step` after `waitMs`, or `bad-request` if the cluster does not use
+   * `ack=step`.
+   */
   untilSure(waitMs: number, signal?: AbortSignal): Promise<void>;
   notSure(): ShiplogError;
   /**
-   * For what a read has found: resolves when every node in step shows it, too. Undefined where there is
-   * nothing to wait for.
-   * @param lsn of the row; undefined where there is none.
-   * @param key whose row that is
+   * Waits until every node in step shows what a read has found. Returns undefined if they do already.
+   * @param lsn is the LSN of the row, or undefined if the key does not exist.
+   * @param key is the key that was read.
    */
   untilEverywhere(lsn: number | undefined, key: string | ByteRange): Promise<void> | undefined;
 }

@@ -210,7 +210,7 @@ export class DisturbedCluster {
   async #saidBy({ name, machine }: Host, onEvent: (count: number) => void): Promise<CommandEnd> {
     let last: PromoteEvent | undefined;
     let count = 0;
-    for await (const event of machine.node.promote(PLAIN)) {
+    for await (const event of machine.node.admin.promote(PLAIN)) {
       last = event;
       this.#events.push(event.type === 'step' ? event.step : event.type);
       count += 1;
@@ -229,7 +229,7 @@ export class DisturbedCluster {
 
   /** The client that runs the command goes away after so many events. */
   async promoteAndLeave(name: Name, eventCount: number): Promise<void> {
-    const events = this.#hosts[name].machine.node.promote(PLAIN)[Symbol.asyncIterator]();
+    const events = this.#hosts[name].machine.node.admin.promote(PLAIN)[Symbol.asyncIterator]();
     for (let count = 0; count < eventCount; count += 1) {
       await this.#cluster.clock.until(events.next(), PATIENCE_MS);
     }

@@ -23,7 +23,7 @@ describe('a replica that lost its data, and came back', () => {
     expect(events.at(-1)).to.include({ type: 'promoted', kind: 'failover' });
     expect(b.get('more9')).to.be.a('string');
     // Its own name means what it was.
-    await cluster.clock.until(b.node.forget(b.name));
+    await cluster.clock.until(b.node.admin.forget(b.name));
     expect(b.node.report.status().members.map(({ nodeId }) => nodeId)).to.have.members([
       formerPrimaryId,
       b.node.nodeId,

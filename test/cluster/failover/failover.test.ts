@@ -205,7 +205,7 @@ describe('a change of the primary', () => {
     await c.start();
     await cluster.clock.advance(5_000);
     expect(c.node.report.status().state).to.equal('diverged');
-    await cluster.clock.until(c.node.rejoin());
+    await cluster.clock.until(c.node.admin.rejoin());
     await untilEqual(cluster, b, c);
     expect(c.get('more2')).to.equal(undefined);
     expect(c.node.report.status().salvage).to.have.lengthOf(1);

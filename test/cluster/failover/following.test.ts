@@ -102,7 +102,7 @@ describe('a replica', () => {
       { ack: 1, timeoutMs: 1_000 },
     );
     expect(await rejectionOf(cluster.clock.until(write))).to.include({ code: 'ack-timeout' });
-    await cluster.clock.until(primary.node.forget('replica'));
+    await cluster.clock.until(primary.node.admin.forget('replica'));
     await cluster.clock.until(
       executeSingle(primary.node.writes, { kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1 }),
     );
@@ -372,7 +372,7 @@ describe('a replica', () => {
     c.crash();
     await cluster.clock.advance(15_000);
     file.failing = 'members';
-    expect(await cluster.clock.until(rejectionOf(a.node.forget('c')))).to.have.property(
+    expect(await cluster.clock.until(rejectionOf(a.node.admin.forget('c')))).to.have.property(
       'name',
       'DiskFullError',
     );

@@ -8,7 +8,7 @@ describe('a node that was forgotten', () => {
     await untilEqual(cluster, a, b, c);
     await cluster.clock.advance(3_200);
     await c.stop();
-    await cluster.clock.until(a.node.forget('c'));
+    await cluster.clock.until(a.node.admin.forget('c'));
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'switchover' });
     await untilEqual(cluster, a, b);
     await cluster.clock.advance(5_000);
@@ -25,7 +25,7 @@ describe('a node that was forgotten', () => {
     await untilEqual(cluster, a, b, c);
     await cluster.clock.advance(3_200);
     await b.stop();
-    await cluster.clock.until(a.node.forget('b'));
+    await cluster.clock.until(a.node.admin.forget('b'));
     await b.start({ follow: c.url });
     await cluster.clock.advance(20_000);
     expect(b.node.report.status().upstream?.url).to.equal(c.url);

@@ -107,7 +107,7 @@ describe('a write that waits for replicas during a switchover', () => {
     ).catch((error: unknown) => error);
     await cluster.clock.advance(1_000);
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
-    await a.node.forget('replica');
+    await a.node.admin.forget('replica');
     cluster.network.heal();
     const result = await cluster.clock.until(outcome);
     expect(isShiplogError(result, 'outcome-unknown'), JSON.stringify(result)).to.equal(true);

@@ -111,7 +111,7 @@ describe('a write that others have confirmed', () => {
     await c.stop();
     // b hears that c was forgotten, and nothing more; what it says does not arrive.
     cluster.network.partitionOneWay(b.url, a.url);
-    await cluster.clock.until(a.node.forget(nodeId));
+    await cluster.clock.until(a.node.admin.forget(nodeId));
     await cluster.clock.untilTrue(() => b.node.report.status().members.length === 2);
     cluster.network.partition(a.url, b.url);
     cluster.network.partition(c.url, b.url);
@@ -133,7 +133,7 @@ describe('a write that others have confirmed', () => {
     await cluster.clock.advance(3_000);
     const { nodeId } = b.node;
     await b.stop();
-    await cluster.clock.until(a.node.forget(nodeId));
+    await cluster.clock.until(a.node.admin.forget(nodeId));
     await cluster.clock.untilTrue(() => c.node.report.status().members.length === 2);
     await cluster.clock.advance(2_000);
     a.crash();

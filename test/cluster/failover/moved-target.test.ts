@@ -29,7 +29,7 @@ describe('a replica that is promised to a node', () => {
   it('follows the primary again where that one is gone for good, once it is forgotten and the primary has settled it', async () => {
     const { cluster, a, c } = await promisedToTheDead();
     expect(await promote(cluster, a)).to.include({ type: 'refused' });
-    await a.node.forget('b');
+    await a.node.admin.forget('b');
     expect(await promote(cluster, a)).to.include({ type: 'promoted', kind: 'failover' });
     await untilEqual(cluster, a, c);
     expect(c.node.report.status())
@@ -78,8 +78,8 @@ describe('a replica that is promised to a node', () => {
     await cluster.clock.until(
       executeSingle(b.node.writes, { kind: 'put', key: 'paid', value: 'yes' }, {}, { ack: 1 }),
     );
-    await a.node.forget('b');
-    await a.node.forget('d');
+    await a.node.admin.forget('b');
+    await a.node.admin.forget('d');
     network.join(a.url, c.url);
     await cluster.clock.advance(5_000);
     expect(await promote(cluster, a)).to.include({ type: 'refused' });

@@ -41,8 +41,11 @@ describe('a document from a peer that is none', () => {
       const body = Buffer.from(JSON.stringify(content));
       const headers = { 'shiplog-crc32': crc32(body).toString(16).padStart(8, '0') };
       expect(
-        (await rejectionOf(cluster.clock.until(node.servePeer({ method: 'POST', target, headers, body }))))
-          .name,
+        (
+          await rejectionOf(
+            cluster.clock.until(node.peers.servePeer({ method: 'POST', target, headers, body })),
+          )
+        ).name,
       ).to.equal('ShiplogError');
       await machine.stop();
     });

@@ -197,7 +197,7 @@ describe('a promotion', () => {
     cluster.network.partition(a.url, b.url);
     cluster.network.partition(a.url, c.url);
     await cluster.clock.advance(12_000);
-    for (const away of ['b', 'c']) await cluster.clock.until(a.node.forget(away));
+    for (const away of ['b', 'c']) await cluster.clock.until(a.node.admin.forget(away));
     await cluster.clock.until(a.put('alone', 'only here'));
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
     await cluster.clock.until(
@@ -297,7 +297,7 @@ describe('a promotion', () => {
     const { cluster, b, file } = await failingAfterPromises('node.json', 'ENOSPC');
     const told: string[] = [];
     const promoting = (async () => {
-      for await (const event of b.node.promote({ force: false, acceptLoss: null, isDryRun: false })) {
+      for await (const event of b.node.admin.promote({ force: false, acceptLoss: null, isDryRun: false })) {
         told.push(event.type === 'step' ? `${event.step}: ${event.message}` : event.type);
       }
     })();
@@ -523,7 +523,7 @@ describe('a promotion', () => {
     await d.stop();
     c.crash();
     await cluster.clock.advance(15_000);
-    for (const name of ['c', 'd']) await cluster.clock.until(a.node.forget(name));
+    for (const name of ['c', 'd']) await cluster.clock.until(a.node.admin.forget(name));
     await a.fill(10);
     await untilEqual(cluster, a, b);
     await untilMembers(cluster, 2, a, b);
@@ -715,7 +715,7 @@ describe('a promotion', () => {
       let second: Promise<PromoteEvent[]> | undefined;
       const first = (async () => {
         let last: PromoteEvent | undefined;
-        for await (const event of b.node.promote({ force: false, acceptLoss: null, isDryRun: false })) {
+        for await (const event of b.node.admin.promote({ force: false, acceptLoss: null, isDryRun: false })) {
           if (event.type === 'step' && event.step === step) second = promotionEvents(b);
           last = event;
         }

@@ -97,7 +97,7 @@ class Turmoil {
   #promote(machine: Machine, options: PromoteOptions): void {
     void (async () => {
       try {
-        for await (const event of machine.node.promote(options)) {
+        for await (const event of machine.node.admin.promote(options)) {
           if (event.type === 'plan' || event.type === 'step') continue;
           this.#tell(
             `${machine.name}: ${event.type} ${event.type === 'promoted' ? event.kind : event.message}`,
@@ -133,7 +133,9 @@ class Turmoil {
         return;
       }
       for (const machine of this.machines) {
-        if (machine.node.report.status().state === 'diverged') await machine.node.rejoin().catch(() => {});
+        if (machine.node.report.status().state === 'diverged') {
+          await machine.node.admin.rejoin().catch(() => {});
+        }
       }
       if (!this.machines.some((machine) => machine.node.report.status().state === 'primary')) {
         this.#promote(this.machines[attempt % 3]!, {

@@ -17,7 +17,7 @@ describe('a node that rejoins', () => {
       await cluster.clock.advance(2_000);
       // The file that b makes now is what it hands out for the next five seconds.
       const asNode = { method: 'HEAD', target: '/snapshot', headers: { prefer: 'undigested' } } as const;
-      const cached = await cluster.clock.until(b.node.serveSnapshot(asNode));
+      const cached = await cluster.clock.until(b.node.peers.serveSnapshot(asNode));
       await a.fill(10, 'shared');
       await untilEqual(cluster, a, b, c);
       await overtake({ cluster, a, b, c });
@@ -63,7 +63,7 @@ describe('a node that rejoins', () => {
         network.faultOf = () => undefined;
         network.heal();
         await cluster.clock.advance(2_000);
-        await a.node.forget('b');
+        await a.node.admin.forget('b');
       }
       // What it logs from here on reaches nobody.
       const cutOff = (): void => {
@@ -186,14 +186,14 @@ describe('a node that rejoins', () => {
     b.crash();
     c.crash();
     await cluster.clock.advance(12_000);
-    for (const away of ['b', 'c']) await cluster.clock.until(a.node.forget(away));
+    for (const away of ['b', 'c']) await cluster.clock.until(a.node.admin.forget(away));
     await cluster.clock.until(a.put('alone', 'only here'));
     a.crash();
     await b.start();
     await c.start();
     await cluster.clock.advance(2_000);
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
-    await cluster.clock.until(b.node.forget('a'));
+    await cluster.clock.until(b.node.admin.forget('a'));
     await cluster.clock.until(b.put('new', 'value'));
     await a.start();
     await cluster.clock.untilTrue(() => stateOf(a) === 'following');
@@ -339,7 +339,7 @@ describe('a node that rejoins', () => {
     await cluster.clock.advance(10_000);
     expect(stateOf(replica)).to.equal('diverged');
     const generation = replica.disk.directories('/data/node').find((path) => /gen-\d{6}$/.test(path));
-    await cluster.clock.until(replica.node.rejoin());
+    await cluster.clock.until(replica.node.admin.rejoin());
     await cluster.clock.advance(10_000);
     await untilEqual(cluster, clone, replica);
     expect(replica.get('fake4')).to.be.a('string');
@@ -379,7 +379,7 @@ describe('a node that rejoins', () => {
     await a.fill(5);
     await leaveBehind(a, b, c, 'first');
     expect(stateOf(c)).to.equal('diverged');
-    await cluster.clock.until(c.node.rejoin());
+    await cluster.clock.until(c.node.admin.rejoin());
     await untilEqual(cluster, a, b, c);
     await leaveBehind(b, a, c, 'second');
     expect(stateOf(c)).to.equal('diverged');

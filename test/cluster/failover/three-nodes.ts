@@ -21,7 +21,7 @@ export async function promotionEvents(
   options: Partial<PromoteOptions> = {},
 ): Promise<PromoteEvent[]> {
   const events: PromoteEvent[] = [];
-  for await (const event of machine.node.promote({ ...PLAIN, ...options })) events.push(event);
+  for await (const event of machine.node.admin.promote({ ...PLAIN, ...options })) events.push(event);
   return events;
 }
 

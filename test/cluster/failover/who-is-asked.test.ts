@@ -64,7 +64,7 @@ describe('a promotion that would lose a confirmed write is refused', () => {
     await cluster.clock.advance(15_000);
     await paid(cluster, a);
     await c.stop();
-    await a.node.forget('c');
+    await a.node.admin.forget('c');
     cluster.network.faultOf = ({ from, target }) =>
       from === b.url && target.startsWith('/wal') ? { responseBody: { stallAfterBytes: 400 } } : undefined;
     cluster.network.cut();
@@ -114,7 +114,7 @@ describe('a promotion that would lose a confirmed write is refused', () => {
     await untilMembers(cluster, 3, a, b, d);
     await cluster.clock.advance(3_000);
     await d.stop();
-    await a.node.forget('d');
+    await a.node.admin.forget('d');
     const c = cluster.machine('c', { follow: a.url });
     await c.start();
     await untilMembers(cluster, 3, a, b, c);
@@ -150,7 +150,7 @@ describe('a promotion that would lose a confirmed write is refused', () => {
     file.failing = '/';
     await paid(cluster, a);
     await c.stop();
-    await a.node.forget('c');
+    await a.node.admin.forget('c');
     await cluster.clock.advance(5_000);
     expect(b.get('paid')).to.equal(undefined);
     a.crash();
@@ -167,7 +167,7 @@ describe('a promotion that would lose a confirmed write is refused', () => {
     await untilEqual(cluster, a, b, c);
     await cluster.clock.advance(3_000);
     await c.stop();
-    await a.node.forget('c');
+    await a.node.admin.forget('c');
     await cluster.clock.advance(3_000);
     network.partition(a.url, b.url);
     network.partition(a.url, c.url);
@@ -215,7 +215,7 @@ describe('a promotion that would lose a confirmed write is refused', () => {
     await d.stop();
     cluster.network.partition(a.url, b.url);
     await cluster.clock.advance(15_000);
-    await a.node.forget('d');
+    await a.node.admin.forget('d');
     await untilMembers(cluster, 3, a, c);
     await cluster.clock.advance(3_000);
     a.crash();

@@ -51,7 +51,7 @@ describe('a planned switchover', () => {
 });
 
 async function promote({ node }: Machine): Promise<void> {
-  for await (const event of node.promote({ force: false, acceptLoss: null, isDryRun: false })) {
+  for await (const event of node.admin.promote({ force: false, acceptLoss: null, isDryRun: false })) {
     if (event.type === 'refused') throw new Error(event.message);
   }
 }

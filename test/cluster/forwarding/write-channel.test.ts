@@ -181,7 +181,7 @@ describe('the writes that a replica forwards', () => {
       return (request) =>
         request.target === '/peer/writes' && request.method === 'POST'
           ? Promise.resolve(
-              node.serveWrites(
+              node.peers.serveWrites(
                 request,
                 executeBy((write) => (write.target === '/set/stuck' ? stuck : handler(write))),
               ),

@@ -35,7 +35,7 @@ describe('a table that is watched', () => {
     expect(replica.node.report.readiness().ok, 'it is reported, and goes on').to.equal(true);
     expect(verdictOf(primary)).not.to.equal('damaged');
 
-    await cluster.clock.until(replica.node.rejoin());
+    await cluster.clock.until(replica.node.admin.rejoin());
     await cluster.clock.untilTrue(() => replica.node.report.health().ok);
     expect(replica.get('key7')).to.equal('right');
     await cluster.clock.untilTrue(() => verdictOf(replica) === 'sound');
@@ -59,7 +59,7 @@ describe('a table that is watched', () => {
         // Its first step.
         intercept: ({ path }) => {
           if (isPromoted && path.includes('promises.json')) {
-            rejoining ??= replica.node.rejoin().catch((error: unknown) => error);
+            rejoining ??= replica.node.admin.rejoin().catch((error: unknown) => error);
           }
           return undefined;
         },
@@ -93,7 +93,7 @@ describe('a table that is watched', () => {
     };
     for (let count = 0; count < 200; count += 1) await write();
     snapshots = 0;
-    const rejoined = replica.node.rejoin();
+    const rejoined = replica.node.admin.rejoin();
     do await write();
     while (!replica.node.report.health().ok);
     await rejoined;
@@ -107,7 +107,9 @@ describe('a table that is watched', () => {
     await damage(cluster, primary, replica);
     primary.crash();
     await cluster.clock.advance(15_000);
-    expect(await cluster.clock.until(replica.node.rejoin().catch((error: unknown) => error))).to.include({
+    expect(
+      await cluster.clock.until(replica.node.admin.rejoin().catch((error: unknown) => error)),
+    ).to.include({
       code: 'no-primary',
     });
     await cluster.clock.advance(15_000);
@@ -145,7 +147,9 @@ describe('a table that is watched', () => {
 
   it('is not replaced where nothing is wrong with it', async () => {
     const { cluster, replica } = await MemoryCluster.pair();
-    expect(await replica.node.rejoin().catch((error: unknown) => error)).to.include({ code: 'bad-request' });
+    expect(await replica.node.admin.rejoin().catch((error: unknown) => error)).to.include({
+      code: 'bad-request',
+    });
     await cluster.stopAll();
   });
 

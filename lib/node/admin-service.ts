@@ -1,0 +1,84 @@
+/** Executes an operator's commands: promote, forget and rejoin. */
+import { EventEmitter, on } from 'node:events';
+
+import { ShiplogError } from '../base/errors.ts';
+import type { PromoteEvent, PromoteOptions } from '../protocol/promotion-document.ts';
+import type { DataDirectory } from '../storage/directory/data-directory.ts';
+import { Promotion } from '../cluster/failover/promotion.ts';
+import type { Member, MemberList } from '../cluster/membership/member-list.ts';
+import type { ClusterParts } from './assemble-cluster.ts';
+import type { AdminApi } from './node-api.ts';
+import type { NodeOptions } from './node-options.ts';
+
+export interface AdminServiceParts extends Pick<
+  ClusterParts,
+  | 'role'
+  | 'generation'
+  | 'facts'
+  | 'following'
+  | 'epochs'
+  | 'fencing'
+  | 'failover'
+  | 'replacement'
+  | 'dropMember'
+> {
+  readonly node: Pick<NodeOptions, 'environment' | 'logger'>;
+  readonly directory: Pick<DataDirectory, 'identity'>;
+  readonly members: Pick<MemberList, 'all'>;
+}
+
+export class AdminService implements AdminApi {
+  readonly #parts: AdminServiceParts;
+
+  constructor(parts: AdminServiceParts) {
+    this.#parts = parts;
+  }
+
+  async *promote(options: PromoteOptions): AsyncGenerator<PromoteEvent> {
+    const { environment, logger } = this.#parts.node;
+    const { facts, following, epochs, failover } = this.#parts;
+    const progress = new EventEmitter();
+    // `on` buffers the events, so the promotion runs to its end even if the caller reads slowly or leaves.
+    const events = on(progress, 'event', { close: ['end'] });
+    const parts = { environment, logger, facts, following, epochs, failover };
+    const promotion = new Promotion(parts, options, (event) => progress.emit('event', event));
+    void promotion.run().then(() => progress.emit('end'));
+    for await (const [event] of events) yield event as PromoteEvent;
+  }
+
+  async forget(nodeIdOrName: string): Promise<void> {
+    const { role, directory, members, generation, facts, dropMember } = this.#parts;
+    if (role.state !== 'primary') {
+      throw new ShiplogError('not-primary', 'only the primary can forget a node');
+    }
+    const isMatch = ({ nodeId, name }: Member): boolean =>
+      nodeId !== directory.identity.nodeId && (nodeId === nodeIdOrName || name === nodeIdOrName);
+    // A follower that has never confirmed anything is not a member, but can be forgotten too.
+    const matches = [...members.all, ...(generation.downstream?.followers.all ?? [])].filter(isMatch);
+    // A wiped node keeps its name, so prefer the entry that is not streaming.
+    const node = matches.find(({ nodeId }) => !facts.isStreamingTo(nodeId)) ?? matches[0];
+    if (node === undefined) {
+      throw new ShiplogError('not-found', `no other member or follower is called ${nodeIdOrName}`);
+    }
+    if (facts.isStreamingTo(node.nodeId)) {
+      throw new ShiplogError('bad-request', `${node.name} follows this node at this moment: stop it first`);
+    }
+    await dropMember(node.nodeId);
+  }
+
+  async rejoin(): Promise<void> {
+    const { role, generation, fencing, failover, replacement } = this.#parts;
+    const { state } = role;
+    const { engine } = generation;
+    if (state === 'following' && engine?.tableHealth.finding?.isSound === false) {
+      const change = { kind: 'other', activity: 'replacing its table' } as const;
+      return failover.exclusivelySoon(change, () => replacement.replaceTable());
+    }
+    if (state !== 'diverged' || engine === undefined) {
+      throw new ShiplogError('bad-request', `this node is ${state}: it needs no rejoin`);
+    }
+    fencing.setRejoinAllowed(true);
+    role.apply('rejoin-allowed');
+    failover.wake();
+  }
+}

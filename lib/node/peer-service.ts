@@ -1,0 +1,67 @@
+/** Passes each request of another node to the part of this node that serves it. */
+import { ShiplogError } from '../base/errors.ts';
+import type { Position } from '../protocol/position.ts';
+import { type TransportRequest, type TransportResponse, bodyOf } from '../env/network/transport.ts';
+import type { Clock } from '../env/time/clock.ts';
+import { type SnapshotService, takesRecentFile } from '../storage/snapshot/snapshot-service.ts';
+import type { ExecuteWrite } from '../cluster/forwarding/forwarded-write.ts';
+import { serveDigest } from '../cluster/replication/digest-route.ts';
+import type { WriteRouter } from '../data/write-router.ts';
+import type { ClusterParts } from './assemble-cluster.ts';
+import type { PeerApi } from './node-api.ts';
+
+export interface PeerServiceParts extends Pick<
+  ClusterParts,
+  'role' | 'generation' | 'readGate' | 'failover'
+> {
+  readonly clock: Clock;
+  readonly snapshots: Pick<SnapshotService, 'serve'>;
+  readonly routing: Pick<WriteRouter, 'serveWrites'>;
+}
+
+export class PeerService implements PeerApi {
+  readonly #parts: PeerServiceParts;
+
+  constructor(parts: PeerServiceParts) {
+    this.#parts = parts;
+  }
+
+  async serveLog(request: TransportRequest): Promise<TransportResponse> {
+    const { downstream } = this.#parts.generation;
+    if (downstream === undefined || this.#parts.role.state === 'failed') {
+      throw this.#parts.readGate.notReady();
+    }
+    return downstream.sender.serve(request);
+  }
+
+  async serveSnapshot(request: TransportRequest, min?: Position): Promise<TransportResponse> {
+    const { table } = this.#parts.readGate.readableEngine();
+    return this.#parts.snapshots.serve(
+      request,
+      min?.lsn ?? (takesRecentFile(request) ? undefined : table.visible.lsn),
+    );
+  }
+
+  serveWrites(request: TransportRequest, execute: ExecuteWrite): TransportResponse {
+    return this.#parts.routing.serveWrites(request, execute);
+  }
+
+  async servePeer(request: TransportRequest): Promise<TransportResponse> {
+    const path = request.target.split('?')[0];
+    if (path === '/peer/confirm' && request.method === 'POST') {
+      const { downstream } = this.#parts.generation;
+      if (downstream === undefined) throw this.#parts.readGate.notReady();
+      return downstream.confirmations.serve(request);
+    }
+    // A replica that has forwarded writes to this node uses this route to check that the node is still alive.
+    if (path === '/peer/writes' && request.method === 'GET') {
+      return { status: 200, headers: {}, body: bodyOf() };
+    }
+    if (path === '/peer/digest' && request.method === 'GET') {
+      return serveDigest(request, this.#parts.readGate.readableEngine(), this.#parts.clock);
+    }
+    const answer = path === undefined ? undefined : await this.#parts.failover.servePeer(path, request);
+    if (answer !== undefined) return answer;
+    throw new ShiplogError('no-such-route', `there is nothing at ${path}`);
+  }
+}
