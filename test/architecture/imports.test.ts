@@ -22,33 +22,33 @@ const IMPORTS: readonly Import[] = FILES.flatMap((file) => importsOf(file));
 const HOMES: Readonly<Record<string, readonly string[]>> = {
   koa: ['http'],
   '@koa/router': ['http'],
-  'better-sqlite3': ['store', 'table', 'env'],
-  chokidar: ['config'],
-  winston: ['observe'],
-  'prom-client': ['observe'],
+  'better-sqlite3': ['storage/sqlite', 'env'],
+  chokidar: ['server/config'],
+  winston: ['env/observe'],
+  'prom-client': ['env/observe'],
   commander: ['cli'],
   'csv-parse': ['cli'],
   'cli-table3': ['cli'],
   'cli-progress': ['cli'],
-  picocolors: ['cli', 'observe'],
-  'abstract-level': ['adapters'],
-  'express-session': ['adapters'],
-  unstorage: ['adapters'],
-  uplot: ['console'],
-  'node:fs': ['env', 'store', 'cli', 'http'],
+  picocolors: ['cli', 'env/observe'],
+  'abstract-level': ['client/adapters'],
+  'express-session': ['client/adapters'],
+  unstorage: ['client/adapters'],
+  uplot: ['client/console'],
+  'node:fs': ['env', 'storage/sqlite', 'cli', 'server/process', 'http'],
   'node:fs/promises': ['env', 'cli'],
   'node:http': ['env', 'http'],
   'node:https': ['env', 'http'],
-  'node:tls': ['env', 'http', 'config'],
+  'node:tls': ['env', 'http', 'server/config'],
   'node:net': ['env', 'http'],
-  'node:worker_threads': ['store'],
+  'node:worker_threads': ['storage/sqlite'],
   'node:child_process': ['env', 'cli'],
-  'node:perf_hooks': ['observe', 'env', 'bench'],
+  'node:perf_hooks': ['env', 'cli/bench'],
 };
 
 /**
- * An import of them makes every start load much that few need: cli/terminal/drawing, env/network/node-http and http/app have
- * them in other ways.
+ * An import of them makes every start load much that few need: cli/terminal/drawing, env/network/node-http
+ * and http/app have them in other ways.
  */
 const COSTLY = ['cli-progress', 'cli-table3', '@koa/router', 'node:http', 'node:https'];
 
@@ -57,19 +57,22 @@ const COSTLY = ['cli-progress', 'cli-table3', '@koa/router', 'node:http', 'node:
  * client and the console, which run where env does not.
  */
 const BANNED_CALLS: readonly { readonly pattern: RegExp; readonly except: readonly string[] }[] = [
-  { pattern: /\bDate\.now\(|\bnew Date\(\)/, except: ['env', 'observe', 'adapters', 'console'] },
-  { pattern: /\bperformance\.now\(/, except: ['env', 'store', 'connect'] },
+  { pattern: /\bDate\.now\(|\bnew Date\(\)/, except: ['env', 'client/adapters', 'client/console'] },
+  { pattern: /\bperformance\.now\(/, except: ['env', 'storage/sqlite', 'client/*'] },
   { pattern: /\bprocess\.hrtime\b/, except: ['env'] },
-  { pattern: /(?<![.\w])set(Timeout|Interval|Immediate)\(/, except: ['env', 'cli', 'connect', 'console'] },
-  { pattern: /\bAbortSignal\.timeout\(/, except: ['connect', 'console'] },
+  {
+    pattern: /(?<![.\w])set(Timeout|Interval|Immediate)\(/,
+    except: ['env', 'cli', 'client/*', 'client/console'],
+  },
+  { pattern: /\bAbortSignal\.timeout\(/, except: ['client/*', 'client/console'] },
   { pattern: /timers\/promises/, except: [] },
   {
     pattern: /\bMath\.random\(|\brandomBytes\(|\brandomUUID\(|\brandomInt\(|\bgetRandomValues\(/,
-    except: ['env', 'connect'],
+    except: ['env', 'client/*'],
   },
-  { pattern: /\bprocess\.(exit|on|once|kill)\(/, except: ['cli'] },
+  { pattern: /\bprocess\.(exit|on|once|kill)\(/, except: ['cli', 'server/process'] },
   { pattern: /\b(deflate|inflate|gzip|gunzip|brotliCompress|brotliDecompress)\(/, except: [] },
-  { pattern: /(?<![.\w])fetch\(/, except: ['console'] },
+  { pattern: /(?<![.\w])fetch\(/, except: ['client/console'] },
 ];
 
 describe('the architecture', () => {
@@ -94,10 +97,14 @@ describe('the architecture', () => {
     expect(wrong.map(shown)).to.deep.equal([]);
   });
 
+  it('has no circle of imports', () => {
+    expect(findCircle().map((file) => relative(PROJECT, file))).to.deep.equal([]);
+  });
+
   it('gives each library one home', () => {
     const wrong = IMPORTS.filter((each) => {
       const homes = HOMES[packageOf(each.specifier)];
-      return homes !== undefined && !homes.includes(each.folder);
+      return homes !== undefined && !isIn(each.file, homes);
     });
     expect(wrong.map(shown)).to.deep.equal([]);
   });
@@ -125,8 +132,7 @@ describe('the architecture', () => {
   for (const { pattern, except } of BANNED_CALLS) {
     it(`keeps ${pattern.source} ${except.length === 0 ? 'out of lib' : `within ${except.join(', ')}`}`, () => {
       const wrong = FILES.filter(
-        (file) =>
-          !except.includes(folderOf(file)!) && pattern.test(withoutComments(readFileSync(file, 'utf8'))),
+        (file) => !isIn(file, except) && pattern.test(withoutComments(readFileSync(file, 'utf8'))),
       );
       expect(wrong.map((file) => relative(PROJECT, file))).to.deep.equal([]);
     });
@@ -159,7 +165,7 @@ function tableOfImports(): ReadonlyMap<string, Rule> {
           folders: new Set(
             list === 'nothing' ? [] : list!.split(', ').filter((name) => /^[a-z]+$/.test(name)),
           ),
-          typesOf: new Set([...list!.matchAll(/and ([a-z]+) as types/g)].map((match) => match[1]!)),
+          typesOf: new Set([...list!.matchAll(/([a-z]+) as types/g)].map((match) => match[1]!)),
           everything: list === 'everything',
         },
       ]),
@@ -180,6 +186,32 @@ function importsOf(file: string): Import[] {
 function folderOf(path: string): string | undefined {
   const inside = relative(LIB, path);
   return inside.startsWith('..') ? undefined : inside.split('/')[0];
+}
+
+/** A folder includes its subfolders, unless it ends with a star. */
+function isIn(file: string, folders: readonly string[]): boolean {
+  const path = relative(LIB, file);
+  return folders.some((folder) => path.startsWith(`${folder}/`) || folder === `${dirname(path)}/*`);
+}
+
+/** Returns the files of one circle of imports, or nothing if there is none. Imports of types count. */
+function findCircle(): readonly string[] {
+  const importsOfFile = Map.groupBy(
+    IMPORTS.filter(({ specifier }) => specifier.startsWith('.')),
+    ({ file }) => file,
+  );
+  const cleared = new Set<string>();
+  const visit = (file: string, path: readonly string[]): readonly string[] => {
+    if (path.includes(file)) return path.slice(path.indexOf(file));
+    if (cleared.has(file)) return [];
+    for (const { specifier } of importsOfFile.get(file) ?? []) {
+      const circle = visit(resolve(dirname(file), specifier), [...path, file]);
+      if (circle.length > 0) return circle;
+    }
+    cleared.add(file);
+    return [];
+  };
+  return FILES.map((file) => visit(file, [])).find((circle) => circle.length > 0) ?? [];
 }
 
 function packageOf(specifier: string): string {

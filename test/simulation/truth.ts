@@ -156,15 +156,15 @@ export class TruthFinder {
       if (operation?.kind !== 'epoch-begin' || epochs.has(operation.epochId)) continue;
       const { epochId, epochNumber, parentNumber, parentId, begin, acceptedLoss } = operation;
       const promotion = this.#world.promotions.find((each) => each.epochId === epochId);
-      const reign = this.#world.reigns.get(epochId);
+      const term = this.#world.terms.get(epochId);
       epochs.set(epochId, {
         epoch: { number: epochNumber, id: epochId },
         parent: parentNumber === 0 ? null : { number: parentNumber, id: parentId },
         begin,
         firstLsn: frame.firstLsn,
-        // Where nobody ever saw it reign, nothing of it was ever answered.
-        nodeId: reign?.nodeId ?? 'unknown',
-        openedAt: reign?.atEvent ?? this.#world.trace.count + 1,
+        // Where nobody ever saw it term, nothing of it was ever answered.
+        nodeId: term?.nodeId ?? 'unknown',
+        openedAt: term?.atEvent ?? this.#world.trace.count + 1,
         acceptedLoss,
         announcedLsn: promotion?.announcedLsn ?? null,
         safeAck: promotion?.safeAck ?? null,

@@ -18,7 +18,7 @@ import { heldBuffersBytes } from './held-buffers.ts';
 import type { HistoryRecord } from './history-record.ts';
 import type { SimulationMutation } from './mutation.ts';
 import type { SimulationPlan } from './plan.ts';
-import { Reigns } from './reigns.ts';
+import { Terms } from './terms.ts';
 import { type MachineConfig, SimulatedMachine, isProgramError } from './simulated-machine.ts';
 import type { Trace } from './trace.ts';
 import { executeSingle } from '../support/execute.ts';
@@ -77,7 +77,7 @@ export class World {
   /** When nodes were told of late that their position is gone. */
   #goneMs: readonly number[] = [];
   readonly #promotions: PromotionRecord[] = [];
-  readonly reigns = new Reigns();
+  readonly terms = new Terms();
   /** Nodes whose disk was lost, damaged or turned back: what they held is not promised any more. */
   readonly ruins = new Map<string, number>();
   /** Of those, nodes whose own disk came back whole, and when. */
@@ -423,12 +423,12 @@ export class World {
 
   /** Those that did open their epoch. */
   get promotions(): readonly PromotionRecord[] {
-    return this.#promotions.filter(({ epochId }) => this.reigns.get(epochId) !== undefined);
+    return this.#promotions.filter(({ epochId }) => this.terms.get(epochId) !== undefined);
   }
 
   noteEpochs(machine: SimulatedMachine, data: Buffer): void {
     const nodeId = machine.nodeId ?? machine.name;
-    for (const { epochId, opener } of this.reigns.note(nodeId, data, (epoch) =>
+    for (const { epochId, opener } of this.terms.note(nodeId, data, (epoch) =>
       this.trace.event(machine.name, `opens epoch ${epoch.number}.${epoch.id.slice(0, 4)}`),
     )) {
       this.violate(

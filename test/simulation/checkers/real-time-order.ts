@@ -142,13 +142,13 @@ function stalePrimaryReads(
   lineages: Lineages,
 ): readonly Violation[] {
   const latestByEpoch = new Map<OpenedEpoch, LatestEnded<PositionedWrite>>();
-  const missedIn = (reign: OpenedEpoch, read: ReadRecord): MutationRecord | undefined => {
-    let latest = latestByEpoch.get(reign);
+  const missedIn = (term: OpenedEpoch, read: ReadRecord): MutationRecord | undefined => {
+    let latest = latestByEpoch.get(term);
     if (latest === undefined) {
       latest = latestEnded(
-        writes.filter(({ position }) => lineages.includes(lineages.endOf(reign), position)),
+        writes.filter(({ position }) => lineages.includes(lineages.endOf(term), position)),
       );
-      latestByEpoch.set(reign, latest);
+      latestByEpoch.set(term, latest);
     }
     const before = latest.before(read.invokedAt)?.item;
     return before === undefined || lineages.includes(read.position!, before.position)
@@ -157,7 +157,7 @@ function stalePrimaryReads(
   };
   return reads.flatMap((read) => {
     const missed =
-      read.role === 'primary' ? reignsDuring(read, lineages).map((reign) => missedIn(reign, read)) : [];
+      read.role === 'primary' ? termsDuring(read, lineages).map((term) => missedIn(term, read)) : [];
     // It may have opened an epoch while the read was under way, and may have answered before or after.
     if (missed.length === 0 || missed.includes(undefined)) return [];
     return [
@@ -173,10 +173,10 @@ function stalePrimaryReads(
 }
 
 /**
- * The epochs that this node may have reigned in when it answered: the last it had opened before, and any
+ * The epochs that this node may have ruled in when it answered: the last it had opened before, and any
  * since.
  */
-function reignsDuring(read: ReadRecord, lineages: Lineages): readonly OpenedEpoch[] {
+function termsDuring(read: ReadRecord, lineages: Lineages): readonly OpenedEpoch[] {
   const opened = lineages.truth.epochs
     .filter(({ nodeId, openedAt }) => nodeId === read.nodeId && openedAt < read.endedAt!)
     .sort((a, b) => a.openedAt - b.openedAt);

@@ -38,7 +38,7 @@ interface ModelNode {
   readonly id: string;
   log: LoggedOperation[];
   /** The epoch in which it believes to be the primary. */
-  reign: OpenedEpoch | undefined;
+  term: OpenedEpoch | undefined;
 }
 
 interface Session {
@@ -46,8 +46,7 @@ interface Session {
   readonly node: ModelNode;
   /** What it has been told last. */
   seen: Position | null;
-  pending:
-    { readonly draft: Draft; isDone: boolean; lsn: number; reign: OpenedEpoch | undefined } | undefined;
+  pending: { readonly draft: Draft; isDone: boolean; lsn: number; term: OpenedEpoch | undefined } | undefined;
 }
 
 const KEYS = ['a', 'b'];
@@ -64,7 +63,7 @@ class RegisterModel {
 
   constructor(seed: number) {
     this.#random = new SeededRandom(seed);
-    this.#nodes = ['n1', 'n2', 'n3'].map((id) => ({ id, log: [], reign: undefined }));
+    this.#nodes = ['n1', 'n2', 'n3'].map((id) => ({ id, log: [], term: undefined }));
     this.#primary = this.#nodes[0]!;
     this.#open(this.#primary, 'first', 0);
     for (const node of this.#nodes) node.log = [...this.#primary.log];
@@ -127,7 +126,7 @@ class RegisterModel {
   #begin(session: Session): void {
     const random = this.#random;
     const id = this.#records.length + 1;
-    const isWrite = session.node.reign !== undefined && random.chance(0.6);
+    const isWrite = session.node.term !== undefined && random.chance(0.6);
     const common = {
       id,
       clientId: session.id,
@@ -157,7 +156,7 @@ class RegisterModel {
         ? { ...common, ...mutation, kind: 'write', value: `v${id}` }
         : { ...common, ...mutation, kind: 'delete', value: null };
     this.#records.push(draft);
-    session.pending = { draft, isDone: false, lsn: 0, reign: undefined };
+    session.pending = { draft, isDone: false, lsn: 0, term: undefined };
   }
 
   /** The one moment in which it happens. */
@@ -166,7 +165,7 @@ class RegisterModel {
     const { draft } = pending;
     const { node } = session;
     pending.isDone = true;
-    pending.reign = node.reign;
+    pending.term = node.term;
     const shown = this.#endOf(node.log);
     const last = node.log.findLast(
       ({ operation }) =>
@@ -182,11 +181,11 @@ class RegisterModel {
       Object.assign(draft, {
         outcome: value === null ? 'not-found' : 'ok',
         value,
-        role: node.reign === undefined ? 'replica' : 'primary',
+        role: node.term === undefined ? 'replica' : 'primary',
         position: shown,
       });
       if (value !== null) draft.keyPosition = this.#positionIn(node.log, last!.lsn);
-    } else if (node.reign === undefined) {
+    } else if (node.term === undefined) {
       draft.outcome = 'failed';
     } else if (draft.kind === 'delete' && value === null) {
       Object.assign(draft, { outcome: 'not-found', position: shown });
@@ -202,11 +201,11 @@ class RegisterModel {
   }
 
   #answer(session: Session): void {
-    const { draft, lsn, reign } = session.pending!;
+    const { draft, lsn, term } = session.pending!;
     const { node } = session;
     if (draft.kind !== 'read' && lsn > 0) {
       // Fenced since: nobody is told anything certain any more.
-      if (node.reign !== reign) return this.#giveUp(session);
+      if (node.term !== term) return this.#giveUp(session);
       const position = this.#positionIn(node.log, lsn);
       const confirmed = this.#nodes.filter(
         (other) =>
@@ -240,7 +239,7 @@ class RegisterModel {
 
   /** Takes a stretch of the primary's log, where its own is a part of it. */
   #replicate(node: ModelNode): void {
-    if (node.reign !== undefined || !this.#follows(node, this.#primary)) return;
+    if (node.term !== undefined || !this.#follows(node, this.#primary)) return;
     const missing = this.#primary.log.length - node.log.length;
     if (missing > 0) {
       node.log.push(
@@ -250,7 +249,7 @@ class RegisterModel {
   }
 
   #follows(node: ModelNode, primary: ModelNode): boolean {
-    if (primary !== this.#primary || node.reign !== undefined) return false;
+    if (primary !== this.#primary || node.term !== undefined) return false;
     return this.#lineages().includes(this.#endOf(primary.log), this.#endOf(node.log));
   }
 
@@ -259,7 +258,7 @@ class RegisterModel {
     const replicas = this.#nodes.filter((node) => this.#follows(node, old));
     if (replicas.length === 0) return;
     const furthest = replicas.toSorted((a, b) => b.log.length - a.log.length)[0]!;
-    // Not forced, it takes the promises of all but the primary; an older primary that still reigns gives
+    // Not forced, it takes the promises of all but the primary; an older primary that still terms gives
     // none.
     const haveAllPromised = replicas.length === this.#nodes.length - 1;
     const kind = this.#random.pick(
@@ -268,9 +267,9 @@ class RegisterModel {
     const target = kind === 'failover' ? furthest : this.#random.pick(replicas);
     if (kind === 'switchover') {
       target.log = [...old.log];
-      old.reign = undefined;
+      old.term = undefined;
     }
-    // Otherwise the old primary is cut off, knows nothing, and reigns on until it rejoins.
+    // Otherwise the old primary is cut off, knows nothing, and terms on until it rejoins.
     this.#primary = target;
     // Who did not promise may hold more: what is given up then is not known.
     const givenUp = haveAllPromised ? furthest.log.length - target.log.length : null;
@@ -282,7 +281,7 @@ class RegisterModel {
    */
   #rejoin(node: ModelNode): void {
     if (node === this.#primary) return;
-    node.reign = undefined;
+    node.term = undefined;
     const own = this.#endOf(node.log);
     const end = this.#endOf(this.#primary.log);
     if (this.#lineages().includes(end, own)) return;
@@ -325,7 +324,7 @@ class RegisterModel {
       safeAck: null,
     };
     this.#epochs.push(opened);
-    node.reign = opened;
+    node.term = opened;
     this.#append(node, {
       kind: 'epoch-begin',
       begin,
@@ -338,7 +337,7 @@ class RegisterModel {
 
   #append(node: ModelNode, operation: Operation): void {
     const lsn = node.log.length + 1;
-    node.log.push({ lsn, epochId: node.reign!.epoch.id, frameLsn: lsn, operation });
+    node.log.push({ lsn, epochId: node.term!.epoch.id, frameLsn: lsn, operation });
   }
 
   // ——— positions ———

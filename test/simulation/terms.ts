@@ -5,13 +5,13 @@
  */
 import type { EpochRef } from '../../lib/protocol/epoch-history.ts';
 
-export interface Reign {
+export interface Term {
   readonly nodeId: string;
   /** The moment at which the record was handed to the log. */
   readonly atEvent: number;
 }
 
-interface OpenedEpoch extends Reign {
+interface OpenedEpoch extends Term {
   /** LSN and content of the record. */
   readonly record: string;
   /**
@@ -33,10 +33,10 @@ const CHAINED_BYTES = 40;
 const EPOCH_BEGIN_BYTES = 88;
 const EPOCH_BEGIN_KIND = 16;
 
-export class Reigns {
+export class Terms {
   readonly #byEpochId = new Map<string, OpenedEpoch>();
 
-  get(epochId: string): Reign | undefined {
+  get(epochId: string): Term | undefined {
     return this.#byEpochId.get(epochId);
   }
 

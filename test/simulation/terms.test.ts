@@ -1,44 +1,44 @@
 import { expect } from 'chai';
 import type { Operation } from '../../lib/protocol/operation.ts';
 import { encodeFrame } from '../../lib/storage/wal/frame.ts';
-import { Reigns } from './reigns.ts';
+import { Terms } from './terms.ts';
 import { encoded } from '../support/encoded.ts';
 
 const EPOCH = { number: 4, id: 'e'.repeat(32) };
 
 describe('the epochs that are opened', () => {
   it('belong to whoever wrote their first record first; whoever follows writes the same', () => {
-    const reigns = new Reigns();
-    expect(reigns.note('n1', opening({ firstLsn: 8 }), () => 17)).to.deep.equal([]);
-    expect(reigns.note('n2', opening({ firstLsn: 8 }), () => 18)).to.deep.equal([]);
-    expect(reigns.get(EPOCH.id)).to.include({ nodeId: 'n1', atEvent: 17 });
+    const terms = new Terms();
+    expect(terms.note('n1', opening({ firstLsn: 8 }), () => 17)).to.deep.equal([]);
+    expect(terms.note('n2', opening({ firstLsn: 8 }), () => 18)).to.deep.equal([]);
+    expect(terms.get(EPOCH.id)).to.include({ nodeId: 'n1', atEvent: 17 });
   });
 
   it('may be written again by their opener, after a crash that has lost the record', () => {
-    const reigns = new Reigns();
-    reigns.note('n1', opening({ wallMs: 100 }), () => 1);
-    expect(reigns.note('n1', opening({ wallMs: 200 }), () => 2)).to.deep.equal([]);
-    expect(reigns.note('n2', opening({ wallMs: 200 }), () => 3)).to.deep.equal([]);
+    const terms = new Terms();
+    terms.note('n1', opening({ wallMs: 100 }), () => 1);
+    expect(terms.note('n1', opening({ wallMs: 200 }), () => 2)).to.deep.equal([]);
+    expect(terms.note('n2', opening({ wallMs: 200 }), () => 3)).to.deep.equal([]);
   });
 
   it('are minted twice where another node opens one of the same id by itself', () => {
-    const reigns = new Reigns();
-    reigns.note('n1', opening({ wallMs: 100 }), () => 1);
-    expect(reigns.note('n2', opening({ wallMs: 101 }), () => 2)).to.deep.equal([
+    const terms = new Terms();
+    terms.note('n1', opening({ wallMs: 100 }), () => 1);
+    expect(terms.note('n2', opening({ wallMs: 101 }), () => 2)).to.deep.equal([
       { epochId: EPOCH.id, opener: 'n1' },
     ]);
   });
 
   it('are minted twice where one is opened at another place', () => {
-    const reigns = new Reigns();
-    reigns.note('n1', opening({ firstLsn: 8 }), () => 1);
-    expect(reigns.note('n1', opening({ firstLsn: 9 }), () => 2)).to.deep.equal([
+    const terms = new Terms();
+    terms.note('n1', opening({ firstLsn: 8 }), () => 1);
+    expect(terms.note('n1', opening({ firstLsn: 9 }), () => 2)).to.deep.equal([
       { epochId: EPOCH.id, opener: 'n1' },
     ]);
   });
 
   it('are not seen in data that is no such record', () => {
-    const reigns = new Reigns();
+    const terms = new Terms();
     const frame = Buffer.alloc(200);
     const { end } = encodeFrame(
       { firstLsn: 1, epochNumber: 1, wallMs: 0, ...encoded([{ kind: 'put', key: 'FRAM', value: 'FRAM' }]) },
@@ -46,8 +46,8 @@ describe('the epochs that are opened', () => {
       0,
       { chain: 0, seed: 0 },
     );
-    expect(reigns.note('n1', frame.subarray(0, end), () => 1)).to.deep.equal([]);
-    expect(reigns.get(EPOCH.id)).to.equal(undefined);
+    expect(terms.note('n1', frame.subarray(0, end), () => 1)).to.deep.equal([]);
+    expect(terms.get(EPOCH.id)).to.equal(undefined);
   });
 });
 
