@@ -40,13 +40,13 @@ import {
 import type { Vote, VoteBook } from './vote-book.ts';
 import { SWITCHOVER_BEHIND_MAX } from './promotion-plan.ts';
 
-/** While writes wait for the outcome, nobody should wait for a whole second. */
+/** The interval between rounds after a handover. It is short because writes wait for the outcome. */
 const HANDED_OVER_INTERVAL_MS = 200;
-/** Writes wait so long for whoever does not answer. */
+/** How long `askBriefly` waits for a member's answer. Writes wait during that time. */
 const BRIEFLY_MS = 300;
-/** States that others told by themselves, until the next round. Whoever is not among them is asked. */
+/** The most peer states that are kept between rounds. A member whose state is evicted still gets polled. */
 const TOLD_MAX = 32;
-/** Promises whose targets have not said what became of them. */
+/** The most open votes that a node keeps. A vote is open until its promotion succeeds or is withdrawn. */
 const PROMISES_MAX = 64;
 
 export interface FailoverParts extends PeerQuestionsParts {
@@ -65,21 +65,21 @@ export class Failover {
   readonly #parts: FailoverParts;
   readonly #facts: NodeFacts;
   readonly #book: VoteBook;
-  /** What others told since the last round, by node id. */
+  /** The states that peers have reported since the last round, by node id. */
   readonly #told = new Map<string, PeerState>();
-  /** Who has told something and is in no list here, with the monotonic ms. */
+  /** The nodes that have reported a state but are not in this node's member list. */
   readonly #strangers = new Map<string, { readonly state: PeerState; readonly heardMs: number }>();
   readonly #lock: ChangeLock;
   #timer: Timer | undefined;
   #isRound = false;
   #isWanted = false;
-  /** The round that is under way goes on with the answers that it has. */
+  /** Makes the current round stop waiting, and continue with the answers that it already has. */
   #stopAsking = (): void => {};
   #round: Promise<void> = Promise.resolve();
   #isStopped = false;
   readonly #trouble: LogOnce;
   readonly #addressTrouble: LogOnce;
-  /** A primary that lives under this node's id, and to which it may have to give way. */
+  /** Another primary that runs with this node's id. This node may have to yield to it. */
   #clone: PeerState | undefined;
   #term: { readonly epochId: string | null; readonly lsn: number } | undefined;
 
@@ -98,12 +98,12 @@ export class Failover {
     return this.#book;
   }
 
-  /** Why this node does not take up the role that it should have. */
+  /** Returns the reason why this node cannot take up its role, if there is one. */
   get trouble(): string | undefined {
     return this.#trouble.reason ?? this.#addressTrouble.reason;
   }
 
-  // ——— the watch ———
+  // ——— polling the members ———
 
   start(): void {
     this.#schedule();
@@ -118,7 +118,7 @@ export class Failover {
 
   #schedule(): void {
     const { clock, random } = this.#parts.environment;
-    // Jittered, so that nodes that lost the same primary don't ask in step.
+    // The interval has jitter, so that nodes that lost the same primary do not poll in lockstep.
     const intervalMs =
       this.#facts.state === 'handed-over' ? HANDED_OVER_INTERVAL_MS : LIMITS.heartbeatIntervalMs;
     this.#timer = clock.setTimer(intervalMs * (0.75 + random.uniform() / 2), () => {
@@ -128,7 +128,7 @@ export class Failover {
     });
   }
 
-  /** Looks at the members now: something has changed. */
+  /** Starts a round now, or right after the current round, because the cluster may have changed. */
   wake(): void {
     this.#isWanted = true;
     if (this.#isRound || this.#isStopped) return;
@@ -143,7 +143,7 @@ export class Failover {
         await this.#look();
         this.#trouble.end();
       } catch (error) {
-        // The next round tries again; an operator reads why it takes so long.
+        // The next round tries again. The log and the status show the operator why the change is delayed.
         this.#trouble.note(error);
       }
     }
@@ -151,8 +151,8 @@ export class Failover {
   }
 
   async #look(): Promise<void> {
-    // A withdrawal counts only in an answer to a question asked after the promise: older words of the
-    // target, still on their way, know nothing of it.
+    // Record the votes before polling. A target's answer proves a withdrawal only if the request was sent
+    // after the vote: an older answer lacks the vote simply because the vote did not exist yet.
     const before: Before = {
       promiseIds: this.#book.promises.map(({ epoch }) => epoch.id),
       endedId: this.#facts.ended?.nextEpoch.id,
@@ -177,7 +177,10 @@ export class Failover {
     });
   }
 
-  /** Where no primary tells of it, a member's own word says where it is: a promotion has to ask it there. */
+  /**
+   * Updates the members' URLs from their own reports while no primary supplies the member list. A promotion
+   * has to reach each member at its current URL.
+   */
   async #noteMoved(peers: readonly PeerState[]): Promise<void> {
     const { members } = this.#parts;
     const { state } = this.#facts;
@@ -186,15 +189,15 @@ export class Failover {
       const known = members.all.find(({ nodeId }) => nodeId === peer.nodeId);
       if (known === undefined || known.url === peer.url) continue;
       await members.add(peer).catch((error: unknown) => {
-        // It is known until the next start, and saved when there is room.
+        // The new URL stays in memory, and is saved once the disk has free space.
         if (!isDiskFull(error)) throw error;
       });
     }
   }
 
   /**
-   * Before this node answers writes that no other one has: is it still the primary? Whoever is gone is not
-   * waited for.
+   * Polls the members briefly, and fences this node if it has been replaced. The primary calls this before it
+   * acknowledges writes that no replica has.
    */
   async askBriefly(): Promise<void> {
     await this.announce(sleep(this.#parts.environment.clock, BRIEFLY_MS)).catch((error: unknown) =>
@@ -203,8 +206,9 @@ export class Failover {
   }
 
   /**
-   * Tells all members what has happened here, wherever they are.
-   * @param enough as of `PeerQuestions.askAround`
+   * Sends this node's state to all members and configured peers, and fences this node if an answer requires
+   * it.
+   * @param enough ends the wait for further answers when it resolves.
    */
   async announce(enough?: Promise<void>): Promise<void> {
     const { members } = this.#parts;
@@ -224,9 +228,10 @@ export class Failover {
   }
 
   /**
-   * Nodes of this cluster that look for the primary, too, and became members while this one was away. One
-   * that has heard less of the primary than this node is none of them: it was forgotten itself, and so may
-   * those be whom it knows.
+   * Returns the nodes of this cluster that reported recently but are missing from this node's member list.
+   * They may have joined while this node was away, so a promotion must ask them. A node that knows only an
+   * older position of the primary is left out: it has been removed from the cluster, and its member list is
+   * stale.
    */
   get strangers(): readonly PeerState[] {
     const sinceMs = this.#parts.environment.clock.monotonicMs() - LIMITS.peerSilentMs;
@@ -236,9 +241,12 @@ export class Failover {
     );
   }
 
-  // ——— what others' states mean ———
+  // ——— acting on the peers' states ———
 
-  /** Fencing waits for nobody: from the moment of evidence on nothing is acknowledged. */
+  /**
+   * Fences this node if a peer's state requires it. This does not wait for the change lock, because no write
+   * may be acknowledged once the evidence has arrived.
+   */
   #judgeAsPrimary(peers: readonly PeerState[]): void {
     for (const peer of peers) {
       const { state } = this.#facts;
@@ -248,17 +256,20 @@ export class Failover {
   }
 
   /**
-   * A node that was emptied comes back in its old place with another id. For the old one nobody will ever
-   * answer, and until it is forgotten no newcomer counts and no failover is sure. Its disk may come back all
-   * the same, with the members of that time: one of them, beside the primary that it does not ask, has to
-   * know who took its place, or it could be promoted without a word of that one.
+   * Removes the old ids of wiped nodes. A wiped node returns with the same name and URL but a new id. Its old
+   * id never answers again, which keeps new members from being settled and blocks unforced failovers.
+   *
+   * The old disk may still come back, with its old member list, and be promoted. A failover skips the
+   * primary, so at least two other settled members must exist: one of them is then asked, and names the
+   * successor.
    */
   async #dropReplaced(peers: readonly PeerState[]): Promise<void> {
     const { members, logger } = this.#parts;
     if (this.#facts.state !== 'primary') return;
     const own = this.#facts.peerState();
     const termStartLsn = this.#termStartLsn(own);
-    // One that is settled has known all the others: it is none of them, whatever they are called.
+    // A settled member has coexisted with all other members, so it replaces none of them, even if it has the
+    // same name.
     const isNew = (peer: PeerState): boolean =>
       members.all.some(({ nodeId, isSettled }) => nodeId === peer.nodeId && isSettled !== true);
     const present = [own, ...peers.filter((peer) => peer.isReady && peer.isFollowing)].filter(isNew);
@@ -274,9 +285,10 @@ export class Failover {
           member.isSettled === true && member.nodeId !== nodeId && member.nodeId !== successor.nodeId,
       );
       if (witnesses.length < 2) continue;
-      // What it says of itself is not enough: it has to answer there.
+      // The URL that the successor reports is no proof: the successor must actually answer at that URL.
       if (successor !== own && !holdsAll((await this.peers.askStates([url])).get(successor.nodeId))) continue;
-      // Who has lost its address may be alive, and confirm what nobody else has.
+      // A member that is still streaming has only lost its URL, and may confirm writes that no other replica
+      // has.
       if (this.#facts.state !== 'primary' || this.#facts.isStreamingTo(nodeId)) continue;
       logger.info('a member has come back with a new node id: its former id is removed from the members', {
         member: name,
@@ -288,8 +300,8 @@ export class Failover {
   }
 
   /**
-   * Whoever has not been heard since this node became the primary, or started, has confirmed nothing beyond
-   * this.
+   * Returns the end of the log at the first call in this term. A member that has not connected since this
+   * node started or became the primary cannot have confirmed a later LSN.
    */
   #termStartLsn({ end }: PeerState): number {
     const epochId = this.#facts.term.lastEpochId;
@@ -298,7 +310,10 @@ export class Failover {
     return term.lsn;
   }
 
-  /** Two that could not see each other when they started are both the primary. */
+  /**
+   * Handles a state that carries this node's id. Two clones that could not reach each other at startup may
+   * both have become the primary.
+   */
   #noteOwnId(answer: PeerState): void {
     const { state } = this.#facts;
     const own = this.#facts.peerState();
@@ -322,7 +337,10 @@ export class Failover {
     );
   }
 
-  /** @returns true where this node, primary or about to be, was fenced. */
+  /**
+   * Fences this node, which is the primary or about to be, if the peer's history requires it.
+   * @returns true if this node was fenced.
+   */
   judgeRival(peer: PeerState): boolean {
     const own = this.#facts.peerState();
     const verdict = judgePeer(own, peer);
@@ -389,7 +407,8 @@ export class Failover {
     }
     const primary = this.#primaryAmong(peers);
     if (primary !== undefined) return this.#turnTo(primary, peers, asked);
-    // Also in a state that a promise does not change: it keeps the node from following a lower number.
+    // Release withdrawn votes in every state, not only in `promised`: any open failover vote keeps this node
+    // from following a primary with a lower epoch number.
     await this.#releaseIfWithdrawn(asked, before);
     if (state === 'handed-over' && !this.#isOvertaken(peers)) await this.#takeBackIfWithdrawn(asked, before);
     if (state === 'following' && !this.#facts.peerState().isFollowing) this.#parts.following.reconnect();
@@ -400,14 +419,14 @@ export class Failover {
   }
 
   /**
-   * A promotion of this node that came to no end: an error in its middle, a crash of the primary that
-   * promoted itself. Where the old epoch was ended for it, it is finished, else it is given up; nobody
-   * who waits for its outcome would learn of one otherwise. Called while no promotion is under way here.
+   * Resolves a promotion of this node that an error or a crash interrupted, so that the voters do not wait
+   * forever. The promotion is finished if the old primary ended its epoch for it and no peer has opened a
+   * later epoch. Otherwise it is withdrawn. The caller holds the change lock, so no promotion is running.
    */
   async #settleOwnPromise(peers: readonly PeerState[], before: Before): Promise<void> {
     const { own: promise } = this.#book;
     const { state, ended } = this.#facts;
-    // One that is younger than the question was made and left since: its time is the next round.
+    // A vote that was cast after the poll began waits for the next round, which has fresh peer states.
     if (promise === undefined || !before.promiseIds.includes(promise.epoch.id)) return;
     if (state === 'starting' || state === 'stopping' || state === 'failed') return;
     if (
@@ -430,19 +449,19 @@ export class Failover {
     await this.giveUp(promise);
   }
 
-  /** Has somebody opened a later epoch? Then this node must not, whoever gave up what it was waiting for. */
+  /** Returns true if a peer has opened a later epoch. This node must then not open an epoch itself. */
   #isOvertaken(peers: readonly PeerState[]): boolean {
     const own = this.#facts.peerState();
     return peers.some((peer) => judgePeer(own, peer).kind === 'superseded');
   }
 
-  /** From here on nothing can come of it; a node without any promise follows again. */
+  /** Withdraws a vote durably. If no vote remains, this node resumes following. */
   async giveUp({ epoch }: Vote): Promise<void> {
     await this.#book.withdraw(epoch.id);
     if (this.#facts.state === 'promised' && this.#book.promise === null) this.#parts.following.resume();
   }
 
-  /** The primary of the latest epoch that a promise allows us to follow. */
+  /** Returns the primary with the latest epoch among those that this node's votes allow it to follow. */
   #primaryAmong(peers: readonly PeerState[]): PeerState | undefined {
     const own = this.#facts.peerState();
     let found: PeerState | undefined;
@@ -453,7 +472,8 @@ export class Failover {
       const epoch = peer.history.current!;
       if (!this.#mayFollow(epoch)) continue;
       const best = found?.history.current;
-      // Two of one number stop each other: whom to follow shows when one of them was promoted.
+      // Two primaries with the same epoch number fence each other, so follow neither until an operator
+      // promotes one.
       if (best !== undefined && best.number === epoch.number && best.id !== epoch.id) return undefined;
       if (best === undefined || epoch.number > best.number) found = peer;
     }
@@ -476,13 +496,14 @@ export class Failover {
     const { state, isDamaged, upstreamUrl, followsPrimary } = this.#facts;
     const own = this.#facts.peerState();
     const isSameEpoch = primary.history.current!.id === own.history.current?.id;
-    // What made it stop is in this very epoch: only a later one, or an operator, can mend that.
+    // This node diverged within the primary's current epoch. Only a later epoch or an operator can resolve
+    // that.
     if (state === 'diverged' && isSameEpoch) return;
     const forkLsn = sharedWith(own, primary);
     if (state === 'following' && this.#keepsUpstream(isSameEpoch, forkLsn >= own.end.lsn)) {
       return this.#parts.following.reconnect();
     }
-    // Only its own word says where it is.
+    // The primary advertises this node's own URL and answered no poll, so no known URL leads to the primary.
     if (primary.url === own.url && !asked.has(primary.nodeId)) {
       if (!own.isFollowing) {
         this.#addressTrouble.note(
@@ -495,7 +516,8 @@ export class Failover {
     }
     this.#addressTrouble.end();
     if (state === 'bootstrapping') {
-      // It asks on by itself, and its next attempt goes to the primary.
+      // The bootstrap retries by itself. Point its next attempt at the primary, unless its configured
+      // upstream is ready.
       const isGivenThere = !followsPrimary && peers.some((peer) => peer.url === upstreamUrl && peer.isReady);
       if (upstreamUrl !== primary.url && !isGivenThere) await this.#parts.following.follow(primary);
       return;
@@ -528,8 +550,8 @@ export class Failover {
   }
 
   /**
-   * Was this node the primary all through this epoch? It may have opened others since: for a handover that
-   * came to nothing, or to settle a promise.
+   * Returns true if this node was the primary throughout the given epoch. One term can span several epochs,
+   * because a primary opens a new epoch to undo a handover or to override a replica's vote.
    */
   #isOwnTerm({ history }: PeerState, { firstLsn }: Epoch): boolean {
     const { firstEpochId, lastEpochId } = this.#facts.term;
@@ -541,16 +563,17 @@ export class Failover {
   }
 
   /**
-   * Following again would only be refused again. Which log is damaged nobody can tell from here: an operator
-   * decides.
+   * Replaces this node's data after a checksum mismatch, but only if an operator has allowed it. This node
+   * cannot know which of the two logs is damaged, and the primary would refuse another attempt to follow.
    */
   async #replaceDamaged(primary: PeerState): Promise<void> {
     if (this.#parts.fencing.isRejoinAllowed) await this.#parts.following.replaceDamaged(primary.url);
   }
 
   /**
-   * A link that is down for a moment is no reason to leave an upstream, and for one that was given nor is a
-   * new primary.
+   * Returns true if this replica should stay with its upstream. A brief outage is no reason to leave. A
+   * replica that was configured to follow another replica also stays when the primary changes, provided that
+   * the new primary has its whole log.
    */
   #keepsUpstream(isSameEpoch: boolean, isContained: boolean): boolean {
     const { isLeftBehind, followsPrimary } = this.#facts;
@@ -577,12 +600,13 @@ export class Failover {
   }
 
   /**
-   * Is nothing left of an epoch that its target is no longer promised to? Its own word is enough, unless it
-   * has forgotten: then all others have to say so.
+   * Returns true if the target, which no longer holds its own vote for `epoch`, never opened that epoch. The
+   * target's history normally proves this. If the target's disk was rolled back, every other member must also
+   * report a history without the epoch.
    */
   #isGivenUp(epoch: EpochRef, target: PeerState, asked: ReadonlyMap<string, PeerState>): boolean {
     const knowsNothing = (peer: PeerState | undefined): boolean => {
-      // A peer that starts has not read its log yet, and the same may hold in an unknown state.
+      // A starting peer has not read its log yet, and the same may be true of a peer in an unknown state.
       if (peer === undefined || peer.state === 'starting' || peer.state === 'unknown') return false;
       return peer.history.find(epoch.id) === undefined;
     };
@@ -595,7 +619,10 @@ export class Failover {
     );
   }
 
-  /** The target has durably given up the epoch that we ended ours for: we go on in another one. */
+  /**
+   * Makes this node the primary again, in a new epoch, if it ended its epoch for a switchover that the target
+   * has durably withdrawn.
+   */
   async #takeBackIfWithdrawn(asked: ReadonlyMap<string, PeerState>, before: Before): Promise<void> {
     const { ended } = this.#facts;
     if (ended === undefined || ended.nextEpoch.id !== before.endedId || this.#book.promise !== null) return;
@@ -607,8 +634,8 @@ export class Failover {
     ) {
       return;
     }
-    // The number that was given up, and none beyond: whoever was promoted meanwhile without a word of this
-    // node has the target's promise for a later one, and must not be overruled.
+    // Reuse the withdrawn epoch's number, and never a higher one. A failover that ran meanwhile without this
+    // node has the target's vote, and therefore a higher number. That failover must supersede this epoch.
     const { number } = ended.nextEpoch;
     this.#parts.logger.warn('the target has given up the switchover: this node takes writes again', {
       target: target.url,
@@ -628,7 +655,10 @@ export class Failover {
     return this.#lock.holder;
   }
 
-  /** @throws ShiplogError `promotion-under-way` while another change runs. */
+  /**
+   * Runs `work` under the change lock.
+   * @throws ShiplogError `promotion-under-way` while another change runs.
+   */
   exclusively<Value>(change: RoleChange, work: () => Promise<Value>): Promise<Value> {
     return this.#lock.run(change, work);
   }
@@ -638,14 +668,16 @@ export class Failover {
     return this.#lock.runAfterSearch(change, work);
   }
 
-  /** The message names this node, because the target of a promotion shows it, too. */
+  /**
+   * Returns the error for a change that does not get the lock. The message names this node, because the
+   * target of a promotion shows the message too.
+   */
   busyWith({ activity }: RoleChange): ShiplogError {
     const { name, url } = this.#facts.peerState();
     const message = `${name} (${url}) is busy ${activity}; try again in a moment`;
     return new ShiplogError('promotion-under-way', message, { retryAfterS: 1 });
   }
 
-  // ——— what others ask ———
 
   async servePeer(path: string, request: TransportRequest): Promise<TransportResponse | undefined> {
     switch (path) {
@@ -668,7 +700,8 @@ export class Failover {
     else {
       this.#noteTold(peer);
       this.#judgeAsPrimary([peer]);
-      // Whatever else it tells can wait for the next round: two that woke each other would never rest.
+      // Only a primary's state triggers a round. If every state did, two nodes would trigger each other
+      // forever.
       if (peer.state === 'primary') {
         this.#stopAsking();
         this.wake();
@@ -698,7 +731,8 @@ export class Failover {
       }
       if (!this.#book.promises.some(({ epoch }) => epoch.id === promise.epoch.id)) {
         this.#refusePromise(own, promise, isForced === true);
-        // Durable first, then nothing more is confirmed, and only then we say where we are.
+        // The order is essential: save the vote, stop confirming writes, and only then report the position.
+        // The reported position then covers every write that this node has confirmed, even across a crash.
         await this.#book.make(promise);
       }
       await this.#parts.following.pause();
@@ -718,7 +752,8 @@ export class Failover {
     }
     if (state === 'starting' || state === 'stopping' || state === 'failed') refuse(`is ${state}`);
     const highest = this.#numberMax;
-    // Made since the target chose its number, or given up since: the next number may do.
+    // This node already knows an epoch with that number or a higher one. The target may succeed with a new
+    // number.
     if (promise.epoch.number <= highest) {
       refuse(
         `has promised itself to epoch ${highest} already, asked for ${promise.epoch.number}: try again`,
@@ -731,7 +766,7 @@ export class Failover {
     if (this.#book.promises.length >= PROMISES_MAX) {
       refuse(`has promised itself to ${PROMISES_MAX} promotions that came to no end`);
     }
-    // A primary that promotes itself asks those that follow it.
+    // A live stream shows that the primary is alive. That is no obstacle if the primary itself is the target.
     const isFromPrimary = own.heard?.primaryNodeId === promise.targetNodeId;
     if (own.isFollowing && state === 'following' && !isFromPrimary && !isForced) {
       refuse(
@@ -790,8 +825,8 @@ export class Failover {
   }
 
   /**
-   * Highest number of an epoch that this node has opened, seen or promised itself to, or for which its log
-   * was ended: its target may have opened that one.
+   * Returns the highest epoch number that this node has opened, seen or voted for. The epoch named by an
+   * epoch-end record counts too, because its target may have opened it.
    */
   get #numberMax(): number {
     return Math.max(
@@ -801,23 +836,28 @@ export class Failover {
     );
   }
 
-  // ——— what the target of a promotion asks ———
 
-  /** For a new epoch: the one after all that are known, here and to others. */
+  /**
+   * Returns the number for a new epoch, which exceeds all numbers that this node knows or that peers
+   * reported. Implausibly high numbers from peers are ignored.
+   */
   nextNumber(toldNumbers: readonly number[]): number {
     const known = this.#numberMax;
     return 1 + Math.max(known, ...toldNumbers.filter((number) => isWithinReach(number, known)));
   }
 }
 
-/** Ids are for the asking: more of them push out the oldest. */
+/**
+ * Inserts an entry as the newest, and evicts the oldest if the map is full. A peer can invent any number of
+ * node ids.
+ */
 function setLast<Value>(map: Map<string, Value>, nodeId: string, value: Value): void {
   map.delete(nodeId);
   map.set(nodeId, value);
   if (map.size > TOLD_MAX) map.delete(map.keys().next().value!);
 }
 
-/** What held when the members were asked. */
+/** This node's open votes, and the epoch that its epoch-end record named, at the moment when a poll began. */
 interface Before {
   readonly promiseIds: readonly string[];
   readonly endedId: string | undefined;

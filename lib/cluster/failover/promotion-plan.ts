@@ -1,7 +1,7 @@
 /**
- * Who may become the primary, judged from what all members say about themselves. Pure, and asked
- * twice: before anything happens, for the plan, and again with what the members reported after they
- * had promised, which is what counts.
+ * Decides whether a node (the target) may become the primary, from the states that the members report. All
+ * functions are pure. A failover is judged first for the plan, and again after the members have voted. Only
+ * that last judgement is binding, because only then have the members stopped confirming writes.
  */
 import { counted } from '../../base/counted.ts';
 import { unreachable } from '../../base/errors.ts';
@@ -23,47 +23,50 @@ import type {
 export interface PromotionFacts {
   readonly own: PeerState;
   readonly members: readonly Member[];
-  /** What each other member answered; absent where it did not. */
+  /** The states of the other members, by node id. A member that did not answer has no entry. */
   readonly answers: ReadonlyMap<string, PeerState>;
-  /** Nodes that answered, and have no data yet. */
+  /** The nodes that answered but have no data yet. */
   readonly newcomers: readonly PeerState[];
-  /** The primary of the last epoch, as far as this node knows. */
+  /** The id of the primary of the latest epoch that this node knows. */
   readonly primaryNodeId: string | null;
   /**
-   * Why this node is fenced or diverged, if it is: evidence of another history, also where its witnesses are
-   * gone.
+   * The reason why this node is fenced or diverged, or null. It proves that another history exists, even if
+   * the nodes that hold that history are unreachable.
    */
   readonly fenceReason: string | null;
-  /** What is wrong with the rows of this node's table, where something is. */
+  /** A description of the damage in this node's table, if there is any. */
   readonly tableDamage?: string | null;
-  /** Whether writes wait for replicas in step. */
+  /** True if writes wait for the replicas that are in step (`ack=step`). */
   readonly keepsStep: boolean;
   readonly options: PromoteOptions;
   /**
-   * True once the answers were given after a promise: a stream that was alive before is no reason any more.
+   * True if the members answered after they were asked to vote. A stream that was live before no longer
+   * blocks the failover.
    */
   readonly havePromised: boolean;
 }
 
-/** The judgement, with what the caller needs to carry it out. */
+/** The plan of a promotion, with the facts that the target needs to execute it. */
 export interface JudgedPromotion {
   readonly plan: PromotionPlan;
   readonly kind: PromotionKind;
-  /** The live primary of a switchover. */
+  /** The running primary that would hand over in a switchover. */
   readonly primary: PeerState | undefined;
   /**
-   * LSN up to which operations are known to have been announced; at most this node's end where nothing is
-   * given up.
+   * The highest LSN of the target's epoch that any node holds or has seen announced. Operations are lost if
+   * it is beyond the end of the target's log.
    */
   readonly announcedLsn: number;
   /**
-   * All that stands against it is that another replica still has a stream: where the primary is gone, that
-   * one notices within seconds.
+   * True if the only obstacle is another replica's live stream. If the primary is dead, that stream times out
+   * within seconds.
    */
   readonly waitsForSilence: boolean;
 }
 
-/** A switchover waits for the target with writes stopped: it must not be far behind when it begins. */
+/**
+ * The most operations that a switchover's target may lag by. Writes are paused while the target catches up.
+ */
 export const SWITCHOVER_BEHIND_MAX = 10_000;
 
 export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
@@ -91,7 +94,8 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
       refusal = refuse('promotion-under-way', `${own.name} is handing over to another node at this moment`);
       break;
     case 'primary':
-      // Somebody has promised itself beyond this epoch, to a target that is gone: a later epoch settles it.
+      // If a replica has voted for a later epoch whose target is gone, the primary releases it by opening a
+      // still later epoch.
       kind = hasLaterPromise(facts) ? 'failover' : 'none';
       refusal = kind === 'none' ? null : judgeFailover(facts, announcedLsn, warnings);
       if (kind === 'none' && facts.answers.size === 0 && facts.members.length > 1) {
@@ -148,7 +152,7 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
   };
 }
 
-/** The primary that can hand over: the one of the latest epoch, where it answers as such. */
+/** Returns the running primary with the latest epoch, which is the node that can hand over. */
 function livePrimaryOf({ own, answers }: PromotionFacts): PeerState | undefined {
   let found: PeerState | undefined;
   for (const peer of answers.values()) {
@@ -210,7 +214,8 @@ function judgeSwitchover({ own }: PromotionFacts, primary: PeerState): Promotion
 }
 
 /**
- * One that forbids following this primary: waiting for a stream would be in vain while its target is away.
+ * Returns a vote that forbids the target to follow this primary. No stream can start until that vote is
+ * released.
  */
 function promiseAgainst(own: PeerState, { history }: PeerState): Vote | undefined {
   const { id, number } = history.current!;
@@ -251,8 +256,8 @@ function judgeFailover(
   }
   const uncounted = whyUncounted(facts);
   if (uncounted !== null) return unlessForced(uncounted);
-  // By force all that came over it is counted all the same: whoever has it ends it with its promise, and then
-  // says where it is.
+  // A live stream does not make the loss of a forced failover uncountable: the replica stops the stream when
+  // it votes, and reports its position afterwards.
   const streaming = stillStreaming(facts);
   if (streaming !== undefined) {
     return unlessForced(
@@ -284,7 +289,10 @@ function judgeFailover(
   return null;
 }
 
-/** Undefined also where there are other reasons against a failover, which no waiting mends. */
+/**
+ * Returns a replica that still has a live stream from the primary. Returns undefined if the failover also has
+ * an obstacle that waiting would not remove.
+ */
 function stillStreaming(facts: PromotionFacts): PeerState | undefined {
   if (facts.havePromised || furthest(facts) !== undefined || whyUncounted(facts) !== null) return undefined;
   const mayConfirm = ({ state, isFollowing }: PeerState): boolean =>
@@ -293,8 +301,8 @@ function stillStreaming(facts: PromotionFacts): PeerState | undefined {
 }
 
 /**
- * Why there may be operations that nobody has told of, so that no number says how many are given up; null
- * where there is no reason.
+ * Returns the reason why unreported operations may exist, which makes the loss uncountable, or null if there
+ * is none.
  */
 function whyUncounted(facts: PromotionFacts): string | null {
   const { own, answers, members, primaryNodeId, fenceReason } = facts;
@@ -313,7 +321,8 @@ function whyUncounted(facts: PromotionFacts): string | null {
     );
   }
   if (fenceReason !== null) return `${own.name} is ${own.state}: ${fenceReason}`;
-  // Where one of the two nodes that had what was acknowledged has lost it, nobody may be left out.
+  // An acknowledged write is on two nodes, so one node, the primary, need not answer. That no longer holds if
+  // a node's disk was rolled back: the primary may then have the only copy.
   const isSure = forgetfulTargets([own, ...peers]).length === 0;
   const unheard = members.filter(
     (member) =>
@@ -321,12 +330,11 @@ function whyUncounted(facts: PromotionFacts): string | null {
       !answers.has(member.nodeId) &&
       !(isSure && member.nodeId === primaryNodeId),
   );
-  // All that this node ever held it has taken from the primary since, if nobody else was there to take it
-  // from.
+  // The target's own former id need not answer if no other replica exists. The target has then copied its
+  // data from the primary since it was wiped, including all that its former id held.
   const silent = answers.size === 0 && unheard.every((member) => isFormerSelf(facts, member)) ? [] : unheard;
-  // One may be left out, since what is acknowledged is on two. Where that is not the primary, since it is the
-  // target, it is somebody whom it was told to forget: others are still promised to that one, and this is to
-  // end their waiting.
+  // If the target is the primary itself, the one node that need not answer may be a removed member instead.
+  // This promotion then releases the replicas that still hold a vote for that member.
   const isForgotten =
     isSure &&
     own.state === 'primary' &&
@@ -359,14 +367,17 @@ function whyUncounted(facts: PromotionFacts): string | null {
 }
 
 /**
- * A node that lost its data comes back in its place with another id, and its former one stays a member for a
- * while.
+ * Returns true if `node` looks like the member `former` after a wipe: it has the same name and URL, but
+ * another id.
  */
 function isInPlaceOf(node: PeerState, former: Member): boolean {
   return node.nodeId !== former.nodeId && node.name === former.name && node.url === former.url;
 }
 
-/** Where both are settled, they have known each other: two nodes that call themselves the same. */
+/**
+ * Returns true if `member` is the target's own id from before a wipe. A settled target has coexisted with
+ * that member, so the two are different nodes with the same name.
+ */
 function isFormerSelf({ own, primaryNodeId }: PromotionFacts, member: Member): boolean {
   return (
     member.nodeId !== primaryNodeId &&
@@ -376,20 +387,23 @@ function isFormerSelf({ own, primaryNodeId }: PromotionFacts, member: Member): b
 }
 
 /**
- * Does the target's list of members come from the primary of the last epoch? That one adds itself and
- * whoever follows it. A node that has just fetched its snapshot has none, or knows its own followers alone.
+ * Returns true if the target's member list comes from the latest primary, whose list contains both the
+ * primary and the target. A node that has just fetched a snapshot has no list, or lists only its own
+ * followers.
  */
 function isListed({ own, primaryNodeId }: PromotionFacts): boolean {
   const isMember = (nodeId: string): boolean => own.members.some((member) => member.nodeId === nodeId);
   return primaryNodeId !== null && isMember(primaryNodeId) && isMember(own.nodeId);
 }
 
-/** Where the target is the primary itself, the live stream that another node has is its own. */
+/**
+ * Returns true if the target is the primary and the peer follows it. That peer's live stream is no obstacle.
+ */
 function isOwnFollower({ own }: PromotionFacts, peer: PeerState): boolean {
   return own.state === 'primary' && peer.heard?.primaryNodeId === own.nodeId;
 }
 
-/** Whoever holds more of the history than this node does. */
+/** Returns the peer that is furthest ahead of the target, or undefined if no peer is ahead. */
 function furthest({ own, answers }: PromotionFacts): PeerState | undefined {
   let found: PeerState | undefined;
   for (const peer of answers.values()) {
@@ -424,7 +438,9 @@ function hasLaterPromise({ own, answers }: PromotionFacts): boolean {
   );
 }
 
-/** Null where the operator's word is enough. */
+/**
+ * Returns null if `--force` and `--accept-loss` override the refusal, and otherwise the refusal that remains.
+ */
 function judgeForce(
   facts: PromotionFacts,
   announcedLsn: number,
@@ -441,7 +457,7 @@ function judgeForce(
   return { ...refusal, message: `${refusal.message}; ${why}`, command: forceCommand(facts, announcedLsn) };
 }
 
-/** A number covers only what can be counted. */
+/** Returns true if `--accept-loss` covers the loss. Only the value `unknown` covers an uncountable loss. */
 export function isAccepted(loss: number | 'unknown', acceptLoss: PromoteOptions['acceptLoss']): boolean {
   return acceptLoss === 'unknown' || (acceptLoss !== null && loss !== 'unknown' && loss <= acceptLoss);
 }
@@ -452,7 +468,8 @@ function forcedWarnings(facts: PromotionFacts, overridden: PromotionRefusal): st
   const asked = replicas.filter((member) => member.nodeId === own.nodeId || answers.has(member.nodeId));
   const warnings = [`overridden: ${overridden.message}`];
   if (asked.length < replicas.length) {
-    // One of those who confirmed such a write was asked: it is safe where the target has all that they have.
+    // A write that more replicas confirmed than are unreachable is on a replica that answered. That write is
+    // safe if the target has everything that those replicas have.
     const hasMost = [...answers.values()].every(
       (peer) => !['ahead', 'superseded', 'conflict'].includes(judgePeer(own, peer).kind),
     );
@@ -469,7 +486,9 @@ function forceCommand(facts: PromotionFacts, announcedLsn: number): string {
   return `${COMMANDS.promote} ${facts.own.url} --force --accept-loss ${lossByForce(facts, announcedLsn)}`;
 }
 
-/** How many operations the target lacks. What is in another epoch can't be counted from its own. */
+/**
+ * Returns how many operations a forced failover would lose. Operations in another epoch cannot be counted.
+ */
 function lossByForce(facts: PromotionFacts, announcedLsn: number): number | 'unknown' {
   const { own } = facts;
   const better = furthest(facts);

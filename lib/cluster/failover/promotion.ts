@@ -1,11 +1,12 @@
 /**
- * One promotion, carried out by its target: the command that asked for it may die.
+ * Runs one promotion. The node that is being promoted (the target) does the work, so the promotion continues
+ * if the operator's command dies.
  *
- *   switchover   promise to oneself ▶ the primary ends its epoch ▶ our log ends with that record ▶ open
- *   failover     promise to oneself ▶ all member replicas promise ▶ nobody is further ▶ open
+ *   switchover   vote for itself ▶ the primary ends its epoch ▶ the end record arrives ▶ open the epoch
+ *   failover     vote for itself ▶ all other replicas vote ▶ no replica is ahead ▶ open the epoch
  *
- * The promise to oneself names the epoch's random id and is durable first. Giving up means to
- * withdraw it durably: nothing can come of that id any more, so the others may go on.
+ * The target first saves its own vote, which names the new epoch's random id. To give up, it durably
+ * withdraws that vote. It can then never open an epoch with that id, so the other nodes may safely resume.
  */
 import type { Environment } from '../../env/environment.ts';
 import type { Logger } from '../../env/observe/logger.ts';
@@ -40,10 +41,10 @@ import {
   positionOf,
 } from './promotion-plan.ts';
 
-/** For the record that ends the epoch to arrive here, with writes waiting. */
+/** How long the target waits for the primary's epoch-end record. Writes are paused during that time. */
 const CATCH_UP_TIMEOUT_MS = 10_000;
 
-/** What others said, and who there is to say something. */
+/** The result of a poll: the known members, their answers, and the nodes that have no data yet. */
 type Asked = Pick<PromotionFacts, 'members' | 'answers' | 'newcomers'>;
 
 const ASK_AGAIN_MS = 100;
@@ -82,7 +83,7 @@ export class Promotion {
     this.#emit = emit;
   }
 
-  /** Runs to its end; what goes wrong is said by a `refused` event. */
+  /** Runs the promotion to its end. A failure is reported as a `refused` event, and not thrown. */
   async run(): Promise<void> {
     this.#failover.peers.beginPromotion();
     try {
@@ -94,7 +95,7 @@ export class Promotion {
       await this.#failover.exclusivelySoon(PROMOTING, () => this.#carryOut(judged));
     } catch (error) {
       this.#refuse(this.#refusalFrom(error));
-      // What it left standing is settled now, not in a second.
+      // Start a round at once, which resolves any vote that the failed promotion left open.
       this.#failover.wake();
     } finally {
       this.#failover.peers.endPromotion();
@@ -102,8 +103,8 @@ export class Promotion {
   }
 
   async #plan(): Promise<JudgedPromotion> {
-    // What can be seen in the middle of another promotion of this node is no reason for anything: that one
-    // decides.
+    // While another promotion of this node runs, the cluster is in an intermediate state. Report that
+    // promotion as the reason for a refusal, and not the intermediate state.
     const isUnderWay = this.#failover.changeUnderWay?.kind === 'promotion';
     const judged = await this.#judgeAfterSilence();
     if (!isUnderWay || judged.plan.refusal === null) return judged;
@@ -113,7 +114,10 @@ export class Promotion {
     };
   }
 
-  /** A primary that has just died still seems to be there to those whose connections have not broken. */
+  /**
+   * Judges the promotion, and retries for a few seconds while a replica still reports a live stream. A
+   * primary that has just died looks alive to a replica until the stream times out.
+   */
   async #judgeAfterSilence(): Promise<JudgedPromotion> {
     const { clock } = this.#parts.environment;
     const endMs = clock.monotonicMs() + LIMITS.primarySilentMs + LIMITS.heartbeatIntervalMs;
@@ -125,8 +129,8 @@ export class Promotion {
   }
 
   /**
-   * Also members that only others know: a primary may have taken one in while we were cut off. Each is looked
-   * for at all addresses that may be its own, and named with the one where it answered.
+   * Polls all members, including those that only other members know: the primary may have added a member
+   * while this node was cut off. Each member is returned with the URL at which it answered.
    */
   async #askEveryone(): Promise<Asked> {
     const { peerUrls, upstreamUrl, nodeId } = this.#facts;
@@ -157,7 +161,8 @@ export class Promotion {
     const answers = new Map(
       [...heard].filter(([each, { clusterId }]) => members.has(each) && clusterId === peerState.clusterId),
     );
-    // Another promotion may have begun since they answered.
+    // A node that seems to have lost its own vote may just have answered before it cast the vote, so ask it
+    // again.
     const forgetful = forgetfulTargets([this.#facts.peerState(), ...answers.values()]);
     for (const answer of (await this.#failover.peers.askStates(forgetful.map(({ url }) => url))).values()) {
       if (answers.has(answer.nodeId)) answers.set(answer.nodeId, answer);
@@ -172,9 +177,12 @@ export class Promotion {
     };
   }
 
-  /** Whom a node knows. No more than there can be. */
+  /**
+   * Adds the members and vote targets that a node knows to `members`, up to the maximum size of a cluster.
+   */
   #addMembers(members: Map<string, Member>, { members: listed, promises }: PeerState): void {
-    // To whom a node is promised may have opened its epoch, also where no list names it any more.
+    // The target of a failover vote may have opened its epoch, so it must be asked even if no member list
+    // names it.
     const kept = promises.filter(({ kind }) => kind === 'failover');
     const targets = kept.map(({ targetNodeId, targetUrl }) => ({
       nodeId: targetNodeId,
@@ -200,7 +208,10 @@ export class Promotion {
     });
   }
 
-  /** The primary of the last epoch that anybody heard of: the one that need not promise when it is gone. */
+  /**
+   * Returns the id of the primary of the latest known epoch. A failover may proceed without this one node's
+   * vote.
+   */
   #primaryNodeId(own: PeerState, answers: ReadonlyMap<string, PeerState>): string | null {
     if (own.history.current !== undefined && this.#facts.term.lastEpochId === own.history.current.id) {
       return own.nodeId;
@@ -219,7 +230,7 @@ export class Promotion {
 
   async #carryOut(planned: JudgedPromotion): Promise<void> {
     if (planned.kind === 'none') return this.#sayPrimary('none', null, []);
-    // Asked again within the change: nobody else changes this node's role from here on.
+    // Poll again under the change lock: from here on, no other change can alter this node's role.
     const asked = await this.#askEveryone();
     const judged = this.#judge(asked, false);
     const refusal = this.#refusalOf(judged, []);
@@ -238,7 +249,9 @@ export class Promotion {
     }
   }
 
-  /** A switchover that was interrupted after the primary had ended its epoch for us. */
+  /**
+   * Returns the epoch of an interrupted switchover, if the primary had already ended its epoch for this node.
+   */
   #ownEndedEpoch(): EpochRef | undefined {
     const { ended, nodeId } = this.#facts;
     const { own } = this.#failover.book;
@@ -254,7 +267,8 @@ export class Promotion {
     try {
       await this.#failover.peers.askHandover(primary, promise.epoch);
     } catch (error) {
-      // A refusal is certain. Without an answer the epoch may have ended all the same: then our log says so.
+      // A refusal proves that the primary did not end its epoch. Without a valid answer the outcome is
+      // unknown, so wait and see whether the epoch-end record arrives.
       if (isShiplogError(error) && error.code !== 'peer-protocol' && error.code !== 'outcome-unknown') {
         await this.#giveUp(promise, []);
         return this.#refuse(this.#refusalFrom(error));
@@ -306,7 +320,7 @@ export class Promotion {
     const refusal = this.#refusalOf(judged, refusals);
     if (refusal !== null) {
       await this.#giveUp(promise, members);
-      // Who is busy can be asked in a moment: no reason to force anything.
+      // If a member was only busy, advise the operator to retry, and not to force the promotion.
       return this.#refuse(
         busy === undefined || refusal.betterUrl !== null ? refusal : this.#refusalFrom(busy),
       );
@@ -328,14 +342,17 @@ export class Promotion {
     );
   }
 
-  /** `refusals`: why others would not promise themselves. */
+  /**
+   * Returns the reason to refuse the promotion, or null if it may proceed.
+   * @param refusals the messages of the members that refused to vote.
+   */
   #refusalOf({ plan, kind }: JudgedPromotion, refusals: readonly string[]): PromotionRefusal | null {
     if (refusals.length === 0) return plan.refusal ?? this.#refuseRiskier(kind);
     if (plan.refusal !== null) {
       return { ...plan.refusal, message: [plan.refusal.message, ...refusals].join('; ') };
     }
-    // Whoever has made no promise may go on confirming writes of the old primary; where that is this node, it
-    // holds them itself.
+    // A member that did not vote may keep confirming the old primary's writes, so the loss cannot be counted.
+    // If this node is that primary, it has all those writes and loses none.
     const loss = this.#facts.state === 'primary' ? 0 : 'unknown';
     if (this.#options.force && isAccepted(loss, this.#options.acceptLoss)) {
       return this.#refuseRiskier('forced');
@@ -348,10 +365,14 @@ export class Promotion {
     };
   }
 
-  /** Between the plan that somebody said yes to and now, the primary may have died. */
+  /**
+   * Refuses a promotion that has become riskier than the plan that the operator approved, for example because
+   * the primary has died since.
+   */
   #refuseRiskier(kind: PromotionKind): PromotionRefusal | null {
     const { expectKind, force, acceptLoss } = this.#options;
-    // What is left of a switchover that the primary has ended its epoch for loses nothing.
+    // Finishing a switchover loses nothing once the primary has ended its epoch, so it does not count as a
+    // failover.
     const actual = kind === 'failover' && this.#ownEndedEpoch() !== undefined ? 'switchover' : kind;
     if (expectKind === undefined || RISK[actual] <= RISK[expectKind]) return null;
     const override = force ? ` --force${acceptLoss === null ? '' : ` --accept-loss ${acceptLoss}`}` : '';
@@ -364,10 +385,12 @@ export class Promotion {
   }
 
   /**
-   * Everybody who answers with a promise; the reasons of those who refused; one of those who only could not
-   * at this moment. A newcomer may have got into the lists of members since `known` were asked, and confirm
-   * writes alone from then on. Whoever has promised confirms no list any more, so what the lists say now is
-   * all.
+   * Asks every member for its vote. Returns the members' states, the messages of those that refused, and the
+   * error of a member that was only busy.
+   *
+   * A new member may have joined since the poll and confirmed writes that no other replica has, so members
+   * named in the answers are asked too. This finds every such member: a node that has voted confirms no
+   * further member list, so no member that is missing from the voters' lists can become settled.
    */
   async #collect(
     known: readonly Member[],
@@ -390,10 +413,11 @@ export class Promotion {
           answers.set(member.nodeId, state);
         }
       } catch (error) {
-        // It answered, but gave no promise: where it is still counts, as a reason against.
+        // Treat a member without a valid answer as unreachable. The position in a refusal still counts,
+        // because it may show that the member is ahead.
         if (!isShiplogError(error) || error.code === 'peer-protocol') return;
-        // Somebody else answers at that URL, for instance a node on an empty disk, or this one: the member
-        // itself is silent.
+        // A different node answers at that URL, such as a wiped node or this node. The member itself is
+        // unreachable.
         if (error.code === 'other-cluster' || error.code === 'duplicate-node') return;
         refusals.push(messageOf(error));
         if (error.code === 'promotion-under-way') busy = error;
@@ -406,8 +430,8 @@ export class Promotion {
       const unasked = [...members.values()].filter(({ nodeId }) => !asked.has(nodeId));
       if (unasked.length === 0) return { members: [...members.values()], answers, refusals, busy };
       for (const { nodeId } of unasked) asked.add(nodeId);
-      // Where a node was emptied, two members have one address: while it answers for the one, it is busy for
-      // the other.
+      // A wiped node's old and new ids share one URL. Ask them in turn, because the node is busy for one
+      // request while it answers the other.
       await Promise.all(
         [...Map.groupBy(unasked, ({ url }) => url).values()].map(async (sharing) => {
           for (const member of sharing) await ask(member);
@@ -418,7 +442,8 @@ export class Promotion {
 
   #newPromise(kind: Vote['kind'], answers: ReadonlyMap<string, PeerState>): Vote {
     const own = this.#facts.peerState();
-    // Where a log was ended, its target may have opened the next epoch, and be gone.
+    // If a log ends with an epoch-end record, skip the next number: a target that is now unreachable may have
+    // used it.
     const numbers = [own, ...answers.values()].flatMap((peer) => [
       (peer.history.current?.number ?? 0) + (peer.isEnded ? 1 : 0),
       ...peer.promises.map(({ epoch }) => epoch.number),
@@ -433,7 +458,10 @@ export class Promotion {
     };
   }
 
-  /** Durable before anybody is told: from here on nothing can come of the promise. */
+  /**
+   * Withdraws this node's vote durably, and only then notifies the members. They may resume, because this
+   * node can no longer open the epoch.
+   */
   async #giveUp(promise: Vote, members: readonly Member[]): Promise<void> {
     await this.#failover.giveUp(promise);
     const others = members.filter((member) => member.nodeId !== this.#facts.nodeId);
@@ -449,8 +477,7 @@ export class Promotion {
     this.#step('opening', `opening epoch ${epoch.number}`);
     const { acceptLoss } = this.#options;
     const afterLsn = this.#facts.peerState().end.lsn;
-    // In the log also where nobody hears the end of the promotion: what was given up, and what the promises
-    // cover.
+    // Log the lost operations and the warnings, because the operator's command may no longer be listening.
     this.#parts.logger.info('opening an epoch', {
       kind,
       epoch: epoch.number,
@@ -465,7 +492,8 @@ export class Promotion {
       kind !== 'forced' ? 0 : acceptLoss === 'unknown' ? null : acceptLoss,
       (reason) => this.#step('opening', reason),
     );
-    // Said at once: whether the others can be told does not change it, and they are told until they know.
+    // Report success without waiting for the members. The epoch is already open, and later rounds keep
+    // notifying them.
     this.#step('announcing', 'telling the members');
     void this.#failover.announce();
     this.#sayPrimary(kind, lost, warnings);
@@ -511,8 +539,7 @@ export class Promotion {
 }
 
 /**
- * What a node that refused says of itself; undefined where that makes no sense: the refusal stands without
- * it.
+ * Returns the state that a node attached to its refusal, or undefined if that state is missing or invalid.
  */
 function toldState(refusal: ShiplogError): PeerState | undefined {
   try {

@@ -1,19 +1,22 @@
 /**
- * What a node must not forget about promotions: whom it has promised itself to, and the highest
- * position that it heard the primary announce. Both are durable before anybody is told.
+ * Stores this node's votes for promotions, and the highest position that the primary has announced. Both are
+ * durable before any other node learns of them.
  *
- * A later promise does not end an earlier one: should nothing come of the later promotion, the earlier
- * one may still be under way, and counts on us. That holds for one target too: it may have opened its
- * epoch with the earlier promise. Each ends when its target says so.
+ * A vote is called a "promise" in everything that is stored or sent: promises.json, /peer/promise, JSON
+ * fields, messages and the state `promised`.
+ *
+ * A later vote does not replace an earlier one, even for the same target: the later promotion may fail, while
+ * the earlier one has opened its epoch and relies on the vote. A vote ends when its target withdraws it, or
+ * when this node's log reaches the vote's epoch or a later one.
  */
 import type { EpochRef } from '../../protocol/epoch-history.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import { DurableJsonFile, readDurableJson } from '../../env/disk/durable-file.ts';
 
 /**
- * From here on this node confirms nothing of a lower epoch (`failover`), or, at the target of a
- * switchover, opens this epoch once its log ends with the record that names it. Only the target
- * withdraws it, or a promise with a higher number.
+ * A node's commitment to a promotion. With a `failover` vote, the node confirms no more writes of a lower
+ * epoch. Only the target holds a `switchover` vote: it opens the epoch once its log ends with the epoch-end
+ * record that names the epoch.
  */
 export interface Vote {
   readonly kind: 'switchover' | 'failover';
@@ -22,7 +25,7 @@ export interface Vote {
   readonly targetUrl: string;
 }
 
-/** Where the primary of an epoch was when it was last heard of. */
+/** The last position that the primary of an epoch is known to have announced. */
 export interface HeardPosition {
   readonly epoch: EpochRef;
   readonly lsn: number;
@@ -30,10 +33,10 @@ export interface HeardPosition {
 }
 
 interface Content {
-  /** In the order in which they were made, numbers rising. */
+  /** The open votes, oldest first, which is also the order of their epoch numbers. */
   readonly promises: readonly Vote[];
   readonly heard: HeardPosition | null;
-  /** Highest number ever promised: a later promise needs a higher one. */
+  /** The highest epoch number that this node has ever voted for. A new vote needs a higher number. */
   readonly numberMax: number;
 }
 
@@ -43,7 +46,7 @@ export class VoteBook {
   readonly #file: DurableJsonFile;
   #nodeId: string;
   #content: Content;
-  /** Announced, and not begun to be written. */
+  /** The newest announced position, while its save has not started yet. */
   #announced: HeardPosition | undefined;
   #hearing: Promise<void> = Promise.resolve();
 
@@ -66,17 +69,17 @@ export class VoteBook {
     return this.#content.promises;
   }
 
-  /** The one with the highest number. */
+  /** Returns the open vote with the highest epoch number, or null. */
   get promise(): Vote | null {
     return this.#content.promises.at(-1) ?? null;
   }
 
-  /** The promise to itself: a promotion of this node. */
+  /** Returns this node's vote for its own promotion, if there is one. */
   get own(): Vote | undefined {
     return this.#content.promises.find((promise) => promise.targetNodeId === this.#nodeId);
   }
 
-  /** Has this node given itself to another node's promotion that has not come to its end? */
+  /** Returns true if this node has an open vote for another node's failover. */
   get isPromised(): boolean {
     return this.#content.promises.some((promise) => promise !== this.own && promise.kind === 'failover');
   }
@@ -89,7 +92,10 @@ export class VoteBook {
     return this.#content.numberMax;
   }
 
-  /** Resolves once the promise is durable. What this node had promised to itself is over then. */
+  /**
+   * Casts a vote, and resolves once it is durable. The same write removes any earlier vote of this node for
+   * itself.
+   */
   async make(promise: Vote): Promise<void> {
     await this.#change(({ promises, numberMax }) => ({
       promises: [...promises.filter(({ targetNodeId }) => targetNodeId !== this.#nodeId), promise],
@@ -97,15 +103,15 @@ export class VoteBook {
     }));
   }
 
-  /** Resolves once the promise is durably given up: from then on nothing can come of its epoch id here. */
+  /** Removes the vote for an epoch, and resolves once the removal is durable. */
   async withdraw(epochId: string): Promise<void> {
     await this.#withdraw(({ epoch }) => epoch.id === epochId);
   }
 
   /**
-   * This node's log is in epoch `number`, and with that has all that others were promised up to there. Not
-   * earlier: who has only turned to a new primary holds nothing yet that would keep it from confirming what
-   * the old one writes.
+   * Removes the votes for other nodes' epochs up to `number`. Call this only once this node's log has reached
+   * that epoch. Merely turning to the new primary is not enough: until the log contains the new epoch, only
+   * the vote keeps this node from confirming the old primary's writes.
    */
   async fulfil(number: number): Promise<void> {
     await this.#withdraw(
@@ -113,16 +119,13 @@ export class VoteBook {
     );
   }
 
-  /**
-   * This node has another id from here on: what was promised under the former one is for the node that keeps
-   * it.
-   */
+  /** Switches to a new node id and removes all votes. They belong to the clone that keeps the old id. */
   async beginAs(nodeId: string): Promise<void> {
     this.#nodeId = nodeId;
     await this.withdrawAll();
   }
 
-  /** An epoch was opened that ends them all. */
+  /** Removes all votes, for example because this node has opened an epoch that supersedes them. */
   async withdrawAll(): Promise<void> {
     await this.#withdraw(() => true);
   }
@@ -133,8 +136,8 @@ export class VoteBook {
   }
 
   /**
-   * Remembers an announced position; a lower one of the same epoch changes nothing. Those that come while the
-   * file is being written share its next version, however fast a peer announces them.
+   * Saves a position that the primary has announced, unless a later one is known. All positions that arrive
+   * during a save share the next save, so a peer cannot queue up unbounded work.
    */
   hear(heard: HeardPosition): Promise<void> {
     const known = this.#announced ?? this.#content.heard;
@@ -159,7 +162,10 @@ export class VoteBook {
     return this.#hearing;
   }
 
-  /** In memory only after the file is: nobody may act on a promise that a crash would take back. */
+  /**
+   * Writes the file first and updates memory afterwards, so that no code acts on a vote that a crash could
+   * undo.
+   */
   #change(change: (content: Content) => Partial<Content>): Promise<void> {
     return this.#file.write(
       () => ({ ...this.#content, ...change(this.#content) }),
@@ -173,7 +179,7 @@ export class VoteBook {
     this.#file.onDiskFailed = listener;
   }
 
-  /** See `DurableJsonFile.close`. */
+  /** Closes the file: see `DurableJsonFile.close`. */
   close(): Promise<void> {
     return this.#file.close();
   }
