@@ -3,13 +3,19 @@ import { Broadcast } from '../../base/async/broadcast.ts';
 import { type Clock, deadlineAfter } from '../../env/time/clock.ts';
 
 export interface RoleChange {
-  /** A `search` for the primary runs about once a second and is mostly brief, so others may wait for it. */
+  /**
+   * The kind of change. A `search` for the primary runs about once a second and is usually brief, so other
+   * changes may wait for it.
+   */
   readonly kind: 'search' | 'promotion' | 'other';
-  /** Completes the message "the node is busy …". No logic reads it. */
+  /** The text that completes the message "the node is busy …". No logic depends on it. */
   readonly activity: string;
 }
 
-/** This is shorter than the time for which the target of a promotion waits for a promise. */
+/**
+ * How long a change waits for a search to release the lock. A promotion's target waits longer than this for a
+ * vote.
+ */
 const WAIT_TIMEOUT_MS = 5_000;
 
 export class ChangeLock {

@@ -1,32 +1,31 @@
 /**
- * Does another process live under this node's id, as the primary that this node is, or was? One of the two
- * has a copy of the other's data directory: a replica was seeded with it, a backup restored on two machines,
- * a whole machine copied; or the node was moved, and somebody has started the old machine again. Pure.
+ * Detects a clone: another process that runs with this node's id, because one of the two has a copy of the
+ * other's data directory. This happens if a replica is seeded from a copy, a backup is restored twice, a
+ * machine is cloned, or the old machine is restarted after a move. All functions are pure.
  */
 import { judgePeer } from './judge-peer.ts';
 import type { PeerState } from './peer-state.ts';
 
 export interface Clone {
-  /** Where it answered as the primary. */
+  /** The clone's state, if the clone answered as the primary. */
   readonly primary: PeerState | undefined;
-  /** The other nodes follow it. */
+  /** True if the other nodes follow the clone. */
   readonly isFollowed: boolean;
-  /** How this node knows. */
+  /** The evidence for the clone, in words for the operator. */
   readonly reason: string;
 }
 
 /**
- * Operations that a copy may have written before anybody believes that it took the original's place on
- * purpose.
+ * The margin, in operations, by which a copy must outgrow the original to count as its intended replacement.
  */
 const FEW_OPERATIONS = 100;
 
-/** Did this very process answer? */
+/** Returns true if the answer came from this very process. */
 export function isSameProcess(own: PeerState, answer: PeerState): boolean {
   return own.nodeId === answer.nodeId && own.startedMs === answer.startedMs && own.url === answer.url;
 }
 
-/** `own` is starting, and may take writes where there is no twin. */
+/** Returns the clone that keeps the starting node `own` from taking writes, or undefined if there is none. */
 export function findClone(
   own: PeerState,
   answers: readonly PeerState[],
@@ -34,7 +33,9 @@ export function findClone(
 ): Clone | undefined {
   const twins = answers.filter((peer) => isClone(own, peer));
   const primary = twins.find(isPrimary);
-  // Whoever has lost its primary says so at once, unless it follows another replica.
+  // A replica that names this id as its primary, and has a live stream that is not from this node, suggests a
+  // clone. All such replicas must agree, because one that follows another replica notices a lost primary
+  // late.
   const witnesses = answers.filter(
     ({ nodeId, heard }) => nodeId !== own.nodeId && heard?.primaryNodeId === own.nodeId,
   );
@@ -42,7 +43,8 @@ export function findClone(
     ? witnesses[0]
     : undefined;
   const isFollowed = witness !== undefined;
-  // Of two that start at the same moment one has to go first. A twin in an unknown state may take writes.
+  // If two clones start at the same time, only one may proceed. A clone in an unknown state may be taking
+  // writes.
   const first = primary ?? twins.find((clone) => clone.state === 'unknown' || comesBefore(clone, own));
   if (first !== undefined) {
     return {
@@ -59,7 +61,10 @@ export function findClone(
   };
 }
 
-/** One that history has left behind finds out by itself. */
+/**
+ * Returns true if the peer is another process with this node's id. A process in an earlier epoch is ignored,
+ * because it gets fenced anyway.
+ */
 export function isClone(own: PeerState, peer: PeerState): boolean {
   if (peer.nodeId !== own.nodeId || isSameProcess(own, peer)) return false;
   const { kind } = judgePeer(own, peer);
@@ -67,9 +72,9 @@ export function isClone(own: PeerState, peer: PeerState): boolean {
 }
 
 /**
- * Both are primaries, whose logs part after `forkLsn`: exactly one of them has to give way. It is the copy,
- * or the one that started later, unless that has written much more since: then it was meant to take the
- * other's place.
+ * Returns true if this node must yield to its clone. Both are primaries whose logs differ after `forkLsn`,
+ * and exactly one must yield. An earlier epoch always yields. Otherwise the copy, or the later starter,
+ * yields, unless it has written far more since the fork, which suggests that it is the intended replacement.
  */
 export function givesWay(own: PeerState, clone: PeerState, forkLsn: number): boolean {
   if (judgePeer(own, clone).kind === 'superseded') return true;
@@ -79,7 +84,7 @@ export function givesWay(own: PeerState, clone: PeerState, forkLsn: number): boo
     : twinCount > 2 * ownCount + FEW_OPERATIONS;
 }
 
-/** Saves the search for the fork. */
+/** Returns false if this node need not yield wherever the fork is, which saves the search for the fork. */
 export function mayGiveWay(own: PeerState, clone: PeerState): boolean {
   return (
     judgePeer(own, clone).kind === 'superseded' ||

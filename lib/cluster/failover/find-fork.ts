@@ -1,7 +1,7 @@
 /**
- * Where two logs part that say they are one: a copy of a primary's data directory has gone on beside it, in
- * the same epoch. The histories agree, only the chains tell. So the other node is asked for its chain at the
- * ends of our batches, as a follower asks.
+ * Finds where the logs of a primary and its clone diverge. Both have written in the same epoch, so their
+ * histories agree and only their checksum chains differ. A binary search over this node's batch boundaries
+ * asks the clone to compare each chain value, with the same request that a replica uses.
  */
 import type { LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError } from '../../base/errors.ts';
@@ -11,12 +11,12 @@ import { type Transport, readBody } from '../../env/network/transport.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 
 const ANSWER_MS_MAX = 5_000;
-/** Of the batches' ends that are in question, so many are looked at in one pass through the log. */
+/** The most batch boundaries that one pass through the log collects. */
 const POINTS_MAX = 4_096;
 
 /**
- * @returns the last LSN that both share; where the other log begins later than that, the LSN before our first
- * one.
+ * Returns the last LSN that both logs share. If the other log no longer reaches back that far, it returns the
+ * LSN before this node's first record.
  */
 export async function findFork(
   wal: Wal,
@@ -41,7 +41,7 @@ export async function findFork(
   return same.lsn > wal.start.lsn && (await ask(wal, same, url, env)) === 'same' ? same.lsn : wal.start.lsn;
 }
 
-/** The ends of batches between two LSNs, evenly thinned out where there are many. */
+/** Returns the batch boundaries between two LSNs, or an even sample of them if there are too many. */
 async function pointsBetween(wal: Wal, afterLsn: number, beforeLsn: number): Promise<readonly LogPoint[]> {
   let points: LogPoint[] = [];
   let stride = 1;

@@ -1,6 +1,6 @@
 /**
- * What another node's state means for this one. Pure. Only histories count: a number alone, or a
- * client's word, is no evidence, so a node of another cluster can fence nobody.
+ * Compares a peer's log with this node's log. Only epoch histories with a common beginning count as evidence.
+ * A higher epoch number alone does not, so a node of another cluster can never fence this node.
  */
 import { type EpochHistory, type LogPoint, forkPoint } from '../../protocol/epoch-history.ts';
 
@@ -11,17 +11,17 @@ export interface JudgedLog {
 }
 
 export type PeerVerdict =
-  /** Another cluster, or nothing in common: says nothing about us. */
+  /** The peer belongs to another cluster, or shares no history with this node. */
   | { readonly kind: 'foreign' }
-  /** An epoch was opened that our history does not have, later than ours. */
+  /** The peer has a later epoch, which this node's history lacks. */
   | { readonly kind: 'superseded'; readonly forkLsn: number }
-  /** Another epoch with the number of ours: nobody can tell which one holds. */
+  /** The peer's last epoch has the same number as this node's but another id, so neither takes precedence. */
   | { readonly kind: 'conflict'; readonly forkLsn: number }
-  /** Same epoch, and the peer holds more of it. */
+  /** The peer is in the same epoch, and its log is longer. */
   | { readonly kind: 'ahead' }
-  /** Same epoch, and the peer holds no more of it. */
+  /** The peer is in the same epoch, and its log is not longer. */
   | { readonly kind: 'same-epoch' }
-  /** Its last epoch is an earlier one. */
+  /** The peer's last epoch is earlier than this node's. */
   | { readonly kind: 'behind'; readonly forkLsn: number };
 
 export function judgePeer(own: JudgedLog, peer: JudgedLog): PeerVerdict {
@@ -42,8 +42,8 @@ export function judgePeer(own: JudgedLog, peer: JudgedLog): PeerVerdict {
 }
 
 /**
- * The last LSN that we share with the peer, as far as histories tell. An epoch that is still open
- * there may have grown since it answered, so its end is no argument.
+ * Returns the last LSN that this node shares with the peer, according to their histories. The peer's reported
+ * end is ignored, because its open epoch may have grown since it answered.
  */
 export function sharedWith(own: JudgedLog, peer: JudgedLog): number {
   return forkPoint(own.history, own.end.lsn, peer.history, Number.MAX_SAFE_INTEGER);

@@ -1,6 +1,6 @@
 /**
- * Requests between nodes that carry one JSON document each way, with a checksum over it: a digit
- * that flipped on the way must not become a promise or an opened epoch.
+ * Sends and reads requests between nodes that carry one JSON document in each direction. Each document has a
+ * checksum, so that a digit corrupted in transit cannot end up in a vote or an epoch.
  */
 import { crc32 } from 'node:zlib';
 import { ShiplogError } from '../../base/errors.ts';
@@ -27,7 +27,10 @@ export class PeerCalls {
     this.#clock = env.clock;
   }
 
-  /** @throws TransportError where the peer can't be reached, ShiplogError where it refuses. */
+  /**
+   * Posts `content` to a peer, and returns the peer's answer.
+   * @throws TransportError if the peer is unreachable, or ShiplogError if the peer refuses.
+   */
   async ask(url: string, target: string, content: unknown, timeoutMs: number): Promise<unknown> {
     const deadline = deadlineAfter(
       this.#clock,
@@ -57,8 +60,8 @@ export class PeerCalls {
 }
 
 /**
- * Reads what a peer asks: an object, whose members are for the caller to judge.
- * @throws ShiplogError `bad-request`, `peer-protocol`.
+ * Reads the JSON object in a peer's request. The caller validates its fields.
+ * @throws ShiplogError `bad-request` or `peer-protocol`.
  */
 export async function readPeerCall(request: TransportRequest): Promise<Readonly<Record<string, unknown>>> {
   const { body } = request;

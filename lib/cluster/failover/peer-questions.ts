@@ -1,9 +1,10 @@
 /**
- * What this node asks others in a change of the primary, and whom. What they ask is answered by `Failover`.
+ * Sends the `/peer/…` requests of a change of primary, and chooses which nodes to ask. `PeerService` answers
+ * them.
  *
- * An address says where somebody may be, and the answer who that is: machines swap their addresses, and at
- * both ends of a tunnel the same one leads to two nodes. So nobody is left out because of an address, not
- * even of this node's own.
+ * A URL only says where a node may be; the answer says which node it is. Machines can swap addresses, and one
+ * URL can lead to different nodes from the two ends of a tunnel. A URL is therefore never skipped just
+ * because it equals this node's own.
  */
 import type { Environment } from '../../env/environment.ts';
 import type { Logger } from '../../env/observe/logger.ts';
@@ -19,19 +20,25 @@ import { type PeerState, encodePeerState, parsePeerState } from './peer-state.ts
 import type { Vote, VoteBook } from './vote-book.ts';
 
 const STATE_TIMEOUT_MS = 1_500;
-/** For a primary whose stream has gone quiet: it was close by. */
+/**
+ * The timeout for an upstream whose stream has gone quiet. It can be short, because that upstream was
+ * responsive before.
+ */
 const QUIET_TIMEOUT_MS = 500;
 const PROMISE_TIMEOUT_MS = 8_000;
 const HANDOVER_TIMEOUT_MS = 15_000;
 /**
- * A promotion asks several times, and each time waits for the slowest: who has let a question time out gets
- * less time for the next ones.
+ * The timeout for a URL that has already timed out during this promotion. A promotion polls several times,
+ * and each poll waits for the slowest node.
  */
 const SILENT_PATIENCE_MS = 100;
-/** Looks, about one a second, of which one asks also those who are no members. */
+/**
+ * The primary polls former members and configured peers only once in this many rounds. A round runs about
+ * once a second.
+ */
 const RIVALS_EVERY = 10;
 
-/** What was answered, and where. */
+/** A peer's state, with the URL at which the peer answered. */
 type Answer = readonly [url: string, state: PeerState];
 
 export interface PeerQuestionsParts {
@@ -49,10 +56,13 @@ export class PeerQuestions {
   readonly #facts: NodeFacts;
   readonly #book: VoteBook;
   readonly #calls: PeerCalls;
-  /** Told who has answered with this node's own id: itself, or a process that has the same. */
+  /** Is called when another process answers with this node's id. */
   onOwnId: (answer: PeerState) => void = () => {};
   #looksAsPrimary = 0;
-  /** Where nobody has answered; remembered during a promotion of this node. */
+  /**
+   * The URLs that have timed out during the current promotion of this node. It is undefined outside a
+   * promotion.
+   */
   #silentUrls: Set<string> | undefined;
 
   constructor(parts: PeerQuestionsParts) {
@@ -62,12 +72,13 @@ export class PeerQuestions {
     this.#calls = new PeerCalls(parts.environment);
   }
 
-  // ——— who is the primary? ———
+  // ——— finding the primary ———
 
   /**
-   * The members' states; where none of them is the primary, also those of nodes that are known otherwise.
-   * @param told who has asked us.
-   * @param enough once it resolves, nobody is waited for any more
+   * Polls the members and returns their states. If none of them is the primary, it also polls all other known
+   * URLs.
+   * @param reported the states that peers have sent to this node since the last round.
+   * @param enough ends the wait for further answers when it resolves.
    */
   async askAround(
     told: ReadonlyMap<string, PeerState>,
@@ -91,13 +102,13 @@ export class PeerQuestions {
       ...this.#movedTargetUrls(asked, told),
       ...(hasPrimary() ? rivals : this.#furtherUrls([...asked.values()])),
     ]);
-    // Who was promoted without a list of members knows only whom it followed, and that one may be a replica
-    // by now.
+    // Go one step further. A node that was promoted without a member list knows only its former upstream,
+    // which may now be a replica that can name the primary.
     if (!hasPrimary()) await ask(this.#furtherUrls([...asked.values()]));
     return asked;
   }
 
-  /** Undefined where there is nothing to look for. */
+  /** Returns the URLs to poll first, or undefined if this node has no reason to poll. */
   #urlsToAsk(): readonly string[] | undefined {
     const { members } = this.#parts;
     const { state, nodeId, upstreamUrl } = this.#facts;
@@ -131,7 +142,10 @@ export class PeerQuestions {
     ];
   }
 
-  /** Who was away for long may know nobody who knows the primary. */
+  /**
+   * Returns the URLs in the peers' member lists, of former members and of configured peers. After a long
+   * absence, this node's own member list may not lead to the primary.
+   */
   #furtherUrls(peers: readonly PeerState[]): readonly string[] {
     const { clusterId } = this.#facts.peerState();
     const named = peers.flatMap((peer) =>
@@ -141,8 +155,8 @@ export class PeerQuestions {
   }
 
   /**
-   * Only its target ends a promise, and that may have another address by now, which it has told, or the
-   * others know.
+   * Returns other URLs for the vote targets that did not answer. Only its target can withdraw a vote, and the
+   * target may have moved to a URL that it has reported or that other members list.
    */
   #movedTargetUrls(
     asked: ReadonlyMap<string, PeerState>,
@@ -155,7 +169,10 @@ export class PeerQuestions {
     return named.filter(({ nodeId }) => silent.has(nodeId)).map(({ url }) => url);
   }
 
-  /** Where a primary that was forgotten may come back. Most never do: they are asked now and then. */
+  /**
+   * Returns the URLs at which a removed primary might reappear. Few ever do, so most rounds get an empty
+   * list.
+   */
   #rivalUrls(): readonly string[] {
     const { members } = this.#parts;
     const { peerUrls } = this.#facts;
@@ -166,15 +183,14 @@ export class PeerQuestions {
   }
 
   /**
-   * What the others say, asked before a primary takes writes again. Those that don't answer delay it by a
-   * moment. Also what a process says that has this node's id, for instance where the others know the primary
-   * to be.
+   * Polls the other nodes before a restarted primary takes writes. Unreachable nodes delay the start only
+   * briefly. It also polls the URLs that the peers list for this node's id, to find a clone.
    */
   async askOthers(): Promise<readonly PeerState[]> {
     const { members } = this.#parts;
     const { nodeId, peerUrls } = this.#facts;
     const memberUrls = members.all.filter((member) => member.nodeId !== nodeId).map((member) => member.url);
-    // Who is gone for good need not delay every start: only whoever knows nobody else is asked for.
+    // Former members are asked only if there is no other member, so that dead nodes do not delay every start.
     const urls = [...memberUrls, ...peerUrls, ...(memberUrls.length === 0 ? members.formerUrls : [])];
     const others = await this.#othersAt(urls);
     const known = others.flatMap((peer) =>
@@ -188,9 +204,12 @@ export class PeerQuestions {
     ];
   }
 
-  // ——— the questions ———
+  // ——— the requests ———
 
-  /** A promotion asks again and again: from here on, who was silent once is not waited for so long. */
+  /**
+   * Starts to remember the URLs that time out, so that the promotion's later requests to them get a short
+   * timeout.
+   */
   beginPromotion(): void {
     this.#silentUrls = new Set();
   }
@@ -200,8 +219,8 @@ export class PeerQuestions {
   }
 
   /**
-   * Tells the nodes at `urls` our state, and returns what they answered, by node id, with a `url` that leads
-   * to them from here.
+   * Sends this node's state to `urls`, and returns the answers by node id. If a peer advertises a URL that
+   * leads to this node, its `url` is replaced by the URL at which it answered.
    */
   async askStates(urls: readonly string[], enough?: Promise<void>): Promise<Map<string, PeerState>> {
     const { nodeId } = this.#facts;
@@ -210,7 +229,7 @@ export class PeerQuestions {
     return new Map(others.flatMap((peer) => (peer.nodeId === nodeId ? [] : [[peer.nodeId, peer] as const])));
   }
 
-  /** All that answer but this very process. */
+  /** Returns the states of all nodes that answer at `urls`, except this process itself. */
   async #othersAt(urls: readonly string[], enough?: Promise<void>): Promise<readonly PeerState[]> {
     const { members } = this.#parts;
     const { nodeId } = this.#facts;
@@ -218,7 +237,8 @@ export class PeerQuestions {
     const answers = await this.#askAll(urls, enough);
     const isHere = ([, state]: Answer): boolean => isSameProcess(own, state);
     if (answers.some(isHere)) {
-      // Who finds itself where another node was looks for that one where it was itself.
+      // This node answered at another node's URL, so the two may have swapped addresses. Try this node's old
+      // URLs.
       const ownUrls = [
         own.url,
         ...members.all.flatMap((member) => (member.nodeId === nodeId ? [member.url] : [])),
@@ -248,7 +268,7 @@ export class PeerQuestions {
     return [...states].flatMap(([url, state]) => (state === undefined ? [] : [[url, state] as const]));
   }
 
-  /** Does this very process answer there? */
+  /** Returns true if this very process answers at `url`. */
   async isOwn(url: string): Promise<boolean> {
     const answer = await this.#askState(url);
     return answer !== undefined && isSameProcess(this.#facts.peerState(), answer);
@@ -266,7 +286,7 @@ export class PeerQuestions {
     try {
       return await this.#calls.ask(url, target, content, timeoutMs);
     } catch (error) {
-      // Who refuses, also a connection, says so at once.
+      // Remember only real timeouts. A refused request or connection fails at once, and delays nothing.
       if (clock.monotonicMs() - askedMs >= timeoutMs) silent?.add(url);
       throw error;
     }
@@ -283,7 +303,10 @@ export class PeerQuestions {
     }
   }
 
-  /** @throws ShiplogError or TransportError where the promise was not given, or may not have been. */
+  /**
+   * Asks a member for its vote, and returns the member's state after the vote.
+   * @throws ShiplogError or TransportError if the member refused, or if the outcome is unknown.
+   */
   async askPromise(member: Member, promise: Vote, isForced: boolean): Promise<PeerState> {
     const { clusterId } = this.#facts.peerState();
     return parsePeerState(
@@ -298,7 +321,7 @@ export class PeerQuestions {
       { epoch, nodeId: this.#facts.nodeId },
       STATE_TIMEOUT_MS,
     ).catch(() => {
-      // It asks us by itself whether the promise still holds.
+      // A lost withdrawal is harmless: the member polls this node, and sees that the vote is gone.
     });
   }
 

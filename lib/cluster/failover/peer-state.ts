@@ -1,4 +1,4 @@
-/** What nodes tell each other about themselves: the evidence on which every change of role rests. */
+/** Defines the state that nodes report to each other. Every change of role is decided from these states. */
 import {
   EpochHistory,
   type Epoch,
@@ -17,50 +17,60 @@ export interface PeerState {
   readonly name: string;
   readonly url: string;
   /**
-   * A state that a later release has added is `unknown`. Such a peer is not followed, and may be taking
-   * writes. Its history and its promises count: ignoring the peer would hide a later epoch.
+   * The peer's role state, or `unknown` for a state that a later release has added. Such a peer may be taking
+   * writes, and is not followed. Its history and votes still count, because ignoring them could hide a later
+   * epoch.
    */
   readonly state: RoleState | 'unknown';
-  /** Null while it belongs to no cluster yet. */
+  /** The id of the peer's cluster, or null if the peer has not joined one yet. */
   readonly clusterId: string | null;
-  /** Epoch history up to `end`. */
+  /** The peer's epoch history up to `end`. */
   readonly history: EpochHistory;
-  /** Durable end of its log, also while it fetches a snapshot. */
+  /** The durable end of the peer's log. The peer reports it even while it fetches a snapshot. */
   readonly end: LogPoint;
-  /** True where its log ends with an epoch-end record. */
+  /** True if the peer's log ends with an epoch-end record. */
   readonly isEnded: boolean;
-  /** False while it has no consistent state to serve. */
+  /** True if the peer has consistent data to serve. */
   readonly isReady: boolean;
-  /** True while a stream from its upstream is alive, and the primary's heartbeats come through it. */
+  /** True while the peer has a live stream from its upstream that carries the primary's heartbeats. */
   readonly isFollowing: boolean;
   readonly promises: readonly Vote[];
   /**
-   * Highest number that it has ever promised itself for, or that others have promised to it. Infinite where
-   * an older version does not say.
+   * The highest epoch number that the peer has ever voted for, including its votes for itself. It is infinite
+   * if the peer runs release 0.4, which does not report it.
    */
   readonly promisedMax: number;
   readonly heard: HeardPosition | null;
   readonly members: readonly Member[];
-  /** Wall clock at which its process began. Absent where an older version does not say. */
+  /**
+   * The wall-clock time at which the peer's process started. It distinguishes two processes with the same
+   * node id. Releases before 0.6 do not report it.
+   */
   readonly startedMs?: number;
-  /** Wall clock at which it became the primary on a copied data directory; absent where it is no copy. */
+  /**
+   * The wall-clock time at which the peer became the primary on a copied data directory. It is absent if the
+   * directory is not a copy.
+   */
   readonly copiedMs?: number;
-  /** The time by which keys expire, where some do, and the node knows it. */
+  /**
+   * The cluster time, by which keys expire. It is absent if no key expires or the peer does not know the
+   * time.
+   */
   readonly timeMs?: number;
 }
 
 /**
- * Has the target of a promise lost what it knew of that epoch? It has written the number down before anybody
- * promised it anything, so its disk is an older copy by now. The epoch may have been opened, and others may
- * hold what it confirmed.
+ * Returns true if the target of a vote has lost its record of the vote's epoch. A target saves the epoch
+ * number before it asks for votes, so its disk must have been rolled back. It may have opened the epoch, and
+ * other nodes may hold writes that it acknowledged.
  */
 export function hasForgotten(target: PeerState, epoch: EpochRef): boolean {
   return target.promisedMax < epoch.number && target.history.find(epoch.id) === undefined;
 }
 
 /**
- * Of these nodes, those which have forgotten an epoch that one of them is promised to them for. Who answered
- * before such a promise was made may be among them.
+ * Returns the peers that have lost their record of an epoch for which one of the given peers has voted. A
+ * peer whose state predates the vote is a false positive.
  */
 export function forgetfulTargets(peers: readonly PeerState[]): readonly PeerState[] {
   const promises = peers.flatMap((peer) => peer.promises.filter(({ kind }) => kind === 'failover'));
@@ -69,13 +79,16 @@ export function forgetfulTargets(peers: readonly PeerState[]): readonly PeerStat
   );
 }
 
-/** Does the first know only of an earlier position of the primary than the second? */
+/** Returns true if `first` knows only an earlier position of the primary than `second` does. */
 export function hasHeardLess(first: PeerState, second: PeerState): boolean {
   const [one, other] = [lastHeard(first), lastHeard(second)];
   return one.number === other.number ? one.lsn < other.lsn : one.number < other.number;
 }
 
-/** What has come is written down as heard only where the log came later. */
+/**
+ * Returns the latest position of the primary that a node knows. The log counts too, because an announced
+ * position is saved only if the log lags behind it.
+ */
 function lastHeard({ history, end, heard }: PeerState): { readonly number: number; readonly lsn: number } {
   const number = history.current?.number ?? 0;
   if (heard === null || heard.epoch.number < number) return { number, lsn: end.lsn };
@@ -89,7 +102,10 @@ export function encodePeerState(state: PeerState): Record<string, unknown> {
   return { ...state, history: state.history.toJSON() };
 }
 
-/** @throws ShiplogError `peer-protocol` for anything that is not a state. */
+/**
+ * Validates a peer's state.
+ * @throws ShiplogError `peer-protocol` if the value is not a valid state.
+ */
 export function parsePeerState(value: unknown): PeerState {
   const state = value as Record<string, unknown> | null;
   if (typeof state !== 'object' || state === null) throw wrong('an object');
@@ -141,7 +157,6 @@ function parseEpoch(value: unknown): Epoch {
   return { number: value.number, id: value.id, firstLsn, lastLsn, endChain: endChain as number | null };
 }
 
-/** What it is made of and nothing else: it goes to the disk, and to others. */
 export function parsePromise(value: unknown): Vote {
   const { kind, epoch, targetNodeId, targetUrl } = (value ?? {}) as Partial<Record<keyof Vote, unknown>>;
   if (
