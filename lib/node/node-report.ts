@@ -47,7 +47,7 @@ export interface NodeReportOptions {
   readonly readGate: Pick<ReadGate, 'notReady'>;
   readonly step: Pick<StepReads, 'doubt' | 'isInStep'>;
   readonly replacement: Pick<DataReplacement, 'salvage' | 'listSalvage' | 'tasks' | 'snapshotFailure'>;
-  readonly failover: Pick<Failover, 'trouble'>;
+  readonly failover: Pick<Failover, 'failureReason'>;
   readonly snapshots: Pick<SnapshotService, 'tasks'>;
 }
 
@@ -150,7 +150,7 @@ export class NodeReport {
       upstream: this.#upstreamStatus(),
       members: members.all,
       followers: this.#followers(),
-      promise: book.promise,
+      promise: book.latest,
       fence: directory.identity.fence,
       table: { ...this.#tableStatus(finding), reason: finding?.reason ?? null },
       salvage: replacement.salvage,
@@ -240,7 +240,7 @@ export class NodeReport {
         replacement.snapshotFailure?.reason ??
         directory.identity.fence?.reason ??
         status?.lastError ??
-        (connected ? null : (failover.trouble ?? null)),
+        (connected ? null : (failover.failureReason ?? null)),
     };
   }
 

@@ -279,10 +279,8 @@ export class Recovery {
     await upstreamAddress.set(upstreamUrl, this.#storedFollowsPrimary(upstreamUrl));
     await generation.open();
     this.#throwIfFailed();
-    fencing.setRejoinAllowed(
-      book.promises.some(({ epoch }) => epoch.id === directory.identity.installedUnder),
-    );
-    const begin = book.isPromised ? 'recovered-promised' : 'recovered-as-replica';
+    fencing.setRejoinAllowed(book.votes.some(({ epoch }) => epoch.id === directory.identity.installedUnder));
+    const begin = book.hasVotedForPeer ? 'recovered-promised' : 'recovered-as-replica';
     const { own } = book;
     if (own === undefined) return begin;
     // A crash interrupted this node's promotion. If the new epoch is in the log, the promotion is completed.

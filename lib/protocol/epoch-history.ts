@@ -17,11 +17,6 @@ export interface EpochRef {
   readonly id: string;
 }
 
-export function isEpochRef(value: unknown): value is EpochRef {
-  const ref = value as Partial<EpochRef> | null | undefined;
-  return typeof ref === 'object' && ref !== null && Number.isSafeInteger(ref.number) && isId(ref.id);
-}
-
 /**
  * The largest plausible jump in epoch numbers. Each promotion attempt uses only one number. A forged huge
  * number could exhaust the range, and then no node could ever be promoted again.

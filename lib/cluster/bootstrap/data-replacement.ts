@@ -211,15 +211,15 @@ export class DataReplacement {
     // The new data is readable, so a full disk must not block here. A fulfilled vote can be removed later.
     await fullDisk.trySave('note what became of a promise', async () => {
       await fulfilVotes(book, generation.engine);
-      if (book.isPromised) await directory.setIdentity({ installedUnder: book.promise!.epoch.id });
+      if (book.hasVotedForPeer) await directory.setIdentity({ installedUnder: book.latest!.epoch.id });
     });
     // If this node voted during the bootstrap, it reported its old position, and the snapshot may hold
     // operations that the new primary lacks. No acknowledgement relied on this node's copy of them, so the
     // node may set them aside.
-    fencing.setRejoinAllowed(book.isPromised);
+    fencing.setRejoinAllowed(book.hasVotedForPeer);
     if (this.#isCancelled) return;
     // A node that has voted must not confirm any operation, so it does not begin to follow.
-    role.apply(book.isPromised ? 'snapshot-installed-promised' : 'snapshot-installed');
+    role.apply(book.hasVotedForPeer ? 'snapshot-installed-promised' : 'snapshot-installed');
   }
 
   /** Returns true if the node has left the state `bootstrapping`, for example because it is stopping. */

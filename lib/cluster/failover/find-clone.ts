@@ -31,8 +31,8 @@ export function findClone(
   answers: readonly PeerState[],
   isStreamingTo: (nodeId: string) => boolean,
 ): Clone | undefined {
-  const twins = answers.filter((peer) => isClone(own, peer));
-  const primary = twins.find(isPrimary);
+  const clones = answers.filter((peer) => isClone(own, peer));
+  const primary = clones.find(isPrimary);
   // A replica that names this id as its primary, and has a live stream that is not from this node, suggests a
   // clone. All such replicas must agree, because one that follows another replica notices a lost primary
   // late.
@@ -45,7 +45,7 @@ export function findClone(
   const isFollowed = witness !== undefined;
   // If two clones start at the same time, only one may proceed. A clone in an unknown state may be taking
   // writes.
-  const first = primary ?? twins.find((clone) => clone.state === 'unknown' || comesBefore(clone, own));
+  const first = primary ?? clones.find((clone) => clone.state === 'unknown' || comesBefore(clone, own));
   if (first !== undefined) {
     return {
       primary,
@@ -78,10 +78,10 @@ export function isClone(own: PeerState, peer: PeerState): boolean {
  */
 export function givesWay(own: PeerState, clone: PeerState, forkLsn: number): boolean {
   if (judgePeer(own, clone).kind === 'superseded') return true;
-  const [ownCount, twinCount] = [own.end.lsn - forkLsn, clone.end.lsn - forkLsn];
+  const [ownCount, cloneCount] = [own.end.lsn - forkLsn, clone.end.lsn - forkLsn];
   return comesBefore(clone, own)
-    ? ownCount <= 2 * twinCount + FEW_OPERATIONS
-    : twinCount > 2 * ownCount + FEW_OPERATIONS;
+    ? ownCount <= 2 * cloneCount + FEW_OPERATIONS
+    : cloneCount > 2 * ownCount + FEW_OPERATIONS;
 }
 
 /** Returns false if this node need not yield wherever the fork is, which saves the search for the fork. */

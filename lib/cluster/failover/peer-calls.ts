@@ -3,6 +3,7 @@
  * checksum, so that a digit corrupted in transit cannot end up in a vote or an epoch.
  */
 import { crc32 } from 'node:zlib';
+import * as v from 'valibot';
 import { ShiplogError } from '../../base/errors.ts';
 import { hex32 } from '../../base/integers.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -71,10 +72,10 @@ export async function readPeerCall(request: TransportRequest): Promise<Readonly<
   const bytes =
     body instanceof Uint8Array ? Buffer.from(body) : await readBody(body, LIMITS.controlPayloadBytesMax);
   const content = checked(bytes, request.headers);
-  if (typeof content !== 'object' || content === null) {
+  if (!v.is(v.object({}), content)) {
     throw new ShiplogError('peer-protocol', 'the peer sent a document that is not an object');
   }
-  return content as Readonly<Record<string, unknown>>;
+  return content;
 }
 
 export function peerAnswer(content: unknown): TransportResponse {

@@ -10,7 +10,7 @@ import type { Environment } from '../../env/environment.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { NodeFacts } from './node-facts.ts';
 import type { MemberList } from '../membership/member-list.ts';
-import type { EpochRef, LogPoint } from '../../protocol/epoch-history.ts';
+import type { EpochRef } from '../../protocol/epoch-history.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Member } from '../membership/member-list.ts';
 import { commitsWrites } from '../role-machine.ts';
@@ -25,13 +25,13 @@ const STATE_TIMEOUT_MS = 1_500;
  * responsive before.
  */
 const QUIET_TIMEOUT_MS = 500;
-const PROMISE_TIMEOUT_MS = 8_000;
+const VOTE_TIMEOUT_MS = 8_000;
 const HANDOVER_TIMEOUT_MS = 15_000;
 /**
  * The timeout for a URL that has already timed out during this promotion. A promotion polls several times,
  * and each poll waits for the slowest node.
  */
-const SILENT_PATIENCE_MS = 100;
+const SILENT_TIMEOUT_MS = 100;
 /**
  * The primary polls former members and configured peers only once in this many rounds. A round runs about
  * once a second.
@@ -58,7 +58,7 @@ export class PeerQuestions {
   readonly #calls: PeerCalls;
   /** Is called when another process answers with this node's id. */
   onOwnId: (answer: PeerState) => void = () => {};
-  #looksAsPrimary = 0;
+  #roundsAsPrimary = 0;
   /**
    * The URLs that have timed out during the current promotion of this node. It is undefined outside a
    * promotion.
@@ -81,7 +81,7 @@ export class PeerQuestions {
    * @param enough ends the wait for further answers when it resolves.
    */
   async askAround(
-    told: ReadonlyMap<string, PeerState>,
+    reported: ReadonlyMap<string, PeerState>,
     enough: Promise<void>,
   ): Promise<ReadonlyMap<string, PeerState>> {
     const asked = new Map<string, PeerState>();
@@ -99,7 +99,7 @@ export class PeerQuestions {
     await ask(urls);
     const rivals = commitsWrites(this.#facts.state) ? this.#rivalUrls() : [];
     await ask([
-      ...this.#movedTargetUrls(asked, told),
+      ...this.#movedTargetUrls(asked, reported),
       ...(hasPrimary() ? rivals : this.#furtherUrls([...asked.values()])),
     ]);
     // Go one step further. A node that was promoted without a member list knows only its former upstream,
@@ -134,7 +134,7 @@ export class PeerQuestions {
       case 'failed':
         return undefined;
     }
-    const targets = this.#book.promises.map(({ targetUrl }) => targetUrl);
+    const targets = this.#book.votes.map(({ targetUrl }) => targetUrl);
     return [
       ...others.map((member) => member.url),
       ...(upstreamUrl === null ? [] : [upstreamUrl]),
@@ -160,12 +160,12 @@ export class PeerQuestions {
    */
   #movedTargetUrls(
     asked: ReadonlyMap<string, PeerState>,
-    told: ReadonlyMap<string, PeerState>,
+    reported: ReadonlyMap<string, PeerState>,
   ): readonly string[] {
     const silent = new Set(
-      this.#book.promises.map(({ targetNodeId }) => targetNodeId).filter((nodeId) => !asked.has(nodeId)),
+      this.#book.votes.map(({ targetNodeId }) => targetNodeId).filter((nodeId) => !asked.has(nodeId)),
     );
-    const named = [...told.values(), ...[...asked.values()].flatMap(({ members }) => members)];
+    const named = [...reported.values(), ...[...asked.values()].flatMap(({ members }) => members)];
     return named.filter(({ nodeId }) => silent.has(nodeId)).map(({ url }) => url);
   }
 
@@ -176,8 +176,8 @@ export class PeerQuestions {
   #rivalUrls(): readonly string[] {
     const { members } = this.#parts;
     const { peerUrls } = this.#facts;
-    this.#looksAsPrimary += 1;
-    if (this.#looksAsPrimary % RIVALS_EVERY !== 1) return [];
+    this.#roundsAsPrimary += 1;
+    if (this.#roundsAsPrimary % RIVALS_EVERY !== 1) return [];
     const memberUrls = members.all.map((member) => member.url);
     return [...members.formerUrls, ...peerUrls].filter((url) => !memberUrls.includes(url));
   }
@@ -280,7 +280,7 @@ export class PeerQuestions {
     const isQuiet = url === this.#facts.upstreamUrl && this.#facts.isUpstreamQuiet();
     const timeoutMs = Math.min(
       timeoutMsMax,
-      silent?.has(url) === true ? SILENT_PATIENCE_MS : isQuiet ? QUIET_TIMEOUT_MS : timeoutMsMax,
+      silent?.has(url) === true ? SILENT_TIMEOUT_MS : isQuiet ? QUIET_TIMEOUT_MS : timeoutMsMax,
     );
     const askedMs = clock.monotonicMs();
     try {
@@ -307,10 +307,10 @@ export class PeerQuestions {
    * Asks a member for its vote, and returns the member's state after the vote.
    * @throws ShiplogError or TransportError if the member refused, or if the outcome is unknown.
    */
-  async askPromise(member: Member, promise: Vote, isForced: boolean): Promise<PeerState> {
+  async askVote(member: Member, vote: Vote, isForced: boolean): Promise<PeerState> {
     const { clusterId } = this.#facts.peerState();
     return parsePeerState(
-      await this.#ask(member.url, '/peer/promise', { clusterId, promise, isForced }, PROMISE_TIMEOUT_MS),
+      await this.#ask(member.url, '/peer/promise', { clusterId, promise: vote, isForced }, VOTE_TIMEOUT_MS),
     );
   }
 
@@ -325,14 +325,13 @@ export class PeerQuestions {
     });
   }
 
-  async askHandover(primary: PeerState, epoch: EpochRef): Promise<LogPoint> {
+  async askHandover(primary: PeerState, epoch: EpochRef): Promise<void> {
     const own = this.#facts.peerState();
-    const answer = (await this.#calls.ask(
+    await this.#calls.ask(
       primary.url,
       '/peer/handover',
       { clusterId: own.clusterId, epoch, target: encodePeerState(own) },
       HANDOVER_TIMEOUT_MS,
-    )) as { end: LogPoint };
-    return answer.end;
+    );
   }
 }

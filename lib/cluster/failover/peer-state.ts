@@ -1,16 +1,11 @@
 /** Defines the state that nodes report to each other. Every change of role is decided from these states. */
-import {
-  EpochHistory,
-  type Epoch,
-  type EpochRef,
-  type LogPoint,
-  isEpochRef,
-} from '../../protocol/epoch-history.ts';
+import * as v from 'valibot';
 import { ShiplogError } from '../../base/errors.ts';
-import { isId } from '../../base/id.ts';
-import { MEMBER_NAME, MEMBER_URL, type Member, parseMembers } from '../membership/member-list.ts';
+import { ID, WHOLE_NUMBER, validated } from '../../base/schema.ts';
+import { EpochHistory, type EpochRef, type LogPoint } from '../../protocol/epoch-history.ts';
+import { MEMBERS, MEMBER_NAME, MEMBER_URL, type Member } from '../membership/member-list.ts';
 import { type RoleState, isRoleState } from '../role-machine.ts';
-import type { Vote, HeardPosition } from './vote-book.ts';
+import { ANNOUNCED_POSITION, EPOCH_REF, type AnnouncedPosition, VOTE, type Vote } from './vote-book.ts';
 
 export interface PeerState {
   readonly nodeId: string;
@@ -34,13 +29,15 @@ export interface PeerState {
   readonly isReady: boolean;
   /** True while the peer has a live stream from its upstream that carries the primary's heartbeats. */
   readonly isFollowing: boolean;
+  /** The peer's open votes. */
   readonly promises: readonly Vote[];
   /**
    * The highest epoch number that the peer has ever voted for, including its votes for itself. It is infinite
    * if the peer runs release 0.4, which does not report it.
    */
   readonly promisedMax: number;
-  readonly heard: HeardPosition | null;
+  /** The last position that the peer has seen the primary announce. */
+  readonly heard: AnnouncedPosition | null;
   readonly members: readonly Member[];
   /**
    * The wall-clock time at which the peer's process started. It distinguishes two processes with the same
@@ -59,12 +56,59 @@ export interface PeerState {
   readonly timeMs?: number;
 }
 
+const INTEGER = v.pipe(v.number(), v.safeInteger());
+const NODE_URL = v.pipe(v.string(), v.regex(MEMBER_URL));
+/** A flag is false if it is missing or invalid. */
+const FLAG = v.fallback(v.boolean(), false);
+/** An optional number counts as absent if it is invalid. */
+const OPTIONAL_NUMBER = v.fallback(v.optional(WHOLE_NUMBER), undefined);
+
+const PEER_VOTE = v.object({ ...VOTE.entries, targetUrl: NODE_URL });
+
+const EPOCHS = v.array(
+  v.object({
+    ...EPOCH_REF.entries,
+    firstLsn: WHOLE_NUMBER,
+    lastLsn: v.nullable(WHOLE_NUMBER),
+    endChain: v.nullable(INTEGER),
+  }),
+);
+
+const PEER_STATE = v.object({
+  nodeId: ID,
+  name: v.pipe(v.string(), v.regex(MEMBER_NAME)),
+  url: NODE_URL,
+  state: v.string(),
+  clusterId: v.nullable(ID),
+  members: MEMBERS,
+  end: v.object({ lsn: INTEGER, chain: INTEGER }),
+  history: v.optional(v.unknown()),
+  isEnded: FLAG,
+  isReady: FLAG,
+  isFollowing: FLAG,
+  promises: v.array(PEER_VOTE),
+  promisedMax: OPTIONAL_NUMBER,
+  heard: v.nullable(ANNOUNCED_POSITION),
+  startedMs: OPTIONAL_NUMBER,
+  copiedMs: OPTIONAL_NUMBER,
+  timeMs: OPTIONAL_NUMBER,
+});
+
+/** The words by which an error message names an invalid field of a peer's state. */
+const FIELD_WORDS = new Map<unknown, string>([
+  ['clusterId', 'its cluster'],
+  ['members', 'its members'],
+  ['end', 'the end of its log'],
+  ['promises', 'its promises'],
+  ['heard', 'what it heard of the primary'],
+]);
+
 /**
  * Returns true if the target of a vote has lost its record of the vote's epoch. A target saves the epoch
  * number before it asks for votes, so its disk must have been rolled back. It may have opened the epoch, and
  * other nodes may hold writes that it acknowledged.
  */
-export function hasForgotten(target: PeerState, epoch: EpochRef): boolean {
+export function hasLostEpoch(target: PeerState, epoch: EpochRef): boolean {
   return target.promisedMax < epoch.number && target.history.find(epoch.id) === undefined;
 }
 
@@ -72,16 +116,16 @@ export function hasForgotten(target: PeerState, epoch: EpochRef): boolean {
  * Returns the peers that have lost their record of an epoch for which one of the given peers has voted. A
  * peer whose state predates the vote is a false positive.
  */
-export function forgetfulTargets(peers: readonly PeerState[]): readonly PeerState[] {
-  const promises = peers.flatMap((peer) => peer.promises.filter(({ kind }) => kind === 'failover'));
+export function rolledBackTargets(peers: readonly PeerState[]): readonly PeerState[] {
+  const votes = peers.flatMap((peer) => peer.promises.filter(({ kind }) => kind === 'failover'));
   return peers.filter((peer) =>
-    promises.some(({ epoch, targetNodeId }) => targetNodeId === peer.nodeId && hasForgotten(peer, epoch)),
+    votes.some(({ epoch, targetNodeId }) => targetNodeId === peer.nodeId && hasLostEpoch(peer, epoch)),
   );
 }
 
 /** Returns true if `first` knows only an earlier position of the primary than `second` does. */
-export function hasHeardLess(first: PeerState, second: PeerState): boolean {
-  const [one, other] = [lastHeard(first), lastHeard(second)];
+export function knowsOlderPosition(first: PeerState, second: PeerState): boolean {
+  const [one, other] = [latestKnownPosition(first), latestKnownPosition(second)];
   return one.number === other.number ? one.lsn < other.lsn : one.number < other.number;
 }
 
@@ -89,7 +133,10 @@ export function hasHeardLess(first: PeerState, second: PeerState): boolean {
  * Returns the latest position of the primary that a node knows. The log counts too, because an announced
  * position is saved only if the log lags behind it.
  */
-function lastHeard({ history, end, heard }: PeerState): { readonly number: number; readonly lsn: number } {
+function latestKnownPosition({ history, end, heard }: PeerState): {
+  readonly number: number;
+  readonly lsn: number;
+} {
   const number = history.current?.number ?? 0;
   if (heard === null || heard.epoch.number < number) return { number, lsn: end.lsn };
   return {
@@ -107,102 +154,42 @@ export function encodePeerState(state: PeerState): Record<string, unknown> {
  * @throws ShiplogError `peer-protocol` if the value is not a valid state.
  */
 export function parsePeerState(value: unknown): PeerState {
-  const state = value as Record<string, unknown> | null;
-  if (typeof state !== 'object' || state === null) throw wrong('an object');
-  const { nodeId, name, url, clusterId, history, end } = state;
-  if (!isId(nodeId) || !isName(name) || !isUrl(url) || typeof state['state'] !== 'string') {
-    throw wrong('who it is');
+  const result = v.safeParse(PEER_STATE, value, { abortEarly: true });
+  if (!result.success) {
+    const field = result.issues[0].path?.[0].key;
+    throw invalidState(field === undefined ? 'an object' : (FIELD_WORDS.get(field) ?? 'who it is'));
   }
-  if (clusterId !== null && !isId(clusterId)) throw wrong('its cluster');
-  const members = parseMembers(state['members']);
-  if (members === undefined) throw wrong('its members');
-  if (!isLogPoint(end)) throw wrong('the end of its log');
+  const { state, history, promisedMax, startedMs, copiedMs, timeMs, ...rest } = result.output;
   return {
-    nodeId,
-    name,
-    url,
-    state: isRoleState(state['state']) ? state['state'] : 'unknown',
-    clusterId,
+    ...rest,
+    state: isRoleState(state) ? state : 'unknown',
     history: parseHistory(history),
-    end: { lsn: end.lsn, chain: end.chain },
-    isEnded: state['isEnded'] === true,
-    isReady: state['isReady'] === true,
-    isFollowing: state['isFollowing'] === true,
-    promises: parsePromises(state['promises']),
-    promisedMax: isLsn(state['promisedMax']) ? state['promisedMax'] : Infinity,
-    heard: state['heard'] === null ? null : parseHeard(state['heard']),
-    members,
-    ...(isLsn(state['startedMs']) && { startedMs: state['startedMs'] }),
-    ...(isLsn(state['copiedMs']) && { copiedMs: state['copiedMs'] }),
-    ...(isLsn(state['timeMs']) && { timeMs: state['timeMs'] }),
+    promisedMax: promisedMax ?? Infinity,
+    ...(startedMs !== undefined && { startedMs }),
+    ...(copiedMs !== undefined && { copiedMs }),
+    ...(timeMs !== undefined && { timeMs }),
   };
 }
 
-export function parseHistory(value: unknown): EpochHistory {
+function parseHistory(value: unknown): EpochHistory {
   try {
-    return new EpochHistory((value as readonly unknown[]).map(parseEpoch));
+    return new EpochHistory(v.parse(EPOCHS, value));
   } catch (error) {
     throw new ShiplogError('peer-protocol', 'the peer sent an epoch history that is none', { cause: error });
   }
 }
 
-function parseEpoch(value: unknown): Epoch {
-  const { firstLsn, lastLsn, endChain } = value as Partial<Record<keyof Epoch, unknown>>;
-  const isWhole =
-    isEpochRef(value) &&
-    isLsn(firstLsn) &&
-    (lastLsn === null || isLsn(lastLsn)) &&
-    (endChain === null || Number.isSafeInteger(endChain));
-  if (!isWhole) throw wrong('its epochs');
-  return { number: value.number, id: value.id, firstLsn, lastLsn, endChain: endChain as number | null };
+/**
+ * Validates a vote from a peer. Unknown fields are dropped, because the vote is saved and sent to other
+ * nodes.
+ * @throws ShiplogError `peer-protocol` if the value is not a valid vote.
+ */
+export function parseVote(value: unknown): Vote {
+  const vote = validated(PEER_VOTE, value);
+  if (vote === undefined) throw invalidState('a promise');
+  return vote;
 }
 
-export function parsePromise(value: unknown): Vote {
-  const { kind, epoch, targetNodeId, targetUrl } = (value ?? {}) as Partial<Record<keyof Vote, unknown>>;
-  if (
-    (kind !== 'failover' && kind !== 'switchover') ||
-    !isEpochRef(epoch) ||
-    !isId(targetNodeId) ||
-    !isUrl(targetUrl)
-  ) {
-    throw wrong('a promise');
-  }
-  return { kind, epoch: { number: epoch.number, id: epoch.id }, targetNodeId, targetUrl };
-}
-
-function parsePromises(value: unknown): readonly Vote[] {
-  if (!Array.isArray(value)) throw wrong('its promises');
-  return value.map(parsePromise);
-}
-
-function parseHeard(value: unknown): HeardPosition {
-  const { epoch, lsn, primaryNodeId } = (value ?? {}) as Partial<Record<keyof HeardPosition, unknown>>;
-  if (!isEpochRef(epoch) || !isLsn(lsn) || !isId(primaryNodeId)) throw wrong('what it heard of the primary');
-  return { epoch: { number: epoch.number, id: epoch.id }, lsn, primaryNodeId };
-}
-
-function isName(value: unknown): value is string {
-  return typeof value === 'string' && MEMBER_NAME.test(value);
-}
-
-function isUrl(value: unknown): value is string {
-  return typeof value === 'string' && MEMBER_URL.test(value);
-}
-
-function isLsn(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0;
-}
-
-function isLogPoint(value: unknown): value is LogPoint {
-  const point = value as Partial<LogPoint> | null | undefined;
-  return (
-    typeof point === 'object' &&
-    point !== null &&
-    Number.isSafeInteger(point.lsn) &&
-    Number.isSafeInteger(point.chain)
-  );
-}
-
-function wrong(what: string): ShiplogError {
+function invalidState(what: string): ShiplogError {
   return new ShiplogError('peer-protocol', `the peer sent a state that does not say ${what}`);
 }

@@ -10,7 +10,7 @@ import { epochTagOf, formatPosition } from '../../protocol/position.ts';
 import type { Member } from '../membership/member-list.ts';
 import { isPrimary } from './find-clone.ts';
 import { judgePeer } from './judge-peer.ts';
-import { type PeerState, forgetfulTargets } from './peer-state.ts';
+import { type PeerState, rolledBackTargets } from './peer-state.ts';
 import type { Vote } from './vote-book.ts';
 import type {
   PlannedMember,
@@ -43,7 +43,7 @@ export interface PromotionFacts {
    * True if the members answered after they were asked to vote. A stream that was live before no longer
    * blocks the failover.
    */
-  readonly havePromised: boolean;
+  readonly haveVoted: boolean;
 }
 
 /** The plan of a promotion, with the facts that the target needs to execute it. */
@@ -96,7 +96,7 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
     case 'primary':
       // If a replica has voted for a later epoch whose target is gone, the primary releases it by opening a
       // still later epoch.
-      kind = hasLaterPromise(facts) ? 'failover' : 'none';
+      kind = hasLaterVote(facts) ? 'failover' : 'none';
       refusal = kind === 'none' ? null : judgeFailover(facts, announcedLsn, warnings);
       if (kind === 'none' && facts.answers.size === 0 && facts.members.length > 1) {
         warnings.push(
@@ -110,7 +110,7 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
     case 'promised':
     case 'fenced':
     case 'diverged':
-      if (primary !== undefined && !facts.havePromised) {
+      if (primary !== undefined && !facts.haveVoted) {
         kind = 'switchover';
         refusal = judgeSwitchover(facts, primary);
       } else {
@@ -178,7 +178,7 @@ function judgeSwitchover({ own }: PromotionFacts, primary: PeerState): Promotion
     };
   }
   const behind = primary.end.lsn - own.end.lsn;
-  const obstacle = own.isFollowing ? undefined : promiseAgainst(own, primary);
+  const obstacle = own.isFollowing ? undefined : voteAgainst(own, primary);
   if (obstacle !== undefined) {
     const what =
       `${own.name} has promised itself to ${obstacle.targetUrl} for epoch ${obstacle.epoch.number}, ` +
@@ -217,7 +217,7 @@ function judgeSwitchover({ own }: PromotionFacts, primary: PeerState): Promotion
  * Returns a vote that forbids the target to follow this primary. No stream can start until that vote is
  * released.
  */
-function promiseAgainst(own: PeerState, { history }: PeerState): Vote | undefined {
+function voteAgainst(own: PeerState, { history }: PeerState): Vote | undefined {
   const { id, number } = history.current!;
   return own.promises.find(
     ({ kind, epoch, targetNodeId }) =>
@@ -294,7 +294,7 @@ function judgeFailover(
  * an obstacle that waiting would not remove.
  */
 function stillStreaming(facts: PromotionFacts): PeerState | undefined {
-  if (facts.havePromised || furthest(facts) !== undefined || whyUncounted(facts) !== null) return undefined;
+  if (facts.haveVoted || furthest(facts) !== undefined || whyUncounted(facts) !== null) return undefined;
   const mayConfirm = ({ state, isFollowing }: PeerState): boolean =>
     isFollowing && (state === 'following' || state === 'unknown');
   return [...facts.answers.values()].find((peer) => mayConfirm(peer) && !isOwnFollower(facts, peer));
@@ -323,8 +323,8 @@ function whyUncounted(facts: PromotionFacts): string | null {
   if (fenceReason !== null) return `${own.name} is ${own.state}: ${fenceReason}`;
   // An acknowledged write is on two nodes, so one node, the primary, need not answer. That no longer holds if
   // a node's disk was rolled back: the primary may then have the only copy.
-  const isSure = forgetfulTargets([own, ...peers]).length === 0;
-  const unheard = members.filter(
+  const isSure = rolledBackTargets([own, ...peers]).length === 0;
+  const unreachableMembers = members.filter(
     (member) =>
       member.nodeId !== own.nodeId &&
       !answers.has(member.nodeId) &&
@@ -332,7 +332,10 @@ function whyUncounted(facts: PromotionFacts): string | null {
   );
   // The target's own former id need not answer if no other replica exists. The target has then copied its
   // data from the primary since it was wiped, including all that its former id held.
-  const silent = answers.size === 0 && unheard.every((member) => isFormerSelf(facts, member)) ? [] : unheard;
+  const silent =
+    answers.size === 0 && unreachableMembers.every((member) => isFormerSelf(facts, member))
+      ? []
+      : unreachableMembers;
   // If the target is the primary itself, the one node that need not answer may be a removed member instead.
   // This promotion then releases the replicas that still hold a vote for that member.
   const isForgotten =
@@ -354,12 +357,12 @@ function whyUncounted(facts: PromotionFacts): string | null {
       `bring ${silent.length === 1 ? 'it' : 'them'} back and run this again, which loses nothing`
     );
   }
-  const heardLater = [own, ...peers].find(
+  const laterWitness = [own, ...peers].find(
     (peer) => peer.heard !== null && peer.heard.epoch.number > own.history.current!.number,
   );
-  if (heardLater !== undefined) {
+  if (laterWitness !== undefined) {
     return (
-      `${heardLater.name} has heard of epoch ${heardLater.heard!.epoch.number}, ` +
+      `${laterWitness.name} has heard of epoch ${laterWitness.heard!.epoch.number}, ` +
       `of which ${own.name} holds nothing`
     );
   }
@@ -429,7 +432,7 @@ function highestAnnounced({ own, answers }: PromotionFacts): number {
   return lsn;
 }
 
-function hasLaterPromise({ own, answers }: PromotionFacts): boolean {
+function hasLaterVote({ own, answers }: PromotionFacts): boolean {
   const number = own.history.current?.number ?? 0;
   return [...answers.values()].some(
     (peer) =>

@@ -22,8 +22,9 @@ import { deadlineAfter, sleep } from '../../env/time/clock.ts';
 import { randomId } from '../../env/random.ts';
 import type { Member } from '../membership/member-list.ts';
 import type { RoleChange } from './change-lock.ts';
+import { nextEpochNumber } from './epoch-numbers.ts';
 import type { Failover } from './failover.ts';
-import { type PeerState, forgetfulTargets, parsePeerState } from './peer-state.ts';
+import { type PeerState, rolledBackTargets, parsePeerState } from './peer-state.ts';
 import type { Vote } from './vote-book.ts';
 import type {
   PromoteEvent,
@@ -92,7 +93,7 @@ export class Promotion {
       if (this.#options.isDryRun) return;
       const refusal = this.#refusalOf(judged, []);
       if (refusal !== null) return this.#refuse(refusal);
-      await this.#failover.exclusivelySoon(PROMOTING, () => this.#carryOut(judged));
+      await this.#failover.exclusivelySoon(PROMOTING, () => this.#execute(judged));
     } catch (error) {
       this.#refuse(this.#refusalFrom(error));
       // Start a round at once, which resolves any vote that the failed promotion left open.
@@ -138,7 +139,7 @@ export class Promotion {
     const members = new Map(peerState.members.map((member) => [member.nodeId, member]));
     members.set(peerState.nodeId, { nodeId: peerState.nodeId, name: peerState.name, url: peerState.url });
     for (const state of [peerState, ...this.#failover.strangers]) this.#addMembers(members, state);
-    const heard = new Map<string, PeerState>();
+    const states = new Map<string, PeerState>();
     const askedUrls = new Set<string>();
     for (let knownCount = 0; knownCount < members.size;) {
       knownCount = members.size;
@@ -150,21 +151,21 @@ export class Promotion {
       );
       for (const url of urls) askedUrls.add(url);
       for (const answer of (await this.#failover.peers.askStates(urls)).values()) {
-        heard.set(answer.nodeId, answer);
+        states.set(answer.nodeId, answer);
       }
-      for (const answer of heard.values()) {
+      for (const answer of states.values()) {
         if (members.has(answer.nodeId) && answer.clusterId === peerState.clusterId) {
           this.#addMembers(members, answer);
         }
       }
     }
     const answers = new Map(
-      [...heard].filter(([each, { clusterId }]) => members.has(each) && clusterId === peerState.clusterId),
+      [...states].filter(([each, { clusterId }]) => members.has(each) && clusterId === peerState.clusterId),
     );
     // A node that seems to have lost its own vote may just have answered before it cast the vote, so ask it
     // again.
-    const forgetful = forgetfulTargets([this.#facts.peerState(), ...answers.values()]);
-    for (const answer of (await this.#failover.peers.askStates(forgetful.map(({ url }) => url))).values()) {
+    const rolledBack = rolledBackTargets([this.#facts.peerState(), ...answers.values()]);
+    for (const answer of (await this.#failover.peers.askStates(rolledBack.map(({ url }) => url))).values()) {
       if (answers.has(answer.nodeId)) answers.set(answer.nodeId, answer);
     }
     return {
@@ -173,7 +174,7 @@ export class Promotion {
         url: answers.get(member.nodeId)?.url ?? member.url,
       })),
       answers,
-      newcomers: [...heard.values()].filter(({ clusterId }) => clusterId === null),
+      newcomers: [...states.values()].filter(({ clusterId }) => clusterId === null),
     };
   }
 
@@ -194,7 +195,7 @@ export class Promotion {
     }
   }
 
-  #judge(asked: Asked, havePromised: boolean): JudgedPromotion {
+  #judge(asked: Asked, haveVoted: boolean): JudgedPromotion {
     const own = this.#facts.peerState();
     return judgePromotion({
       own,
@@ -204,7 +205,7 @@ export class Promotion {
       tableDamage: this.#facts.tableDamage,
       keepsStep: this.#facts.keepsStep,
       options: this.#options,
-      havePromised,
+      haveVoted,
     });
   }
 
@@ -216,20 +217,20 @@ export class Promotion {
     if (own.history.current !== undefined && this.#facts.term.lastEpochId === own.history.current.id) {
       return own.nodeId;
     }
-    let heard = own.heard;
+    let announced = own.heard;
     for (const peer of answers.values()) {
       if (peer.state === 'primary' && peer.history.current?.number === own.history.current?.number) {
         return peer.nodeId;
       }
-      if (peer.heard !== null && (heard === null || peer.heard.epoch.number > heard.epoch.number)) {
-        heard = peer.heard;
+      if (peer.heard !== null && (announced === null || peer.heard.epoch.number > announced.epoch.number)) {
+        announced = peer.heard;
       }
     }
-    return heard?.primaryNodeId ?? null;
+    return announced?.primaryNodeId ?? null;
   }
 
-  async #carryOut(planned: JudgedPromotion): Promise<void> {
-    if (planned.kind === 'none') return this.#sayPrimary('none', null, []);
+  async #execute(planned: JudgedPromotion): Promise<void> {
+    if (planned.kind === 'none') return this.#reportPromoted('none', null, []);
     // Poll again under the change lock: from here on, no other change can alter this node's role.
     const asked = await this.#askEveryone();
     const judged = this.#judge(asked, false);
@@ -237,7 +238,7 @@ export class Promotion {
     if (refusal !== null) return this.#refuse(refusal);
     switch (judged.kind) {
       case 'none':
-        return this.#sayPrimary('none', null, []);
+        return this.#reportPromoted('none', null, []);
       case 'switchover':
         return this.#switchOver(judged.primary!, asked);
       case 'failover':
@@ -261,16 +262,16 @@ export class Promotion {
   }
 
   async #switchOver(primary: PeerState, { members, answers }: Asked): Promise<void> {
-    const promise = this.#newPromise('switchover', answers);
-    await this.#failover.book.make(promise);
+    const vote = this.#newVote('switchover', answers);
+    await this.#failover.book.cast(vote);
     this.#step('stopping-writes', `${primary.name} finishes the writes it has taken and ends its epoch`);
     try {
-      await this.#failover.peers.askHandover(primary, promise.epoch);
+      await this.#failover.peers.askHandover(primary, vote.epoch);
     } catch (error) {
       // A refusal proves that the primary did not end its epoch. Without a valid answer the outcome is
       // unknown, so wait and see whether the epoch-end record arrives.
       if (isShiplogError(error) && error.code !== 'peer-protocol' && error.code !== 'outcome-unknown') {
-        await this.#giveUp(promise, []);
+        await this.#giveUp(vote, []);
         return this.#refuse(this.#refusalFrom(error));
       }
       this.#parts.logger.warn('no answer to the handover; waiting for the end of the epoch in the log', {
@@ -278,8 +279,8 @@ export class Promotion {
       });
     }
     this.#step('catching-up', 'taking what is left of the log');
-    if (!(await this.#isEndedInTime(promise.epoch.id))) {
-      await this.#giveUp(promise, members);
+    if (!(await this.#isEndedInTime(vote.epoch.id))) {
+      await this.#giveUp(vote, members);
       return this.#refuse({
         code: 'promotion-refused',
         message:
@@ -290,7 +291,7 @@ export class Promotion {
         command: `${COMMANDS.promote} ${this.#facts.peerState().url}`,
       });
     }
-    await this.#open('switchover', promise.epoch, null, []);
+    await this.#open('switchover', vote.epoch, null, []);
   }
 
   async #isEndedInTime(epochId: string): Promise<boolean> {
@@ -311,15 +312,15 @@ export class Promotion {
 
   async #failOver({ members: known, answers: before, newcomers }: Asked): Promise<void> {
     const isPrimary = this.#facts.state === 'primary';
-    const promise = this.#newPromise('failover', before);
-    await this.#failover.book.make(promise);
+    const vote = this.#newVote('failover', before);
+    await this.#failover.book.cast(vote);
     if (!isPrimary) await this.#parts.following.pause();
     this.#step('collecting-promises', 'the other replicas stop following and say where they are');
-    const { members, answers, refusals, busy } = await this.#collect(known, promise);
+    const { members, answers, refusals, busy } = await this.#collect(known, vote);
     const judged = this.#judge({ members, answers, newcomers }, true);
     const refusal = this.#refusalOf(judged, refusals);
     if (refusal !== null) {
-      await this.#giveUp(promise, members);
+      await this.#giveUp(vote, members);
       // If a member was only busy, advise the operator to retry, and not to force the promotion.
       return this.#refuse(
         busy === undefined || refusal.betterUrl !== null ? refusal : this.#refusalFrom(busy),
@@ -336,7 +337,7 @@ export class Promotion {
       : null;
     await this.#open(
       judged.kind === 'forced' || refusals.length > 0 ? 'forced' : 'failover',
-      promise.epoch,
+      vote.epoch,
       lost,
       judged.plan.warnings,
     );
@@ -394,7 +395,7 @@ export class Promotion {
    */
   async #collect(
     known: readonly Member[],
-    promise: Vote,
+    vote: Vote,
   ): Promise<{
     members: readonly Member[];
     answers: Map<string, PeerState>;
@@ -408,8 +409,8 @@ export class Promotion {
     let busy: ShiplogError | undefined;
     const ask = async (member: Member): Promise<void> => {
       try {
-        const state = await this.#failover.peers.askPromise(member, promise, this.#options.force);
-        if (state.nodeId === member.nodeId && state.promises.at(-1)?.epoch.id === promise.epoch.id) {
+        const state = await this.#failover.peers.askVote(member, vote, this.#options.force);
+        if (state.nodeId === member.nodeId && state.promises.at(-1)?.epoch.id === vote.epoch.id) {
           answers.set(member.nodeId, state);
         }
       } catch (error) {
@@ -421,8 +422,8 @@ export class Promotion {
         if (error.code === 'other-cluster' || error.code === 'duplicate-node') return;
         refusals.push(messageOf(error));
         if (error.code === 'promotion-under-way') busy = error;
-        const told = toldState(error);
-        if (told?.nodeId === member.nodeId) answers.set(member.nodeId, told);
+        const reported = stateInRefusal(error);
+        if (reported?.nodeId === member.nodeId) answers.set(member.nodeId, reported);
       }
     };
     for (;;) {
@@ -440,7 +441,7 @@ export class Promotion {
     }
   }
 
-  #newPromise(kind: Vote['kind'], answers: ReadonlyMap<string, PeerState>): Vote {
+  #newVote(kind: Vote['kind'], answers: ReadonlyMap<string, PeerState>): Vote {
     const own = this.#facts.peerState();
     // If a log ends with an epoch-end record, skip the next number: a target that is now unreachable may have
     // used it.
@@ -449,7 +450,7 @@ export class Promotion {
       ...peer.promises.map(({ epoch }) => epoch.number),
       peer.heard?.epoch.number ?? 0,
     ]);
-    const number = this.#failover.nextNumber(numbers);
+    const number = nextEpochNumber(this.#facts, this.#failover.book, numbers);
     return {
       kind,
       epoch: { number, id: randomId(this.#parts.environment.random) },
@@ -462,10 +463,10 @@ export class Promotion {
    * Withdraws this node's vote durably, and only then notifies the members. They may resume, because this
    * node can no longer open the epoch.
    */
-  async #giveUp(promise: Vote, members: readonly Member[]): Promise<void> {
-    await this.#failover.giveUp(promise);
+  async #giveUp(vote: Vote, members: readonly Member[]): Promise<void> {
+    await this.#failover.giveUp(vote);
     const others = members.filter((member) => member.nodeId !== this.#facts.nodeId);
-    await Promise.all(others.map((member) => this.#failover.peers.askWithdraw(member, promise.epoch)));
+    await Promise.all(others.map((member) => this.#failover.peers.askWithdraw(member, vote.epoch)));
   }
 
   async #open(
@@ -496,10 +497,10 @@ export class Promotion {
     // notifying them.
     this.#step('announcing', 'telling the members');
     void this.#failover.announce();
-    this.#sayPrimary(kind, lost, warnings);
+    this.#reportPromoted(kind, lost, warnings);
   }
 
-  #sayPrimary(kind: PromotionKind, lost: PromotionOutcome['lost'], warnings: readonly string[]): void {
+  #reportPromoted(kind: PromotionKind, lost: PromotionOutcome['lost'], warnings: readonly string[]): void {
     const own = this.#facts.peerState();
     const epoch = own.history.current;
     if (epoch === undefined) throw new ShiplogError('not-ready', 'this node holds no data');
@@ -541,7 +542,7 @@ export class Promotion {
 /**
  * Returns the state that a node attached to its refusal, or undefined if that state is missing or invalid.
  */
-function toldState(refusal: ShiplogError): PeerState | undefined {
+function stateInRefusal(refusal: ShiplogError): PeerState | undefined {
   try {
     return parsePeerState(refusal.extra['state']);
   } catch {

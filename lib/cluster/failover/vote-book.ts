@@ -9,9 +9,11 @@
  * the earlier one has opened its epoch and relies on the vote. A vote ends when its target withdraws it, or
  * when this node's log reaches the vote's epoch or a later one.
  */
+import * as v from 'valibot';
+import { ID, WHOLE_NUMBER } from '../../base/schema.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
 import type { Disk } from '../../env/disk/disk.ts';
-import { DurableJsonFile, readDurableJson } from '../../env/disk/durable-file.ts';
+import { DurableJsonFile, readValidatedJson } from '../../env/disk/durable-file.ts';
 
 /**
  * A node's commitment to a promotion. With a `failover` vote, the node confirms no more writes of a lower
@@ -26,7 +28,7 @@ export interface Vote {
 }
 
 /** The last position that the primary of an epoch is known to have announced. */
-export interface HeardPosition {
+export interface AnnouncedPosition {
   readonly epoch: EpochRef;
   readonly lsn: number;
   readonly primaryNodeId: string;
@@ -35,10 +37,27 @@ export interface HeardPosition {
 interface Content {
   /** The open votes, oldest first, which is also the order of their epoch numbers. */
   readonly promises: readonly Vote[];
-  readonly heard: HeardPosition | null;
+  readonly heard: AnnouncedPosition | null;
   /** The highest epoch number that this node has ever voted for. A new vote needs a higher number. */
   readonly numberMax: number;
 }
+
+export const EPOCH_REF = v.object({ number: v.pipe(v.number(), v.safeInteger()), id: ID });
+
+export const VOTE = v.object({
+  kind: v.picklist(['switchover', 'failover']),
+  epoch: EPOCH_REF,
+  targetNodeId: ID,
+  targetUrl: v.string(),
+});
+
+export const ANNOUNCED_POSITION = v.object({ epoch: EPOCH_REF, lsn: WHOLE_NUMBER, primaryNodeId: ID });
+
+const CONTENT = v.object({
+  promises: v.array(VOTE),
+  heard: v.nullable(ANNOUNCED_POSITION),
+  numberMax: WHOLE_NUMBER,
+});
 
 const FILE_NAME = 'promises.json';
 
@@ -47,8 +66,8 @@ export class VoteBook {
   #nodeId: string;
   #content: Content;
   /** The newest announced position, while its save has not started yet. */
-  #announced: HeardPosition | undefined;
-  #hearing: Promise<void> = Promise.resolve();
+  #unsaved: AnnouncedPosition | undefined;
+  #saving: Promise<void> = Promise.resolve();
 
   private constructor(file: DurableJsonFile, nodeId: string, content: Content) {
     this.#file = file;
@@ -57,7 +76,7 @@ export class VoteBook {
   }
 
   static async load(disk: Disk, directory: string, nodeId: string): Promise<VoteBook> {
-    const stored = (await readDurableJson(disk, directory, FILE_NAME)) as Content | undefined;
+    const stored = await readValidatedJson(disk, directory, FILE_NAME, CONTENT);
     return new VoteBook(
       new DurableJsonFile(disk, directory, FILE_NAME),
       nodeId,
@@ -65,26 +84,26 @@ export class VoteBook {
     );
   }
 
-  get promises(): readonly Vote[] {
+  get votes(): readonly Vote[] {
     return this.#content.promises;
   }
 
   /** Returns the open vote with the highest epoch number, or null. */
-  get promise(): Vote | null {
+  get latest(): Vote | null {
     return this.#content.promises.at(-1) ?? null;
   }
 
   /** Returns this node's vote for its own promotion, if there is one. */
   get own(): Vote | undefined {
-    return this.#content.promises.find((promise) => promise.targetNodeId === this.#nodeId);
+    return this.#content.promises.find((vote) => vote.targetNodeId === this.#nodeId);
   }
 
   /** Returns true if this node has an open vote for another node's failover. */
-  get isPromised(): boolean {
-    return this.#content.promises.some((promise) => promise !== this.own && promise.kind === 'failover');
+  get hasVotedForPeer(): boolean {
+    return this.#content.promises.some((vote) => vote !== this.own && vote.kind === 'failover');
   }
 
-  get heard(): HeardPosition | null {
+  get announced(): AnnouncedPosition | null {
     return this.#content.heard;
   }
 
@@ -96,10 +115,10 @@ export class VoteBook {
    * Casts a vote, and resolves once it is durable. The same write removes any earlier vote of this node for
    * itself.
    */
-  async make(promise: Vote): Promise<void> {
+  async cast(vote: Vote): Promise<void> {
     await this.#change(({ promises, numberMax }) => ({
-      promises: [...promises.filter(({ targetNodeId }) => targetNodeId !== this.#nodeId), promise],
-      numberMax: Math.max(numberMax, promise.epoch.number),
+      promises: [...promises.filter(({ targetNodeId }) => targetNodeId !== this.#nodeId), vote],
+      numberMax: Math.max(numberMax, vote.epoch.number),
     }));
   }
 
@@ -130,36 +149,36 @@ export class VoteBook {
     await this.#withdraw(() => true);
   }
 
-  async #withdraw(isOver: (promise: Vote) => boolean): Promise<void> {
+  async #withdraw(isOver: (vote: Vote) => boolean): Promise<void> {
     if (!this.#content.promises.some(isOver)) return;
-    await this.#change(({ promises }) => ({ promises: promises.filter((promise) => !isOver(promise)) }));
+    await this.#change(({ promises }) => ({ promises: promises.filter((vote) => !isOver(vote)) }));
   }
 
   /**
    * Saves a position that the primary has announced, unless a later one is known. All positions that arrive
    * during a save share the next save, so a peer cannot queue up unbounded work.
    */
-  hear(heard: HeardPosition): Promise<void> {
-    const known = this.#announced ?? this.#content.heard;
+  saveAnnounced(position: AnnouncedPosition): Promise<void> {
+    const known = this.#unsaved ?? this.#content.heard;
     if (
       known !== null &&
-      known.epoch.id === heard.epoch.id &&
-      known.primaryNodeId === heard.primaryNodeId &&
-      known.lsn >= heard.lsn
+      known.epoch.id === position.epoch.id &&
+      known.primaryNodeId === position.primaryNodeId &&
+      known.lsn >= position.lsn
     ) {
-      return this.#hearing;
+      return this.#saving;
     }
-    if (known !== null && known.epoch.number > heard.epoch.number) return this.#hearing;
-    const isOnItsWay = this.#announced !== undefined;
-    this.#announced = heard;
-    if (!isOnItsWay) {
-      this.#hearing = this.#change(() => {
-        const announced = this.#announced!;
-        this.#announced = undefined;
+    if (known !== null && known.epoch.number > position.epoch.number) return this.#saving;
+    const isSaveQueued = this.#unsaved !== undefined;
+    this.#unsaved = position;
+    if (!isSaveQueued) {
+      this.#saving = this.#change(() => {
+        const announced = this.#unsaved!;
+        this.#unsaved = undefined;
         return { heard: announced };
       });
     }
-    return this.#hearing;
+    return this.#saving;
   }
 
   /**

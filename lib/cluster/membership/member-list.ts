@@ -11,9 +11,9 @@
  */
 import * as v from 'valibot';
 import { LIMITS } from '../../base/limits.ts';
-import { ID, validated } from '../../base/schema.ts';
+import { ID } from '../../base/schema.ts';
 import type { Disk } from '../../env/disk/disk.ts';
-import { DurableJsonFile, readDurableJson } from '../../env/disk/durable-file.ts';
+import { DurableJsonFile, readValidatedJson } from '../../env/disk/durable-file.ts';
 
 export interface Member {
   readonly nodeId: string;
@@ -63,15 +63,21 @@ export const MEMBERS = v.pipe(
   v.check((members) => new Set(members.map(({ nodeId }) => nodeId)).size === members.length),
 );
 
-/** Returns the validated copy of a peer's member list, or undefined if the list is invalid. */
-export function parseMembers(value: unknown): readonly Member[] | undefined {
-  return validated(MEMBERS, value);
-}
-
 interface MemberListContent {
   readonly members: readonly Member[];
   readonly formerUrls: readonly string[];
 }
+
+/**
+ * Validates members.json. The limits for a peer's list do not apply, because every file that an earlier release
+ * wrote must still open. Release 0.1 wrote no `formerUrls`.
+ */
+const CONTENT = v.object({
+  members: v.optional(v.array(v.object({
+    nodeId: v.string(), name: v.string(), url: v.string(), isSettled: v.exactOptional(v.boolean()), writeLevel: v.exactOptional(v.number()),
+  })), []),
+  formerUrls: v.optional(v.array(v.string()), []),
+});
 
 const FILE_NAME = 'members.json';
 
@@ -91,12 +97,8 @@ export class MemberList {
   }
 
   static async load(disk: Disk, directory: string): Promise<MemberList> {
-    const stored = (await readDurableJson(disk, directory, FILE_NAME)) as
-      Partial<MemberListContent> | undefined;
-    return new MemberList(new DurableJsonFile(disk, directory, FILE_NAME), {
-      members: stored?.members ?? [],
-      formerUrls: stored?.formerUrls ?? [],
-    });
+    const stored = await readValidatedJson(disk, directory, FILE_NAME, CONTENT);
+    return new MemberList(new DurableJsonFile(disk, directory, FILE_NAME), stored ?? { members: [], formerUrls: [] });
   }
 
   get all(): readonly Member[] {

@@ -9,7 +9,7 @@ import type { CurrentGeneration } from '../current-generation.ts';
 import type { Failover } from '../failover/failover.ts';
 import type { Fencing } from '../failover/fencing.ts';
 import { fulfilVotes } from '../failover/fulfil-votes.ts';
-import type { HeardPosition, VoteBook } from '../failover/vote-book.ts';
+import type { AnnouncedPosition, VoteBook } from '../failover/vote-book.ts';
 import type { FullDiskPolicy } from '../full-disk-policy.ts';
 import type { Member, MemberList } from '../membership/member-list.ts';
 import type { NodeIdChange } from '../node-id-change.ts';
@@ -62,7 +62,7 @@ export class UpstreamEvents implements UpstreamListener {
     // An empty path means that the upstream has had no contact with a primary, so it lacks the cluster time.
     if (path.length > 0) time.syncTo(heartbeat.timeMs ?? heartbeat.wallMs);
     this.#removeFulfilledVotes();
-    const saved = book.heard;
+    const saved = book.announced;
     const primaryNodeId = path[0];
     // Forwarded writes that the former primary refused may be waiting for a new primary.
     if (primaryNodeId !== this.#primaryNodeId) role.changes.fire();
@@ -85,13 +85,13 @@ export class UpstreamEvents implements UpstreamListener {
   }
 
   /** Resolves with false if the position could not be saved. */
-  async #savePrimaryPosition(position: HeardPosition): Promise<boolean> {
+  async #savePrimaryPosition(position: AnnouncedPosition): Promise<boolean> {
     const { book, members } = this.#options;
     try {
       // A promotion may skip the last primary. So the list of the members that a new primary knows must be
       // durable here before this replica records that node as the primary.
-      if (book.heard?.primaryNodeId !== position.primaryNodeId) await members.save();
-      await book.hear(position);
+      if (book.announced?.primaryNodeId !== position.primaryNodeId) await members.save();
+      await book.saveAnnounced(position);
       this.#positionSaveFailure.end();
       return true;
     } catch (error) {

@@ -3,6 +3,7 @@
  * directory. Each file has a format number, and ends with a checksum line so that damage is detected.
  */
 import { crc32 } from 'node:zlib';
+import * as v from 'valibot';
 import { ShiplogError, isDiskFull } from '../../base/errors.ts';
 import { hex32 } from '../../base/integers.ts';
 import { isOutOfDescriptors } from './descriptor-reserve.ts';
@@ -115,6 +116,27 @@ export async function readDurableJson(disk: Disk, directory: string, name: strin
     );
   }
   return value;
+}
+
+/**
+ * Like `readDurableJson`, but also validates the content and drops unknown fields.
+ * @throws ShiplogError `data-directory-invalid` if the content does not fit the schema.
+ */
+export async function readValidatedJson<Output>(
+  disk: Disk,
+  directory: string,
+  name: string,
+  schema: v.GenericSchema<unknown, Output>,
+): Promise<Output | undefined> {
+  const value = await readDurableJson(disk, directory, name);
+  if (value === undefined) return undefined;
+  const result = v.safeParse(schema, value, { abortEarly: true });
+  if (result.success) return result.output;
+  throw new ShiplogError(
+    'data-directory-invalid',
+    `${directory}/${name} is damaged: its field ${v.getDotPath(result.issues[0])} is invalid; ` +
+      'put back a copy of the file, or restore the node from a snapshot',
+  );
 }
 
 function checksumOf(text: string): string {

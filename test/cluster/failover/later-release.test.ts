@@ -35,7 +35,7 @@ function failoverBeside(other: PeerState): JudgedPromotion {
     fenceReason: null,
     keepsStep: false,
     options: { force: false, acceptLoss: null, isDryRun: false },
-    havePromised: false,
+    haveVoted: false,
   });
 }
 

@@ -4,7 +4,7 @@ import { MemoryDisk } from '../../support/memory-disk.ts';
 
 const OWN = '0'.repeat(32);
 
-function promiseTo(target: string, number: number): Vote {
+function voteFor(target: string, number: number): Vote {
   return {
     kind: 'failover',
     epoch: { number, id: String(number).repeat(32) },
@@ -19,23 +19,23 @@ describe('the promise book', () => {
     await disk.makeDirectory('/data');
     const book = await VoteBook.load(disk, '/data', OWN);
     const [first, second, third] = [
-      promiseTo('a'.repeat(32), 2),
-      promiseTo('b'.repeat(32), 3),
-      promiseTo('a'.repeat(32), 4),
+      voteFor('a'.repeat(32), 2),
+      voteFor('b'.repeat(32), 3),
+      voteFor('a'.repeat(32), 4),
     ];
-    for (const promise of [first, second, third]) await book.make(promise);
+    for (const vote of [first, second, third]) await book.cast(vote);
     await book.withdraw(third.epoch.id);
-    expect(book.promises).to.deep.equal([first, second]);
-    expect((await VoteBook.load(disk, '/data', OWN)).promises).to.deep.equal([first, second]);
+    expect(book.votes).to.deep.equal([first, second]);
+    expect((await VoteBook.load(disk, '/data', OWN)).votes).to.deep.equal([first, second]);
   });
 
   it('ends what the node had promised to itself with its next promise', async () => {
     const disk = new MemoryDisk({ seed: 1 });
     await disk.makeDirectory('/data');
     const book = await VoteBook.load(disk, '/data', OWN);
-    const [own, other] = [promiseTo(OWN, 2), promiseTo('b'.repeat(32), 3)];
-    for (const promise of [own, other]) await book.make(promise);
-    expect(book.promises).to.deep.equal([other]);
+    const [own, other] = [voteFor(OWN, 2), voteFor('b'.repeat(32), 3)];
+    for (const vote of [own, other]) await book.cast(vote);
+    expect(book.votes).to.deep.equal([other]);
     expect(book.own).to.equal(undefined);
   });
 });

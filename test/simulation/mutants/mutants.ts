@@ -419,7 +419,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a replica that has promised itself goes on following and confirming',
     edits: [
       {
-        file: 'cluster/failover/failover.ts',
+        file: 'cluster/failover/peer-service.ts',
         from: '      await this.#parts.following.pause();\n      return peerAnswer(',
         to: '      \n      return peerAnswer(',
       },
@@ -442,7 +442,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'neither a follower nor its upstream compares histories: whose LSN is not above is let in',
     edits: [
       {
-        file: 'cluster/failover/failover.ts',
+        file: 'cluster/failover/primary-search.ts',
         from: '    const forkLsn = sharedWith(own, primary);',
         to: '    const forkLsn = own.end.lsn;',
       },
@@ -517,7 +517,7 @@ export const MUTANTS: readonly Mutant[] = [
       'not what lies after the fork of the histories',
     edits: [
       {
-        file: 'cluster/failover/failover.ts',
+        file: 'cluster/failover/primary-search.ts',
         from: 'await this.#parts.replacement.setAside(forkLsn, primary.url, opened);',
         to: 'await this.#parts.replacement.setAside(Math.min(own.end.lsn, primary.end.lsn), primary.url, opened);',
       },

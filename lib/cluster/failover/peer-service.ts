@@ -1,0 +1,194 @@
+/**
+ * Answers the requests that other nodes send for a change of primary. `PeerQuestions` sends them.
+ *
+ *   /peer/state     the two nodes exchange their states
+ *   /peer/promise   this node votes for a promotion, and then reports its position
+ *   /peer/withdraw  the target has given up a promotion, which releases this node's vote
+ *   /peer/handover  this node, the primary, ends its epoch for the target of a switchover
+ */
+import * as v from 'valibot';
+import { type ErrorCode, ShiplogError } from '../../base/errors.ts';
+import { isId } from '../../base/id.ts';
+import { ID, validated } from '../../base/schema.ts';
+import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
+import { isWithinReach } from '../../protocol/epoch-history.ts';
+import type { MemberList } from '../membership/member-list.ts';
+import type { ChangeLock } from './change-lock.ts';
+import type { EpochChanges } from './epoch-changes.ts';
+import { highestEpochNumber } from './epoch-numbers.ts';
+import type { Following } from './following.ts';
+import type { NodeFacts } from './node-facts.ts';
+import { peerAnswer, readPeerCall } from './peer-calls.ts';
+import { type PeerState, encodePeerState, parsePeerState, parseVote } from './peer-state.ts';
+import { SWITCHOVER_BEHIND_MAX } from './promotion-plan.ts';
+import { EPOCH_REF, type Vote, type VoteBook } from './vote-book.ts';
+
+/** The most open votes that a node keeps. A vote is open until its promotion succeeds or is withdrawn. */
+const VOTES_MAX = 64;
+
+const WITHDRAWAL = v.object({ epoch: EPOCH_REF, nodeId: ID });
+
+export interface PeerServiceParts {
+  readonly facts: NodeFacts;
+  readonly members: MemberList;
+  readonly book: VoteBook;
+  readonly lock: ChangeLock;
+  readonly following: Pick<Following, 'pause'>;
+  readonly epochs: Pick<EpochChanges, 'endEpoch'>;
+  /** Withdraws a vote durably, and resumes following if no vote remains. */
+  readonly giveUp: (vote: Vote) => Promise<void>;
+  /** Receives each state that a peer sends, before this node answers with its own state. */
+  readonly onState: (peer: PeerState) => void;
+  readonly onHandedOver: () => void;
+}
+
+export class PeerService {
+  readonly #parts: PeerServiceParts;
+  readonly #facts: NodeFacts;
+  readonly #book: VoteBook;
+
+  constructor(parts: PeerServiceParts) {
+    this.#parts = parts;
+    this.#facts = parts.facts;
+    this.#book = parts.book;
+  }
+
+  /** Answers a request, or returns undefined if the path is not one of the four routes. */
+  async serve(path: string, request: TransportRequest): Promise<TransportResponse | undefined> {
+    switch (path) {
+      case '/peer/state':
+        return this.#serveState(await readPeerCall(request));
+      case '/peer/promise':
+        return this.#serveVote(await readPeerCall(request));
+      case '/peer/withdraw':
+        return this.#serveWithdraw(await readPeerCall(request));
+      case '/peer/handover':
+        return this.#serveHandover(await readPeerCall(request));
+      default:
+        return undefined;
+    }
+  }
+
+  #serveState(content: unknown): TransportResponse {
+    const peer = parsePeerState(content);
+    this.#parts.onState(peer);
+    return peerAnswer(encodePeerState(this.#facts.peerState()));
+  }
+
+  async #serveVote(content: Readonly<Record<string, unknown>>): Promise<TransportResponse> {
+    const { clusterId, promise: wanted, isForced } = content;
+    const vote = parseVote(wanted);
+    if (vote.targetNodeId === this.#facts.nodeId) {
+      throw new ShiplogError(
+        'duplicate-node',
+        'this node has asked itself: the member that it looks for is somewhere else',
+      );
+    }
+    const activity = `promising itself to ${vote.targetUrl}`;
+    return this.#parts.lock.runAfterSearch({ kind: 'other', activity }, async () => {
+      const own = this.#facts.peerState();
+      if (clusterId !== own.clusterId) {
+        throw new ShiplogError(
+          'other-cluster',
+          `this node belongs to cluster ${own.clusterId}, ` +
+            `the promotion to ${isId(clusterId) ? clusterId : 'none'}`,
+        );
+      }
+      if (!this.#book.votes.some(({ epoch }) => epoch.id === vote.epoch.id)) {
+        this.#checkVote(own, vote, isForced === true);
+        // The order is essential: save the vote, stop confirming writes, and only then report the position.
+        // The reported position then covers every write that this node has confirmed, even across a crash.
+        await this.#book.cast(vote);
+      }
+      await this.#parts.following.pause();
+      return peerAnswer(encodePeerState(this.#facts.peerState()));
+    });
+  }
+
+  #checkVote(own: PeerState, vote: Vote, isForced: boolean): void {
+    const { state } = this.#facts;
+    const refuse = (why: string, code: ErrorCode = 'promotion-refused'): never => {
+      throw new ShiplogError(code, `${own.name} (${own.url}) ${why}`, {
+        extra: { state: encodePeerState(own) },
+      });
+    };
+    if (state === 'primary' || state === 'handing-over') {
+      refuse(`is the primary of epoch ${own.history.current?.number}`);
+    }
+    if (state === 'starting' || state === 'stopping' || state === 'failed') refuse(`is ${state}`);
+    const highest = highestEpochNumber(this.#facts, this.#book);
+    // This node already knows an epoch with that number or a higher one. The target may succeed with a new
+    // number.
+    if (vote.epoch.number <= highest) {
+      refuse(
+        `has promised itself to epoch ${highest} already, asked for ${vote.epoch.number}: try again`,
+        'promotion-under-way',
+      );
+    }
+    if (!isWithinReach(vote.epoch.number, highest)) {
+      refuse(`knows of epoch ${highest}, and does not believe in an epoch ${vote.epoch.number}`);
+    }
+    if (this.#book.votes.length >= VOTES_MAX) {
+      refuse(`has promised itself to ${VOTES_MAX} promotions that came to no end`);
+    }
+    // A live stream shows that the primary is alive. That is no obstacle if the primary itself is the target.
+    const isFromPrimary = own.heard?.primaryNodeId === vote.targetNodeId;
+    if (own.isFollowing && state === 'following' && !isFromPrimary && !isForced) {
+      refuse(
+        'still has a live stream from the primary: if that is gone, try again in a few seconds',
+        'promotion-under-way',
+      );
+    }
+  }
+
+  async #serveWithdraw(content: Readonly<Record<string, unknown>>): Promise<TransportResponse> {
+    const withdrawal = validated(WITHDRAWAL, content);
+    if (withdrawal === undefined) {
+      throw new ShiplogError('bad-request', 'a withdrawal names an epoch and the target');
+    }
+    const { epoch, nodeId } = withdrawal;
+    await this.#parts.lock.runAfterSearch({ kind: 'other', activity: 'ending a promise' }, async () => {
+      const vote = this.#book.votes.find(
+        (each) => each.epoch.id === epoch.id && each.targetNodeId === nodeId,
+      );
+      if (vote !== undefined) await this.#parts.giveUp(vote);
+    });
+    return peerAnswer({});
+  }
+
+  async #serveHandover(content: Readonly<Record<string, unknown>>): Promise<TransportResponse> {
+    const { clusterId, target } = content;
+    const state = parsePeerState(target);
+    const epoch = validated(EPOCH_REF, content['epoch']);
+    if (epoch === undefined) throw new ShiplogError('bad-request', 'a handover names the next epoch');
+    const activity = `handing over to ${state.url}`;
+    const end = await this.#parts.lock.runAfterSearch({ kind: 'other', activity }, async () => {
+      const own = this.#facts.peerState();
+      const refuse = (why: string): never => {
+        throw new ShiplogError('promotion-refused', `${own.name} (${own.url}) ${why}`);
+      };
+      if (clusterId !== own.clusterId) {
+        throw new ShiplogError('other-cluster', `this node belongs to cluster ${own.clusterId}`);
+      }
+      if (this.#facts.state !== 'primary') refuse(`is ${this.#facts.state}, not the primary`);
+      if (!this.#parts.members.all.some((member) => member.nodeId === state.nodeId)) {
+        refuse(`does not know ${state.name} as a member`);
+      }
+      if (epoch.number <= highestEpochNumber(this.#facts, this.#book)) {
+        refuse(`is beyond epoch ${epoch.number} already`);
+      }
+      if (!isWithinReach(epoch.number, highestEpochNumber(this.#facts, this.#book))) {
+        refuse(
+          `is in epoch ${own.history.current?.number}, and does not believe in an epoch ${epoch.number}`,
+        );
+      }
+      const behind = own.end.lsn - (this.#facts.confirmedLsn(state.nodeId) ?? state.end.lsn);
+      if (behind > SWITCHOVER_BEHIND_MAX) {
+        refuse(`finds ${state.name} ${behind} operations behind: wait until it has caught up`);
+      }
+      return this.#parts.epochs.endEpoch(state.nodeId, epoch);
+    });
+    this.#parts.onHandedOver();
+    return peerAnswer({ end });
+  }
+}
