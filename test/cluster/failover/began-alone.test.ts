@@ -3,8 +3,8 @@ import type { LogFields, Logger } from '../../../lib/env/observe/logger.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { promotionEvents, threeNodes } from './three-nodes.ts';
 
-describe('an old primary that comes back and sees nobody', () => {
-  it('goes on, and says in its status, its log and to who promotes it that another one may have been promoted', async () => {
+describe('an old primary that returns and reaches no member', () => {
+  it('keeps running, and warns in its status, its log and a promotion plan that it may have been replaced', async () => {
     const { cluster, a, b, c } = await threeNodes();
     for (const each of [b, c, a]) await each.stop();
     const said: string[] = [];

@@ -3,7 +3,7 @@ import { MemoryCluster } from '../../support/memory-cluster.ts';
 import { promote, promotionEvents, threeNodes, untilEqual, untilMembers } from './three-nodes.ts';
 
 describe('a replica that lost its data, and came back', () => {
-  it('takes over from the only other node: what it was before is nobody to ask', async () => {
+  it('takes over from the only other node without asking its own former id', async () => {
     const { cluster, primary: a, replica: b } = await MemoryCluster.pair();
     await a.fill(10);
     await untilMembers(cluster, 2, a, b);
@@ -31,7 +31,7 @@ describe('a replica that lost its data, and came back', () => {
     await cluster.stopAll();
   });
 
-  it('is named as what it was where another replica is promoted before it has caught up', async () => {
+  it('is named by its former id if another replica is promoted before it has caught up', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(10);
     await untilEqual(cluster, a, b, c);

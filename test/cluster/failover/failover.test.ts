@@ -7,7 +7,7 @@ import { executeSingle } from '../../support/execute.ts';
 
 describe('a change of the primary', () => {
   for (const name of ['node.json', 'members.json', 'promises.json']) {
-    it(`waits for room on the disk where the epoch has begun and ${name} can not be written`, async () => {
+    it(`waits for disk space if the epoch has begun and ${name} cannot be written`, async () => {
       const file = new FaultyFile();
       const { cluster, a, b, c } = await threeNodes({}, file.disk);
       await a.fill(10);
@@ -129,7 +129,7 @@ describe('a change of the primary', () => {
     await cluster.stopAll();
   });
 
-  it('names the better node where a replica that is behind is asked', async () => {
+  it('names the better node if the target is behind it', async () => {
     const { cluster, a, b, c } = await threeNodes();
     cluster.network.partition(a.url, b.url);
     await a.fill(30);
@@ -144,7 +144,7 @@ describe('a change of the primary', () => {
     await cluster.stopAll();
   });
 
-  it('needs all promises: a replica that can not be asked may be further', async () => {
+  it('needs every vote, because an unreachable replica may be ahead', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(5);
     a.crash();
@@ -241,7 +241,7 @@ describe('a change of the primary', () => {
     await cluster.stopAll();
   });
 
-  it('lets the new primary say nothing of those who followed it before, and do not now', async () => {
+  it('keeps the new primary from reporting its former followers', async () => {
     const { cluster, a, b, c } = await threeNodes();
     const away = ({ node }: Machine): string[] =>
       node.report.status().followers.flatMap(({ name, connected }) => (connected ? [] : [name]));

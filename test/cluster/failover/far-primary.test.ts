@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { promote, stateOf, threeNodes, untilEqual } from './three-nodes.ts';
 
 describe('a node that was promoted by force before it had a list of members', () => {
-  it('finds the primary also where whom it followed is a replica by now', async () => {
+  it('finds the primary even if its former upstream is now a replica', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(10);
     await untilEqual(cluster, a, b, c);

@@ -9,7 +9,7 @@ const upstreamOf = (machine: Parameters<typeof stateOf>[0]): string | undefined 
   machine.node.report.status().upstream?.url;
 
 describe('a replica', () => {
-  it('that was emptied and comes back takes its own place: nobody waits for what it was', async () => {
+  it('that returns wiped replaces its former id, so no node waits for that id', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(10);
     await untilEqual(cluster, a, b, c);
@@ -33,7 +33,7 @@ describe('a replica', () => {
     await cluster.stopAll();
   });
 
-  it('that was emptied, and told to follow who was the primary then, is a member again', async () => {
+  it('that was wiped and follows a former primary becomes a member again', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(10);
     await untilEqual(cluster, a, b, c);
@@ -49,7 +49,7 @@ describe('a replica', () => {
     await cluster.stopAll();
   });
 
-  it('that was emptied and promoted at once has its own place, too', async () => {
+  it('that was wiped and promoted at once also replaces its former id', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(10);
     await untilEqual(cluster, a, b, c);
@@ -67,7 +67,7 @@ describe('a replica', () => {
     await cluster.stopAll();
   });
 
-  it('forgets nobody over a primary that comes back empty, and takes its place without force', async () => {
+  it('removes no member because of a primary that returns wiped, and takes over without force', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(10);
     await untilEqual(cluster, a, b, c);
@@ -87,7 +87,7 @@ describe('a replica', () => {
     await cluster.stopAll();
   });
 
-  it('that was emptied does not count beside one other node: its old disk may come back, and would know nothing of what it confirmed', async () => {
+  it('that was wiped does not count beside only one other node, because its old disk may return', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair();
     await primary.fill(10);
     await untilEqual(cluster, primary, replica);
@@ -109,7 +109,7 @@ describe('a replica', () => {
     await cluster.stopAll();
   });
 
-  it('whose old disk comes back takes the place of the emptied one only with all that this one confirmed, also where the primary has restarted', async () => {
+  it('whose old disk returns replaces the wiped node only with all that it confirmed, even after a restart of the primary', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(10);
     await untilEqual(cluster, a, b, c);
@@ -220,7 +220,7 @@ describe('a replica', () => {
     await cluster.stopAll();
   });
 
-  it('that was given another replica to follow is a member however short that one was the primary, and follows the primary then', async () => {
+  it('that is configured to follow another replica becomes a member if that replica is briefly the primary, and then follows the primary', async () => {
     const { cluster, a, b, c } = await threeNodes();
     const d = cluster.machine('d', { follow: b.url });
     await d.start();
@@ -252,7 +252,7 @@ describe('a replica', () => {
     await cluster.stopAll();
   });
 
-  it('leaves a given upstream that follows nobody itself, and never took that one for the primary', async () => {
+  it('leaves a configured upstream that has no upstream itself, and never takes it for the primary', async () => {
     const { cluster, a, b, c } = await threeNodes();
     const d = cluster.machine('d', { follow: b.url });
     await d.start();
@@ -335,7 +335,7 @@ describe('a replica', () => {
   });
 
   for (const file of ['promises.json', 'members.json']) {
-    it(`ends where a sync of ${file} fails, whatever it was written for: its disk has failed`, async () => {
+    it(`stops if any sync of ${file} fails, because its disk has failed`, async () => {
       const cluster = new MemoryCluster();
       let isFailing = false;
       const intercept = ({ name, path }: DiskCall): DiskFault | undefined =>
@@ -358,7 +358,7 @@ describe('a replica', () => {
     });
   }
 
-  it('that starts again follows, and can be promoted, while the primary has no room to save who else is a member', async () => {
+  it('that restarts can follow and be promoted while the full disk of the primary cannot save the member list', async () => {
     const cluster = new MemoryCluster();
     const file = new FaultyFile();
     const a = cluster.machine('a', {}, file.disk);
@@ -384,7 +384,7 @@ describe('a replica', () => {
     await cluster.stopAll();
   });
 
-  it('that is new says why it can not follow a primary that has no room to save who is a member', async () => {
+  it('that is new reports why it cannot follow a primary whose full disk cannot save the member list', async () => {
     const cluster = new MemoryCluster();
     const file = new FaultyFile();
     const a = cluster.machine('a', {}, file.disk);
@@ -401,7 +401,7 @@ describe('a replica', () => {
     await cluster.stopAll();
   });
 
-  it('that can not strike out a fulfilled promise lives on', async () => {
+  it('keeps running if it cannot remove a fulfilled vote', async () => {
     const cluster = new MemoryCluster();
     let isFailing = false;
     const intercept = (call: DiskCall): DiskFault | undefined =>

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { promote, threeNodes, untilEqual } from './three-nodes.ts';
 
 describe('a node that was forgotten', () => {
-  it('stays so where the primary changes right after that', async () => {
+  it('stays removed if the primary changes right afterwards', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(10);
     await untilEqual(cluster, a, b, c);
@@ -19,7 +19,7 @@ describe('a node that was forgotten', () => {
     await cluster.stopAll();
   });
 
-  it('stays so where it is told to follow a replica right after that', async () => {
+  it('stays removed if it is configured to follow a replica right afterwards', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(10);
     await untilEqual(cluster, a, b, c);

@@ -12,8 +12,8 @@ import { executeSingle } from '../../support/execute.ts';
  * Rare orders of events, each of which once lost a write that a replica had confirmed, or could not be found
  * again.
  */
-describe('a write that others have confirmed', () => {
-  it('survives an old primary that hears late of a switchover which was given up', async () => {
+describe('the acknowledgement of a write by replicas', () => {
+  it('survives an old primary that learns late of a withdrawn switchover', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(10);
     await untilEqual(cluster, a, b, c);
@@ -44,7 +44,7 @@ describe('a write that others have confirmed', () => {
     await cluster.stopAll();
   });
 
-  it('is none while a replica is promised to an epoch that it has not seen', async () => {
+  it('is withheld while a replica has voted for an epoch that it has not seen', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(10);
     await untilEqual(cluster, a, b, c);
@@ -76,8 +76,8 @@ describe('a write that others have confirmed', () => {
     await cluster.stopAll();
   });
 
-  describe('where the new primary is unknown to a replica that is away', () => {
-    it('is none before that one has heard of it', async () => {
+  describe('if an absent replica does not know the new primary', () => {
+    it('is withheld until that replica has learned of the new primary', async () => {
       const { cluster, a, b, c } = await withNewcomer();
       expect((await promote(cluster, b)).type).to.equal('promoted');
       await cluster.clock.untilTrue(() => stateOf(a) === 'following');
@@ -89,7 +89,7 @@ describe('a write that others have confirmed', () => {
       await cluster.stopAll();
     });
 
-    it('is none although the old primary, which took it, follows the new one', async () => {
+    it('is withheld although the old primary, which took the write, follows the new one', async () => {
       const { cluster, a, b } = await withNewcomer();
       const outcome = paid(cluster, a).catch((error: unknown) => error);
       await cluster.clock.advance(1_000);
@@ -102,7 +102,7 @@ describe('a write that others have confirmed', () => {
     });
   });
 
-  it('is none where it was confirmed by a node that was forgotten and came back, before the others know', async () => {
+  it('is withheld if a removed node returns and confirms the write before the others know that node', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(10);
     await untilEqual(cluster, a, b, c);
@@ -126,7 +126,7 @@ describe('a write that others have confirmed', () => {
     await cluster.stopAll();
   });
 
-  it('survives a promotion of who is promised to the primary, and does not have it in its list of members', async () => {
+  it('survives the promotion of a node that voted for the primary but does not list it as a member', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(10);
     await untilEqual(cluster, a, b, c);
@@ -165,7 +165,7 @@ describe('a write that others have confirmed', () => {
     await cluster.stopAll();
   });
 
-  it('is none of a fenced node that is stopped before its disk has answered', async () => {
+  it('is withheld by a fenced node that is stopped before its disk has answered', async () => {
     const { cluster, a, log } = await overtakenPrimary();
     log.delayMs = 5_000;
     const late = a.put('late', 'y').then(
@@ -183,9 +183,9 @@ describe('a write that others have confirmed', () => {
   });
 });
 
-describe('what a fenced primary had taken', () => {
+describe('a write that a fenced primary had accepted', () => {
   for (const alone of [0, 1]) {
-    it(`is set aside although the disk was still at it, after ${alone} other writes of its own`, async () => {
+    it(`is salvaged although it was still being written, after ${alone} other unreplicated writes`, async () => {
       const { cluster, a, b, c, log } = await overtakenPrimary();
       for (let index = 0; index < alone; index += 1) await cluster.clock.until(a.put(`alone${index}`, 'x'));
 
@@ -205,7 +205,7 @@ describe('what a fenced primary had taken', () => {
   }
 });
 
-describe('a replica that is promised while it fetches a snapshot', () => {
+describe('a replica that votes while it fetches a snapshot', () => {
   it('takes over nothing that the new primary does not have', async () => {
     const { cluster, b, c } = await promisedInBootstrap();
     await untilEqual(cluster, b, c);

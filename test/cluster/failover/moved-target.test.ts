@@ -3,13 +3,13 @@ import { type Machine, MemoryCluster, handlerOf } from '../../support/memory-clu
 import { promote, stateOf, threeNodes, untilEqual, untilMembers } from './three-nodes.ts';
 import { executeSingle } from '../../support/execute.ts';
 
-describe('a replica that is promised to a node', () => {
+describe('a replica that has voted for a target', () => {
   for (const [where, moved] of [
     ['', []],
     [' at another address', ['b']],
     [' at another address, as the primary is', ['a', 'b']],
   ] as const) {
-    it(`follows the primary again once that one is back${where}`, async () => {
+    it(`follows the primary again once the target is back${where}`, async () => {
       const { cluster, a, b, c } = await promisedToTheDead();
       for (const name of moved) {
         const machine = { a, b }[name];
@@ -26,7 +26,7 @@ describe('a replica that is promised to a node', () => {
     });
   }
 
-  it('follows the primary again where that one is gone for good, once it is forgotten and the primary has settled it', async () => {
+  it('follows the primary again once the dead target is removed and the primary has opened a later epoch', async () => {
     const { cluster, a, c } = await promisedToTheDead();
     expect(await promote(cluster, a)).to.include({ type: 'refused' });
     await a.node.admin.forget('b');
@@ -39,7 +39,7 @@ describe('a replica that is promised to a node', () => {
     await cluster.stopAll();
   });
 
-  it('follows the primary again where that one comes back empty, once the primary has settled it', async () => {
+  it('follows the primary again if the target returns wiped, once the primary has opened a later epoch', async () => {
     const { cluster, a, b, c } = await promisedToTheDead();
     b.mount(undefined);
     await b.start();
@@ -52,7 +52,7 @@ describe('a replica that is promised to a node', () => {
     await cluster.stopAll();
   });
 
-  it('does not help the primary to overrule that one and another, though both were forgotten', async () => {
+  it('does not help the primary to overrule the target and another node, although both were removed', async () => {
     const cluster = new MemoryCluster();
     const { network } = cluster;
     const a = cluster.machine('a');

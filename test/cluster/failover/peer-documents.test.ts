@@ -7,7 +7,7 @@ import { MemoryCluster } from '../../support/memory-cluster.ts';
  * Found by `npm run torture -- --only fuzz`: each of these was answered with 500, as if the node were at
  * fault.
  */
-describe('a document from a peer that is none', () => {
+describe('an invalid document from a peer', () => {
   const epoch = { number: 2, id: 'cd'.repeat(16) };
   const [nodeId, url] = ['ab'.repeat(16), 'http://other'];
   const state = {

@@ -17,7 +17,7 @@ import {
 import { executeSingle } from '../../support/execute.ts';
 
 describe('a promotion', () => {
-  it('is refused on a node that has no list of members from the primary: it would ask nobody', async () => {
+  it('is refused on a node without a member list from the primary, because it would ask no member', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(20);
     await untilEqual(cluster, a, b, c);
@@ -44,7 +44,7 @@ describe('a promotion', () => {
     await cluster.stopAll();
   });
 
-  it('that was broken off in the middle gives its promise back, and follows again', async () => {
+  it('that was interrupted withdraws its vote, and the node follows again', async () => {
     const file = new FaultyFile();
     const { cluster, a, b, c } = await threeNodes({}, file.disk);
     await a.fill(10);
@@ -71,7 +71,7 @@ describe('a promotion', () => {
     await cluster.stopAll();
   });
 
-  it('that a crash broke off on the primary itself does not keep it from following a lower number', async () => {
+  it('of the primary that a crash interrupted does not keep that node from following a lower epoch number', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(10);
     await untilEqual(cluster, a, b, c);
@@ -118,7 +118,7 @@ describe('a promotion', () => {
     await cluster.stopAll();
   });
 
-  it('of a replica that is promised to a target that is away says who settles that: it would wait for its stream for ever', async () => {
+  it('of a replica that voted for an absent target names the node that can release the vote', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(10);
     await untilEqual(cluster, a, b, c);
@@ -153,7 +153,7 @@ describe('a promotion', () => {
     await cluster.stopAll();
   });
 
-  it('that a handed-over primary was promised to, and that came to nothing, lets it wait for its target again', async () => {
+  it('that fails after a handed-over primary voted for it lets that primary wait for its own target again', async () => {
     const file = new FaultyFile();
     const { cluster, a, b, c } = await threeNodes({}, file.disk);
     await a.fill(10);
@@ -189,7 +189,7 @@ describe('a promotion', () => {
     await cluster.stopAll();
   });
 
-  it('of a node that was fenced is refused, though nobody whom it knows can say anything against it', async () => {
+  it('of a fenced node is refused, even if no known member has evidence against it', async () => {
     const file = new FaultyFile();
     const { cluster, a, b, c } = await threeNodes({}, file.disk);
     await a.fill(10);
@@ -232,7 +232,7 @@ describe('a promotion', () => {
     await cluster.stopAll();
   });
 
-  it('of the primary itself settles a later promise of one of its replicas: those that follow it are no obstacle', async () => {
+  it('of the primary itself releases the later vote of a replica, and its own followers do not block it', async () => {
     const file = new FaultyFile();
     const { cluster, a, b, c } = await threeNodes({}, file.disk);
     await a.fill(10);
@@ -267,7 +267,7 @@ describe('a promotion', () => {
     await cluster.stopAll();
   });
 
-  it('says disk-full where its promise finds no room, and goes on as before', async () => {
+  it('reports disk-full if its vote cannot be saved, and changes nothing', async () => {
     const file = new FaultyFile();
     const { cluster, a, b, c } = await threeNodes({}, file.disk);
     await untilEqual(cluster, a, b, c);
@@ -293,7 +293,7 @@ describe('a promotion', () => {
     await cluster.stopAll();
   });
 
-  it('whose epoch has begun says that it waits for room on the disk, and for how long it does', async () => {
+  it('whose epoch has begun reports that it waits for disk space, and for how long', async () => {
     const { cluster, b, file } = await failingAfterPromises('node.json', 'ENOSPC');
     const told: string[] = [];
     const promoting = (async () => {
@@ -321,7 +321,7 @@ describe('a promotion', () => {
     await cluster.stopAll();
   });
 
-  it('that an error broke off is looked after at once', async () => {
+  it('that an error interrupted is resolved at once', async () => {
     const { cluster, b, file } = await failingAfterPromises('/wal/', 'ENOSPC');
     expect(await promote(cluster, b)).to.include({ type: 'refused', code: 'disk-full' });
     await cluster.clock.advance(100);
@@ -334,7 +334,7 @@ describe('a promotion', () => {
     await cluster.stopAll();
   });
 
-  it('is not broken by a refusal that tells no state, or that of another node', async () => {
+  it('copes with a refusal that carries no state, or the state of another node', async () => {
     for (const kind of ['rubbish', 'nothing', 'half a state', 'a state of another node']) {
       const { cluster, a, b, c } = await threeNodes();
       await a.fill(10);
@@ -375,7 +375,7 @@ describe('a promotion', () => {
     }
   });
 
-  it('keeps the promise of a node that hears late what its target said before', async () => {
+  it('keeps the vote of a node that receives an outdated state from the target', async () => {
     const { cluster, a, b, c } = await threeNodes();
     const d = cluster.machine('d', { follow: a.url });
     await d.start();
@@ -515,7 +515,7 @@ describe('a promotion', () => {
     await cluster.stopAll();
   });
 
-  it('does not wait for a node that is gone for good where another forgotten one comes back, and still knows it', async () => {
+  it('does not wait for a dead node that only a returning removed node still lists', async () => {
     const { cluster, a, b, c } = await threeNodes();
     const d = cluster.machine('d', { follow: a.url });
     await d.start();
@@ -535,7 +535,7 @@ describe('a promotion', () => {
     await cluster.stopAll();
   });
 
-  it('gives up what a replica that is away may hold only where somebody accepts what nobody can count', async () => {
+  it('gives up the writes of an absent replica only with --accept-loss unknown', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(10);
     await untilEqual(cluster, a, b, c);
@@ -570,7 +570,7 @@ describe('a promotion', () => {
     await cluster.stopAll();
   });
 
-  it('counts nothing where one replica has more and another one can not be asked', async () => {
+  it('treats the loss as uncountable if one replica is ahead and another is unreachable', async () => {
     const { cluster, a, b, c } = await threeNodes();
     const d = cluster.machine('d', { follow: a.url });
     await d.start();
@@ -599,7 +599,7 @@ describe('a promotion', () => {
     await cluster.stopAll();
   });
 
-  it('that was forced against a live stream still counts what came over it until that was given up', async () => {
+  it('that was forced despite a live stream counts all that the stream delivered before it stopped', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(10);
     await untilEqual(cluster, a, b, c);
@@ -655,7 +655,7 @@ describe('a promotion', () => {
     });
   }
 
-  it('that was forced on a replica that lacks the end of the old epoch is not stopped by the return of who had opened the next one', async () => {
+  it('that was forced on a replica without the epoch-end record survives the return of the node that opened the next epoch', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(10);
     await untilEqual(cluster, a, b, c);
@@ -681,7 +681,7 @@ describe('a promotion', () => {
     await cluster.stopAll();
   });
 
-  it('that meets another one says so, and how to go on', async () => {
+  it('that collides with another promotion reports that, and how to proceed', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(10);
     await untilEqual(cluster, a, b, c);
@@ -699,7 +699,7 @@ describe('a promotion', () => {
     await cluster.stopAll();
   });
 
-  it('that is run again in its middle says that it is under way, not what it looks like from there', async () => {
+  it('that is repeated while it runs reports that it is under way, and not its intermediate state', async () => {
     for (const step of ['stopping-writes', 'catching-up', 'opening']) {
       let syncMs = 0;
       const { cluster, a, b, c } = await threeNodes(
@@ -763,7 +763,7 @@ describe('a promotion', () => {
     await cluster.stopAll();
   });
 
-  it('that is given up does not end what its target had promised to another one before', async () => {
+  it('that is withdrawn keeps the earlier vote of its target for another node', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(10);
     await untilEqual(cluster, a, b, c);
@@ -799,7 +799,7 @@ describe('a promotion', () => {
     await cluster.stopAll();
   });
 
-  it('that is given up gives the promise back that it took over: that one may have been kept', async () => {
+  it('that is withdrawn restores the earlier vote, which may have opened an epoch', async () => {
     const file = new FaultyFile();
     const { cluster, a, b, c } = await threeNodes({}, file.disk);
     await a.fill(10);

@@ -98,7 +98,7 @@ describe('a node that rejoins', () => {
     });
   }
 
-  it('stays fenced on a full disk, and is fenced after a restart, too, as soon as there was room', async () => {
+  it('stays fenced on a full disk, and saves the fence for a restart once there is space', async () => {
     const file = new FaultyFile();
     const { cluster, a, b, c } = await threeNodes({}, file.disk);
     await a.fill(10);
@@ -146,7 +146,7 @@ describe('a node that rejoins', () => {
     });
   }
 
-  it('sets all aside that only it had written, however long it was away, and did not find the new primary then', async () => {
+  it('salvages all writes that only it has, even after a long absence without finding the new primary', async () => {
     const { cluster, a, b, c } = await threeNodes({
       retention: { bytesMin: 10_000, msMin: 0, bytesMax: 1 << 30, msMax: 60_000 },
     });
@@ -179,7 +179,7 @@ describe('a node that rejoins', () => {
     await cluster.stopAll();
   });
 
-  it('is told of the new primary though each of the two was told to forget the other', async () => {
+  it('learns of the new primary although each of the two has removed the other', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(10);
     await untilEqual(cluster, a, b, c);
@@ -204,7 +204,7 @@ describe('a node that rejoins', () => {
     await cluster.stopAll();
   });
 
-  it('finds the new primary where only its configuration names an address', async () => {
+  it('finds the new primary at an address that only its configuration names', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(10);
     await untilEqual(cluster, a, b, c);
@@ -283,7 +283,7 @@ describe('a node that rejoins', () => {
     await cluster.stopAll();
   });
 
-  it('begins its bootstrap anew where the upstream does not continue the snapshot it gave', async () => {
+  it('restarts its bootstrap if the upstream does not continue its own snapshot', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(10);
     await untilEqual(cluster, a, b, c);
@@ -349,7 +349,7 @@ describe('a node that rejoins', () => {
     await cluster.stopAll();
   });
 
-  it('because an operator allowed it was allowed it once', async () => {
+  it('uses the permission of an operator only once', async () => {
     const { cluster, a, b, c } = await threeNodes();
     /** Promotes `target` by force, while `replica` alone holds what the primary wrote last. */
     const leaveBehind = async (

@@ -8,7 +8,7 @@ import { executeSingle } from '../../support/execute.ts';
  * promise for it.
  */
 describe('a new primary that starts on an older copy of its disk', () => {
-  it('does not make a replica that has seen nothing of its epoch do without who confirmed it', async () => {
+  it('does not let a replica that missed its epoch be promoted without the node that confirmed the epoch', async () => {
     const { cluster, a, b, c, old } = await equalNodes();
     a.crash();
     await cluster.clock.advance(5_000);
@@ -34,7 +34,7 @@ describe('a new primary that starts on an older copy of its disk', () => {
     await checkPaid({ cluster, a, b, c });
   });
 
-  it('is no reason for the old one to take the switchover back', async () => {
+  it('does not make the old primary undo the switchover', async () => {
     const { cluster, a, b, c, old } = await equalNodes();
     // a has ended its epoch, and hears nothing of the next one.
     cluster.network.faultOf = ({ from, to }) =>
@@ -57,7 +57,7 @@ describe('a new primary that starts on an older copy of its disk', () => {
     await checkPaid({ cluster, a, b, c });
   });
 
-  it('is settled by itself where nobody has anything of that epoch', async () => {
+  it('is resolved automatically if no node has any record of its lost epoch', async () => {
     const { cluster, a, b, c, old } = await equalNodes();
     a.crash();
     await cluster.clock.advance(5_000);

@@ -3,7 +3,7 @@ import { handlerOf } from '../../support/memory-cluster.ts';
 import { promotionEvents, promote, stateOf, threeNodes, untilEqual } from './three-nodes.ts';
 import { executeSingle } from '../../support/execute.ts';
 
-describe('an old primary that takes a given-up switchover back', () => {
+describe('an old primary that resumes after a withdrawn switchover', () => {
   it('does not overrule a failover that is under way', async () => {
     // An address in the configuration where nobody answers any more.
     const { cluster, a, b, c } = await threeNodes({ peers: ['http://gone'], isNewCluster: true });

@@ -13,8 +13,8 @@ function voteFor(target: string, number: number): Vote {
   };
 }
 
-describe('the promise book', () => {
-  it('keeps earlier promises, also to the same target: an epoch may have begun with each', async () => {
+describe('VoteBook', () => {
+  it('keeps earlier votes, even for the same target, because each may have opened an epoch', async () => {
     const disk = new MemoryDisk({ seed: 1 });
     await disk.makeDirectory('/data');
     const book = await VoteBook.load(disk, '/data', OWN);
@@ -29,7 +29,7 @@ describe('the promise book', () => {
     expect((await VoteBook.load(disk, '/data', OWN)).votes).to.deep.equal([first, second]);
   });
 
-  it('ends what the node had promised to itself with its next promise', async () => {
+  it('removes the vote of a node for itself when the node casts another vote', async () => {
     const disk = new MemoryDisk({ seed: 1 });
     await disk.makeDirectory('/data');
     const book = await VoteBook.load(disk, '/data', OWN);

@@ -17,7 +17,7 @@ import { executeSingle } from '../../support/execute.ts';
  * gone.
  */
 describe('a promotion that would lose a confirmed write is refused', () => {
-  it('where the node that has it became a member while the others were being asked', async () => {
+  it('if the node that has the write joined while the others were being polled', async () => {
     const { cluster, primary: a, replica: b } = await MemoryCluster.pair();
     await a.fill(10);
     await untilMembers(cluster, 2, a, b);
@@ -41,7 +41,7 @@ describe('a promotion that would lose a confirmed write is refused', () => {
     await cluster.stopAll();
   });
 
-  it('where a replica that was followed for a moment did not know that node yet', async () => {
+  it('if a temporary upstream did not yet know the node that has the write', async () => {
     const { cluster, a, b, c, reader } = await withOldReader();
     await untilMembers(cluster, 3, a, b, c);
     await cluster.clock.advance(3_000);
@@ -55,7 +55,7 @@ describe('a promotion that would lose a confirmed write is refused', () => {
     await expectRefused(cluster, b, c);
   });
 
-  it('where that node was forgotten, and nothing has come since but the list of members', async () => {
+  it('if the node that has the write was removed, and only the member list has arrived since', async () => {
     const { cluster, a, b, c } = await threeNodes();
     await a.fill(10);
     await untilEqual(cluster, a, b, c);
@@ -76,7 +76,7 @@ describe('a promotion that would lose a confirmed write is refused', () => {
     await expectRefused(cluster, b, c);
   });
 
-  it('where a replica that was followed for a moment did not know that node, which counts since that moment', async () => {
+  it('if a temporary upstream did not know the node that has the write, which was settled at that time', async () => {
     const { cluster, a, b, c, reader } = await withOldReader();
     // b has stored that c is a member, and does not hear what follows from that.
     await cluster.clock.untilTrue(
@@ -96,7 +96,7 @@ describe('a promotion that would lose a confirmed write is refused', () => {
     await expectRefused(cluster, b, c);
   });
 
-  it('where replicas that were followed had lists from before that node came, and the first one of them an older one', async () => {
+  it('if several temporary upstreams had member lists from before the node with the write joined', async () => {
     const cluster = new MemoryCluster();
     const a = cluster.machine('a');
     await a.start();
@@ -134,7 +134,7 @@ describe('a promotion that would lose a confirmed write is refused', () => {
     await cluster.stopAll();
   });
 
-  it('where that node was forgotten, and what the primary has said since found no room on the disk', async () => {
+  it('if the node that has the write was removed, and a full disk lost the later announcements', async () => {
     const cluster = new MemoryCluster();
     const file = new FaultyFile();
     const a = cluster.machine('a');
@@ -160,7 +160,7 @@ describe('a promotion that would lose a confirmed write is refused', () => {
     await expectRefused(cluster, b, c);
   });
 
-  it('where that node was forgotten, came back and was promoted, and only others are promised to it', async () => {
+  it('if the node that has the write was removed, returned and was promoted, and only others voted for it', async () => {
     const { cluster, a, b, c } = await threeNodes();
     const { network } = cluster;
     await a.fill(10);
@@ -198,7 +198,7 @@ describe('a promotion that would lose a confirmed write is refused', () => {
     await expectRefused(cluster, d, c);
   });
 
-  it('where the list of members of the last primary found no room on the disk', async () => {
+  it('if a full disk kept the member list of the last primary from being saved', async () => {
     const cluster = new MemoryCluster();
     const file = new FaultyFile();
     const a = cluster.machine('a');
