@@ -17,7 +17,12 @@ export interface AckPolicy {
    * Wraps `add` in a promise, which resolves with the number of replicas that have the log through `lsn`.
    * @throws the result of `timeoutError` after `timeoutMs`, or the error that `onFailed` would get.
    */
-  reached(lsn: number, level: ReplicaLevel, timeoutMs: number, timeoutError: () => ShiplogError): Promise<number>;
+  reached(
+    lsn: number,
+    level: ReplicaLevel,
+    timeoutMs: number,
+    timeoutError: () => ShiplogError,
+  ): Promise<number>;
 }
 
 export interface AckSettings {
