@@ -31,7 +31,10 @@ export function handleHalfClose(res: ServerResponse, node: DataNode | undefined)
   const onEnd = (): void => {
     if (needsClient({ method, url, headers }, node)) socket.end();
   };
-  if (socket.readableEnded) return onEnd();
+  // If the socket has ended but the request is incomplete, either the fast path is replaying the input and
+  // will emit `end` again, or the request is truncated. Ending the socket now would suppress the 400 response
+  // to a truncated request.
+  if (socket.readableEnded && res.req.complete) return onEnd();
   socket.once('end', onEnd);
   res.once('close', () => socket.off('end', onEnd));
 }

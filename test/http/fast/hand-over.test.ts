@@ -8,7 +8,7 @@ import { expect } from 'chai';
 
 import { KIB, MIB } from '../../../lib/base/limits.ts';
 import type { RawClient } from '../raw-client.ts';
-import { TestServer } from '../test-server.ts';
+import { TestServer, rawProblemOf } from '../test-server.ts';
 
 const HOST = 'Host: localhost\r\n';
 
@@ -113,6 +113,19 @@ describe('a connection that was handed over', () => {
     expect(statuses).to.deep.equal([200, 200, 404]);
     expect(await client.ended()).to.equal('');
   });
+
+  for (const route of ['/mget', '/set/other']) {
+    it(`answers 400 if the client half-closes within the body of ${route}, even if min is not reached`, async () => {
+      server.node.whenMissing = () => new Promise(() => {});
+      client.socket.end(
+        `POST ${route}?min=1.c04d-1000 HTTP/1.1\r\n${HOST}Content-Type: application/json\r\n` +
+          'Content-Length: 14\r\n\r\n{"keys":["k"]',
+      );
+      expect(rawProblemOf(await client.answer(), 400, 'bad-request')['detail']).to.include('EOF');
+      expect(await client.ended()).to.equal('');
+      expect(server.listener.counts.handOvers.get('half-closed')).to.equal(1);
+    });
+  }
 
   describe('comes back', () => {
     const GET = `GET /get/k HTTP/1.1\r\n${HOST}\r\n`;
