@@ -31,11 +31,13 @@ Modes:
   --headline       the figures of docs/benchmarks.md, beside the peer (under 5 minutes)
   --peers          only GET and SET beside the peer, in more detail (2 minutes)
   --plots          throughput by connections and latency by load, as SVG files in --dir (10 minutes)
-  --rows [A,B]     single features (an hour and 3 GB of disk for all), or only the rows with these names:
+  --rows [A,B]     single features (over an hour and 5 GB of disk for all), or only the rows with these names:
                    ${ROWS.map((row) => row.name).join(',')}
 
 Options:
-  --runs N         rounds that count (5); medians are of these
+  --runs N         rounds that count (5; for the sustained rows 1); medians are of these
+  --duration N     seconds of load in the sustained rows: sessions (90), large-table (90), short-deadlines (40)
+  --replica        sessions also runs with a replica, at half the rate
   --seconds N      length of each load, whole seconds (3)
   --connections N  connections of the generator (64)
   --keys N         keys (100000); with --rows larger tables are multiples of it
@@ -55,7 +57,9 @@ const { values, positionals } = parseArgs({
     peers: { type: 'boolean', default: false },
     plots: { type: 'boolean', default: false },
     rows: { type: 'boolean', default: false },
-    runs: { type: 'string', default: '5' },
+    runs: { type: 'string' },
+    duration: { type: 'string' },
+    replica: { type: 'boolean', default: false },
     seconds: { type: 'string', default: '3' },
     connections: { type: 'string', default: '64' },
     keys: { type: 'string', default: '100000' },
@@ -76,7 +80,12 @@ async function main(): Promise<void> {
   const directory = resolve(values.dir);
   mkdirSync(directory, { recursive: true });
   const common = {
-    runs: positive('runs'),
+    runs: values.runs === undefined ? 5 : positive('runs'),
+    sustained: {
+      runs: values.runs === undefined ? 1 : positive('runs'),
+      durationS: values.duration === undefined ? undefined : positive('duration'),
+      hasReplica: values.replica,
+    },
     seconds: positive('seconds'),
     connections: positive('connections'),
     keys: positive('keys'),
@@ -113,6 +122,7 @@ async function measureRows(options: RowsOptions): Promise<void> {
   try {
     await runRows(rowsNamed(positionals[0]), options, (row) => {
       measured.push(row);
+      for (const [name, svg] of Object.entries(row.report.plots ?? {})) writePlot(name, svg);
       if (values.save) {
         saveSection(BENCHMARKS_PAGE, ROWS_HEADING, (before) => mergeRows(before, [row], order));
       }
@@ -149,7 +159,7 @@ function refuse(message: string): void {
   process.exitCode = EXIT_USAGE;
 }
 
-function positive(name: 'runs' | 'seconds' | 'connections' | 'keys'): number {
+function positive(name: 'runs' | 'duration' | 'seconds' | 'connections' | 'keys'): number {
   const value = Number(values[name]);
   if (!Number.isInteger(value) || value < 1) {
     throw new Error(`--${name} is '${values[name]}', expected a whole number from 1`);

@@ -35,3 +35,12 @@ export function memoryOf(pid: number): MemoryFigures {
     residentBytesPeak: bytesOf('VmHWM'),
   };
 }
+
+/**
+ * Returns the bytes that the process, and its children that have ended, have caused to be written to disk.
+ */
+export function diskBytesWritten(pid: number): number {
+  const bytes = /^write_bytes: (\d+)$/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1];
+  if (bytes === undefined) throw new Error(`/proc/${pid}/io has no write_bytes`);
+  return Number(bytes);
+}

@@ -13,6 +13,16 @@ export interface RowsOptions extends BenchOptions {
   /** Of `memory`: replicas' streams, and clients that do little. */
   readonly streams: number;
   readonly clients: number;
+  readonly sustained?: SustainedOptions;
+}
+
+/** The options of `sessions`, `large-table` and `short-deadlines`, whose loads last for minutes. */
+export interface SustainedOptions {
+  readonly runs: number;
+  /** Replaces the row's own duration. */
+  readonly durationS?: number | undefined;
+  /** Makes `sessions` repeat its load with a replica, at half the rate. */
+  readonly hasReplica?: boolean;
 }
 
 export const COUNTS = { writesPerS: 5_000, followers: 8, streams: 32, clients: 1_000 } as const;
@@ -35,6 +45,10 @@ export interface RowReport {
   readonly findings: readonly Finding[];
   /** Where there were no rounds. */
   readonly isSingleRun?: true;
+  /** Replaces the report's standard sentence about rounds and values. */
+  readonly conditions?: { readonly text: string; readonly isShort: boolean };
+  /** SVG files that `text` shows, by file name. */
+  readonly plots?: Readonly<Record<string, string>>;
   /** Method and absolute figures. */
   readonly text: string;
 }

@@ -86,12 +86,19 @@ function cellsOf(line: string): readonly string[] {
 
 function renderRow({ name, report, options, machine, loadAverageAtEnd }: MeasuredRow): RowText {
   const { runs, seconds, keys, valueBytes } = options;
+  const rounds =
+    report.isSingleRun === true
+      ? 'One run'
+      : `Medians of ${runs} interleaved rounds of ${seconds} s per load, after one to warm up; ` +
+        'in brackets the lowest and the highest';
+  const conditions = report.conditions ?? {
+    text: `${rounds}. Values of ${valueBytes} bytes`,
+    isShort: runs < RUNS_WANTED || seconds < SECONDS_WANTED,
+  };
   const text = [
     `Machine: ${machine.description}, ${loadAverageAtEnd.toFixed(1)} at the end. Commit: ${machine.commit}.`,
-    `${report.isSingleRun === true ? 'One run' : `Medians of ${runs} interleaved rounds of ${seconds} s per load, after one to warm up; in brackets the lowest and the highest`}. ` +
-      `Values of ${valueBytes} ` +
-      `bytes${CAN_PIN ? '' : '; nothing was pinned to a core (no taskset, or one core)'}.`,
-    ...(runs < RUNS_WANTED || seconds < SECONDS_WANTED || keys < KEYS_WANTED
+    `${conditions.text}${CAN_PIN ? '' : '; nothing was pinned to a core (no taskset, or one core)'}.`,
+    ...(conditions.isShort || keys < KEYS_WANTED
       ? ['', '**This was a short run, to show the form; its figures say little.**', '']
       : []),
     report.text,
@@ -107,7 +114,7 @@ function textOf(goal: Goal | null): string {
 }
 
 function verdictOf({ atLeast, aim }: Finding): string {
-  if (atLeast === null) return '';
+  if (atLeast === null) return aim?.isReached === true ? 'aim' : '';
   if (!atLeast.isReached) return 'no';
   return aim?.isReached === true ? 'aim' : 'at least';
 }

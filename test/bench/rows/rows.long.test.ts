@@ -25,6 +25,7 @@ import { measureImport, renderImport } from './import.ts';
 import { measureGuarded, renderGuarded } from './guarded.ts';
 import { measureInStep, renderInStep } from './in-step.ts';
 import { measureKeyRanges, renderKeyRanges } from './key-ranges.ts';
+import { measureLargeTable, renderLargeTable } from './large-table.ts';
 import { massExpiry } from './mass-expiry.ts';
 import { measureMemory, renderMemory } from './memory.ts';
 import { cpuSeconds, memoryOf } from '../process-figures.ts';
@@ -34,8 +35,12 @@ import { Rig } from './rig.ts';
 import { type RowReport, type RowsOptions, atLeast, atMost } from './row.ts';
 import { mergeRows, renderGoals } from './rows-section.ts';
 import { type MeasuredRow, ROWS, rowsNamed, runRows } from './rows.ts';
+import { sessionKey } from './session-keys.ts';
+import { measureSessions, renderSessions } from './sessions.ts';
+import { measureShortDeadlines, renderShortDeadlines } from './short-deadlines.ts';
 import { measureSlowClients, renderSlowClients } from './slow-clients.ts';
 import { measureStart, renderStart } from './start.ts';
+import { writeSessions } from './sustained-load.ts';
 import { measureValueSizes, renderValueSizes } from './value-sizes.ts';
 import { measureWatchedTable, renderWatchedTable } from './watched-table.ts';
 import { measureWatchers, renderWatchers } from './watchers.ts';
@@ -275,6 +280,72 @@ describe('npm run bench -- --rows', () => {
       expectReport(renderValueSizes(results, options), 'GET of 1 KB', 'SET of 100 KB', `× ${PEER.name}`);
     });
 
+    it('sessions: writes new keys to both stores, then with a replica at half the rate', async function () {
+      requires(this, 'redis-server');
+      const runs = await withRig({ sustained: { runs: 1, durationS: 1, hasReplica: true } }, measureSessions);
+      const { shiplog, peer, replicated } = runs[0]!;
+      expect(peer.written).to.be.within(1, shiplog.written);
+      for (const { refused, samples, diskBytesPerWrite } of [shiplog, peer]) {
+        expect(refused).to.equal(0);
+        expect(diskBytesPerWrite).to.be.above(300);
+        expect(samples.at(-1)!.memoryBytes).to.be.above(MIB);
+        expect(samples.at(-1)!.diskBytes).to.be.above(0);
+      }
+      expect(replicated!.written).to.be.within(1, Math.ceil(shiplog.writesPerS / 2));
+      expect(replicated!.polls).to.be.above(0);
+      const report = renderSessions(runs, options);
+      expectReport(
+        report,
+        `× ${PEER.name}`,
+        'the longest wait',
+        'a replica at half that rate',
+        '(sessions.svg)',
+      );
+      expect(report.plots!['sessions.svg']).to.contain('Resident memory').and.not.to.contain('NaN');
+
+      const behind = { ...replicated!, polls: 9, pollsOutOfStep: 2 };
+      const finding = renderSessions([{ shiplog, peer, replicated: behind }], options).findings.at(-1)!;
+      expect(finding.measured).to.contain('out of step at 2 of 9 polls');
+      expect(finding.atLeast!.isReached).to.equal(false);
+    });
+
+    it('sustained loads: create one key for each write, or overwrite only the given keys', async () => {
+      await withRig({}, async (rig) => {
+        const { url } = await rig.serve({ dataDirectory: rig.newPath('node') });
+        const keyCount = async (): Promise<number> =>
+          Number(await (await fetch(`${url}/keys?prefix=session/&count=true`)).text());
+        const load = { url, store: 'shiplog', durationS: 30, ttlS: 600, writesMax: 40 } as const;
+        expect(await writeSessions(rig, load, () => ({}))).to.include({ written: 40, refused: 0 });
+        expect(await keyCount()).to.equal(40);
+        expect(await (await fetch(`${url}/get/${sessionKey(39)}`)).text()).to.have.length(300);
+        const overwrites = { ...load, writesMax: 80, overwriteKeys: 40 };
+        expect(await writeSessions(rig, overwrites, () => ({}))).to.include({ written: 80, refused: 0 });
+        expect(await keyCount()).to.equal(40);
+      });
+    });
+
+    it('large-table: imports two tables and overwrites their keys', async () => {
+      const runs = await withRig({ sustained: { runs: 1, durationS: 0.6 } }, measureLargeTable);
+      for (const { importS, refused } of [runs[0]!.large, runs[0]!.small]) {
+        expect(importS).to.be.above(0);
+        expect(refused).to.equal(0);
+      }
+      expectReport(renderLargeTable(runs, options), 'import of 1,500 keys', '× 50 keys', '≤ 0.25 s');
+    });
+
+    it('short-deadlines: counts the rows in the table in seconds of writes', async () => {
+      const [run] = await withRig({ sustained: { runs: 1, durationS: 1 } }, measureShortDeadlines);
+      expect(run!.samples[0]!.expired).to.be.at.least(0);
+      expectReport(renderShortDeadlines([run!], options), '`ttl=2s`', 'seconds of writes');
+      const samples = [{ atS: 10, written: 1_000, expired: 300, writesPerS: 100, longestMs: 1 }];
+      expect(
+        renderShortDeadlines([{ ...run!, writesPerS: 100, samples }], options).findings[0],
+      ).to.deep.include({
+        measured: '7.00 [7.00–7.00] s of writes',
+        atLeast: { text: '≤ 5 s of writes', isReached: false },
+      });
+    });
+
     it('loads for longer where a short load was over before its first answer', async function () {
       requires(this, 'wrk');
       const server = createServer(
@@ -471,7 +542,7 @@ describe('npm run bench -- --rows', () => {
     expect(stderr).to.equal(
       "npm run bench: there is no row 'disk', " +
         'expected some of ' +
-        'calls,value-sizes,guarded,get-uncached,replica-get,replicated-set,in-step,get-10m,import,catch-up,bootstrap,follower-cost,memory,start,slow-clients,watched-table,deleted-keys,key-ranges,mass-expiry,watchers,client,consoles\n',
+        'calls,value-sizes,guarded,get-uncached,replica-get,replicated-set,in-step,get-10m,import,catch-up,bootstrap,follower-cost,memory,start,slow-clients,watched-table,deleted-keys,key-ranges,mass-expiry,watchers,client,consoles,sessions,large-table,short-deadlines\n',
     );
     expect(status).to.equal(2);
     expect(run('memory').status).to.equal(2);

@@ -14,12 +14,15 @@ import { guarded } from './guarded.ts';
 import { importRow } from './import.ts';
 import { inStep } from './in-step.ts';
 import { keyRanges } from './key-ranges.ts';
+import { largeTable } from './large-table.ts';
 import { massExpiry } from './mass-expiry.ts';
 import { memory } from './memory.ts';
 import { replicaGet } from './replica-get.ts';
 import { replicatedSet } from './replicated-set.ts';
 import { Rig } from './rig.ts';
 import type { Row, RowReport, RowsOptions } from './row.ts';
+import { sessions } from './sessions.ts';
+import { shortDeadlines } from './short-deadlines.ts';
 import { slowClients } from './slow-clients.ts';
 import { start } from './start.ts';
 import { valueSizes } from './value-sizes.ts';
@@ -49,9 +52,12 @@ export const ROWS: readonly Row[] = [
   watchers,
   client,
   consoles,
+  sessions,
+  largeTable,
+  shortDeadlines,
 ];
 
-/** Every step has its own bound; this one is for those that nobody thought of. */
+/** Ends a row that hangs in a step without a timeout of its own. */
 const ROW_MS_MAX = 20 * 60_000;
 
 export interface MeasuredRow {
@@ -89,7 +95,7 @@ export async function runRows(
     for (const row of rows) {
       options.onStep(row.name);
       const machine = describeMachine(options.directory);
-      const report = await withinBound(row.name, row.run(rig));
+      const report = await withinBound(row.name, row.run(rig), timeoutOf(options));
       await rig.stopAll();
       onMeasured({ name: row.name, report, options, machine, loadAverageAtEnd: loadavg()[0]! });
     }
@@ -98,11 +104,20 @@ export async function runRows(
   }
 }
 
-async function withinBound<Result>(name: string, measuring: Promise<Result>): Promise<Result> {
+/** A run of `sessions` has up to three loads of `durationS`. */
+function timeoutOf({ sustained }: RowsOptions): number {
+  return (sustained?.runs ?? 1) * (ROW_MS_MAX + 3_000 * (sustained?.durationS ?? 0));
+}
+
+async function withinBound<Result>(
+  name: string,
+  measuring: Promise<Result>,
+  timeoutMs: number,
+): Promise<Result> {
   const bound = Promise.withResolvers<never>();
   const timer = setTimeout(
-    () => bound.reject(new Error(`${name} took more than ${ROW_MS_MAX / 60_000} minutes`)),
-    ROW_MS_MAX,
+    () => bound.reject(new Error(`${name} took more than ${Math.round(timeoutMs / 60_000)} minutes`)),
+    timeoutMs,
   );
   try {
     return await Promise.race([measuring, bound.promise]);
