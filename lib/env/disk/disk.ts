@@ -62,6 +62,12 @@ export interface DiskFile {
    */
   readAt(offset: number, into: Uint8Array): Promise<number>;
   size(): Promise<number>;
+  /**
+   * Prepares the page cache for many small writes of about `writeBytes` to a range beyond the end of the
+   * file. It may extend the file with zeros that are not durable. It never rejects, because it is only a
+   * hint.
+   */
+  prepareSmallWrites?(offset: number, length: number, writeBytes: number): Promise<void>;
   truncate(sizeBytes: number): Promise<void>;
   /** Flushes the file's data and the metadata needed to read it back (fdatasync). */
   sync(): Promise<void>;

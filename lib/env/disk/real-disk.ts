@@ -17,6 +17,8 @@ const { O_CREAT, O_DIRECTORY, O_DSYNC, O_RDONLY, O_RDWR } = fs.constants;
 /** Only the owner may access the files, because stored values may be secret. */
 const DIRECTORY_MODE = 0o700;
 const FILE_MODE = 0o600;
+/** `prepareSmallWrites` makes no smaller pieces than this, because each costs a system call. */
+const CACHE_PIECE_BYTES_MIN = 16 * 1024;
 const PIECE_BYTES = 64 * KIB;
 
 export class RealDisk implements Disk {
@@ -172,6 +174,34 @@ class RealDiskFile implements DiskFile {
       };
       readOn();
     });
+  }
+
+  /**
+   * Linux caches a range in pieces (folios) as large as the write that first filled it, and treats a whole
+   * piece as dirty after any change. Without small pieces, each sync of a few kilobytes would scan a
+   * megabyte, and count as a megabyte written. The zeros go through a descriptor of their own, which does not
+   * sync.
+   */
+  async prepareSmallWrites(offset: number, length: number, writeBytes: number): Promise<void> {
+    const pieceBytes = Math.max(CACHE_PIECE_BYTES_MIN, 2 ** Math.floor(Math.log2(writeBytes)));
+    const zeros = Buffer.alloc(pieceBytes);
+    // The file may have been renamed since it was opened. Other systems than Linux have no such path.
+    const path = `/proc/self/fd/${this.#descriptor}`;
+    this.#begin('write to');
+    try {
+      const file = new RealDiskFile(await openDescriptor(path, O_RDWR, 'write'), this.#path);
+      const writes = [];
+      const end = offset + length;
+      for (let at = Math.ceil(offset / pieceBytes) * pieceBytes; at + pieceBytes <= end; at += pieceBytes) {
+        writes.push(file.writeAt(at, [zeros]));
+      }
+      await Promise.allSettled(writes);
+      await file.close();
+    } catch {
+      // The caller's own write will report whatever is wrong with the file.
+    } finally {
+      this.#end();
+    }
   }
 
   size(): Promise<number> {

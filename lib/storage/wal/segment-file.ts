@@ -51,6 +51,7 @@ export class SegmentFile {
     const end = offset + bytes.length;
     const zeroBytes =
       bytes.length <= SMALL_GROUP_BYTES_MAX ? this.#zeroBytes : Math.min(this.#zeroBytes, FEW_ZEROS_BYTES);
+    if (zeroBytes > FEW_ZEROS_BYTES) await this.#file.prepareSmallWrites?.(end, zeroBytes, bytes.length);
     try {
       await writeFully(this.#file, offset, bytes, ZEROS.subarray(0, zeroBytes));
       this.#sizeBytes = end + zeroBytes;

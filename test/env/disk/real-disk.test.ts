@@ -41,6 +41,18 @@ describe('RealDisk', () => {
     ({ path: root, remove: removeRoot } = await makeTemporaryDirectory());
   });
 
+  it('prepares small writes in a file that was renamed, and changes no byte before the range', async () => {
+    const file = await disk.open(`${root}/spare`, { mode: 'create', dataSync: true });
+    await file.writeAt(0, [Buffer.alloc(20_000, 'x')]);
+    await disk.rename(`${root}/spare`, `${root}/segment`);
+    await file.prepareSmallWrites!(20_000, 100_000, 500);
+    await file.close();
+    const content = await disk.readAll(`${root}/segment`, 200_000);
+    expect(content.length).to.be.within(100_000, 120_000);
+    const expected = Buffer.concat([Buffer.alloc(20_000, 'x')], content.length);
+    expect(content.equals(expected)).to.equal(true);
+  });
+
   afterEach(() => removeRoot());
 
   it('keeps files and directories to their owner', async () => {
