@@ -79,8 +79,8 @@ export const LIMITS = {
   connectionsMax: 10_000,
   /** The most requests in progress, including those that wait for replicas or a position. More get a 503. */
   waitingRequestsMax: 10_000,
-  /** Visible operations that SQLite doesn't have yet; above it, appends wait for the applier. */
-  unappliedBytesMax: 64 * MIB,
+  /** The most bytes of visible operations that SQLite lacks. Small tables allow less: see `apply-plan`. */
+  unappliedBytesMax: 160 * MIB,
   /** How long visible operations may accumulate before they are applied to SQLite. */
   applyDelayMs: 1_000,
   /** Log beyond the last checkpoint; above it, appends wait for the checkpointer. */

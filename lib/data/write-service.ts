@@ -160,6 +160,9 @@ export class WriteService implements Writes {
   }
 
   async #executeBatch({ writes: batch, durability, awaitsSync, request }: Batch): Promise<BatchResult> {
+    // An import waits for the throttle here. In the queue it would hold up the clients' other writes.
+    const throttled = awaitsSync ? this.#host.engine()?.throttle.waitForBulk() : undefined;
+    if (throttled !== undefined) await throttled;
     if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
     const writes = 'payload' in batch ? [] : batch;
     const { engine, groupCommit } = this.#writable(

@@ -9,7 +9,7 @@
  *   restored-primary   resolves the case of one backup restored on two machines
  *   node-report        produces status, health and metrics
  */
-import { endInTurn } from '../base/async/end-in-turn.ts';
+import { closeInOrder } from '../base/async/close-in-order.ts';
 import { assert } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { findClone } from '../cluster/failover/find-clone.ts';
@@ -350,7 +350,7 @@ export class Node implements NodeApi {
 
   async #shutDown(): Promise<void> {
     this.#directoryMonitor.stop();
-    await endInTurn([
+    await closeInOrder([
       // A commit that is waiting for disk space must not block the stop.
       () => this.#cluster.generation.engine?.beginClose(),
       () => this.#restored.stop(),

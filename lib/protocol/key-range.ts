@@ -38,11 +38,11 @@ export function boundsOf({
   delimiter,
 }: PageRange): KeyBounds {
   const lows: Uint8Array[] = [Buffer.from(prefix), Buffer.from(from)];
-  const highs: Uint8Array[] = [behindAll(prefix), ...(before === undefined ? [] : [Buffer.from(before)])];
+  const highs: Uint8Array[] = [upperBoundOf(prefix), ...(before === undefined ? [] : [Buffer.from(before)])];
   if (after !== undefined && isReverse) highs.push(Buffer.from(after));
   if (after !== undefined && !isReverse) {
     const folded = foldedKey(after, prefix, delimiter);
-    lows.push(folded === undefined ? Buffer.from(`${after}\0`) : behindAll(folded));
+    lows.push(folded === undefined ? Buffer.from(`${after}\0`) : upperBoundOf(folded));
   }
   return {
     low: lows.reduce((one, other) => (Buffer.compare(one, other) > 0 ? one : other)),
@@ -58,7 +58,7 @@ export function foldedKey(key: string, prefix: string, delimiter: string | undef
 }
 
 /** Returns a bound that sorts directly after all keys that start with `text`. */
-export function behindAll(text: string): Buffer {
+export function upperBoundOf(text: string): Buffer {
   return Buffer.concat([Buffer.from(text), NEVER_IN_UTF8]);
 }
 

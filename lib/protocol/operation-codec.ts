@@ -361,12 +361,12 @@ export class OperationCursor {
 
   /** The write level that a node must support to apply this operation: see `write-level.ts`. */
   get writeLevel(): number {
-    if (this.isAnswer) return WRITE_KINDS.answers.level;
+    if (this.isIdempotencyRecord) return WRITE_KINDS.answers.level;
     return (this.flags & FLAG_EXPIRY) === 0 ? FIRST_WRITE_LEVEL : WRITE_KINDS.expiry.level;
   }
 
   /** True for an idempotency record. Its key is the request id; its value is the fingerprint and outcome. */
-  get isAnswer(): boolean {
+  get isIdempotencyRecord(): boolean {
     return this.kind === KIND_ANSWER;
   }
 
@@ -391,7 +391,7 @@ export function checkOperations(payload: Buffer, count: number): ControlOperatio
       checkData(payload, cursor);
       continue;
     }
-    if (cursor.isAnswer) {
+    if (cursor.isIdempotencyRecord) {
       checkAnswer(payload, cursor);
       continue;
     }
@@ -413,7 +413,9 @@ export function decodeOperations(payload: Buffer, count: number): Operation[] {
   const operations: Operation[] = [];
   const cursor = new OperationCursor(payload);
   while (cursor.next()) {
-    operations.push(cursor.isAnswer ? decodeAnswer(payload, cursor) : decodeData(payload, cursor));
+    operations.push(
+      cursor.isIdempotencyRecord ? decodeIdempotencyRecord(payload, cursor) : decodeData(payload, cursor),
+    );
   }
   return operations;
 }
@@ -464,7 +466,7 @@ function checkAnswer(payload: Buffer, { flags, keyStart, valueStart, end }: Oper
 }
 
 /** Decodes the idempotency record at the cursor. */
-export function decodeAnswer(
+export function decodeIdempotencyRecord(
   payload: Buffer,
   { keyStart, valueStart, end }: OperationCursor,
 ): IdempotencyOperation {

@@ -9,12 +9,14 @@ import type { Batch } from '../protocol/operation.ts';
 import { OperationCursor, operationCount } from '../protocol/operation-codec.ts';
 import type { Metrics } from '../env/observe/metrics.ts';
 import type { VisibleTable } from './table/visible-table.ts';
+import type { WriteThrottle } from './write-throttle.ts';
 import type { FrameSource, Wal } from './wal/wal.ts';
 
 export interface CommitterOptions {
   readonly wal: Wal;
   readonly table: VisibleTable;
   readonly metrics: Metrics;
+  readonly throttle: Pick<WriteThrottle, 'admit'>;
   /** Resolves when the amount of log after the last checkpoint is within its limit. */
   readonly waitForCheckpoint: () => Promise<void>;
   /** Called once, when the log has failed and must not take another write. */
@@ -73,7 +75,7 @@ export class Committer {
     this.#isCommitting = true;
     try {
       // Control records skip the backpressure, so that a promotion can succeed on a full disk.
-      if (sources.every(({ control }) => control === undefined)) await this.#waitForCapacity();
+      if (sources.every(({ control }) => control === undefined)) await this.#waitForCapacity(sources);
       const batches = await this.#append(sources);
       table.show(batches);
       for (const batch of batches) {
@@ -91,7 +93,9 @@ export class Committer {
     }
   }
 
-  async #waitForCapacity(): Promise<void> {
+  async #waitForCapacity(sources: readonly FrameSource[]): Promise<void> {
+    const throttled = this.#options.throttle.admit(payloadBytesOf(sources));
+    if (throttled !== undefined) await throttled;
     await this.#options.table.waitForCapacity();
     await this.#options.waitForCheckpoint();
   }
@@ -105,6 +109,15 @@ export class Committer {
       this.#writtenCount += 1;
     }
   }
+}
+
+function payloadBytesOf(sources: readonly FrameSource[]): number {
+  let bytes = 0;
+  for (const source of sources) {
+    if (source.type === 'frame') bytes += source.bytes.length;
+    else for (const payload of source.payloads) bytes += payload.length;
+  }
+  return bytes;
 }
 
 /** Counts the puts and deletes of a batch, leaving out idempotency records and epoch records. */

@@ -2,7 +2,7 @@
  * The storage engine of one generation of data: it assembles the log, the store, the visible table and the
  * committer. `Engine.open` runs crash recovery, so an open engine is always consistent.
  */
-import { endInTurn } from '../base/async/end-in-turn.ts';
+import { closeInOrder } from '../base/async/close-in-order.ts';
 import { retryWhileDiskFull } from '../env/disk/disk-full-retry.ts';
 import type { EpochHistory, LogPoint } from '../protocol/epoch-history.ts';
 import { ShiplogError, isDiskFull } from '../base/errors.ts';
@@ -19,6 +19,7 @@ import { VacuumScheduler } from './table/vacuum-scheduler.ts';
 import { TableHealth } from './table/table-health.ts';
 import { Scrubber } from './wal/scrubber.ts';
 import type { LogNeeds, RetentionRules } from './wal/retention.ts';
+import { WriteThrottle } from './write-throttle.ts';
 import { Wal } from './wal/wal.ts';
 import type { Current } from './directory/data-directory.ts';
 import type { CachedRows, HotReads } from './hot-reads.ts';
@@ -75,6 +76,7 @@ export class Engine implements HotReads {
   readonly store: Store;
   readonly table: VisibleTable;
   readonly committer: Committer;
+  readonly throttle: WriteThrottle;
   readonly diskReserve: DiskReserve;
   readonly tableHealth: TableHealth;
   readonly #options: EngineOptions;
@@ -127,7 +129,9 @@ export class Engine implements HotReads {
       freeBytes: this.#freeBytes,
       onMoved: options.onTableMoved,
     });
+    this.throttle = new WriteThrottle(environment.clock, [this.table, this.#checkpointer]);
     this.committer = new Committer({
+      throttle: this.throttle,
       wal,
       table: this.table,
       metrics,
@@ -248,6 +252,10 @@ export class Engine implements HotReads {
     return this.table.visible.lsn;
   }
 
+  prefetchFromDisk(keys: readonly string[]): Promise<void> | undefined {
+    return this.store.prefetch(keys);
+  }
+
   noteRead(): void {
     this.#options.node.metrics.readsServed.increment();
   }
@@ -303,7 +311,7 @@ export class Engine implements HotReads {
   async close(): Promise<void> {
     this.beginClose();
     this.#retentionTimer?.cancel();
-    await endInTurn([
+    await closeInOrder([
       () => this.#retaining,
       () => this.#scrubber.stop(),
       () => this.#vacuumScheduler.stop(),

@@ -30,6 +30,8 @@ export interface HotReads {
   readonly rows: CachedRows;
   readonly history: EpochHistory;
   readonly visibleLsn: number;
+  /** Returns a promise if reading these keys would probably wait for the disk: see `Store.prefetch`. */
+  prefetchFromDisk(keys: readonly string[]): Promise<void> | undefined;
   /** Counts one read for the node's statistics. */
   noteRead(): void;
 }

@@ -1,12 +1,11 @@
 /**
  * Deletes expired keys on the primary. Reads hide a key from its deadline on, but only a delete in the log
- * removes it from the tables of all nodes. The expirer finds keys through an index, and deletes a few hundred
- * at a time between clients' writes.
+ * removes it from the tables of all nodes. The expirer finds keys through an index, and deletes them in
+ * rounds between clients' writes. The more clients write, the larger the rounds are.
  */
-import { messageOf } from '../base/errors.ts';
-import { KIB } from '../base/limits.ts';
 import { WRITE_KINDS } from '../protocol/write-level.ts';
 import { type Clock, type Timer, sleep } from '../env/time/clock.ts';
+import { LogOnce } from '../env/observe/log-once.ts';
 import type { Logger } from '../env/observe/logger.ts';
 import type { Counter } from '../env/observe/metrics.ts';
 import type { DueKey } from '../storage/table/store.ts';
@@ -15,7 +14,7 @@ import type { Deletion } from './commit-request.ts';
 import type { GroupCommit } from './group-commit.ts';
 
 export interface ExpirerOptions {
-  readonly table: Pick<VisibleTable, 'writeLevel' | 'unappliedBytes' | 'expiredKeys' | 'isExpired'>;
+  readonly table: Pick<VisibleTable, 'writeLevel' | 'visible' | 'applied' | 'expiredKeys' | 'hasChanged'>;
   readonly groupCommit: Pick<GroupCommit, 'execute'>;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -28,18 +27,19 @@ export interface ExpirerOptions {
 
 const INTERVAL_MS = 1_000;
 const KEYS_PER_BATCH = 512;
-/** Expiry pauses while SQLite lags behind the log by more than this, so that clients' writes come first. */
-const UNAPPLIED_BYTES_MAX = 1024 * KIB;
-const BACKLOG_WAIT_MS = 20;
+/** This limit keeps the search of one round, which blocks the event loop, to a few milliseconds. */
+const BATCHES_PER_ROUND_MAX = 16;
 
 export class Expirer {
   readonly #options: ExpirerOptions;
+  readonly #warning: LogOnce;
   #timer: Timer | undefined;
   #isRunning = false;
   readonly #stopping = new AbortController();
 
   constructor(options: ExpirerOptions) {
     this.#options = options;
+    this.#warning = new LogOnce(options.logger, 'expired keys could not be deleted; trying again');
     this.noteApplied();
   }
 
@@ -70,46 +70,62 @@ export class Expirer {
     this.#options.onSecond();
     try {
       await this.#deleteExpired();
+      this.#warning.end();
     } catch (error) {
-      if (!this.#stopping.signal.aborted) {
-        this.#options.logger.warn('expired keys could not be deleted; trying again', {
-          reason: messageOf(error),
-        });
-      }
+      // The next pass finds the keys again. A node that has ceased to be the primary has nothing to report.
+      if (!this.#stopping.signal.aborted && this.#options.isWritable()) this.#warning.note(error);
     }
     this.#isRunning = false;
     this.noteApplied();
   }
 
   async #deleteExpired(): Promise<void> {
-    const { table, groupCommit, clock, isWritable, expired } = this.#options;
+    const { table, clock, isWritable } = this.#options;
     const { signal } = this.#stopping;
     let last: DueKey | undefined;
+    let batchCount = 1;
     while (isWritable() && !signal.aborted) {
-      if (table.unappliedBytes > UNAPPLIED_BYTES_MAX) {
-        await sleep(clock, BACKLOG_WAIT_MS, signal);
-        continue;
-      }
       const begunMs = clock.monotonicMs();
-      const due = table.expiredKeys(last, KEYS_PER_BATCH);
+      const begunLsn = table.visible.lsn;
+      const foundAtLsn = table.applied.lsn;
+      const due = table.expiredKeys(last, batchCount * KEYS_PER_BATCH);
       if (due.length === 0) return;
       last = due.at(-1);
-      // If the delete fails, the next pass finds these keys again.
-      await new Promise<Deletion>((onResult, onFailed) =>
+      const deletedCount = await this.#delete(due, foundAtLsn);
+      // Pause as long as the round took, which leaves half of the time to clients.
+      await sleep(clock, clock.monotonicMs() - begunMs, signal);
+      // Each write of a client may expire in turn. To catch up, the next round deletes twice as many keys.
+      const clientWrites = table.visible.lsn - begunLsn - deletedCount;
+      batchCount = Math.min(1 + Math.floor((2 * clientWrites) / KEYS_PER_BATCH), BATCHES_PER_ROUND_MAX);
+    }
+  }
+
+  /** Deletes those of the keys that have not changed since they were found, and returns their number. */
+  async #delete(due: readonly DueKey[], foundAtLsn: number): Promise<number> {
+    const { table, groupCommit, expired } = this.#options;
+    const shouldDelete = (key: string): boolean => !table.hasChanged(key, foundAtLsn);
+    // The store still lists keys whose deletes it has not applied yet.
+    const keys = due.map(({ key }) => key).filter(shouldDelete);
+    const batches = [];
+    for (let start = 0; start < keys.length; start += KEYS_PER_BATCH) {
+      const batch = keys.slice(start, start + KEYS_PER_BATCH);
+      const deleting = new Promise<Deletion>((onResult, onFailed) =>
         groupCommit.execute({
           kind: 'deletes',
-          keys: due.map(({ key }) => key),
-          shouldDelete: (key) => table.isExpired(key),
+          keys: batch,
+          shouldDelete,
           cause: 'expired',
           onResult,
           onFailed,
         }),
-      ).then(
-        ({ deletedCount }) => expired.increment(deletedCount),
-        () => {},
       );
-      // Pause as long as the batch took, which leaves half of the time to clients.
-      await sleep(clock, clock.monotonicMs() - begunMs, signal);
+      batches.push(
+        deleting.then(({ deletedCount }) => {
+          expired.increment(deletedCount);
+          return deletedCount;
+        }),
+      );
     }
+    return (await Promise.all(batches)).reduce((sum, count) => sum + count, 0);
   }
 }

@@ -36,7 +36,7 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
   unstorage: ['client/adapters'],
   uplot: ['client/console'],
   'node:fs': ['env', 'storage/sqlite', 'cli', 'server/process', 'http'],
-  'node:fs/promises': ['env', 'cli'],
+  'node:fs/promises': ['env', 'storage/sqlite', 'cli'],
   'node:http': ['env', 'http'],
   'node:https': ['env', 'http'],
   'node:tls': ['env', 'http', 'server/config'],

@@ -143,6 +143,10 @@ export class MemoryStore implements Store {
     return new MemoryStore(this.#options, [...this.#states]);
   }
 
+  prefetch(): undefined {
+    return undefined;
+  }
+
   get(key: string): StoredRow | undefined {
     this.#assertOpen();
     return this.#newest.rows.get(key);

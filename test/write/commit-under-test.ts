@@ -4,6 +4,7 @@
  */
 import { EpochHistory, type EpochRef } from '../../lib/protocol/epoch-history.ts';
 import { LIMITS } from '../../lib/base/limits.ts';
+import { WriteThrottle } from '../../lib/storage/write-throttle.ts';
 import { Committer } from '../../lib/storage/committer.ts';
 import { GroupCommit, type GroupCommitOptions } from '../../lib/write/group-commit.ts';
 import type { CommitCondition, CommitOutcome } from '../../lib/write/commit-request.ts';
@@ -27,7 +28,7 @@ export class StoreGate {
   readonly store: Store;
   applies: number[] = [];
   /** Awaited before each apply. */
-  beforeApply: () => Promise<void> = () => Promise.resolve();
+  beforeApply: (batches: Parameters<Store['apply']>[0]) => Promise<void> = () => Promise.resolve();
   beforeGet: () => void = () => {};
 
   constructor(inner: Store) {
@@ -47,7 +48,7 @@ export class StoreGate {
   }
 
   async #apply(target: Store, batches: Parameters<Store['apply']>[0]): Promise<void> {
-    await this.beforeApply();
+    await this.beforeApply(batches);
     await target.apply(batches);
     this.applies.push(batches.at(-1)!.lastLsn);
   }
@@ -148,6 +149,7 @@ export class CommitUnderTest {
       onFailed: (error) => this.failures.push(error),
     });
     this.committer = new Committer({
+      throttle: new WriteThrottle(clock, [this.table]),
       wal,
       table: this.table,
       metrics,

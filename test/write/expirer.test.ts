@@ -1,8 +1,9 @@
 import { expect } from 'chai';
+import { MIB } from '../../lib/base/limits.ts';
 import { Expirer } from '../../lib/write/expirer.ts';
 import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
 import { operationsOf } from '../../lib/protocol/operation-codec.ts';
-import { CommitUnderTest } from './commit-under-test.ts';
+import { CommitUnderTest, Gate } from './commit-under-test.ts';
 import { commitSingle } from '../support/execute.ts';
 
 async function expirerUnderTest() {
@@ -50,6 +51,39 @@ describe('the expirer', () => {
     );
     expect(Math.max(...frames.map((keys) => keys.length))).to.be.at.most(512);
     expect(test.table.get('later')?.value).to.equal('v');
+    expirer.stop();
+  });
+
+  it('deletes expired keys, each once, while the store is megabytes behind the log', async () => {
+    const { test, expirer, setFor, deletesAfter } = await expirerUnderTest();
+    await test.clock.until(setFor('session', 1_000));
+    await test.clock.advance(100);
+    const applies = new Gate();
+    test.gate.beforeApply = () => applies.pass();
+    await test.clock.until(test.put('large', 'x'.repeat(2 * MIB)));
+    expirer.noteApplied();
+    await test.clock.advance(5_000);
+    expect(await test.clock.until(deletesAfter(0))).to.deep.equal([['session']]);
+    expirer.stop();
+    applies.open();
+  });
+
+  it('keeps up with clients that write thousands of keys in each group', async () => {
+    const { test, expirer, setFor, deletesAfter } = await expirerUnderTest();
+    const setMany = (prefix: string, count: number, ttlMs: number): Promise<unknown> =>
+      Promise.all(Array.from({ length: count }, (_, index) => setFor(`${prefix}${index}`, ttlMs)));
+    await test.clock.until(setMany('old', 8_000, 500));
+    expirer.noteApplied();
+    // Each round writes 2,000 keys. A fixed batch of 512 deletes for each group would need sixteen rounds.
+    let rounds = 0;
+    await test.clock.advance(999);
+    while (rounds < 20 && test.table.expiredKeys(undefined, 1).length > 0) {
+      const writing = setMany(`new${(rounds += 1)}-`, 2_000, 3_600_000);
+      await test.clock.until(writing);
+      await test.clock.advance(1);
+    }
+    expect((await test.clock.until(deletesAfter(0))).flat()).to.have.length(8_000);
+    expect(rounds).to.be.below(8);
     expirer.stop();
   });
 

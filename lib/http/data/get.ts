@@ -27,12 +27,11 @@ export function get(request: DataRequest, calls: CallContext): Answering {
   } = request;
   if (!isFresh(node, reading)) return readAfter(untilShown(request, node, reading), request, calls, false);
   const cached = cachedRow(node.reads, key);
-  return whenEverywhere(
-    cached === undefined ? node.reads.read(textOf(key)) : (cached ?? undefined),
-    request,
-    calls,
-    false,
-  );
+  if (cached !== undefined) return whenEverywhere(cached ?? undefined, request, calls, false);
+  const text = textOf(key);
+  const prefetching = node.reads.hotReads()?.prefetchFromDisk([text]);
+  if (prefetching !== undefined) return readAfter(prefetching, request, calls, false);
+  return whenEverywhere(node.reads.read(text), request, calls, false);
 }
 
 /**

@@ -15,6 +15,8 @@ import { untilEverywhere, untilShown } from './until-shown.ts';
 export async function mget(request: DataRequest, calls: CallContext): Promise<DataAnswer> {
   request.keep();
   const keys = keysIn(await request.body(BOUNDS));
+  const prefetching = calls.node.reads.hotReads()?.prefetchFromDisk(keys);
+  if (prefetching !== undefined) await prefetching;
   await untilShown(request, calls.node, request.head.reading);
   return answerWith(keys, request, calls);
 }

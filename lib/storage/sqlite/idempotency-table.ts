@@ -4,7 +4,7 @@
  */
 import type { Database, Statement } from 'better-sqlite3';
 import { LIMITS } from '../../base/limits.ts';
-import { FINGERPRINT_BYTES, type OperationCursor } from '../../protocol/operation-codec.ts';
+import { FINGERPRINT_BYTES, OperationCursor } from '../../protocol/operation-codec.ts';
 import { allowIdempotencyRecords, hasIdempotencyRecords } from './schema.ts';
 import type { ShortSleeps } from './short-sleeps.ts';
 
@@ -25,18 +25,20 @@ export interface LoggedRecord {
   readonly outcome: string;
 }
 
-export function loggedRecord(
-  lsn: number,
-  payload: Buffer,
-  { keyStart, valueStart, end }: OperationCursor,
-): LoggedRecord {
-  const outcomeStart = valueStart + FINGERPRINT_BYTES;
-  return {
-    lsn,
-    requestId: payload.subarray(keyStart, valueStart),
-    fingerprint: payload.subarray(valueStart, outcomeStart),
-    outcome: payload.toString('utf8', outcomeStart, end),
-  };
+/** Yields the idempotency records of a payload one by one, so that they never fill the heap together. */
+export function* loggedRecordsIn(payload: Buffer, firstLsn: number): Generator<LoggedRecord, void> {
+  const operation = new OperationCursor(payload);
+  for (let lsn = firstLsn; operation.next(); lsn += 1) {
+    if (!operation.isIdempotencyRecord) continue;
+    const { keyStart, valueStart, end } = operation;
+    const outcomeStart = valueStart + FINGERPRINT_BYTES;
+    yield {
+      lsn,
+      requestId: payload.subarray(keyStart, valueStart),
+      fingerprint: payload.subarray(valueStart, outcomeStart),
+      outcome: payload.toString('utf8', outcomeStart, end),
+    };
+  }
 }
 
 /** A transaction may remove twice as many records as it adds, plus this many. */
@@ -59,22 +61,33 @@ export class IdempotencyTable {
    * Inserts records and removes old ones. The caller must have a transaction open.
    * @param wallMs the timestamp of the transaction's last operation, by the primary's clock.
    */
-  write(records: readonly LoggedRecord[], wallMs: number, sleeps: Pick<ShortSleeps, 'count'>): void {
-    if (this.#statements === undefined && !hasIdempotencyRecords(this.#database)) {
-      if (records.length === 0) return;
-      allowIdempotencyRecords(this.#database);
+  write(records: Iterable<LoggedRecord>, wallMs: number, sleeps: Pick<ShortSleeps, 'count'>): void {
+    let addedCount = 0;
+    let group: LoggedRecord[] = [];
+    for (const record of records) {
+      addedCount += 1;
+      sleeps.count(1);
+      if (group.push(record) < ROWS_PER_STATEMENT) continue;
+      this.#insert(group, wallMs);
+      group = [];
     }
-    const { replace, insertMany, oldest, removeOld, removeFirst } = this.#statements ?? this.#open();
-    for (let at = 0; at < records.length; at += ROWS_PER_STATEMENT) {
-      const some = records.slice(at, at + ROWS_PER_STATEMENT);
-      const isDone =
-        some.length === ROWS_PER_STATEMENT &&
-        insertMany.run(...valuesOf(some, wallMs)).changes === some.length;
-      if (!isDone) for (const record of some) replace.run(...valuesOf([record], wallMs));
-      sleeps.count(some.length);
+    if (group.length > 0) this.#insert(group, wallMs);
+    if (this.#statements !== undefined || hasIdempotencyRecords(this.#database)) {
+      this.#removeOld(2 * addedCount + REMOVED_MORE, wallMs);
     }
+  }
+
+  #insert(records: readonly LoggedRecord[], wallMs: number): void {
+    const { replace, insertMany } = this.#statements ?? this.#open();
+    const isDone =
+      records.length === ROWS_PER_STATEMENT &&
+      insertMany.run(valuesOf(records, wallMs)).changes === records.length;
+    if (!isDone) for (const record of records) replace.run(valuesOf([record], wallMs));
     this.#count += records.length;
-    const removedMax = 2 * records.length + REMOVED_MORE;
+  }
+
+  #removeOld(removedMax: number, wallMs: number): void {
+    const { oldest, removeOld, removeFirst } = this.#statements ?? this.#open();
     const keptFromMs = wallMs - this.#bounds.keptMs;
     if ((oldest.get() ?? keptFromMs) < keptFromMs) {
       this.#count -= removeOld.run(removedMax, keptFromMs).changes;
@@ -90,6 +103,7 @@ export class IdempotencyTable {
 
   #open(): Statements {
     const database = this.#database;
+    if (!hasIdempotencyRecords(database)) allowIdempotencyRecords(database);
     const first = 'DELETE FROM answers WHERE lsn IN (SELECT lsn FROM answers ORDER BY lsn LIMIT ?)';
     this.#count = database.prepare<[], number>('SELECT count(*) FROM answers').pluck().get()!;
     this.#statements = {

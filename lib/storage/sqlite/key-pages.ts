@@ -3,7 +3,7 @@
  * size, and leaves no transaction open.
  */
 import type { Database, Statement } from 'better-sqlite3';
-import { type KeyBounds, type KeyDetail, behindAll, foldedKey } from '../../protocol/key-range.ts';
+import { type KeyBounds, type KeyDetail, upperBoundOf, foldedKey } from '../../protocol/key-range.ts';
 import { readAppliedState } from './schema.ts';
 import type { KeyPage, KeyPageRequest, ListedKey, ListedRange } from '../table/store.ts';
 
@@ -117,7 +117,7 @@ class PageBuilder {
     const { low, high } = this.#bounds;
     this.#bounds = this.#request.isReverse
       ? { low, high: Buffer.from(folded) }
-      : { low: behindAll(folded), high };
+      : { low: upperBoundOf(folded), high };
   }
 }
 

@@ -1,5 +1,6 @@
 import { OperationCursor } from '../../protocol/operation-codec.ts';
 import { hashOfKey, isSameKey } from '../table/key-hash.ts';
+import { sortRanges } from './sort-ranges.ts';
 
 /**
  * Finds the last put or delete of each key in a payload. Earlier ones are invisible after the transaction, so
@@ -44,6 +45,19 @@ export class LastWrites {
     const place = slots[slot + 1]! - 1;
     this.offsets[place] = start;
     this.indexes[place] = index;
+  }
+
+  /** Puts the places into the order of their keys' bytes. No operation may be noted after this. */
+  sortByKey(): void {
+    const starts = new Uint32Array(this.count);
+    const ends = new Uint32Array(this.count);
+    for (let place = 0; place < this.count; place += 1) {
+      this.#other.goTo(this.offsets[place]!);
+      starts[place] = this.#other.keyStart;
+      ends[place] = this.#other.valueStart;
+    }
+    const order = sortRanges(this.#bytes, starts, ends);
+    for (const column of [this.offsets, this.indexes]) column.set(order.map((place) => column[place]!));
   }
 
   keyAt(place: number): string {

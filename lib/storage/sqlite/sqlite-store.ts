@@ -5,6 +5,7 @@
  *   writer         the only connection that changes anything; one transaction per apply()
  *   checkpointer   copies SQLite's WAL into the database file while the writer goes on; starts when it is needed
  *   lister         reads pages of keys; likewise
+ *   prefetcher     reads rows ahead of get() while they come from the disk; likewise
  *   on demand      one thread each for an export, a digest, a count
  *
  * Everything but the point reads happens in threads, so neither a transaction nor a sync nor a checkpoint
@@ -13,7 +14,7 @@
 import SqliteDatabase, { type Database } from 'better-sqlite3';
 import { DAMAGE_REMEDY } from '../damage-remedy.ts';
 import type { DigestPoint } from '../../protocol/digest-point.ts';
-import { EpochHistory } from '../../protocol/epoch-history.ts';
+import { EpochHistory, type LogPoint } from '../../protocol/epoch-history.ts';
 import {
   DiskFullError,
   assert,
@@ -46,6 +47,8 @@ import type {
   TableDigest,
 } from '../table/store.ts';
 import type { IdempotencyBounds } from './idempotency-table.ts';
+import { ColdReads } from './cold-reads.ts';
+import { EarlyFlush } from './early-flush.ts';
 import { createSchema } from './schema.ts';
 import { removeCopy } from './snapshot-export.ts';
 import { assertSqliteVersion, openPointReader } from './sqlite-connection.ts';
@@ -93,20 +96,28 @@ export interface SqliteStoreOptions {
 /** Below this much free space, SQLite's WAL is not truncated: deletes need its space if the disk fills up. */
 const WAL_KEPT_BELOW_BYTES = 256 * MIB;
 
-/** The shared buffer is kept up to this size, which fits any transaction without very large values. */
-const SHARED_BYTES_KEPT = 13 * MIB;
+/** Only a long reader, such as an export, lets the WAL grow beyond this size. */
+const WAL_REUSED_BYTES_MAX = 1024 * MIB;
+
+/** A shared buffer of up to this size is kept, however small the transactions become. */
+const SHARED_BYTES_KEPT = 16 * MIB;
+
+/** These threads start when they are first needed, and then stay. */
+type LastingThread = 'checkpointer' | 'lister' | 'prefetcher';
 
 export class SqliteStore implements Store {
   readonly #path: string;
   readonly #clock: Pick<Clock, 'defer'>;
   readonly #hints: RowHints;
   #reader: PointReader;
+  readonly #coldReads: ColdReads;
+  readonly #earlyFlush: EarlyFlush;
   readonly writeLevel: number;
   #givesSpaceBack: boolean;
   #freeBytes: number;
   readonly #writer: StoreThread;
   /** The threads that start on first use and then stay. */
-  readonly #lasting = new Map<'checkpointer' | 'lister', Promise<StoreThread>>();
+  readonly #lasting = new Map<LastingThread, Promise<StoreThread>>();
   readonly #listings = new Set<Promise<unknown>>();
   #isCheckpointed = false;
   #isCheckpointing = false;
@@ -173,6 +184,11 @@ export class SqliteStore implements Store {
     this.#path = parts.path;
     this.#clock = parts.clock;
     this.#reader = parts.reader;
+    this.#earlyFlush = new EarlyFlush(parts.path, new RealClock());
+    this.#coldReads = new ColdReads({
+      clock: parts.clock,
+      readInThread: (keys) => this.#list((thread) => thread.call('prefetch', { keys }), 'prefetcher'),
+    });
     this.#writer = parts.writer;
     this.#hints = parts.hints;
     this.#applied = stateOf(parts.opened);
@@ -195,10 +211,17 @@ export class SqliteStore implements Store {
    */
   get(key: string): StoredRow | undefined {
     try {
-      return this.#reader.get(key);
+      const startedMs = performance.now();
+      const row = this.#reader.get(key);
+      this.#coldReads.noteRead(performance.now() - startedMs);
+      return row;
     } catch (error) {
       throw storeError(error, `can't read from ${this.#path}`);
     }
+  }
+
+  prefetch(keys: readonly string[]): Promise<void> | undefined {
+    return this.#coldReads.prefetch(keys);
   }
 
   dueKeys(untilMs: number, after: DueKey | undefined, countMax: number): readonly DueKey[] {
@@ -223,7 +246,7 @@ export class SqliteStore implements Store {
     const { request, next } = joined(this.#applied, batches, (bytes) => this.#sharedBytes(bytes));
     this.#isApplying = true;
     try {
-      const { digest, freeBytes } = await this.#writer.call('apply', request);
+      const { digest, freeBytes } = await this.#earlyFlush.during(this.#writer.call('apply', request));
       this.#reader.noteApplied();
       this.#applied = next;
       this.#freeBytes = freeBytes;
@@ -240,8 +263,10 @@ export class SqliteStore implements Store {
    * would detach it, and V8 would then check every access to any buffer.
    */
   #sharedBytes(bytes: number): Uint8Array {
-    if (bytes > this.#shared.byteLength || this.#shared.byteLength > Math.max(bytes, SHARED_BYTES_KEPT)) {
-      this.#shared = new SharedArrayBuffer(Math.max(bytes, Math.min(2 * bytes, SHARED_BYTES_KEPT)));
+    const { byteLength } = this.#shared;
+    // The buffer has twice the size that is needed, so that transactions of similar sizes can reuse it.
+    if (bytes > byteLength || byteLength > Math.max(8 * bytes, SHARED_BYTES_KEPT)) {
+      this.#shared = new SharedArrayBuffer(2 * bytes);
     }
     return new Uint8Array(this.#shared, 0, bytes);
   }
@@ -254,7 +279,11 @@ export class SqliteStore implements Store {
     return check;
   }
 
-  async checkpoint(): Promise<{ readonly lsn: number; readonly chain: number } | undefined> {
+  checkpoint(): Promise<{ readonly lsn: number; readonly chain: number } | undefined> {
+    return this.#earlyFlush.during(this.#checkpoint());
+  }
+
+  async #checkpoint(): Promise<{ readonly lsn: number; readonly chain: number } | undefined> {
     while (this.#exchange !== undefined) await this.#exchange;
     this.#isCheckpointing = true;
     try {
@@ -273,14 +302,24 @@ export class SqliteStore implements Store {
       const isQuiet = point?.lsn === this.#applied.lsn;
       if (point === undefined || (walBytes < WAL_BYTES_MAX && !isQuiet)) return point;
       // Almost everything is copied, so the writer pauses briefly to copy the rest and empty the WAL.
-      return (
-        (await this.#writer.call('emptyWal', { keepsSize: this.#freeBytes < WAL_KEPT_BELOW_BYTES })) ?? point
-      );
+      return (await this.#emptyWal(walBytes)) ?? point;
     } catch (error) {
       throw storeError(error, `can't checkpoint ${this.#path}`);
     } finally {
       this.#isCheckpointing = false;
     }
+  }
+
+  /**
+   * Restarts the WAL, and truncates it unless the next transaction is about to fill it again. To free a large
+   * file and allocate it anew keeps the file system's journal busy, and the log's syncs wait for that.
+   */
+  async #emptyWal(walBytes: number): Promise<LogPoint | undefined> {
+    if (this.#isApplying && walBytes < WAL_REUSED_BYTES_MAX) {
+      const point = await this.#writer.call('emptyWal', { keepsSize: true });
+      if (this.#isApplying || point === undefined) return point;
+    }
+    return this.#writer.call('emptyWal', { keepsSize: this.#freeBytes < WAL_KEPT_BELOW_BYTES });
   }
 
   sizeBytes(): number {
@@ -355,6 +394,7 @@ export class SqliteStore implements Store {
       throw error;
     }
     this.#givesSpaceBack = true;
+    await this.#earlyFlush.close();
     return true;
   }
 
@@ -430,10 +470,13 @@ export class SqliteStore implements Store {
     return this.#list((thread) => thread.call('countKeys', range));
   }
 
-  async #list<Result>(read: (thread: StoreThread) => Promise<Result>): Promise<Result> {
+  async #list<Result>(
+    read: (thread: StoreThread) => Promise<Result>,
+    name: LastingThread = 'lister',
+  ): Promise<Result> {
     // Wait for a file swap to finish. The swap in turn waits for the listings that have already started.
     while (this.#exchange !== undefined) await this.#exchange;
-    const listing = this.#lastingThread('lister').then(read);
+    const listing = this.#lastingThread(name).then(read);
     this.#listings.add(listing);
     try {
       return await listing;
@@ -489,6 +532,7 @@ export class SqliteStore implements Store {
     // Close the writer last: the last connection copies the rest of the WAL, which must not block this
     // thread.
     await this.#writer.close();
+    await this.#earlyFlush.close();
     // Abandoned threads may still write to these files. The space is freed when the process exits.
     for (const [, path] of abandoned) removeCopy(path);
   }
@@ -502,7 +546,7 @@ export class SqliteStore implements Store {
     }
   }
 
-  #lastingThread(name: 'checkpointer' | 'lister'): Promise<StoreThread> {
+  #lastingThread(name: LastingThread): Promise<StoreThread> {
     const running = this.#lasting.get(name);
     if (running !== undefined) return running;
     const started = this.#beginTask(name, name === 'checkpointer' ? 'write' : 'read').catch(
@@ -518,7 +562,7 @@ export class SqliteStore implements Store {
   async #beginTask(name: string, mode: OpenRequest['mode'] = 'read'): Promise<StoreThread> {
     while (this.#exchange !== undefined) await this.#exchange;
     if (this.#closed !== undefined) throw new ShiplogError('store-failed', 'the store is closed');
-    const thread = new StoreThread(name, { isAwaited: name === 'lister' });
+    const thread = new StoreThread(name, { isAwaited: name === 'lister' || name === 'prefetcher' });
     this.#tasks.add(thread);
     try {
       await thread.call('open', { path: this.#path, mode });

@@ -79,6 +79,7 @@ class SqliteWorker {
     rowsByKey: (request) => this.#rowsByKey(request),
     keyPage: (request) => readKeyPage(this.#databaseOrThrow(), request),
     countKeys: (range) => countKeys(this.#databaseOrThrow(), range),
+    prefetch: ({ keys }) => this.#prefetch(keys),
     countRows: () => this.#databaseOrThrow().prepare('SELECT count(*) FROM kv').pluck().get() as number,
     verifyFile: ({ path, check }) => verifyDatabaseFile(path, check),
     adoptFile: ({ path, clusterId }) => adoptDatabaseFile(path, clusterId),
@@ -109,6 +110,19 @@ class SqliteWorker {
       givesSpaceBack: givesSpaceBack(this.#database),
       freeBytes: freeBytesAfterCheckpoint(this.#database),
     };
+  }
+
+  #prefetch(keys: readonly string[]): number {
+    const startedMs = performance.now();
+    const blocksReadBefore = process.resourceUsage().fsRead;
+    // `length` of a text reads all of it, also the part in overflow pages.
+    this.#databaseOrThrow()
+      .prepare(
+        'SELECT sum(length(kv.value)) FROM json_each(?) AS wanted CROSS JOIN kv ON kv.key = wanted.value',
+      )
+      .get(JSON.stringify(keys));
+    // Without any input from the disk, a long duration only means that other threads had the processor.
+    return process.resourceUsage().fsRead === blocksReadBefore ? 0 : performance.now() - startedMs;
   }
 
   #apply(request: ApplyRequest): ApplyResult {

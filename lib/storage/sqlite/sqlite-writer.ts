@@ -8,12 +8,7 @@ import { SHORT_TEXT_BYTES_MAX } from '../../base/text-hash.ts';
 import { RollingDigest } from '../table/rolling-digest.ts';
 import type { RowHints } from './row-hints.ts';
 import type { RowsCheck } from '../table/store.ts';
-import {
-  type IdempotencyBounds,
-  IdempotencyTable,
-  type LoggedRecord,
-  loggedRecord,
-} from './idempotency-table.ts';
+import { type IdempotencyBounds, IdempotencyTable, loggedRecordsIn } from './idempotency-table.ts';
 import { LastWrites } from './last-writes.ts';
 import { ShortSleeps } from './short-sleeps.ts';
 import { allowDeadlines, givesSpaceBack, readAppliedState, replaceEpochs } from './schema.ts';
@@ -27,6 +22,12 @@ const EMPTYING_WAIT_MS = 100;
 
 /** Rows are written in groups, because the call into SQLite is a third of a row's cost. */
 const ROWS_PER_STATEMENT = 32;
+
+/** The page cache holds the whole index of the idempotency records, whose ids are random. */
+const PAGE_CACHE_KIB = 48 * 1024;
+
+/** The key index of a table with this many rows fits into the page cache, so sorting would gain nothing. */
+const UNSORTED_ROWS_MAX = 250_000;
 
 /** These limit one slice of a scan, which delays the next transaction by a few milliseconds. */
 const SLICE_ROWS_MAX = 4096;
@@ -63,6 +64,7 @@ export class SqliteWriter {
 
   constructor(database: Database, hints: RowHints, { idempotencyBounds, digestSum }: SqliteWriterOptions) {
     this.#database = database;
+    database.pragma(`cache_size = -${PAGE_CACHE_KIB}`);
     this.#records = new IdempotencyTable(database, idempotencyBounds);
     this.#owesSpace = database.pragma('auto_vacuum', { simple: true }) === INCREMENTAL;
     this.#digest = new RollingDigest((rowId) => digestOfRow(this.#read.get(rowId)!), digestSum);
@@ -233,17 +235,17 @@ export class SqliteWriter {
   #writeRows({ after, end, payload, wallMs }: ApplyRequest): void {
     const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length);
     const last = new LastWrites(bytes, end.lsn - after.lsn);
-    const records: LoggedRecord[] = [];
     const operation = new OperationCursor(bytes);
     for (let index = 0; operation.next(); index += 1) {
-      if (operation.isAnswer) records.push(loggedRecord(after.lsn + 1 + index, bytes, operation));
       if (!operation.isData) continue;
       this.#sleeps.count(1);
       last.note(operation, index);
     }
-    this.#records.write(records, wallMs, this.#sleeps);
-    const keys = Array.from({ length: last.count }, (_, place) => last.keyAt(place));
+    this.#records.write(loggedRecordsIn(bytes, after.lsn + 1), wallMs, this.#sleeps);
     const lastRowId = this.#lastRowId.get() ?? 0;
+    // In key order, each page of the index is read and written once, however small the page cache is.
+    if (lastRowId + last.count > UNSORTED_ROWS_MAX) last.sortByKey();
+    const keys = Array.from({ length: last.count }, (_, place) => last.keyAt(place));
     // Keys without a row get this id, which sorts after all existing rows.
     const noRow = lastRowId + 1;
     const rowIds = this.#rowIdsOf(keys, noRow);
@@ -330,6 +332,7 @@ function inOrderOf(rowIds: Float64Array, idMax: number): Float64Array {
 
 /**
  * Builds an upsert of `rows` rows with distinct keys. Passing the row id saves SQLite a search for the key.
+ * With `OR FAIL`, SQLite need not copy each page to undo the statement: an error rolls back the transaction.
  */
 function upsertOf(rows: number): string {
   const places = `(?, ${ROW_COLUMNS.map((column) => (column === 'value' ? 'CAST(? AS TEXT)' : '?')).join(', ')})`;
@@ -337,7 +340,7 @@ function upsertOf(rows: number): string {
     (column) => `${column} = excluded.${column}`,
   );
   return (
-    `INSERT INTO kv(rowid, ${ROW_COLUMNS.join(', ')}) VALUES ` +
+    `INSERT OR FAIL INTO kv(rowid, ${ROW_COLUMNS.join(', ')}) VALUES ` +
     `${Array.from({ length: rows }, () => places).join(', ')} ON CONFLICT(rowid) DO UPDATE SET ` +
     changes.join(', ')
   );

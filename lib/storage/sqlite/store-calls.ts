@@ -49,6 +49,8 @@ export interface StoreCalls {
     readonly request: ListedRange;
     readonly result: { readonly lsn: number; readonly count: number };
   };
+  /** Reads rows only to bring their pages into memory. Returns the milliseconds, or 0 if all were there. */
+  readonly prefetch: { readonly request: { readonly keys: readonly string[] }; readonly result: number };
   readonly countRows: { readonly request: undefined; readonly result: number };
   /** Checks a database file that is not a store yet. This call needs no `open`. */
   readonly verifyFile: {

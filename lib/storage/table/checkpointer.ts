@@ -10,6 +10,8 @@ import type { Clock, Timer } from '../../env/time/clock.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
+import type { Backlog } from '../write-throttle.ts';
+import { StepTimer } from './step-timer.ts';
 import type { Store } from './store.ts';
 
 export interface CheckpointerOptions {
@@ -35,8 +37,9 @@ export interface CheckpointerOptions {
 /** A reader (a snapshot being made) can keep a checkpoint from finishing: ask again after this time. */
 const RETRY_MS = 200;
 
-export class Checkpointer {
+export class Checkpointer implements Backlog {
   readonly #options: CheckpointerOptions;
+  readonly #stepTimer: StepTimer;
   #checkpointedLsn: number;
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
@@ -55,6 +58,7 @@ export class Checkpointer {
   constructor(options: CheckpointerOptions) {
     this.#options = options;
     this.#diskFullWarning = new LogOnce(options.logger, 'no disk space for a checkpoint; trying again');
+    this.#stepTimer = new StepTimer(options.clock);
     this.#checkpointedLsn = options.checkpointedLsn;
     this.#schedule(options.intervalMs);
   }
@@ -88,10 +92,16 @@ export class Checkpointer {
   }
 
   #hasCapacity(): boolean {
-    return (
-      this.#options.uncheckpointedBytes() <=
-      (this.#isHeldUp ? LIMITS.uncheckpointedBytesDuringCopyMax : LIMITS.uncheckpointedBytesMax)
-    );
+    return this.headroomBytes >= 0;
+  }
+
+  get headroomBytes(): number {
+    const bytesMax = this.#isHeldUp ? LIMITS.uncheckpointedBytesDuringCopyMax : LIMITS.uncheckpointedBytesMax;
+    return bytesMax - this.#options.uncheckpointedBytes();
+  }
+
+  get stepMs(): number {
+    return this.#isStopped ? 0 : this.#stepTimer.estimateMs;
   }
 
   /** Starts a checkpoint unless one is running. */
@@ -109,8 +119,11 @@ export class Checkpointer {
   async #run(): Promise<void> {
     const { clock, metrics } = this.#options;
     const startedMs = clock.monotonicMs();
+    this.#stepTimer.start();
     const point = await this.#checkpoint();
-    metrics.checkpointSeconds.observe((clock.monotonicMs() - startedMs) / 1000);
+    const durationMs = clock.monotonicMs() - startedMs;
+    if (point !== undefined) this.#stepTimer.finish(durationMs);
+    metrics.checkpointSeconds.observe(durationMs / 1000);
     this.#running = undefined;
     const isFurther = point !== undefined && point.lsn > this.#checkpointedLsn;
     if (isFurther) {
@@ -141,6 +154,8 @@ export class Checkpointer {
       this.#diskFullWarning.note(error);
       // Return to the lower limit: the log must not use up the space that a checkpoint needs.
       this.#isHeldUp = false;
+      // Commits are better refused at once than slowed down: only deletes can free the disk.
+      this.#stepTimer.finish(0);
       this.#lastRefusal = new ShiplogError(
         'disk-full',
         `the log can not grow before there is space for a checkpoint: ${error.message}`,

@@ -9,11 +9,10 @@
  * A `Map` of rows would be simpler. But 50,000 objects a second that each live for a second are the worst
  * case for the garbage collector: it copies each twice and then promotes it to the old generation.
  */
-import { assert } from '../../base/errors.ts';
 import type { IdempotencyRecord } from '../../protocol/idempotency-record.ts';
 import { KIB } from '../../base/limits.ts';
 import type { Batch } from '../../protocol/operation.ts';
-import { OperationCursor, decodeAnswer } from '../../protocol/operation-codec.ts';
+import { OperationCursor, decodeIdempotencyRecord } from '../../protocol/operation-codec.ts';
 import type { StoredRow } from '../../protocol/row.ts';
 import { hashOfKey, isSameKey } from './key-hash.ts';
 
@@ -23,6 +22,8 @@ const REFERENCE = 1;
 const LSN = 2;
 const SLOTS_AT_FIRST = 1024;
 const BYTES_AT_FIRST = 64 * KIB;
+/** The bitmap of request ids is small enough to stay in the processor's cache, which the slots are not. */
+const ID_BITMAP_BYTES = 32 * KIB;
 
 interface PendingBatch {
   readonly batch: Omit<Batch, 'payload'>;
@@ -35,6 +36,8 @@ export class PendingRows {
   #length = 0;
   #slots = new Uint32Array(SLOTS_AT_FIRST * SLOT_WORDS);
   #usedSlots = 0;
+  /** One bit for each request id with a record here. It exists from the first record on. */
+  #idBitmap: Uint8Array | undefined;
   #batches: PendingBatch[] = [];
   /** How many of `#batches` the store has applied. */
   #appliedCount = 0;
@@ -66,12 +69,11 @@ export class PendingRows {
   }
 
   /**
-   * Records that the store has applied `count` more batches.
+   * Records that the store has applied the log through `lsn`.
    * @returns whether all batches are applied now.
    */
-  noteApplied(count: number): boolean {
-    this.#appliedCount += count;
-    assert(this.#appliedCount <= this.#batches.length, 'the store has more batches than there were');
+  noteApplied(lsn: number): boolean {
+    this.#appliedCount = this.#batches.findLastIndex(({ batch }) => batch.lastLsn <= lsn) + 1;
     return this.#appliedCount === this.#batches.length;
   }
 
@@ -94,9 +96,16 @@ export class PendingRows {
     this.#operationCount += lastLsn - firstLsn + 1;
     const operation = new OperationCursor(this.#bytes, start, this.#length);
     for (let lsn = firstLsn; operation.next(); lsn += 1) {
-      if (!operation.isData && !operation.isAnswer) continue;
+      if (!operation.isData && !operation.isIdempotencyRecord) continue;
       const hash = hashOfKey(this.#bytes, operation.keyStart, operation.valueStart);
       this.#setSlot(hash, operation, lsn);
+      if (operation.isIdempotencyRecord) {
+        this.#idBitmap ??= new Uint8Array(ID_BITMAP_BYTES);
+        this.#idBitmap[idByteOf(this.#bytes, operation.keyStart)]! |= idBitOf(
+          this.#bytes,
+          operation.keyStart,
+        );
+      }
       onOperation(this.#bytes, operation, hash, lsn);
     }
   }
@@ -128,7 +137,7 @@ export class PendingRows {
    * @param requestId 16 bytes.
    */
   idempotencyRecordOf(requestId: Buffer): IdempotencyRecord | undefined {
-    if (this.#usedSlots === 0) return undefined;
+    if (((this.#idBitmap?.[idByteOf(requestId, 0)] ?? 0) & idBitOf(requestId, 0)) === 0) return undefined;
     const slot = this.#slotOf(
       requestId,
       0,
@@ -137,7 +146,7 @@ export class PendingRows {
       true,
     );
     if (this.#slots[slot + REFERENCE] === 0) return undefined;
-    const { fingerprint, outcome } = decodeAnswer(this.#bytes, this.#found);
+    const { fingerprint, outcome } = decodeIdempotencyRecord(this.#bytes, this.#found);
     return { lsn: this.#firstLsn + this.#slots[slot + LSN]!, fingerprint, outcome };
   }
 
@@ -145,6 +154,7 @@ export class PendingRows {
   clear(): void {
     this.#length = 0;
     this.#slots.fill(0);
+    this.#idBitmap?.fill(0);
     this.#usedSlots = 0;
     this.#batches = [];
     this.#appliedCount = 0;
@@ -164,8 +174,12 @@ export class PendingRows {
     this.#found.reset(larger);
   }
 
-  #setSlot(hash: number, { start, keyStart, valueStart, isAnswer }: OperationCursor, lsn: number): void {
-    const slot = this.#slotOf(this.#bytes, keyStart, valueStart, hash, isAnswer);
+  #setSlot(
+    hash: number,
+    { start, keyStart, valueStart, isIdempotencyRecord }: OperationCursor,
+    lsn: number,
+  ): void {
+    const slot = this.#slotOf(this.#bytes, keyStart, valueStart, hash, isIdempotencyRecord);
     const isNew = this.#slots[slot + REFERENCE] === 0;
     this.#slots[slot + HASH] = hash;
     this.#slots[slot + REFERENCE] = start + 1;
@@ -190,7 +204,7 @@ export class PendingRows {
       if (slots[slot + HASH] === hash) {
         found.goTo(reference - 1);
         if (
-          found.isAnswer === isRequestId &&
+          found.isIdempotencyRecord === isRequestId &&
           found.valueStart - found.keyStart === end - start &&
           isSameKey(this.#bytes, found.keyStart, source, start, end)
         ) {
@@ -217,4 +231,13 @@ export class PendingRows {
       for (let word = 0; word < SLOT_WORDS; word += 1) slots[slot + word] = before[from + word]!;
     }
   }
+}
+
+/** A request id is a hash, so its first bytes can serve as its place in the bitmap. */
+function idByteOf(bytes: Buffer, idStart: number): number {
+  return ((bytes[idStart]! << 8) | bytes[idStart + 1]!) & (ID_BITMAP_BYTES - 1);
+}
+
+function idBitOf(bytes: Buffer, idStart: number): number {
+  return 1 << (bytes[idStart + 2]! & 7);
 }

@@ -117,6 +117,12 @@ export interface Store {
   get(key: string): StoredRow | undefined;
 
   /**
+   * Returns a promise if `get` would probably wait for the disk. It resolves once the rows of these keys are
+   * in memory, and never rejects.
+   */
+  prefetch(keys: readonly string[]): Promise<void> | undefined;
+
+  /**
    * Returns the applied idempotency record of a request, if there is one.
    * @param requestId 16 bytes.
    */

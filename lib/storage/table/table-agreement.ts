@@ -1,7 +1,7 @@
 /**
  * Checks whether this replica's table equals the primary's. Each node remembers its rolling digest after its
  * recent transactions, and the primary sends its digests in heartbeats. Two digests are compared if they have
- * the same LSN. That happens about once a second (see `VisibleTable.show`) and whenever writes pause.
+ * the same LSN. That happens every few seconds (see `VisibleTable.show`) and whenever writes pause.
  */
 import type { DigestPoint, TableFinding } from '../../protocol/digest-point.ts';
 import type { EpochHistory } from '../../protocol/epoch-history.ts';

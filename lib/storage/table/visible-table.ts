@@ -18,10 +18,13 @@ import { Watermark } from '../../base/async/watermark.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
+import { BUFFER_BYTES, planApplying } from './apply-plan.ts';
 import type { ClusterTime } from './cluster-time.ts';
 import { hashOfKey } from './key-hash.ts';
 import { PendingRows } from './pending-rows.ts';
 import { RowCache } from './row-cache.ts';
+import { StepTimer } from './step-timer.ts';
+import type { Backlog } from '../write-throttle.ts';
 import type { DueKey, Store, TableDigest } from './store.ts';
 
 export interface VisibleTableOptions {
@@ -45,14 +48,15 @@ interface DigestRequest {
   readonly resolve: (digest: Promise<TableDigest>) => void;
 }
 
-/** The approximate limits of a store transaction: large enough to be efficient, short enough to wait for. */
-const TRANSACTION_OPERATIONS_MAX = 65_536;
-const TRANSACTION_BYTES_MAX = 8 * MIB;
+/** A pending buffer is closed at `BUFFER_BYTES`, or at this many operations. */
+const BUFFER_OPERATIONS_MAX = 65_536;
+/** Only transactions of at least this size measure the store's speed. Fixed costs dominate smaller ones. */
+const MEASURED_BYTES_MIN = 1 * MIB;
 /** A pending buffer that very large values have grown beyond this size is not reused. */
-const SPARE_BYTES_MAX = 3 * TRANSACTION_BYTES_MAX;
+const SPARE_BYTES_MAX = 3 * BUFFER_BYTES;
 /** One UTF-16 code unit takes at most this many bytes in UTF-8. */
 const CHARACTER_BYTES_MAX = 3;
-/** During shutdown, `applyRest` starts no further transaction after this time. */
+/** `applyRest` starts no further transaction once a stop has taken this long. */
 const REST_MS_MAX = 2_000;
 /**
  * All nodes end a transaction whenever the log's timestamps cross a multiple of this interval. They then have
@@ -60,14 +64,19 @@ const REST_MS_MAX = 2_000;
  */
 const COMMON_END_MS = 1_000;
 
-export class VisibleTable {
+export class VisibleTable implements Backlog {
   readonly visible: Watermark;
   readonly applied: Watermark;
   readonly #options: VisibleTableOptions;
-  /** The unapplied operations, oldest first, one buffer per transaction. New batches go into the last. */
+  /** The unapplied operations, oldest first. New batches go into the last. */
   readonly #pending: PendingRows[] = [new PendingRows()];
-  /** A cleared buffer that is kept for reuse. */
-  #sparePending: PendingRows | undefined;
+  /** The cleared buffers of the last transaction, which are kept for reuse. */
+  #spareBuffers: PendingRows[] = [];
+  readonly #transactionTimer: StepTimer;
+  #appliedBytesPerMs = 0;
+  #plan = planApplying(0, 0);
+  /** The next transaction takes this many buffers, to end where those of other nodes end. 0 = no such end. */
+  #buffersToCommonEnd = 0;
   readonly #cache: RowCache;
   /** Scratch buffers for the request id and the key of a lookup. */
   readonly #idBytes = Buffer.alloc(16);
@@ -86,6 +95,7 @@ export class VisibleTable {
   #digestRequests: DigestRequest[] = [];
   #isApplying = false;
   #isStopped = false;
+  #stoppedAtMs: number | undefined;
   readonly #stopping = new AbortController();
   #failure: Error | undefined;
   /** The error of the last transaction, while the store is out of disk space. */
@@ -102,6 +112,7 @@ export class VisibleTable {
       () => options.time.nowMs(),
       (rowCount) => options.metrics.rowsEvicted.increment(rowCount),
     );
+    this.#transactionTimer = new StepTimer(options.clock);
     this.#writeLevel = options.store.writeLevel;
     this.visible = new Watermark('visible', options.store.applied.lsn);
     this.applied = new Watermark('applied', options.store.applied.lsn);
@@ -109,6 +120,15 @@ export class VisibleTable {
 
   get unappliedBytes(): number {
     return this.#unappliedBytes;
+  }
+
+  get headroomBytes(): number {
+    return this.#plan.backlogTargetBytes - this.#unappliedBytes;
+  }
+
+  get stepMs(): number {
+    const isApplying = !this.#isStopped && this.#failure === undefined && this.#fullDisk === undefined;
+    return isApplying ? this.#transactionTimer.estimateMs : 0;
   }
 
   /** The highest write level of any write that the table has ever held: see `protocol/write-level`. */
@@ -184,20 +204,10 @@ export class VisibleTable {
 
   /**
    * Returns keys that have expired according to the store, as `Store.dueKeys` does. Pending writes may have
-   * changed them since, so check each with `isExpired`.
+   * changed them since, so check each with `hasChanged`.
    */
   expiredKeys(after: DueKey | undefined, countMax: number): readonly DueKey[] {
     return this.#options.store.dueKeys(this.nowMs(), after, countMax);
-  }
-
-  /**
-   * Returns whether the key has a row whose deadline has passed. It bypasses the cache, so that rows about to
-   * be deleted do not evict rows that clients read.
-   */
-  isExpired(key: string): boolean {
-    const end = this.#keyBytes.write(key, 'utf8');
-    const row = this.#uncachedRow(key, end, hashOfKey(this.#keyBytes, 0, end));
-    return row !== undefined && this.#isOver(row);
   }
 
   #isOver({ expiresAtMs }: StoredRow): boolean {
@@ -224,11 +234,10 @@ export class VisibleTable {
   /** Makes durable batches visible. */
   show(batches: readonly Batch[]): void {
     for (const batch of batches) {
+      const isCommonEnd = this.#isCommonEnd(batch);
+      if (isCommonEnd) this.#buffersToCommonEnd = this.#pending.length;
       const newest = this.#pending.at(-1)!;
-      (isFull(newest) || this.#isCommonEnd(batch) ? this.#beginPending() : newest).add(
-        batch,
-        this.#noteOperation,
-      );
+      (isCommonEnd || isFull(newest) ? this.#beginPending() : newest).add(batch, this.#noteOperation);
       this.#newestWallMs = batch.wallMs;
       this.#unappliedBytes += batch.payload.length;
     }
@@ -238,28 +247,24 @@ export class VisibleTable {
   }
 
   /**
-   * Returns whether a transaction should end before this batch because a new second begins. A node that is
+   * Returns whether a transaction should end before this batch because a new interval begins. A node that is
    * catching up skips this and makes large transactions.
    */
   #isCommonEnd({ wallMs }: Batch): boolean {
-    const [newest] = this.#pending;
-    return (
-      this.#pending.length === 1 &&
-      !newest!.isEmpty &&
-      Math.floor(wallMs / COMMON_END_MS) !== Math.floor(this.#newestWallMs / COMMON_END_MS)
-    );
+    if (this.#isApplying || this.#buffersToCommonEnd > 0 || this.#pending.at(-1)!.isEmpty) return false;
+    const intervalMs = COMMON_END_MS * this.#plan.gatherFactor;
+    return Math.floor(wallMs / intervalMs) !== Math.floor(this.#newestWallMs / intervalMs);
   }
 
   /** Starts a new pending buffer, which closes the previous one to further batches. */
   #beginPending(): PendingRows {
-    const rows = this.#sparePending ?? new PendingRows();
-    this.#sparePending = undefined;
+    const rows = this.#spareBuffers.pop() ?? new PendingRows();
     this.#pending.push(rows);
     return rows;
   }
 
   readonly #noteOperation = (bytes: Buffer, operation: OperationCursor, hash: number, lsn: number): void => {
-    if (operation.flags !== 0 || operation.isAnswer) {
+    if (operation.flags !== 0 || operation.isIdempotencyRecord) {
       this.#writeLevel = Math.max(this.#writeLevel, operation.writeLevel);
     }
     if (operation.isData) this.#cache.update(bytes, operation, hash, lsn);
@@ -269,7 +274,7 @@ export class VisibleTable {
    * Applies backpressure: resolves when at most `bytesMax` of payload are waiting for the store.
    * @throws ShiplogError `disk-full`, `stopping`, or the error with which the store has failed.
    */
-  async waitForCapacity(bytesMax: number = LIMITS.unappliedBytesMax): Promise<void> {
+  async waitForCapacity(bytesMax = this.#plan.backlogBytesMax): Promise<void> {
     while (this.#unappliedBytes > bytesMax) {
       if (this.#failure !== undefined) throw this.#failure;
       if (this.#isStopped) throw new ShiplogError('stopping', 'this node is stopping; ask another one');
@@ -346,6 +351,7 @@ export class VisibleTable {
   /** Stops starting transactions, and rejects the commits that wait for capacity. */
   beginStop(): void {
     this.#isStopped = true;
+    this.#stoppedAtMs ??= this.#options.clock.monotonicMs();
     this.#delay?.cancel();
     this.#stopping.abort(new Error('the table is stopping'));
     this.#progress.fire();
@@ -364,7 +370,7 @@ export class VisibleTable {
    */
   async applyRest(): Promise<void> {
     const { clock, store, logger } = this.#options;
-    const endMs = clock.monotonicMs() + REST_MS_MAX;
+    const endMs = (this.#stoppedAtMs ?? clock.monotonicMs()) + REST_MS_MAX;
     for (const rows of this.#pending) {
       if (rows.isEmpty || this.#failure !== undefined || clock.monotonicMs() > endMs) return;
       try {
@@ -400,11 +406,11 @@ export class VisibleTable {
     ) {
       return true;
     }
-    return this.#pending.length > 1 || isFull(oldest);
+    return this.#buffersToCommonEnd > 0 || this.#pending.filter(isFull).length >= this.#plan.gatherFactor;
   }
 
   get #delayMs(): number {
-    return this.#options.applyDelayMs ?? LIMITS.applyDelayMs;
+    return (this.#options.applyDelayMs ?? LIMITS.applyDelayMs) * this.#plan.gatherFactor;
   }
 
   #gather(): void {
@@ -432,13 +438,10 @@ export class VisibleTable {
   async #applyAll(): Promise<void> {
     await this.#beginDigests();
     while (this.#isDue && !this.#isStopped) {
-      const rows = this.#pending[0]!;
-      if (this.#pending.length === 1) this.#beginPending();
       this.#isDelayOver = false;
-      const batches = this.#upToDigest(rows.unapplied);
-      if (!(await this.#apply(batches))) break;
-      for (const { payload } of batches) this.#unappliedBytes -= payload.length;
-      if (rows.noteApplied(batches.length)) this.#forgetOldest();
+      const batches = await this.#apply(this.#closeBuffers());
+      if (batches === undefined) break;
+      this.#release(batches);
       this.#progress.fire();
       this.applied.advance(batches.at(-1)!.lastLsn);
       this.#options.onApplied();
@@ -464,30 +467,54 @@ export class VisibleTable {
     return last === -1 ? batches : batches.slice(0, last + 1);
   }
 
-  #forgetOldest(): void {
-    const rows = this.#pending.shift()!;
-    if (rows.sizeBytes > SPARE_BYTES_MAX) return;
-    rows.clear();
-    this.#sparePending = rows;
+  /** Returns the buffers of the next transaction, and closes them to further batches. */
+  #closeBuffers(): readonly PendingRows[] {
+    const count = Math.min(this.#buffersToCommonEnd || Infinity, this.#plan.buffersMax);
+    this.#buffersToCommonEnd = 0;
+    const buffers = this.#pending.slice(0, count).filter((rows) => !rows.isEmpty);
+    if (buffers.length === this.#pending.length) this.#beginPending();
+    return buffers;
+  }
+
+  /** Drops batches that the store has applied from memory, and adapts the backlog to the table's size. */
+  #release(batches: readonly Batch[]): void {
+    const bytes = batches.reduce((sum, { payload }) => sum + payload.length, 0);
+    this.#unappliedBytes -= bytes;
+    if (bytes >= MEASURED_BYTES_MIN) this.#appliedBytesPerMs = bytes / this.#transactionTimer.estimateMs;
+    const spareBuffers = [];
+    while (this.#pending.length > 1 && this.#pending[0]!.noteApplied(batches.at(-1)!.lastLsn)) {
+      const rows = this.#pending.shift()!;
+      if (rows.sizeBytes > SPARE_BYTES_MAX) continue;
+      rows.clear();
+      spareBuffers.push(rows);
+    }
+    this.#spareBuffers = spareBuffers;
+    this.#plan = planApplying(this.#options.store.sizeBytes(), this.#appliedBytesPerMs);
   }
 
   /**
-   * Applies the batches, and retries while the disk is full. The log keeps them safe meanwhile, and
-   * `waitForCapacity` refuses writes once too many are pending.
-   * @returns false if the table was stopped before the batches were applied.
+   * Applies the buffers in one transaction, and retries while the disk is full. The log keeps them safe
+   * meanwhile, and `waitForCapacity` refuses writes once too many are pending.
+   * @returns the batches that were applied, or undefined if the table was stopped first.
    */
-  #apply(batches: readonly Batch[]): Promise<boolean> {
+  #apply(buffers: readonly PendingRows[]): Promise<readonly Batch[] | undefined> {
     const { clock, store, metrics, logger } = this.#options;
     return retryWhileDiskFull({
       clock,
       signal: this.#stopping.signal,
       attempt: async (isRetry) => {
-        if (isRetry && this.#isStopped) return false;
+        if (isRetry && this.#isStopped) return undefined;
+        // A smaller transaction may fit into the space that is left.
+        const taken = isRetry ? buffers.slice(0, 1) : buffers;
+        const batches = this.#upToDigest(taken.flatMap((rows) => rows.unapplied));
         const startedMs = clock.monotonicMs();
+        this.#transactionTimer.start();
         await store.apply(batches);
+        const durationMs = clock.monotonicMs() - startedMs;
+        this.#transactionTimer.finish(durationMs);
         this.#fullDisk = undefined;
-        metrics.applySeconds.observe((clock.monotonicMs() - startedMs) / 1000);
-        return true;
+        metrics.applySeconds.observe(durationMs / 1000);
+        return batches;
       },
       onDiskFull: (error) => {
         if (this.#fullDisk === undefined) {
@@ -524,5 +551,5 @@ export class VisibleTable {
 }
 
 function isFull(rows: PendingRows): boolean {
-  return rows.operationCount >= TRANSACTION_OPERATIONS_MAX || rows.payloadBytes >= TRANSACTION_BYTES_MAX;
+  return rows.operationCount >= BUFFER_OPERATIONS_MAX || rows.payloadBytes >= BUFFER_BYTES;
 }

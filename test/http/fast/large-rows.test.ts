@@ -28,7 +28,7 @@ class NodeWithLargeRow extends FakeNode {
   }
 
   override hotReads(): HotReads {
-    return { rows: this.cache, history: HISTORY, visibleLsn: this.lsn, noteRead: () => {} };
+    return { rows: this.cache, history: HISTORY, visibleLsn: this.lsn, noteRead: () => {}, prefetchFromDisk: () => undefined };
   }
 }
 

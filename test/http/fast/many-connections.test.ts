@@ -48,7 +48,7 @@ class NodeWithRows extends FakeNode {
   }
 
   override hotReads(): HotReads {
-    return { rows: this.#cache, history: HISTORY, visibleLsn: this.lsn, noteRead: () => {} };
+    return { rows: this.#cache, history: HISTORY, visibleLsn: this.lsn, noteRead: () => {}, prefetchFromDisk: () => undefined };
   }
 }
 

@@ -32,6 +32,7 @@ export class StillNode extends FakeNode {
       rows: this.#rows,
       history: HISTORY,
       visibleLsn: this.visiblePosition().lsn,
+      prefetchFromDisk: () => undefined,
       noteRead: () => {
         this.hotReadCount += 1;
       },

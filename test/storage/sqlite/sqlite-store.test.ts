@@ -91,6 +91,27 @@ describe('SqliteStore', () => {
     return mountPoint;
   }
 
+  it('applies a transaction that is large enough to be sorted, and prefetches from it', async () => {
+    createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
+    const store = await openStore();
+    const keyOf = (index: number): string => `key ${(index * 7_919) % 260_000}`;
+    const batches = Array.from({ length: 26 }, (_, batch) =>
+      log.write(
+        ...Array.from({ length: 10_000 }, (_, index) => put(keyOf(batch * 10_000 + index), `${batch}`)),
+      ),
+    );
+    await store.apply([...batches, log.write(put(keyOf(0), 'again'), del(keyOf(1)))]);
+    expect(await store.countRows()).to.equal(259_999);
+    expect(store.get(keyOf(0))).to.deep.equal(row('again', 260_001));
+    expect(store.get(keyOf(1))).to.equal(undefined);
+    expect(store.get(keyOf(123_456))).to.deep.equal(row('12', 123_457));
+
+    const thread = new StoreThread('prefetcher');
+    await thread.call('open', { path, mode: 'read' });
+    expect(await thread.call('prefetch', { keys: [keyOf(0), keyOf(1), '"\u0000'] })).to.be.at.least(0);
+    await thread.close();
+  });
+
   it('lets the main thread go first where both want one processor', async () => {
     const before = nicenessOfThreads();
     createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });

@@ -115,6 +115,6 @@ describe('PendingRows', () => {
     expect(rows.noteApplied(2)).to.equal(false);
     expect(rows.unapplied).to.deep.equal(log.batches.slice(2));
     expect(find(rows, 'a')).to.deep.equal(row('3', 3));
-    expect(rows.noteApplied(1)).to.equal(true);
+    expect(rows.noteApplied(3)).to.equal(true);
   });
 });

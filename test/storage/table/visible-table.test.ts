@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
 import { DiskFullError, ShiplogError } from '../../../lib/base/errors.ts';
-import { LIMITS } from '../../../lib/base/limits.ts';
+import { LIMITS, MIB } from '../../../lib/base/limits.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { row } from '../../support/log-writer.ts';
 import { digestOf } from '../../support/memory-store.ts';
@@ -53,6 +53,27 @@ describe('VisibleTable', () => {
     expect(valueInMemory()).to.equal(null);
     await test.clock.until(test.put('key', 'once more'));
     expect(valueInMemory()).to.equal('once more');
+  });
+
+  it('gives a store that is behind several buffers in one transaction, but one on a full disk', async () => {
+    for (const isDiskFull of [false, true]) {
+      const test = await CommitUnderTest.create();
+      const value = 'x'.repeat(8 * MIB);
+      const applies = new Gate();
+      test.gate.beforeApply = () => applies.pass();
+      for (const key of ['a', 'b', 'c', 'd']) await test.clock.until(test.put(key, value));
+      const sizes: number[] = [];
+      test.gate.beforeApply = (batches) => {
+        if (isDiskFull && batches.length > 1) return Promise.reject(new DiskFullError('no space'));
+        sizes.push(batches.length);
+        return Promise.resolve();
+      };
+      applies.open();
+      await test.clock.until(test.table.appliedThrough(test.table.visible.lsn));
+      expect(sizes).to.deep.equal(isDiskFull ? [1, 1, 1] : [3]);
+      expect(test.table.unappliedBytes).to.equal(0);
+      expect(test.gate.store.get('d')?.value === value).to.equal(true);
+    }
   });
 
   it('tells what has happened to keys since, whether the store has it by now or not', async () => {

@@ -1,0 +1,46 @@
+/** Each pass sorts by this many bytes. With the number of a range they fill a 64-bit integer. */
+const BYTES_PER_PASS = 4;
+
+/**
+ * Returns the numbers of byte ranges in the order of their content. A range that ends early is padded with
+ * zeros, so ranges that differ only in trailing zeros come in any order.
+ *
+ * It is a radix sort from the first bytes on, whose passes use the native sort of integers. A sort with a
+ * comparison function takes several times as long.
+ */
+export function sortRanges(bytes: Uint8Array, starts: Uint32Array, ends: Uint32Array): Uint32Array {
+  const entries = new BigUint64Array(starts.length);
+  // On a little-endian machine, the range's number is the lower half of an entry and its digit the upper.
+  const halves = new Uint32Array(entries.buffer);
+  for (let index = 0; index < starts.length; index += 1) halves[2 * index] = index;
+
+  const runs = [{ from: 0, to: starts.length, depth: 0 }];
+  for (let run = runs.pop(); run !== undefined; run = runs.pop()) {
+    const { from, to, depth } = run;
+    let hasMoreBytes = false;
+    let isOneDigit = true;
+    for (let index = from; index < to; index += 1) {
+      const range = halves[2 * index]!;
+      const start = starts[range]! + depth;
+      halves[2 * index + 1] = digitAt(bytes, start, ends[range]!);
+      isOneDigit &&= halves[2 * index + 1] === halves[2 * from + 1];
+      hasMoreBytes ||= start + BYTES_PER_PASS < ends[range]!;
+    }
+    if (!isOneDigit) entries.subarray(from, to).sort();
+    if (!hasMoreBytes) continue;
+    // Ranges with the same digit form a run that the next bytes decide.
+    for (let first = from, next = from + 1; first < to; first = next, next += 1) {
+      while (next < to && halves[2 * next + 1] === halves[2 * first + 1]) next += 1;
+      if (next - first > 1) runs.push({ from: first, to: next, depth: depth + BYTES_PER_PASS });
+    }
+  }
+  return starts.map((_, index) => halves[2 * index]!);
+}
+
+function digitAt(bytes: Uint8Array, start: number, end: number): number {
+  let digit = 0;
+  for (let at = start; at < start + BYTES_PER_PASS; at += 1) {
+    digit = (digit << 8) | (at < end ? bytes[at]! : 0);
+  }
+  return digit;
+}

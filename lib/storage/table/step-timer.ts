@@ -1,0 +1,29 @@
+import type { Clock } from '../../env/time/clock.ts';
+
+/** Estimates how long one step of a background task takes, such as a transaction or a checkpoint. */
+export class StepTimer {
+  readonly #clock: Clock;
+  #lastMs = 0;
+  #startedAtMs: number | undefined;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** The duration of the last step, or that of the running step if it is already longer. */
+  get estimateMs(): number {
+    if (this.#startedAtMs === undefined) return this.#lastMs;
+    return Math.max(this.#lastMs, this.#clock.monotonicMs() - this.#startedAtMs);
+  }
+
+  /** Starts a step. A further attempt at a step that has not finished keeps the first start. */
+  start(): void {
+    this.#startedAtMs ??= this.#clock.monotonicMs();
+  }
+
+  /** Ends a step. `durationMs` is that of its last attempt: earlier ones say nothing about the next step. */
+  finish(durationMs: number): void {
+    this.#startedAtMs = undefined;
+    this.#lastMs = durationMs;
+  }
+}

@@ -1,0 +1,52 @@
+import { expect } from 'chai';
+import { ColdReads } from '../../../lib/storage/sqlite/cold-reads.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
+
+const MANY_KEYS = Array.from({ length: 64 }, (_, index) => `key ${index}`);
+
+function coldReadsUnderTest() {
+  const clock = new FakeClock();
+  const thread = { reads: [] as (readonly string[])[], result: (): Promise<number> => Promise.resolve(100) };
+  const reads = new ColdReads({
+    clock,
+    readInThread: (keys) => {
+      thread.reads.push(keys);
+      return thread.result();
+    },
+  });
+  const noteReads = (count: number, durationMs: number): void => {
+    for (let done = 0; done < count; done += 1) reads.noteRead(durationMs);
+  };
+  return { clock, thread, reads, noteReads };
+}
+
+describe('reads from a cold disk', () => {
+  it('stay on the main thread while they are fast, despite a single pause', () => {
+    const { reads, noteReads } = coldReadsUnderTest();
+    noteReads(100, 0.005);
+    noteReads(1, 500);
+    expect(reads.prefetch(['key'])).to.equal(undefined);
+  });
+
+  it('go to the thread once several were slow, those of one turn together', async () => {
+    const { clock, thread, reads, noteReads } = coldReadsUnderTest();
+    noteReads(5, 2);
+    await clock.until(Promise.all([reads.prefetch(['a'])!, reads.prefetch(['b', 'c'])!]));
+    expect(thread.reads).to.deep.equal([['a', 'b', 'c']]);
+    noteReads(100, 0.005);
+    expect(reads.prefetch(['d']), 'prefetched rows are always fast').to.not.equal(undefined);
+  });
+
+  for (const [what, result] of [
+    ['finds the rows in memory', () => Promise.resolve(0)],
+    ['fails', () => Promise.reject(new Error('no descriptor for a thread'))],
+  ] as const) {
+    it(`return to the main thread if the thread ${what}`, async () => {
+      const { clock, thread, reads, noteReads } = coldReadsUnderTest();
+      noteReads(5, 2);
+      thread.result = result;
+      await clock.until(reads.prefetch(MANY_KEYS)!);
+      expect(reads.prefetch(['key'])).to.equal(undefined);
+    });
+  }
+});
