@@ -1,6 +1,9 @@
 import { assert } from './errors.ts';
 
-/** Limits the memory that the bodies of all connections take together. A request for more fails at once. */
+/**
+ * Limits the total memory of the HTTP bodies on all connections. A reservation that would exceed the limit
+ * fails at once instead of waiting.
+ */
 export class BodyBudget {
   readonly bytesMax: number;
   #usedBytes = 0;
@@ -19,7 +22,8 @@ export class BodyBudget {
   }
 
   /**
-   * Takes bytes from the budget, or returns them if `bytes` is negative. Prefer `open`, which keeps count.
+   * Takes bytes from the budget, or returns them if `bytes` is negative. Prefer `open`, whose reservation
+   * remembers how many bytes it has to return.
    * @returns false, without taking anything, if the budget has too little left.
    */
   take(bytes: number): boolean {

@@ -8,7 +8,9 @@ export interface ErrorDetails {
   readonly cause?: unknown;
   /** Seconds after which a retry makes sense; goes out as Retry-After. */
   readonly retryAfterS?: number | undefined;
-  /** More members for the problem document, e.g. the server's history with a 409. */
+  /**
+   * Additional fields for the JSON error response (RFC 9457), such as the server's epoch history in a 409.
+   */
   readonly extra?: Readonly<Record<string, unknown>>;
 }
 

@@ -9,8 +9,9 @@ export const DURATION_UNITS: ReadonlyMap<string, number> = new Map([
 ]);
 
 /**
- * @returns milliseconds, possibly fractional. For invalid text, returns a hint to append to the error
- * message.
+ * Parses a duration such as `30s`.
+ * @returns milliseconds, possibly fractional. For invalid text, returns a hint (possibly empty) that the
+ * caller appends to its error message.
  */
 export function parseDuration(text: string): number | string {
   const match = /^(\d{1,15}(?:\.\d{1,9})?) ?([A-Za-z]*)$/.exec(text);

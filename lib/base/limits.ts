@@ -13,13 +13,18 @@ export const LIMITS = {
   valueBytesMax: 16 * MIB,
   /** The size limit of a batch. Only a batch of a single operation may be larger. */
   batchBytesMax: 4 * MIB,
-  /** The most operations in a batch, so that applying one frame is a short store transaction. */
+  /**
+   * The most operations in a batch. SQLite applies a batch in one transaction, and this limit keeps it short.
+   */
   batchOperationsMax: 4096,
   /**
    * The limit of a batch request's body. It fits the largest key and value with every byte escaped as \u0000.
    */
   batchBodyBytesMax: 6 * (16 * MIB + 1 * KIB) + KIB,
-  /** The most keys, and bytes of values, that one request may read. A single value may be larger. */
+  /**
+   * The most keys that one request may read, and (below) the most bytes of values. A request for a single
+   * value may exceed the byte limit.
+   */
   readKeysMax: 1024,
   readBytesMax: 16 * MIB,
   /** The limit of a multi-key read's body, counted with its JSON escapes. */
@@ -37,7 +42,10 @@ export const LIMITS = {
   importLineBytesMax: 6 * (16 * MIB + 1 * KIB) + 64,
   /** The most prefixes and keys that one watcher may subscribe to. */
   watchedRangesMax: 100,
-  /** A watcher receives a position at least every 5 s, even from a busy node. */
+  /**
+   * The longest pause between two positions sent to a watching client. It is below 5 s, so that even a busy
+   * node sends one at least every 5 s.
+   */
   watchHeartbeatMs: 4_500,
   /**
    * The total memory for large events that watchers have not read yet. It fits the largest value with every
@@ -53,59 +61,80 @@ export const LIMITS = {
   /** Largest frame that any node accepts from a file or a peer. */
   framePayloadBytesMax: 17 * MIB,
   frameOperationsMax: 1 << 20,
-  /** The size limit of a document between nodes: a control frame, a request or a response. */
+  /** The size limit of a control message between nodes: a control frame, or a request or response body. */
   controlPayloadBytesMax: 1 * MIB,
-  /** The size limit of an idempotency record's outcome, which holds at most one number per operation. */
+  /**
+   * The size limit of the outcome that is stored for a request with an idempotency key. An outcome holds at
+   * most one number per operation.
+   */
   answerOutcomeBytesMax: 256 * KIB,
   /** A node keeps idempotency records for this long, and at most this many of them. */
   idempotencyMs: 24 * 3_600_000,
   idempotencyKeysMax: 1_000_000,
-  /** Writes that wait for the log. Above either bound, a write is refused with 503. */
+  /**
+   * Limits the queue of writes that wait to be appended to the log, in bytes and (below) in operations. Above
+   * either limit, a write is refused with 503.
+   */
   queueBytesMax: 64 * MIB,
   queueOperationsMax: 100_000,
   /**
-   * The total memory for request bodies. Above it, a request is refused with 503; if it announces its length,
-   * before its body is read.
+   * The total memory for request bodies. A request that would exceed it is refused with 503. If the request
+   * has a Content-Length, it is refused before its body is read.
    */
   requestBodiesBytesMax: 256 * MIB,
-  /** The share of that memory for read-only requests, so that they can't crowd out writes. */
+  /**
+   * The most memory that the bodies of read-only requests may take, out of `requestBodiesBytesMax`. The limit
+   * keeps reads from crowding out writes.
+   */
   readRequestBodiesBytesMax: 64 * MIB,
   /** The total memory for pipelined requests that wait behind earlier ones. */
   readAheadBytesMax: 32 * MIB,
   requestHeadBytesMax: 16 * KIB,
-  /** The most headers in a request, the same as in HAProxy. Each takes 100 bytes of heap, however short. */
+  /**
+   * The most headers in a request, the same as in HAProxy. The count needs a limit of its own, because even a
+   * very short header takes 100 bytes of heap.
+   */
   requestHeadersMax: 101,
   /** Connections beyond this number are closed as soon as they are accepted. */
   connectionsMax: 10_000,
   /** The most requests in progress, including those that wait for replicas or a position. More get a 503. */
   waitingRequestsMax: 10_000,
-  /** The most bytes of visible operations that SQLite lacks. Small tables allow less: see `apply-plan`. */
+  /**
+   * The most bytes of operations that reads already see but that are not yet applied to SQLite. For small
+   * tables, storage/table/apply-plan sets a lower limit.
+   */
   unappliedBytesMax: 160 * MIB,
-  /** How long visible operations may accumulate before they are applied to SQLite. */
+  /** How long committed operations may accumulate in memory before they are applied to SQLite. */
   applyDelayMs: 1_000,
-  /** Log beyond the last checkpoint; above it, appends wait for the checkpointer. */
+  /**
+   * The most bytes of log after the last SQLite checkpoint. Above this limit, appends wait for a checkpoint.
+   */
   uncheckpointedBytesMax: 256 * MIB,
-  /** The higher limit that applies while a table copy blocks checkpoints, which can take minutes. */
+  /**
+   * Replaces `uncheckpointedBytesMax` while the table is being copied. The limit is higher because a copy
+   * blocks checkpoints, and can take minutes.
+   */
   uncheckpointedBytesDuringCopyMax: 1024 * MIB,
   segmentBytes: 64 * MIB,
   segmentBytesMin: 64 * KIB,
-  /** Frames kept in memory for followers at the tail, all followers together. */
+  /** The size of the in-memory cache of the newest log frames. All followers that are caught up share it. */
   tailBytesMax: 8 * MIB,
   /** The size of one read or write on a replication stream. Each follower buffers at most one. */
   streamChunkBytes: 64 * KIB,
-  /** The pause between two scrubs of the whole log and table. */
+  /** The pause between two scrubs: background checks of the whole log and table for damage. */
   scrubIntervalMs: 6 * 3_600_000,
   retentionBytesMin: 256 * MIB,
   retentionMsMin: 10 * 60_000,
   retentionBytesMax: 4 * GIB,
   retentionMsMax: 24 * 3_600_000,
   /**
-   * Log is retained for lagging replicas only while this much disk space is free. The log, the table and
-   * SQLite's WAL can grow by that much before retention runs again.
+   * Old log segments are kept for lagging replicas only while this much disk space is free. The margin is
+   * needed because the log, the table and SQLite's WAL can grow by this much before the next cleanup.
    */
   diskFreeBytesMin: GIB,
   /**
-   * The lower threshold for log that is being read. Deleting it would send a new replica back to a snapshot.
+   * Replaces `diskFreeBytesMin` for log segments that a follower is reading, so that they are kept longer.
+   * Deleting them would force a new replica to start again from a snapshot.
    */
   diskFreeBytesForReaders: 256 * MIB,
   /** The interval between retries of a write that found the disk full. */
@@ -124,7 +153,8 @@ export const LIMITS = {
   requestWaitMsMax: 60_000,
   headersTimeoutMs: 5_000,
   /**
-   * This exceeds the idle timeouts of load balancers, so they never reuse a connection that the node closed.
+   * The node closes an idle keep-alive connection after this time. It is longer than the idle timeouts of
+   * load balancers, so that a load balancer never reuses a connection that the node has closed.
    */
   keepAliveTimeoutMs: 75_000,
   /** A request body must make progress at least this often. */

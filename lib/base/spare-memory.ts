@@ -32,5 +32,5 @@ export class SpareMemory {
   }
 }
 
-/** The pool is searched linearly, so it keeps only this many buffers. */
+/** The most buffers that the pool keeps. The number is small because `take` searches the pool linearly. */
 const COUNT_MAX = 128;

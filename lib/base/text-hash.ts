@@ -1,15 +1,18 @@
 import { crc32 } from 'node:zlib';
 
-/** Longer texts are hashed by native code, which then costs less than a loop over the characters. */
+/**
+ * Texts of up to this many characters are hashed in a JavaScript loop. Longer texts use the native CRC-32,
+ * which is faster for them.
+ */
 const SHORT_LENGTH_MAX = 64;
 /** UTF-8 text of more bytes than this always has more than `SHORT_LENGTH_MAX` characters. */
 export const SHORT_TEXT_BYTES_MAX = 3 * SHORT_LENGTH_MAX;
 const MULTIPLIER = 0x9e3779b1;
 
 /**
- * Mixes a text into a hash. Similar texts give similar results, so finish with `scatter`. Nodes of different
- * releases compare digests built on this function, so it must never change.
- * @param text a long text may be passed as UTF-8, which gives the same result.
+ * Mixes a text into the hash `seed`. Similar texts give similar results, so pass the final hash to `scatter`.
+ * This function must never change, because nodes of different releases compare digests built on it.
+ * @param text a text longer than `SHORT_LENGTH_MAX` may be passed as UTF-8 bytes, with the same result.
  */
 export function mixText(seed: number, text: string | Uint8Array): number {
   if (typeof text !== 'string' || text.length > SHORT_LENGTH_MAX) return mixNumber(seed, crc32(text));

@@ -3,7 +3,10 @@ import { isUtf8 } from 'node:buffer';
 export type Utf8Decoded =
   { readonly ok: true; readonly text: string } | { readonly ok: false; readonly index: number };
 
-/** Decodes UTF-8 exactly: nothing is replaced, a byte order mark stays. `index` is the first wrong byte. */
+/**
+ * Decodes UTF-8 strictly, and keeps a byte order mark. For invalid input it inserts no replacement
+ * characters, but returns the index of the first invalid byte.
+ */
 export function decodeUtf8(bytes: Buffer): Utf8Decoded {
   return isUtf8(bytes)
     ? { ok: true, text: bytes.toString('utf8') }
@@ -15,7 +18,9 @@ export function indexOfInvalidUtf8(bytes: Buffer): number | undefined {
   return isUtf8(bytes) ? undefined : firstInvalidIndex(bytes);
 }
 
-/** Follows the table of well-formed sequences in the Unicode standard (table 3-7). */
+/**
+ * Finds the first invalid byte, by the table of well-formed UTF-8 sequences in the Unicode standard (3-7).
+ */
 function firstInvalidIndex(bytes: Buffer): number {
   let index = 0;
   while (index < bytes.length) {

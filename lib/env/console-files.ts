@@ -1,7 +1,7 @@
 /**
  * Loads the web console's page and the modules that it imports, keyed by their paths below `/console/`. In a
- * checkout the types are stripped here, so no build step is needed. A request can never choose a file to
- * read.
+ * git checkout the TypeScript types are stripped here, so no build step is needed. Requests are served only
+ * from the returned map, so a request can never make the node read another file.
  */
 import { readFile } from 'node:fs/promises';
 import { createRequire, stripTypeScriptTypes } from 'node:module';
@@ -21,7 +21,8 @@ export async function readConsoleFiles(): Promise<ReadonlyMap<string, string>> {
     ['uplot.css', await ofUplot('uPlot.min.css')],
     ['uplot.js', await ofUplot('uPlot.esm.js')],
   ]);
-  // The loop adds each imported module to this set, and so visits it too.
+  // The loop below adds each imported module to this set while iterating, so it visits all transitive
+  // imports.
   const modules = new Set(['client/console/main']);
   for (const name of modules) {
     const source = IS_CHECKOUT ? stripTypeScriptTypes(await own(`${name}.ts`)) : await own(`${name}.js`);

@@ -4,7 +4,8 @@ import type { Random } from './random.ts';
 import type { Transport } from './network/transport.ts';
 
 /**
- * A node's access to the outside world. The simulation replaces all four parts to run a cluster from a seed.
+ * A node's access to the outside world. The simulation tests replace all four parts, so that a cluster runs
+ * deterministically from a random seed.
  */
 export interface Environment {
   readonly clock: Clock;

@@ -7,7 +7,7 @@ export class RealRandom implements Random {
     return randomBytes(count);
   }
 
-  /** For jitter only, so the cheap generator is good enough. */
+  /** Uses the cheap `Math.random`, which is good enough because callers use the result only for jitter. */
   uniform(): number {
     return Math.random();
   }

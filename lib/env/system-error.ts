@@ -1,11 +1,13 @@
 /**
- * Turns system errors into messages that name the file. For a call on a descriptor, Node only says
+ * Turns system errors into messages that name the file. For a call on a descriptor, Node.js only says
  * `EIO: i/o error, write`.
  */
 import { constants } from 'node:os';
 import { DiskFullError } from '../base/errors.ts';
 
-/** Keeps `code`, `errno` and `syscall` of the system's error, which is the `cause`. */
+/**
+ * An error that wraps an operating system error as its `cause`, and copies its `code`, `errno` and `syscall`.
+ */
 export class SystemError extends Error {
   readonly code: string | undefined;
   readonly errno: number | undefined;
@@ -46,12 +48,15 @@ export function isMissing(error: unknown): boolean {
   return code === 'ENOENT' || code === 'ENOTDIR';
 }
 
-/** Node has no name for EDQUOT: it reports "Unknown system error -122". */
+/**
+ * Returns the error's code, such as `ENOSPC`. EDQUOT is recognised by its errno, because Node.js has no name
+ * for it and reports "Unknown system error -122".
+ */
 export function systemCodeOf({ code, errno }: NodeJS.ErrnoException): string | undefined {
   return errno === -constants.errno.EDQUOT ? 'EDQUOT' : code;
 }
 
-/** Returns whether a raw error from Node means a full disk or an exhausted quota. */
+/** Returns whether a raw error from Node.js means a full disk or an exhausted quota. */
 export function isOutOfSpace(error: NodeJS.ErrnoException): boolean {
   const code = systemCodeOf(error);
   return code === 'ENOSPC' || code === 'EDQUOT';

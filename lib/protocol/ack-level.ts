@@ -1,13 +1,13 @@
 /**
  * How durable a write has to be before it is answered.
  *
- *   memory   taken by the primary: not synced yet, not readable yet
+ *   memory   accepted by the primary: not synced yet, not readable yet
  *   local    synced by the primary
- *   step     also synced and shown by every replica in step
+ *   step     also synced and readable on every replica that is in step (caught up, and holding a lease)
  *   <n>      synced also by n replicas
  *   all      synced also by every other member
  *
- * Numbers and `all` wait for replicas in step as well.
+ * The levels <n> and `all` include `step`: they also wait for the replicas that are in step.
  */
 export type AckLevel = 'memory' | 'local' | 'step' | 'all' | number;
 
@@ -17,7 +17,9 @@ export type SyncedAck = Exclude<AckLevel, 'memory'>;
 /** The durability that a write has reached. A number counts the replicas that have synced it. */
 export type ReachedAck = 'memory' | 'local' | number;
 
-/** Four digits are enough for the largest possible cluster. */
+/**
+ * Matches an ack level that is a number of replicas. Four digits are enough for the largest possible cluster.
+ */
 const COUNT_PATTERN = /^[1-9]\d{0,3}$/;
 
 export const SYNCED_ACK_EXPECTED = 'local, step, all, or a number of replicas from 1 on';
@@ -30,8 +32,8 @@ export function parseAckLevel(text: string): AckLevel | undefined {
 }
 
 /**
- * Returns the stronger of two levels. `all` outranks any number, since a larger number could never be
- * reached.
+ * Returns the stronger of two ack levels. `all` counts as stronger than any number, because no write can be
+ * confirmed by more than all replicas.
  */
 export function strongerAck(one: AckLevel, other: AckLevel): AckLevel {
   return rank(one) >= rank(other) ? one : other;

@@ -7,7 +7,10 @@ export interface DigestPoint {
   readonly digest: string;
 }
 
-/** The result of checking a table. `lsn` is the last sound position, or the first damaged one. */
+/**
+ * The result of checking a table for damage. If the table is sound, `lsn` is the last LSN at which it was
+ * found sound. Otherwise it is the first LSN at which it was found damaged.
+ */
 export interface TableFinding {
   readonly isSound: boolean;
   readonly lsn: number;

@@ -1,7 +1,8 @@
 /**
  * The epoch history says which epoch owns which LSNs. It is never trimmed, and is stored in the log (as
- * epoch-begin records), in the store and in every snapshot. It alone decides where two logs diverge; Kafka's
- * KIP-101 and KIP-279 show what goes wrong if a watermark decides instead.
+ * epoch-begin records), in SQLite and in every snapshot. Only the epoch history decides where two logs
+ * diverge. Deciding that by a high watermark can lose data or leave logs different: see Kafka's KIP-101 and
+ * KIP-279.
  */
 import { assert } from '../base/errors.ts';
 import { isId } from '../base/id.ts';
@@ -18,8 +19,9 @@ export interface EpochRef {
 }
 
 /**
- * The largest plausible jump in epoch numbers. Each promotion attempt uses only one number. A forged huge
- * number could exhaust the range, and then no node could ever be promoted again.
+ * The most that a peer's epoch number may exceed the latest one that this node knows. Real numbers rise by
+ * only one per promotion attempt. Without this limit, a forged huge number could use up the range of epoch
+ * numbers, and no node could ever be promoted again.
  */
 const EPOCH_LEAP_MAX = 1_000_000;
 
@@ -48,7 +50,10 @@ export class EpochHistory {
   static readonly EMPTY = new EpochHistory([]);
 
   readonly epochs: readonly Epoch[];
-  /** The tag of each epoch, precomputed because positions are built for every request. */
+  /**
+   * The tag of each epoch: the first four hex digits of its id, as in the position `1.c04d-42`. The tags are
+   * precomputed, because every request needs a position.
+   */
   readonly #tags: readonly string[];
 
   constructor(epochs: readonly Epoch[]) {
@@ -84,7 +89,7 @@ export class EpochHistory {
 
   /** Returns the index of the epoch that contains `lsn`, or -1. */
   #indexAt(lsn: number): number {
-    // Almost every question is about the current epoch, so look from the end.
+    // Search from the newest epoch, because almost every lookup is for an LSN in the current epoch.
     for (let index = this.epochs.length - 1; index >= 0; index -= 1) {
       const { firstLsn, lastLsn } = this.epochs[index]!;
       if (lsn >= firstLsn) return lastLsn === null || lsn <= lastLsn ? index : -1;
@@ -119,8 +124,9 @@ export class EpochHistory {
 }
 
 /**
- * The last LSN that two histories share: the end of the last shared epoch, the smaller of both ends.
- * `ownEndLsn` and `otherEndLsn` stand in for the end of an epoch that is still open.
+ * Returns the last LSN that two histories share, or 0 if they share no epoch. It finds the newest epoch that
+ * both have, and takes the smaller of that epoch's two end LSNs. If the epoch is still open in a history,
+ * `ownEndLsn` or `otherEndLsn` serves as its end there.
  */
 export function forkPoint(
   own: EpochHistory,

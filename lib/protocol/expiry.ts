@@ -8,7 +8,9 @@ import { kindOf } from './json-document.ts';
  */
 export type Expiry = { readonly ttlMs: number } | 'keep';
 
-/** A TTL above a century is a mistake, and could give a date beyond the year 9999. */
+/**
+ * The longest TTL: a century. A longer one is surely a mistake, and could give a date beyond the year 9999.
+ */
 const TTL_MS_MAX = 100 * 365 * 86_400_000;
 const EXPECTED = 'a duration like 500ms, 30s, 5min, 1.5h or 7d, or keep, or never';
 
@@ -44,5 +46,8 @@ export function parseDeadline(name: string, value: unknown): number {
   return ms;
 }
 
-/** The zone is required, because a local time would mean a different moment on each machine. */
+/**
+ * Matches an ISO 8601 time with a time zone. Without a zone, the time would mean a different moment on each
+ * machine.
+ */
 const ISO_TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)$/;

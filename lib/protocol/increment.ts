@@ -13,7 +13,10 @@ export interface Increment {
   readonly max?: bigint | undefined;
   /** The TTL of the key if this increment creates it. Later increments keep the deadline. */
   readonly ttlMs?: number | undefined;
-  /** Works like `ttlMs`, but also resets a counter without a deadline to 0 and gives it one. */
+  /**
+   * The length of the counter's time window, as for a rate limit. Like `ttlMs`, it sets the TTL of a new key.
+   * In addition, an existing counter that never expires restarts from 0 and gets this TTL.
+   */
   readonly windowMs?: number | undefined;
 }
 
@@ -48,7 +51,8 @@ export function parseWindow(name: string, text: string): number {
     const expiry = parseTtl(name, text);
     if (typeof expiry === 'object') return expiry.ttlMs;
   } catch (error) {
-    // The message of `parseTtl` recommends `keep` and `never`, which are no windows.
+    // Replace the error of `parseTtl` with the one below. Its message suggests `keep` and `never`, which are
+    // not valid for a window.
     if (!isShiplogError(error, 'bad-request')) throw error;
   }
   throw unexpectedText(name, text, WINDOW_EXPECTED);
@@ -69,7 +73,8 @@ export function incremented(
     return { code: 'not-a-number', message };
   }
   const deadlineMs = present?.expiresAtMs ?? undefined;
-  // A count without a deadline belongs to no window. If it were kept, it could stay at `max` for ever.
+  // Count from 0 if the key is missing, or if a time window is requested and the stored counter never
+  // expires. Such a counter belongs to no window. If its value were kept, it could stay at `max` forever.
   const startsAnew = present === undefined || (windowMs !== undefined && deadlineMs === undefined);
   const before = startsAnew ? 0n : stored;
   const after = before + by;

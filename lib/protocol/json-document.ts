@@ -17,9 +17,10 @@ export interface DocumentShape {
 
 /**
  * Parses a JSON document that must be an object. `what` names it in error messages.
- * @param shape limits the document before it is parsed, because a few megabytes of brackets would become
- * hundreds of megabytes of objects. Too many entries are refused. Values nested too deeply are emptied, so
- * that the caller can still report their wrong type. Short documents skip this check.
+ * @param shape limits that are checked before parsing, because a few megabytes of brackets would become
+ * hundreds of megabytes of objects. A document with too many entries is refused. An array or object that is
+ * nested too deeply is replaced by an empty one, so that the caller can still report its wrong type. Short
+ * documents skip this check.
  * @throws ShiplogError `bad-utf8`, `bad-json`.
  */
 export function parseJsonObject(bytes: Buffer, what: string, shape: DocumentShape): JsonObject {
@@ -74,7 +75,7 @@ export function checkValue(value: unknown, where: string): string {
   if (!value.isWellFormed()) {
     throw new ShiplogError('bad-utf8', `${where} holds a lone surrogate, which no UTF-8 text can hold`);
   }
-  // A UTF-16 unit is at most three bytes: most values need no counting.
+  // Count the UTF-8 bytes only if the value could exceed the limit. A UTF-16 unit takes at most three bytes.
   if (value.length * 3 > LIMITS.valueBytesMax) {
     const bytes = Buffer.byteLength(value);
     if (bytes > LIMITS.valueBytesMax) throw valueTooLarge(`${bytes} bytes in ${where}`);
@@ -94,7 +95,7 @@ export function checkKey(key: unknown, where: string): string {
   if (!key.isWellFormed()) {
     throw new ShiplogError('bad-key', `${where} holds a lone surrogate, which no UTF-8 text can hold`);
   }
-  // A UTF-16 unit is at most three bytes: most keys need no counting.
+  // Count the UTF-8 bytes only if the key could exceed the limit. A UTF-16 unit takes at most three bytes.
   const bytes = key.length * 3 <= LIMITS.keyBytesMax ? key.length : Buffer.byteLength(key);
   if (bytes === 0) {
     throw new ShiplogError('bad-key', `${where} is empty, expected a key of at least one byte`);
@@ -136,13 +137,13 @@ const CLOSING_BRACKET = 0x5d;
 const OPENING_BRACE = 0x7b;
 const CLOSING_BRACE = 0x7d;
 /**
- * The bytes outside strings that are allowed per entry. Parsing 100 MB of digits or white space would block
- * the event loop.
+ * Limits the bytes outside JSON strings (digits, white space, punctuation) to this many per allowed field or
+ * array element. Without the limit, parsing 100 MB of digits or white space would block the event loop.
  */
 const LOOSE_BYTES_PER_ENTRY = 128;
 /**
- * This many bytes of a string are scanned in a loop before `indexOf` is used, which is slower for short
- * strings.
+ * The search for a string's closing quote checks this many bytes in a loop, and only then calls `indexOf`.
+ * The loop is faster for short strings.
  */
 const NEAR_BYTES = 64;
 

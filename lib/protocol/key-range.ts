@@ -12,7 +12,10 @@ export interface KeyRange {
 export interface PageRange extends KeyRange {
   readonly after?: string;
   readonly isReverse?: boolean;
-  /** Keys that contain this delimiter after the prefix are folded into one entry, which ends with it. */
+  /**
+   * Groups keys like directories, as in S3. Keys that are equal up to the first delimiter after the prefix
+   * are listed as one entry, which ends with that delimiter.
+   */
   readonly delimiter?: string;
 }
 
@@ -20,7 +23,8 @@ export interface PageRange extends KeyRange {
 export type KeyDetail = 'key' | 'position' | 'value';
 
 /**
- * A key range as bytes. A bound may be invalid UTF-8, so that it sorts after all keys with a given prefix.
+ * A key range as bytes. A bound may end in the byte 0xff, which is invalid UTF-8, so that it sorts after all
+ * keys with a given prefix.
  */
 export interface KeyBounds {
   /** The inclusive lower bound. */
@@ -50,7 +54,10 @@ export function boundsOf({
   };
 }
 
-/** Returns the common prefix into which a key is folded, or undefined if the key is listed by itself. */
+/**
+ * Returns the entry under which a listing groups this key: the key up to and including the first delimiter
+ * after the prefix. Returns undefined if the key is listed by itself.
+ */
 export function foldedKey(key: string, prefix: string, delimiter: string | undefined): string | undefined {
   if (delimiter === undefined || !key.startsWith(prefix)) return undefined;
   const index = key.indexOf(delimiter, prefix.length);

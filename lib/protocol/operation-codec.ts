@@ -1,6 +1,7 @@
 /**
  * Encodes and decodes operations as the payload of a frame; lib/storage/wal/FORMAT.md shows the layout. The
- * log, replication and the pending rows all use this form, and decode it to objects only on demand.
+ * log, replication and the in-memory rows that SQLite does not have yet all use this encoding. They decode it
+ * to objects only on demand.
  */
 import { isUtf8 } from 'node:buffer';
 import { assert, unreachable } from '../base/errors.ts';
@@ -238,7 +239,10 @@ function encodeDataHeader(
   target.writeUInt32LE(valueBytes, offset + 4);
 }
 
-/** Above these lengths, a native call is faster than a loop over the bytes. */
+/**
+ * Up to this many bytes (and, below, characters) are processed in a JavaScript loop. For longer data, a
+ * native call is faster.
+ */
 const SHORT_BYTES_MAX = 64;
 const SHORT_TEXT_MAX = 12;
 
@@ -350,7 +354,10 @@ export class OperationCursor {
     return (this.flags & FLAG_EXPIRY) === 0 ? null : expiryAt(this.#bytes, this.start);
   }
 
-  /** True for a delete that the primary wrote because the key expired: see `NO_REQUEST`. */
+  /**
+   * True for a delete that the primary wrote because the key expired. Such a delete has an all-zero request
+   * id.
+   */
   get isExpiry(): boolean {
     return (
       this.kind === KIND_DELETE &&
@@ -359,7 +366,10 @@ export class OperationCursor {
     );
   }
 
-  /** The write level that a node must support to apply this operation: see `write-level.ts`. */
+  /**
+   * The lowest write level (the version of the set of write features that a node supports) that can apply
+   * this operation. See `write-level.ts`.
+   */
   get writeLevel(): number {
     if (this.isIdempotencyRecord) return WRITE_KINDS.answers.level;
     return (this.flags & FLAG_EXPIRY) === 0 ? FIRST_WRITE_LEVEL : WRITE_KINDS.expiry.level;

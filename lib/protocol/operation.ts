@@ -18,7 +18,10 @@ export interface DeleteOperation {
   readonly requestId?: string;
 }
 
-/** The request id of a delete that no client asked for. Every release reads and ignores the field. */
+/**
+ * The all-zero request id, which marks the delete of an expired key. The mark is backward compatible, because
+ * releases that do not know it read the request id and ignore it.
+ */
 export const NO_REQUEST = '0'.repeat(32);
 
 /**
@@ -50,7 +53,10 @@ export interface EpochBeginOperation {
   readonly acceptedLoss: number | null;
 }
 
-/** The last record of an epoch that was handed over: after it this log takes no write. */
+/**
+ * The last record of an epoch whose primary handed its role to another node. The old primary accepts no write
+ * after this record.
+ */
 export interface EpochEndOperation {
   readonly kind: 'epoch-end';
   /** The id of the node that may open the next epoch, as 32 hex digits. */

@@ -6,8 +6,8 @@ export interface PromoteOptions {
   /** If true, the promotion overrides the checks that would refuse a failover, within `acceptLoss`. */
   readonly force: boolean;
   /**
-   * The most operations that may be lost, counted from the highest position that any node announced. If the
-   * loss can't be counted, only `unknown` accepts it.
+   * The most operations that the promotion may lose, counted back from the highest position that any node
+   * announced. If the loss can't be counted, the promotion proceeds only if this is `unknown`.
    */
   readonly acceptLoss: number | 'unknown' | null;
   /** If true, the node only reports the plan and changes nothing. */
@@ -18,7 +18,9 @@ export interface PromoteOptions {
   readonly expectKind?: PromotionKind | undefined;
 }
 
-/** The kinds by rising risk of data loss are `none`, `switchover`, `failover` and `forced`. */
+/**
+ * The kinds of promotion. In order of rising risk of data loss: `none`, `switchover`, `failover`, `forced`.
+ */
 export type PromotionKind = 'switchover' | 'failover' | 'forced' | 'none';
 
 export interface PlannedMember {
@@ -29,7 +31,10 @@ export interface PlannedMember {
   readonly role: string | null;
   readonly state: string | null;
   readonly position: string | null;
-  /** How many operations this member is behind the target (negative if ahead). Null if not comparable. */
+  /**
+   * How many operations this member is behind the node to be promoted (negative if it is ahead). Null if
+   * their positions can't be compared.
+   */
   readonly behindTarget: number | null;
 }
 
@@ -51,7 +56,10 @@ export interface PromotionRefusal {
   readonly message: string;
   /** URL of the node that should be promoted instead. */
   readonly betterUrl: string | null;
-  /** The exact command to try next: a promotion of the better node, or one with an override. */
+  /**
+   * The exact command that the operator can try next. It either promotes a better suited node, or overrides
+   * the refusal.
+   */
   readonly command: string | null;
 }
 
@@ -84,6 +92,7 @@ export type PromoteEvent =
 const KINDS: ReadonlySet<unknown> = new Set<PromotionKind>(['none', 'switchover', 'failover', 'forced']);
 
 /**
+ * Parses the options of `POST /promote`.
  * @param text the body of the request, which may be empty.
  * @throws ShiplogError `bad-json`, `bad-request`.
  */

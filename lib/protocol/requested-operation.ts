@@ -18,7 +18,7 @@ export interface TimedPut {
   readonly expiry: Expiry;
 }
 
-/** Gives a key another deadline, and leaves its value. */
+/** An operation that changes when a key expires, and keeps its value. */
 export interface Touch {
   readonly kind: 'touch';
   readonly key: string;
@@ -29,9 +29,15 @@ export interface Touch {
 export type DerivedOperation = Increment | TimedPut | Touch;
 export type RequestedOperation = DataOperation | DerivedOperation;
 
-/** A request whose idempotency key has a second spelling, under which the request may have come before. */
+/**
+ * A request whose idempotency key can be written in two ways (see http/request/idempotency-key.ts). An
+ * earlier attempt may have used the other spelling, so both must be looked up.
+ */
 export interface AliasedRequest extends IdempotentRequest {
-  /** The request id of the other spelling. It is looked up, and never stored. */
+  /**
+   * The request id derived from the other spelling of the idempotency key. It is only used to look for an
+   * earlier attempt, and is never stored.
+   */
   readonly aliasId?: string | undefined;
 }
 
@@ -39,7 +45,7 @@ export function isDerived(operation: RequestedOperation): operation is DerivedOp
   return operation.kind !== 'put' && operation.kind !== 'delete';
 }
 
-/** Returns whether this operation can write a new deadline to the log. */
+/** Returns whether this operation can give its key a new expiry time. */
 export function setsDeadline(operation: RequestedOperation): boolean {
   if (operation.kind === 'put') return operation.expiresAtMs !== undefined;
   if (operation.kind === 'increment') return (operation.ttlMs ?? operation.windowMs) !== undefined;
@@ -120,8 +126,8 @@ export function putIn(
 }
 
 /**
- * Returns a placeholder for estimating the encoded size of an operation before it is executed. For a touch it
- * is too small, because the key's value is not known yet.
+ * Returns a placeholder for estimating the encoded size of an operation before it is executed. The estimate
+ * is too small for a touch (a change of expiry only), which rewrites a value that is not known yet.
  */
 export function sizePlaceholderOf(wanted: RequestedOperation): DataOperation {
   if (!isDerived(wanted)) return wanted;

@@ -4,7 +4,7 @@
  *   field         in the log (storage/wal/FORMAT.md)   column          in exports and salvage files
  *   key           key                          key             "key"
  *   value         value                        value           "value"
- *   lsn           its place                    lsn
+ *   lsn           implied by the put's order   lsn
  *   expiresAtMs   expiry, absent = never       expires_at_ms   "expires":"2026-12-23T10:30:00.000Z", absent = never
  *
  * Four other modules encode a row's fields: protocol/operation-codec (log), storage/table/row-cache (memory),
@@ -25,7 +25,10 @@ export interface KeyedRow extends StoredRow {
   readonly key: string;
 }
 
-/** A row that is being written. A long value stays UTF-8 bytes, to save decoding it: see `mixText`. */
+/**
+ * A row that is being written. A long value may stay UTF-8 bytes, which saves decoding it. `mixText` gives
+ * the same hash for both forms.
+ */
 export type WrittenRow = Omit<KeyedRow, 'value'> & { readonly value: string | Uint8Array };
 
 /** Returns the row that a put creates. */
@@ -58,14 +61,15 @@ export function digestOfRow({ key, value, lsn, expiresAtMs }: WrittenRow): numbe
   const ofLsn = mixNumber(lsn, lsn / 2 ** 32);
   const ofKey = mixNumber(mixText(ofLsn, key), key.length);
   const ofValue = mixText(ofKey, value);
-  // A row without a deadline hashes as it does in releases that have no deadlines.
+  // Mix in the expiry time only if the row has one. Other rows must hash the same as in releases without
+  // expiry.
   const ofAll =
     expiresAtMs === null ? ofValue : mixNumber(mixNumber(ofValue, expiresAtMs), expiresAtMs / 2 ** 32);
-  // The hashes are summed, so similar rows must not have similar hashes.
+  // Scatter the bits. A table's digest is the sum of its row hashes, so similar rows must not hash similarly.
   return scatter(ofAll) || 1;
 }
 
-/** A row as exports and salvage files write it. */
+/** A row as it is written to exports and to salvage files (which hold writes that a failover set aside). */
 export interface RowDocument {
   readonly key: string;
   readonly value: string;

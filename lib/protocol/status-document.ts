@@ -9,14 +9,16 @@ export type NodeRole = 'primary' | 'replica';
  */
 export type StepDoubt = 'behind' | 'alone';
 
-/** Body of `GET /status`. */
+/** The status of one node, as `GET /status` returns it. */
 export interface NodeStatus {
   readonly name: string;
   readonly nodeId: string;
   readonly version: string;
-  /** The role is `primary` only if the node accepts writes, or holds them during a handover. */
+  /**
+   * The role is `primary` only if the node accepts writes, or holds them back while it hands its role over.
+   */
   readonly role: NodeRole;
-  /** The state of the node's role machine, as one word. */
+  /** The current state of the state machine that manages the node's role, as one word. */
   readonly state: string;
   readonly url: string;
   readonly dataDirectory: string;
@@ -43,7 +45,10 @@ export interface NodeStatus {
   readonly tasks: readonly TaskStatus[];
   /** The vote that this node has durably cast for a promotion that has not finished yet. */
   readonly promise: VoteStatus | null;
-  /** Why this node is fenced or diverged. It then takes no part in the cluster until it has rejoined. */
+  /**
+   * Why this node is fenced (barred from the cluster) or its log has diverged. Null if neither applies. Such
+   * a node takes no part in the cluster until it has rejoined.
+   */
   readonly fence: FenceStatus | null;
   /** Whether the table's rows match what the log has written. */
   readonly table: TableStatus & { readonly reason: string | null };
@@ -82,7 +87,10 @@ export interface FenceStatus {
    */
   readonly kind: 'superseded' | 'conflict' | 'lost-data' | 'diverged';
   readonly reason: string;
-  /** True if the upstream belongs to another cluster. The node then sets no operations aside. */
+  /**
+   * True if the node that this one follows belongs to another cluster. This node then moves none of its
+   * operations to a salvage file.
+   */
   readonly isForeign?: boolean;
 }
 

@@ -1,7 +1,7 @@
 /**
- * The kinds of writes that earlier releases don't know or would misread. Each kind has a level. A node
- * announces its own level to its peers, and supports all kinds up to it. The table's format numbers are the
- * same levels (storage/sqlite/schema).
+ * The kinds of writes that earlier releases don't know or would misread. Each kind has a write level, which
+ * works like a version number. A node announces its own level to its peers, and supports all kinds up to that
+ * level. The format numbers of the SQLite table are the same levels (storage/sqlite/schema).
  */
 export const WRITE_KINDS = {
   /** Puts with a deadline. A node at level 1 would accept such a put, but keep the key forever. */
@@ -12,7 +12,10 @@ export const WRITE_KINDS = {
 
 export type WriteKind = keyof typeof WRITE_KINDS;
 
-/** The level of a node that announces none, and of a log with only plain puts and deletes. */
+/**
+ * The lowest write level, which covers only plain puts and deletes. A node that announces no level has this
+ * one.
+ */
 export const FIRST_WRITE_LEVEL = 1;
 export const OWN_WRITE_LEVEL: number = Math.max(...Object.values(WRITE_KINDS).map(({ level }) => level));
 

@@ -1,8 +1,8 @@
 /**
  * Settles as `work` does, or resolves to undefined when the signal aborts first.
  *
- * Use it in loops in place of `Promise.race`: a promise that stays pending keeps the result of every race
- * that it was in.
+ * Use it in loops in place of `Promise.race`, which leaks memory there: a promise that stays pending keeps
+ * the result of every race that it took part in.
  */
 export function unlessAborted<Result>(
   work: Promise<Result>,

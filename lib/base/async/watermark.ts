@@ -25,7 +25,7 @@ export class Watermark {
     return this.#waiters.length;
   }
 
-  /** Raises the mark and wakes the waiters whose LSN it has reached. */
+  /** Raises the watermark to `lsn`, and wakes the callers that wait for this LSN or a lower one. */
   advance(lsn: number): void {
     assert(lsn >= this.#lsn, `${this.name} would fall from ${this.#lsn} to ${lsn}`);
     if (lsn === this.#lsn) return;

@@ -5,8 +5,8 @@
 import { closeSync, openSync } from 'node:fs';
 
 /**
- * The reserve covers a new segment and its directory, a replaced JSON file and its directory, and some
- * readers.
+ * The number of file descriptors held in reserve. It is enough to open a new log segment and its directory, a
+ * JSON file that is being replaced and its directory, and a few files for reading.
  */
 const RESERVED = 8;
 

@@ -10,7 +10,10 @@ export interface DiskFullRetry<Result> {
    * Is called after each attempt that found the disk full, before the pause. It throws to end the retries.
    */
   readonly onDiskFull: (error: ShiplogError, isFirst: boolean) => void;
-  /** Cuts the pause short when it aborts. The next attempt must then return or throw another error. */
+  /**
+   * Aborting this signal ends the pause between attempts, but not the retries. The next attempt must
+   * therefore succeed, or throw an error other than `disk-full`.
+   */
   readonly signal?: AbortSignal;
 }
 

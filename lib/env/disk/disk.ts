@@ -89,7 +89,7 @@ export interface DiskLock {
 
 /**
  * The errno values of EIO, EBADMSG and EUCLEAN. File systems report checksum failures with the last two, for
- * which Node has no names.
+ * which Node.js has no names.
  */
 const UNREADABLE: readonly unknown[] = [-5, -74, -117];
 

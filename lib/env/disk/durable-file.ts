@@ -31,8 +31,9 @@ export class DurableJsonFile {
   }
 
   /**
-   * Queues a write, so that two renames of the file can not overtake each other. `content` is called when the
-   * write's turn comes, and returns undefined to skip it. `onDurable` is called before the next write starts.
+   * Queues a write of the file. Writes run one at a time, so that an older version never replaces a newer
+   * one. `content` is called when the write starts, and may return undefined to skip it. `onDurable` is
+   * called once the write is durable, before the next write starts.
    * @throws DiskFullError or another disk error; ShiplogError `stopping` after `close`.
    */
   write<Content extends object>(
@@ -40,7 +41,8 @@ export class DurableJsonFile {
     onDurable: (content: Content) => void,
   ): Promise<void> {
     const writing = this.#writing.then(async () => {
-      // Call `content` even after `close`, because callers use that call to track their queued write.
+      // Call `content` even if the file is closed: callers learn from this call that their write left the
+      // queue.
       const value = content();
       if (value === undefined) return;
       if (this.#isClosed) {
@@ -107,7 +109,7 @@ export async function readDurableJson(disk: Disk, directory: string, name: strin
     );
   }
   const value = JSON.parse(match[1]!) as { readonly format?: unknown };
-  // Releases up to 0.2 wrote members.json and promises.json without a format number.
+  // A missing format number means format 1: releases up to 0.2 wrote none to members.json and promises.json.
   const { format = FORMAT } = value;
   if (format !== FORMAT) {
     throw new ShiplogError(

@@ -1,6 +1,6 @@
 /**
- * A file lock that is released when its process ends, even by a crash. Node has no flock, so this class holds
- * an exclusive transaction on an empty SQLite file, for which SQLite takes a POSIX lock.
+ * A file lock that is released when its process ends, even by a crash. Node.js has no flock, so this class
+ * holds an exclusive transaction on an empty SQLite file, for which SQLite takes a POSIX lock.
  *
  * The system drops a POSIX lock when the process closes *any* descriptor of the file. Nothing else in this
  * process may therefore open the file, not even for reading.
@@ -25,8 +25,9 @@ export class RealDiskLock implements DiskLock {
     this.#database = database;
     this.#fileId = fileId;
     this.fileMark = fileMark;
-    // The garbage collector closes an unreferenced database, which would release the lock. Node keeps a
-    // timer's callback alive until the timer is cleared, even if the timer is unref'd.
+    // This timer keeps a reference to the database. Without one, the garbage collector would close the
+    // database and so release the lock. Node.js keeps a timer's callback alive until the timer is cleared,
+    // even after `unref`.
     this.#pin = setInterval(() => this.#database, PIN_INTERVAL_MS).unref();
   }
 
@@ -57,7 +58,7 @@ export class RealDiskLock implements DiskLock {
     }
   }
 
-  /** Releases the lock but keeps the file, because removing it could remove the next holder's lock. */
+  /** Releases the lock, but does not delete the file: another process may already have locked it again. */
   async release(): Promise<void> {
     clearInterval(this.#pin);
     this.#database.close();
@@ -67,8 +68,8 @@ export class RealDiskLock implements DiskLock {
 /** Creates the lock file with mode 0600. SQLite would create it readable for other users. */
 async function makeFile(path: string): Promise<void> {
   try {
-    // `wx` fails on an existing file without opening it. Opening and closing it would drop this process's
-    // lock.
+    // Use `wx`, which fails on an existing file without opening it. If this process holds a POSIX lock on the
+    // file, opening and closing the file would drop that lock.
     await (await open(path, 'wx', 0o600)).close();
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') {
@@ -86,7 +87,8 @@ interface FileNames {
 /** Identifies the lock file by `stat`, because opening and closing it would drop the lock. */
 async function namesOf(path: string): Promise<FileNames> {
   const { dev, ino, birthtimeNs } = await stat(path, { bigint: true });
-  // A copy can not have the birth time of its original. If the file system has no birth times, use the inode.
+  // `fileMark` must differ between a file and its copy. It uses the birth time, which can't be copied, or the
+  // inode if the file system records no birth times.
   return { fileId: `${dev}-${ino}`, fileMark: birthtimeNs > 0n ? `born-${birthtimeNs}` : `inode-${ino}` };
 }
 

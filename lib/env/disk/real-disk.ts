@@ -1,6 +1,6 @@
 /**
- * The `Disk` of the local file system. It uses numeric descriptors and Node's callback API, because the log
- * appends through it and a FileHandle costs more per call.
+ * The `Disk` of the local file system. It uses numeric descriptors and the Node.js callback API, because the
+ * log appends through it and a FileHandle costs more per call.
  */
 import fs from 'node:fs';
 import { mkdir, readdir, rename, rm, stat, statfs } from 'node:fs/promises';
@@ -17,7 +17,10 @@ const { O_CREAT, O_DIRECTORY, O_DSYNC, O_RDONLY, O_RDWR } = fs.constants;
 /** Only the owner may access the files, because stored values may be secret. */
 const DIRECTORY_MODE = 0o700;
 const FILE_MODE = 0o600;
-/** `prepareSmallWrites` makes no smaller pieces than this, because each costs a system call. */
+/**
+ * The smallest write of zeros that `prepareSmallWrites` issues. Smaller writes would need too many system
+ * calls.
+ */
 const CACHE_PIECE_BYTES_MIN = 16 * 1024;
 const PIECE_BYTES = 64 * KIB;
 
@@ -177,15 +180,16 @@ class RealDiskFile implements DiskFile {
   }
 
   /**
-   * Linux caches a range in pieces (folios) as large as the write that first filled it, and treats a whole
-   * piece as dirty after any change. Without small pieces, each sync of a few kilobytes would scan a
-   * megabyte, and count as a megabyte written. The zeros go through a descriptor of their own, which does not
-   * sync.
+   * Fills the range with zeros in small writes, so that Linux caches it in small pieces (folios). Linux makes
+   * a folio as large as the write that first fills it, and any change marks the whole folio dirty. With large
+   * folios, each sync of a few kilobytes would scan a megabyte, and count as a megabyte written. The zeros
+   * are written through a second descriptor without O_DSYNC, so that they are not synced.
    */
   async prepareSmallWrites(offset: number, length: number, writeBytes: number): Promise<void> {
     const pieceBytes = Math.max(CACHE_PIECE_BYTES_MIN, 2 ** Math.floor(Math.log2(writeBytes)));
     const zeros = Buffer.alloc(pieceBytes);
-    // The file may have been renamed since it was opened. Other systems than Linux have no such path.
+    // Reopen the file through /proc, because it may have been renamed since it was opened. Only Linux has
+    // this path. On other systems the open fails, and the range is not prepared.
     const path = `/proc/self/fd/${this.#descriptor}`;
     this.#begin('write to');
     try {
@@ -198,7 +202,8 @@ class RealDiskFile implements DiskFile {
       await Promise.allSettled(writes);
       await file.close();
     } catch {
-      // The caller's own write will report whatever is wrong with the file.
+      // Ignore the error, because this preparation is optional. The caller's own write reports any real
+      // problem.
     } finally {
       this.#end();
     }

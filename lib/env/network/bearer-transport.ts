@@ -2,8 +2,9 @@ import { LIMITS } from '../../base/limits.ts';
 import { type Transport, type TransportRequest, type TransportResponse, readBody } from './transport.ts';
 
 /**
- * A transport that adds an access token to each request. During a token rotation, peers know different
- * tokens. Each peer gets the token that it last accepted, and the next one after a 401.
+ * A transport that adds an access token to each request. While tokens are rotated, not every peer accepts
+ * every token. So the transport keeps sending a peer the token that it last accepted, and tries the next
+ * token in the list after a 401.
  */
 export class BearerTransport implements Transport {
   readonly #transport: Transport;
@@ -23,7 +24,8 @@ export class BearerTransport implements Transport {
   async request(baseUrl: string, request: TransportRequest): Promise<TransportResponse> {
     const tokens = this.#tokens();
     if (tokens.length === 0) return this.#transport.request(baseUrl, request);
-    // A streamed body can't be sent again. Retrying any other is safe, because a 401 means that nothing ran.
+    // After a 401, retry with each other token. That is safe, because the peer did not execute the request. A
+    // streamed body can't be sent twice, so it gets only one try.
     const triesMax = request.body === undefined || request.body instanceof Uint8Array ? tokens.length : 1;
     for (let tries = 1; ; tries += 1) {
       const refusals = this.#refusals.get(baseUrl) ?? 0;

@@ -25,7 +25,7 @@ export class LentBody implements AsyncIterator<Uint8Array> {
   #lost: Error | undefined;
   readonly #progress = new Broadcast();
 
-  /** Opens the connection for a request whose response body `take` may read. */
+  /** Opens the socket for a request. node:http reads from it until `take` takes over the response body. */
   connect(options: NetConnectOpts): Socket {
     const socket: Socket = connect({
       ...options,
@@ -51,7 +51,8 @@ export class LentBody implements AsyncIterator<Uint8Array> {
     const length = message.headers['content-length'];
     if (length === undefined) return false;
     this.#missingBytes = Number(length);
-    // node:http emits the body bytes that arrived with the head before the socket is read again.
+    // Some body bytes may have arrived together with the head. node:http emits them here before the socket is
+    // read again, so the bytes stay in order.
     message.on('data', (bytes: Buffer) => void this.#take(bytes));
     message.once('error', (error) => this.#end(error));
     message.once('close', () =>
@@ -63,7 +64,8 @@ export class LentBody implements AsyncIterator<Uint8Array> {
   async next(): Promise<IteratorResult<Uint8Array>> {
     while (this.#filledBytes === 0) {
       if (this.#missingBytes === 0) {
-        // node:http has not seen the whole response, so it can't reuse the connection.
+        // The body is complete. Close the socket: node:http did not see the body, so it can't reuse the
+        // connection.
         this.#socket?.destroy();
         return { done: true, value: undefined };
       }
@@ -80,7 +82,10 @@ export class LentBody implements AsyncIterator<Uint8Array> {
     return { done: false, value: chunk };
   }
 
-  /** Appends bytes to the filling buffer, and returns whether another full read would fit. */
+  /**
+   * Appends bytes to the buffer that is being filled. Returns false, which pauses the socket, if the buffer
+   * has no room for another full read.
+   */
   #take(bytes: Buffer): boolean {
     assert(this.#filledBytes + bytes.length <= CHUNK_BYTES, 'a paused connection was read');
     const count = Math.min(bytes.length, this.#missingBytes!);

@@ -1,6 +1,6 @@
 /**
- * Loads Node's HTTP modules without `import`, which would also load the WebSocket client. That takes a third
- * of a short command's run time. Type imports are not affected.
+ * Loads node:http and node:https with `getBuiltinModule`. An `import` would also load the WebSocket client of
+ * Node.js, which takes a third of the run time of a short CLI command. Importing only types is harmless.
  */
 export const http = process.getBuiltinModule('node:http');
 export const https = process.getBuiltinModule('node:https');

@@ -8,7 +8,7 @@ import { NO_TLS, type TlsCredentials } from './tls-credentials.ts';
 import { TransportError } from './transport.ts';
 
 const CONNECT_TIMEOUT_MS = 3_000;
-/** One read of this size takes many small responses, or part of a large one. */
+/** The size of a connection's read buffer. It holds many small responses, or part of a large one. */
 const READ_BUFFER_BYTES = 16 * 1024;
 
 /**
@@ -49,14 +49,15 @@ class RealRawConnection implements RawConnection {
   /** @param context the TLS context, or undefined for a plain TCP connection. */
   constructor(baseUrl: string, { onBytes, onLost }: RawHandlers, context: SecureContext | undefined) {
     const url = new URL(baseUrl);
-    // A URL writes an IPv6 address in brackets, a socket wants it without.
+    // Strip the brackets that a URL puts around an IPv6 address. The socket API does not accept them.
     const host = url.hostname.replace(/^\[(.*)\]$/, '$1');
     this.opened = this.#opening.promise;
     const options = {
       host,
       port: url.port === '' ? (context === undefined ? 80 : 443) : Number(url.port),
       noDelay: true,
-      // One buffer for all reads: a new one for each would be most of the garbage.
+      // Reuse one buffer for all reads. A new buffer per read would cause most of the garbage collection
+      // work.
       onread: {
         buffer: Buffer.allocUnsafeSlow(READ_BUFFER_BYTES),
         callback: (byteCount: number, buffer: Uint8Array): boolean => {

@@ -25,15 +25,19 @@ import {
   type TransportResponse,
 } from './transport.ts';
 
-/** Connections kept for the next request, per peer. */
+/** The most idle keep-alive connections that are kept open to each peer. */
 const IDLE_CONNECTIONS_MAX = 16;
 /**
- * This is below a node's keep-alive timeout of 75 s, so that a write never races with the server's close.
- * Node's agent honours the server's timeout only if it has one of its own.
+ * The client closes a connection that has been idle for this long. Servers do so after 75 s, so the client
+ * closes first and never sends a write on a connection that the server is closing. Also, the Node.js agent
+ * honours a server's Keep-Alive timeout only if the agent has a timeout of its own.
  */
 const IDLE_MS_MAX = 60_000;
 
-/** A peer in the same data centre answers a SYN within milliseconds; this leaves room for two lost ones. */
+/**
+ * The default timeout for connecting. A peer in the same data centre answers a SYN within milliseconds, so
+ * this leaves time to retransmit two lost SYNs.
+ */
 const CONNECT_TIMEOUT_MS = 3_000;
 
 export interface RealTransportOptions {
@@ -41,19 +45,25 @@ export interface RealTransportOptions {
   /** The timeout for DNS lookup and the TCP and TLS handshakes together. Default: 3 s. */
   readonly connectTimeoutMs?: number;
   /**
-   * Called for each https:// request, and may throw. A different object takes effect for new connections. By
-   * default only the system's CAs are trusted.
+   * Returns the TLS credentials. It is called for each https:// request, and may throw. If it returns a
+   * different object than before, new connections use that one. By default only the system's CAs are trusted.
    */
   readonly tls?: () => TlsCredentials;
 }
 
-/** A response holds its connection until its body is read to the end or left, or the signal aborts. */
+/**
+ * The `Transport` over real sockets. A response occupies its connection until the caller reads the body to
+ * its end, stops iterating over it, or aborts the request's signal.
+ */
 export class RealTransport implements Transport {
   readonly #clock: Clock;
   readonly #connectTimeoutMs: number;
   readonly #tls: () => TlsCredentials;
   readonly #agent = new http.Agent(AGENT_OPTIONS);
-  /** The agent for `leavesUnread` requests. Its sockets stop reading as soon as they have buffered a byte. */
+  /**
+   * The agent for requests with `leavesUnread`. Its sockets stop reading as soon as they have buffered a
+   * byte, so that further response bytes wait in the kernel until the caller asks for them.
+   */
   readonly #unbufferedAgent = new http.Agent({ ...AGENT_OPTIONS, readableHighWaterMark: 1 } as AgentOptions);
   /** The HTTPS agent, and the credentials that it was created with. */
   #secureAgent: { readonly agent: SecureAgent; readonly credentials: TlsCredentials } | undefined;
@@ -72,7 +82,8 @@ export class RealTransport implements Transport {
     if (request.signal?.aborted === true) throw notSent(baseUrl, label, request.signal.reason);
 
     const isSecure = baseUrl.startsWith('https:');
-    // Decrypting allocates new buffers anyway, so lending would gain nothing over TLS.
+    // `LentBody` saves allocations by reusing its buffers. Skip it over TLS, where decrypting allocates
+    // anyway.
     const lent = request.borrowsBody === true && !isSecure ? new LentBody() : undefined;
     const agent = isSecure
       ? this.#agentOf(this.#tls())
@@ -118,7 +129,8 @@ export class RealTransport implements Transport {
 
   #agentOf(credentials: TlsCredentials): SecureAgent {
     if (this.#secureAgent?.credentials !== credentials) {
-      // The previous agent's requests run to their end, and the peers close its idle connections.
+      // The credentials are new, so create a new agent. The old agent needs no cleanup: its running requests
+      // finish normally, and the peers close its idle connections.
       this.#secureAgent = {
         agent: new https.Agent({ ...AGENT_OPTIONS, secureContext: contextOf(credentials) }),
         credentials,
@@ -130,10 +142,11 @@ export class RealTransport implements Transport {
 
 const AGENT_OPTIONS = {
   keepAlive: true,
-  // Endless streams hold their connections for ever: any limit per peer would let them starve the rest.
+  // Do not limit the connections per peer. Replication streams hold their connections indefinitely, so they
+  // could use up any limit and block all other requests.
   maxSockets: Infinity,
   maxFreeSockets: IDLE_CONNECTIONS_MAX,
-  // This timeout closes only idle connections. Those in use just emit an event.
+  // The agent closes only idle connections after this timeout. A connection in use only emits an event.
   timeout: IDLE_MS_MAX,
 } as const;
 
@@ -153,7 +166,10 @@ class Exchange {
   #isRequestComplete = false;
   #isAnswered = false;
   #connectTimer: Timer | undefined;
-  /** Why this side aborted the exchange. It says more than the `socket hang up` that follows. */
+  /**
+   * The reason passed to `abort`. Errors report it in place of the vague `socket hang up` that an abort
+   * causes.
+   */
   #abortReason: unknown;
 
   constructor(label: string, outgoing: ClientRequest, request: TransportRequest, lent: LentBody | undefined) {
@@ -171,7 +187,8 @@ class Exchange {
       }
     });
     outgoing.on('response', (message) => this.#incoming.resolve(this.#accept(message)));
-    // Once the head has arrived this rejection has no effect, and the body reports the error.
+    // An error before the response head rejects the response promise. After the head, that promise is already
+    // resolved, and reading the body reports the error instead.
     outgoing.on('error', (error) => this.#incoming.reject(this.describe(error)));
     outgoing.once('close', () => {
       this.#connectTimer?.cancel();
@@ -203,8 +220,8 @@ class Exchange {
         return;
       }
       this.#outgoing.once('close', resolve);
-      // If the response ends in this same turn, Node removes its error listener from the socket. The
-      // unhandled error would then end the process.
+      // Add an error listener before destroying the socket. Node.js removes its own if the response ends in
+      // this turn of the event loop, and an unhandled socket error would crash the process.
       this.#outgoing.socket?.on('error', () => {});
       if (this.#isConnected && !(this.#isAnswered && this.#isRequestComplete)) this.#resetConnection();
       this.#outgoing.destroy(this.describe(reason));
@@ -212,22 +229,25 @@ class Exchange {
   }
 
   /**
-   * Resets the connection, so that the kernel drops unsent bytes. After a normal close and a network outage,
-   * they could arrive minutes later and execute a write that the client has already found missing.
+   * Makes the connection close with a TCP reset, so that the kernel drops unsent bytes. After a normal close,
+   * the kernel keeps trying to send them. They could then arrive minutes later, after a network outage, and
+   * execute a write that the client has already checked and found not to be executed.
    */
   #resetConnection(): void {
     const socket: (Socket & { resetAndClosing?: boolean }) | null = this.#outgoing.socket;
-    // A reset fails once the socket has been ended.
+    // Skip the reset if the socket's sending side is already closed, because the reset would fail.
     if (socket === null || socket.writableEnded) return;
     if (socket instanceof TLSSocket) resetAtClose(socket);
-    // Set the flag of Node's `resetAndDestroy` directly, because that method first waits until all is sent.
+    // Set the internal flag that `socket.resetAndDestroy()` sets. The method itself would first wait until
+    // all pending bytes are sent.
     else socket.resetAndClosing = true;
   }
 
   describe(error: unknown): TransportError {
     const cause = this.#abortReason ?? error;
     const isWithoutAnswer = this.#isWithoutAnswer(cause);
-    // Node keeps the whole request back until there is a connection.
+    // Node.js sends nothing before it is connected. So the request may have arrived only if we were
+    // connected.
     return new TransportError(`${this.#label}: ${isWithoutAnswer ? WITHOUT_ANSWER : reasonOf(cause)}`, {
       cause,
       mayHaveArrived: this.#isConnected,
@@ -236,7 +256,7 @@ class Exchange {
   }
 
   /**
-   * Detects a TLS server that received plain HTTP: it closes without a reply, which Node calls
+   * Detects a TLS server that received plain HTTP: it closes without a reply, which Node.js calls
    * `socket hang up`.
    */
   #isWithoutAnswer(cause: unknown): boolean {
@@ -256,7 +276,8 @@ class Exchange {
   #accept(message: IncomingMessage): TransportResponse {
     this.#isAnswered = true;
     message.once('end', () => {
-      // The response is complete. Continuing to send would hold the connection forever.
+      // If the response ends while the request body is still being sent, abort the request. An endless
+      // request body would otherwise hold the connection forever.
       if (!this.#isRequestComplete) {
         void this.abort(new Error('the peer answered without reading the whole request'));
       }
@@ -320,15 +341,18 @@ class Exchange {
   }
 }
 
-/** Node's internal TCP handle. `close` and `reset` call back once it is closed; a failed reset never does. */
+/**
+ * The internal Node.js TCP handle. `close` and `reset` call back once it is closed; a failed reset never
+ * does.
+ */
 interface TcpHandle {
   close: (done?: () => void) => void;
   readonly reset: (done?: () => void) => number;
 }
 
 /**
- * Makes a TLS socket reset its underlying TCP connection when it closes. If this Node version hides the TCP
- * handle, the socket closes normally.
+ * Makes a TLS socket reset its underlying TCP connection when it closes. If this Node.js version hides the
+ * TCP handle, the socket closes normally.
  */
 function resetAtClose(socket: TLSSocket): void {
   const tcp = (socket as { _handle?: { _parent?: Partial<TcpHandle> } | null })._handle?._parent;
@@ -350,7 +374,8 @@ class ResponseBody implements AsyncIterable<Uint8Array> {
     this.#message = message;
     this.#chunks = chunks;
     this.#exchange = exchange;
-    // The next read reports an error between two reads. Without a listener, the error would end the process.
+    // Without a listener, an error between two reads would crash the process. The next read reports the
+    // error.
     message.on('error', () => {});
   }
 
@@ -366,7 +391,8 @@ class ResponseBody implements AsyncIterable<Uint8Array> {
         }
       },
       return: async () => {
-        // A body that was read to its end leaves its connection to the next request.
+        // Drop the connection only if the body was not read to its end. Otherwise the next request can reuse
+        // it.
         if (!this.#message.readableEnded) {
           await this.#exchange.abort(new Error('the reader left the body early'));
         }
@@ -389,7 +415,7 @@ function addressOf(baseUrl: string, target: string): RequestOptions {
   if (url.protocol !== 'http:' && url.protocol !== 'https:') {
     throw new Error(`${url.protocol}// is not supported; expected http:// or https://`);
   }
-  // A URL writes an IPv6 address in brackets, a socket wants it without.
+  // Strip the brackets that a URL puts around an IPv6 address. The socket API does not accept them.
   const hostname = url.hostname.replace(/^\[(.*)\]$/, '$1');
   return {
     protocol: url.protocol,
@@ -402,7 +428,10 @@ function addressOf(baseUrl: string, target: string): RequestOptions {
   };
 }
 
-/** Adds the framing header. A streamed body is chunked even for GET, where Node would not expect a body. */
+/**
+ * Adds Content-Length or Transfer-Encoding to the headers. A streamed body is explicitly marked as chunked,
+ * because Node.js would not do that for a GET request.
+ */
 function headersOf({ body, headers }: TransportRequest): Record<string, string> {
   if (body === undefined || 'content-length' in headers) return headers;
   if (body instanceof Uint8Array) return { ...headers, 'content-length': String(body.length) };

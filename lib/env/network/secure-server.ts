@@ -17,11 +17,13 @@ export function createSecureServer(options: ServerOptions, credentials: TlsCrede
     // The timeout for the request head starts only after the handshake, so the handshake needs its own.
     handshakeTimeout: options.headersTimeout,
     requestCert: credentials.clientCas !== undefined,
-    // The application checks client certificates per request (see certificate-guard.ts). Health probes may
-    // have none, and a response can explain a refusal, which a failed handshake can't.
+    // Accept the handshake even without a valid client certificate; certificate-guard.ts checks it for each
+    // request. Health probes may have no certificate. Also, an HTTP response can explain a refusal, while a
+    // failed handshake can't.
     rejectUnauthorized: false,
   });
-  // Just close after a TLS error. node:https would treat it as bad HTTP and try to respond.
+  // After a TLS error, close the socket without a response. By default, node:https would treat the error as
+  // malformed HTTP and try to respond.
   return server
     .removeAllListeners('tlsClientError')
     .on('tlsClientError', (_error, socket) => socket.destroy());

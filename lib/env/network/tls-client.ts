@@ -8,7 +8,7 @@ import type { TlsCredentials } from './tls-credentials.ts';
 
 /** Creates the TLS context. This is expensive, so share it among all connections with these credentials. */
 export function contextOf({ identity, serverCas }: TlsCredentials): SecureContext {
-  // The system's list may name a CA several times.
+  // Remove duplicates, because the system's list may contain a CA several times.
   const ca = [...new Set(getCACertificates('system')), ...(serverCas === undefined ? [] : [serverCas])];
   return createSecureContext({
     ca,
@@ -23,7 +23,7 @@ export function serverNameOf(host: string): string {
 
 const UNKNOWN_CA =
   'no trusted CA has signed its certificate; to trust another CA, name its file in caFile (SHIPLOG_CA_FILE)';
-/** Plain explanations for the TLS error codes of OpenSSL and Node. */
+/** Plain explanations for the TLS error codes of OpenSSL and Node.js. */
 const TLS_REASONS: Readonly<Record<string, string>> = {
   DEPTH_ZERO_SELF_SIGNED_CERT: UNKNOWN_CA,
   SELF_SIGNED_CERT_IN_CHAIN: UNKNOWN_CA,
@@ -37,7 +37,7 @@ const TLS_REASONS: Readonly<Record<string, string>> = {
 export function reasonOf(cause: unknown): string {
   const tlsReason = TLS_REASONS[(cause as NodeJS.ErrnoException | undefined)?.code ?? ''];
   if (tlsReason !== undefined) return tlsReason;
-  // If all addresses of a name fail, Node throws an AggregateError with an empty message.
+  // If all addresses of a name fail, Node.js throws an AggregateError with an empty message.
   if (cause instanceof AggregateError && cause.message === '') return cause.errors.map(messageOf).join('; ');
   return messageOf(cause);
 }

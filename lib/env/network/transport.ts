@@ -17,8 +17,8 @@ export interface TransportRequest {
    */
   readonly borrowsBody?: true;
   /**
-   * If true, unrequested response bytes stay in the kernel and are later read in one call. A client sets it
-   * for responses in many small pieces.
+   * If true, response bytes stay in the kernel's socket buffer until the caller asks for the next chunk, and
+   * are then read with one system call. A client sets it for responses that arrive in many small pieces.
    */
   readonly leavesUnread?: true;
 }
@@ -32,7 +32,10 @@ export interface TransportResponse {
    * `borrowsBody`, a chunk is valid only until the next is requested.
    */
   readonly body: AsyncIterable<Uint8Array>;
-  /** Server side: when aborted, the connection is dropped even while the peer reads nothing. */
+  /**
+   * Used only on the server side. Aborting this signal drops the connection, even if the response is stalled
+   * because the peer does not read.
+   */
   readonly abort?: AbortSignal;
 }
 

@@ -1,6 +1,6 @@
 /**
- * The logger that the rest of the program sees. Values of keys are never logged. winston stands
- * behind it, in winston-logger.ts.
+ * The logging interface that the rest of the program uses. winston-logger.ts implements it. Callers must
+ * never log the values that clients store.
  */
 export type LogFields = Readonly<Record<string, string | number | boolean | null | undefined>> & {
   /** These names are reserved, because every log line already has them. */

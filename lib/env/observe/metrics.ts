@@ -1,4 +1,4 @@
-/** The instruments that the rest of the program sees. prom-client stands behind them. */
+/** The metrics interfaces that the rest of the program uses. prometheus-metrics.ts implements them. */
 export interface Counter {
   increment(count?: number): void;
 }
@@ -11,18 +11,21 @@ export interface Histogram {
   observe(value: number): void;
 }
 
-/** A histogram that takes a value `count` times at once. */
+/** A histogram that can record the same value `count` times in one call. */
 export interface BulkHistogram extends Histogram {
   observe(value: number, count?: number): void;
 }
 
 export interface Metrics {
-  /** Put and delete operations that became durable here, on either role. */
+  /** Counts the puts and deletes that became durable on this node, as primary or as replica. */
   readonly operationsCommitted: ReadableCounter;
   readonly readsServed: ReadableCounter;
   readonly keysExpired: Counter;
   readonly rowsEvicted: Counter;
-  /** Makes the histogram of one kind of data call: from its start until its answer is ready. */
+  /**
+   * Creates the latency histogram for one kind of data request, such as get or set. It measures from the
+   * start of the request until the response is ready.
+   */
   callSeconds(call: string): BulkHistogram;
   /** Counts writes that were refused with 503 because a limit was reached. */
   readonly writesRefused: Counter;
@@ -30,7 +33,7 @@ export interface Metrics {
   readonly groupBytes: Histogram;
   /** The duration of one log write and its sync, in seconds. */
   readonly syncSeconds: Histogram;
-  /** The duration of one store transaction, in seconds. */
+  /** The duration of one transaction that applies log operations to SQLite, in seconds. */
   readonly applySeconds: Histogram;
   readonly checkpointSeconds: Histogram;
   readonly streamBytesSent: Counter;
@@ -50,10 +53,16 @@ export interface Metrics {
 
 /** The counts of HTTP requests and connections since the node's start. */
 export interface RequestCounts {
-  /** The requests that the fast path has served without Koa. */
+  /**
+   * The number of requests served by the fast path: Shiplog's own HTTP parser, which bypasses node:http and
+   * Koa.
+   */
   readonly fastRequests: number;
   readonly koaRequests: number;
-  /** How often a connection left the fast path for Koa, by reason: a bounded set. */
+  /**
+   * How often Shiplog's own HTTP parser (the fast path) handed a connection over to Koa, by reason. The set
+   * of reasons is bounded, so they can serve as metric labels.
+   */
   readonly handOvers: ReadonlyMap<string, number>;
   /** The connections closed at once because of a connection limit or a lack of file descriptors. */
   readonly refusedConnections: number;
@@ -81,9 +90,15 @@ export interface NodeGauges {
   /** The free disk space, or null if it could not be measured. */
   readonly diskFreeBytes: number | null;
   readonly requestBodyBytes: number;
-  /** Whether the table is sound, or null until a check has finished. */
+  /**
+   * True if the last check found that the table matches the log, false if it is damaged. Null until a check
+   * has finished.
+   */
   readonly isTableSound: boolean | null;
-  /** Whether this node is in step, or null if being in step does not apply to it. */
+  /**
+   * True if reads on this node show every write that was acknowledged at `ack=step`. Null if this guarantee
+   * does not apply to the node.
+   */
   readonly isInStep: boolean | null;
   /** How far a replica is behind the position in the primary's last heartbeat. */
   readonly upstreamLagOperations: number | null;

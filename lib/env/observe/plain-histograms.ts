@@ -1,13 +1,16 @@
 /**
- * Histograms that count in plain numbers. Those of prom-client look their labels up for each value, which is
- * too slow for every request.
+ * Histograms that keep their counts in plain arrays. prom-client's histograms look up their labels for each
+ * recorded value, which is too slow to do on every request.
  */
 import type { Metric, Registry } from 'prom-client';
 import type { BulkHistogram } from './metrics.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
-/** @returns the function that adds a series to the metric. */
+/**
+ * Registers a histogram metric.
+ * @returns a function that adds a series with the given labels to the metric.
+ */
 export function registerHistograms(
   registry: Registry,
   name: string,
@@ -21,7 +24,7 @@ export function registerHistograms(
     type: 'histogram',
     values: [...series].flatMap(([labels, histogram]) => histogram.samples(name, labels)),
   });
-  // The registry uses only a metric's `name` and `get`.
+  // The cast is safe, because prom-client's registry uses only a metric's `name` and `get`.
   registry.registerMetric({ name, get } as unknown as Metric);
   return (labels) => series.set(labels, new PlainHistogram(bounds)).get(labels)!;
 }

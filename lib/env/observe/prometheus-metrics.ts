@@ -28,7 +28,8 @@ export function createMetrics(options: PrometheusMetricsOptions): PrometheusMetr
   const registry = new Registry();
   const registers = [registry];
   const counter = (name: string, help: string) => {
-    // Count in a plain number: some counters rise 100,000 times a second, and are read only on a scrape.
+    // Count in a plain number, and copy it to prom-client only on a scrape. That is cheaper, and some
+    // counters rise 100,000 times a second.
     const plain = { total: 0, increment: (count = 1): void => void (plain.total += count) };
     const collect = (): void => {
       shown.reset();
@@ -134,9 +135,12 @@ export function createMetrics(options: PrometheusMetricsOptions): PrometheusMetr
 }
 
 const COUNT_BUCKETS = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 2048, 4096];
-/** 256 B to 16 MiB: from one small operation to the largest one. */
+/** Histogram buckets for sizes. They range from 256 B (one small operation) to 16 MiB (the largest one). */
 const BYTE_BUCKETS = [8, 10, 12, 14, 16, 18, 20, 22, 24].map((exponent) => 2 ** exponent);
-/** These buckets range from a sync into a fast disk's cache to one on a failing disk. */
+/**
+ * Histogram buckets for short durations. They range from 0.1 ms (a sync on a fast disk) to 10 s (a failing
+ * disk).
+ */
 const SHORT_BUCKETS_S = [
   0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
 ];
@@ -262,7 +266,10 @@ function nodeGauges(registry: Registry): (node: NodeGauges) => void {
   };
 }
 
-/** Registers the request counters. The listener counts in plain numbers, which cost a request nothing. */
+/**
+ * Registers the HTTP request counters, and returns a function that sets them on a scrape. The HTTP server
+ * itself counts in plain numbers, so that requests never pay for a call to prom-client.
+ */
 function requestCounters(registry: Registry): (counts: RequestCounts) => void {
   const registers = [registry];
   const requests = new Counter({
@@ -331,7 +338,10 @@ function followerGauges(registry: Registry): (followers: NodeGauges['followers']
 /** The interval at which the event-loop delay is sampled. */
 const EVENT_LOOP_RESOLUTION_MS = 20;
 
-/** Exports process metrics. prom-client's default metrics can't be stopped, and would outlive the node. */
+/**
+ * Exports the event-loop delay, memory and CPU time of the process. prom-client's default metrics are not
+ * used, because their monitors can't be stopped when the Shiplog node closes.
+ */
 class ProcessGauges {
   readonly #eventLoopDelay: ReturnType<typeof monitorEventLoopDelay>;
   readonly #delayMedian: Gauge;
@@ -394,7 +404,7 @@ class ProcessGauges {
     this.#eventLoopDelay.disable();
   }
 
-  /** Node reports the time between two samples, so subtract the sampling interval to get the delay. */
+  /** Node.js reports the time between two samples, so subtract the sampling interval to get the delay. */
   #delaySeconds(nanoseconds: number): number {
     return this.#eventLoopDelay.count === 0
       ? 0
@@ -406,7 +416,10 @@ function gauge(registry: Registry, name: string, help: string): Gauge {
   return new Gauge({ name, help, registers: [registry] });
 }
 
-/** Removes the gauge if its value is unknown, because 0 would claim, for instance, that there is no lag. */
+/**
+ * Sets the gauge, or removes it if the value is unknown (null). Exporting 0 would mislead: for a lag, it
+ * would claim that there is none.
+ */
 function setOrRemove(gauge: Gauge, value: number | null): void {
   if (value === null) gauge.remove();
   else gauge.set(value);

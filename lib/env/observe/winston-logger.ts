@@ -15,7 +15,10 @@ export interface LoggerOptions {
   readonly format: LogFormat;
   /** Name of the node, on every line. */
   readonly name: string;
-  /** Where the lines go; it is never closed. Default: standard error, as standard output is for results. */
+  /**
+   * The stream that receives the log lines. The logger never closes it. The default is standard error,
+   * because commands print their results to standard output.
+   */
   readonly destination?: Writable;
 }
 
@@ -88,8 +91,8 @@ function sinkInto(destination: Writable): Writable {
   return new Writable({
     decodeStrings: false,
     write: (line: string, _encoding, next) => {
-      // Do not wait for the previous line. On Linux standard error is synchronous, so the last lines before a
-      // crash get out.
+      // Write each line at once, without waiting for the previous write's callback. On Linux, writes to
+      // standard error are synchronous, so even the last lines before a crash are written.
       destination.write(line);
       next();
     },
@@ -134,7 +137,8 @@ function jsonLine(): winston.Logform.Format {
       // A field must not overwrite the time or the level of its line.
       line[Object.hasOwn(line, name) ? `fields.${name}` : name] = value;
     }
-    // JSON does not escape C1 controls and line separators, but terminals and line readers interpret them.
+    // Escape C1 control characters and Unicode line separators too. `JSON.stringify` leaves them as they are,
+    // but terminals and line readers interpret them.
     return printable(JSON.stringify(line));
   });
 }
@@ -145,7 +149,7 @@ function presentFields(fields: LogFields): [string, string | number | boolean | 
   );
 }
 
-/** Colours are for terminals, and for people who want them (no-color.org). */
+/** Returns true if the destination is a terminal and the user has not set NO_COLOR (see no-color.org). */
 function wantsColor(destination: Writable): boolean {
   return (destination as { isTTY?: boolean }).isTTY === true && (process.env['NO_COLOR'] ?? '') === '';
 }

@@ -8,11 +8,17 @@ export interface Clock {
   monotonicMs(): number;
   /** Unix time in whole milliseconds; may jump. */
   wallMs(): number;
-  /** Milliseconds since the machine booted, suspends included. Slow to read, and may be a second coarse. */
+  /**
+   * Returns the milliseconds since the machine booted, including time spent suspended. The call is slow, and
+   * on some systems its resolution is only one second.
+   */
   sinceBootMs(): number;
   /** Calls back once, not before `delayMs` have passed. A timer never keeps a process alive. */
   setTimer(delayMs: number, callback: () => void): Timer;
-  /** Calls back after the I/O that is ready now: the way to give up the event loop for one turn. */
+  /**
+   * Calls back after the pending I/O events, like `setImmediate`. Use it to yield to the event loop for one
+   * turn.
+   */
   defer(callback: () => void): void;
 }
 

@@ -8,7 +8,10 @@ import { SharedTimer, type TimedWaiter } from './shared-timer.ts';
 export class Notifier implements TimedWaiter {
   deadlineMs = 0;
   readonly #clock: Clock;
-  /** The timer stays armed after a notification, because arming one for each wait would cost the most. */
+  /**
+   * The timer for the timeout of `next`. It is not cancelled after a notification, because setting a new
+   * timer for each wait would be the most expensive part of waiting.
+   */
   readonly #timer: SharedTimer<Notifier>;
   #wake: ((isNotified: boolean) => void) | undefined;
 

@@ -1,6 +1,7 @@
 /**
- * A clock that runs at most one due timer in each turn of the event loop. Clients that connect together also
- * time out together, and disconnecting hundreds at once would stall all other requests.
+ * A clock that runs at most one expired timer in each turn of the event loop, so that other work can run in
+ * between. Clients that connect together also time out together, and disconnecting hundreds of them in one
+ * turn would stall all other requests.
  */
 import type { Clock, Timer } from './clock.ts';
 
@@ -43,7 +44,9 @@ export class PacedClock implements Clock {
     this.#clock.defer(callback);
   }
 
-  /** Queues a callback behind the timers that are already due. */
+  /**
+   * Queues a callback to run in an event-loop turn of its own, after the callbacks that are already queued.
+   */
   inTurn(callback: () => void): void {
     this.#due.push(callback);
     if (this.#due.length === 1) this.#clock.defer(this.#callNext);

@@ -1,11 +1,14 @@
 import { uptime } from 'node:os';
 import type { Clock, Timer } from './clock.ts';
 
-/** Node's timers overflow beyond this and would fire at once. */
+/** The longest delay that `setTimeout` supports. A longer one overflows, and the timer fires at once. */
 const NODE_TIMER_MS_MAX = 2 ** 31 - 1;
 
 export class RealClock implements Clock {
-  /** The global `performance` is a getter, so cache it: every data call reads the clock twice. */
+  /**
+   * A cached reference to the global `performance`. The global is a getter that costs time on each access,
+   * and every data request reads the clock twice.
+   */
   readonly #performance = performance;
 
   monotonicMs(): number {
@@ -50,7 +53,8 @@ class RealTimer implements Timer {
   }
 
   #fire(): void {
-    // Node's timers may fire a fraction of a millisecond early, which `Clock.setTimer` rules out.
+    // If the deadline has not come yet, set the timer again. Node.js timers may fire a fraction of a
+    // millisecond early, but `Clock.setTimer` promises never to.
     if (performance.now() < this.#deadlineMs) this.#timeout = this.#arm();
     else this.#callback();
   }

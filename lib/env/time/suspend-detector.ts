@@ -12,14 +12,17 @@ import type { Clock } from './clock.ts';
 
 export type SuspendClock = Pick<Clock, 'monotonicMs' | 'wallMs' | 'sinceBootMs'>;
 
-/** A smaller gap may be rounding: some systems count the time since boot in whole seconds. */
+/**
+ * The shortest gap between the clocks that counts as a suspend of the machine. A smaller gap may be a
+ * rounding error, because some systems count the time since boot in whole seconds.
+ */
 const SUSPEND_MS_MIN = 2_000;
 
 export class SuspendDetector {
   readonly #clock: SuspendClock;
   /** The wall clock minus the monotonic clock, when the time since boot was last read. */
   #wallOffsetMs: number;
-  /** The time since boot minus the monotonic clock, at the same moment. */
+  /** The time since boot minus the monotonic clock, when the time since boot was last read. */
   #bootOffsetMs: number;
 
   constructor(clock: SuspendClock) {
@@ -30,20 +33,22 @@ export class SuspendDetector {
   }
 
   /**
-   * Returns how long the machine was suspended, and reports each suspend once.
-   * The arguments are fresh readings of the two clocks, which the caller needs anyway.
+   * Returns how long the machine was suspended since the previous call, or 0. The caller passes in fresh
+   * readings of the monotonic clock and the wall clock, because it has to read both anyway.
    */
   takeSuspendedMs(monotonicMs: number, wallMs: number): number {
     const wallGapMs = wallMs - monotonicMs - this.#wallOffsetMs;
     if (Math.abs(wallGapMs) < SUSPEND_MS_MIN) return 0;
 
     const sinceBootMs = this.#clock.sinceBootMs();
-    // The monotonic clock is read again: a process that was stopped between two readings has not slept.
+    // Read the monotonic clock again instead of using the argument. If the process was paused (as by SIGSTOP)
+    // since the caller's reading, the old value would make that pause look like a suspend of the machine.
     const bootGapMs = sinceBootMs - this.#clock.monotonicMs() - this.#bootOffsetMs;
     this.#wallOffsetMs = wallMs - monotonicMs;
     this.#bootOffsetMs = sinceBootMs - monotonicMs;
 
-    // Both clocks must show the gap: the time since boot can jump too, when a container is moved.
+    // Take the smaller gap, because a real suspend advances both the wall clock and the time since boot. The
+    // time since boot alone can also jump when a container is moved to another machine.
     const suspendedMs = Math.min(wallGapMs, bootGapMs);
     return suspendedMs < SUSPEND_MS_MIN ? 0 : suspendedMs;
   }

@@ -5,8 +5,9 @@ const RETRY_MS = 100;
 const RETRIES_MS_MAX = 10_000;
 
 /**
- * Retries `attempt` while it fails with `overloaded`, for background work that can yield to clients.
- * @throws the error of `attempt`: any other at once, `overloaded` after 10 s or once the signal aborts.
+ * Retries `attempt` while it fails with `overloaded`. Background work uses this to wait until client load
+ * drops.
+ * @throws the `overloaded` error after 10 s or once the signal aborts, and any other error at once.
  */
 export async function whileOverloaded<Result>(
   clock: Clock,
