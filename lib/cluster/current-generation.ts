@@ -3,7 +3,7 @@ import type { Downstream } from './replication/downstream.ts';
 
 /**
  * Gives the cluster code access to the generation (one table and its log) that the node has open. No
- * generation is open before recovery, during a bootstrap and after a stop.
+ * generation is open before recovery, while the node downloads a snapshot, and after a stop.
  */
 export interface CurrentGeneration {
   readonly engine: Engine | undefined;
@@ -19,8 +19,9 @@ export interface CurrentGeneration {
   dropFollowers(reason: string): void;
   admitFollowers(): void;
   /**
-   * Ends the wait of all writes that still need confirmations from replicas. A write succeeds if `heldBy`
-   * other copies satisfy its ack level, and fails with `code` otherwise.
+   * Ends the wait of all writes that still need confirmations from replicas. `heldBy` is the number of other
+   * nodes that are known to hold these writes. A write succeeds if that satisfies its ack level, and fails
+   * with `code` otherwise.
    */
   releaseWaiters(code: 'outcome-unknown' | 'ack-timeout', reason: string, heldBy?: number): void;
 }

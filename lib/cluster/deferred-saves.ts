@@ -20,7 +20,10 @@ export class DeferredSaves {
     this.#options = options;
   }
 
-  /** Starts one attempt, unless everything is saved or an attempt is still running. */
+  /**
+   * Starts one attempt to save the identity and the member list, unless both are saved or an attempt is still
+   * running.
+   */
   retry(): void {
     const { directory, members, role, upstream } = this.#options;
     if (this.#isSaving || (directory.isIdentitySaved && members.isSaved)) return;
@@ -31,7 +34,8 @@ export class DeferredSaves {
     const savingIdentity = directory.isIdentitySaved
       ? undefined
       : directory.setIdentity({}).catch(failUnlessDiskFull);
-    // The primary does not count a new member until this replica confirms that it has saved the list.
+    // After saving the member list, confirm it to the primary. The primary does not count a new member until
+    // this replica has confirmed the list.
     const savingMembers = members.isSaved
       ? undefined
       : members.save().then(() => upstream.confirm(), failUnlessDiskFull);

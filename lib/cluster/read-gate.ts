@@ -24,7 +24,10 @@ export class ReadGate {
     this.#options = options;
   }
 
-  /** @throws ShiplogError `not-ready` if the node has no consistent data that clients may read. */
+  /**
+   * Returns the storage engine for a client's read.
+   * @throws ShiplogError `not-ready` if the node has no consistent data that clients may read.
+   */
   readableEngine(): Engine {
     const { engine } = this.#options.generation;
     if (engine === undefined || !servesReads(this.#options.role.state)) throw this.notReady();
@@ -33,7 +36,8 @@ export class ReadGate {
 
   notReady(): ShiplogError {
     const { directory, role, replacement } = this.#options;
-    // A node keeps its fence until the snapshot arrives, so a failing download is the more useful reason.
+    // Report a failing snapshot download in preference to the fence. A fenced node stays fenced until its
+    // snapshot arrives, so the download is what the operator has to fix.
     const failure = replacement.snapshotFailure;
     if (failure !== undefined) return this.#noSnapshot(failure);
     const { fence } = directory.identity;
@@ -44,8 +48,8 @@ export class ReadGate {
   #noSnapshot(failure: SnapshotFailure): ShiplogError {
     const { directory, role, upstreamAddress } = this.#options;
     const { nodeId } = directory.identity;
-    // If nodes follow each other in a cycle, the upstream's error quotes this node's error. Quoting it back
-    // would make the message longer with each attempt.
+    // Do not quote the upstream's error if nodes follow each other in a cycle. That error already quotes this
+    // node's, so the message would grow with each attempt.
     const isCycle = failure.waitingNodeIds.includes(nodeId);
     const reason = isCycle
       ? 'that node waits for this one; set follow so that it leads to the primary'

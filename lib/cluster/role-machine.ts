@@ -13,7 +13,8 @@ export type RoleState =
   /** The primary finishes the writes that it has accepted, then ends its epoch. New writes wait. */
   | 'handing-over'
   /**
-   * The former primary has ended its epoch, and accepts no writes until the target opens or abandons its own.
+   * The former primary has ended its epoch. It accepts no writes while it waits for its chosen successor to
+   * open the next epoch or to give up.
    */
   | 'handed-over'
   /** The replica has no consistent data. It downloads a snapshot and stores the log that follows it. */
@@ -44,7 +45,10 @@ export type RoleEvent =
   | 'snapshot-installed-promised'
   /** The upstream has deleted the log that this replica needs next (HTTP 410). */
   | 'position-gone'
-  /** This node has operations that the primary lacks, and may not set them aside without an operator. */
+  /**
+   * This node has operations that the primary lacks, and needs an operator's permission to remove them from
+   * its log.
+   */
   | 'history-diverged'
   | 'handover-begun'
   /** The handover failed before the epoch-end record was written. */
@@ -53,21 +57,29 @@ export type RoleEvent =
   | 'promised'
   /** The promotion that this node voted for was abandoned. */
   | 'released'
-  /** The vote of a primary that had already handed over was released, so it waits for its target again. */
+  /**
+   * The promotion that this node voted for was abandoned, and the node is a former primary that had handed
+   * over. It waits for its chosen successor again.
+   */
   | 'released-handed-over'
   /** This node's epoch-begin record is durable. */
   | 'epoch-opened'
   /**
-   * Another node has opened an epoch that replaces this node's, or has more of this node's epoch than it has.
+   * This node can no longer be the primary. Another node has opened a later epoch, or holds operations of
+   * this node's epoch that this node has lost.
    */
   | 'superseded'
   /** Failover has found a primary whose history contains this node's. */
   | 'primary-found'
   /**
-   * A snapshot must replace the data, because operations after a fork were set aside or the table is damaged.
+   * A snapshot must replace this node's data, because the node has given up operations that the primary
+   * lacks, or because its table is damaged.
    */
   | 'reseed'
-  /** An operator has allowed a diverged node to set its operations aside and rejoin. */
+  /**
+   * An operator has allowed a diverged node to move the operations that the primary lacks to a salvage file,
+   * and to follow again.
+   */
   | 'rejoin-allowed'
   | 'stop-requested'
   | 'fault';
@@ -130,7 +142,8 @@ const TRANSITIONS: Readonly<Record<RoleState, Partial<Record<RoleEvent, Transiti
   bootstrapping: {
     'snapshot-installed': FOLLOW,
     'snapshot-installed-promised': PROMISED,
-    // The snapshot lacks operations that this node has, so the node keeps its data.
+    // The downloaded snapshot lacks operations that this node has. The node keeps its data and becomes
+    // `diverged`.
     'history-diverged': DIVERGED,
     superseded: FENCED,
     'stop-requested': STOP,
@@ -168,7 +181,8 @@ const TRANSITIONS: Readonly<Record<RoleState, Partial<Record<RoleEvent, Transiti
   },
   diverged: {
     'rejoin-allowed': FENCED,
-    // A diverged node may set aside its own operations after the fork of a later epoch without an operator.
+    // A diverged node can rejoin without an operator if a primary has opened a later epoch, and this node
+    // itself wrote all the operations that this primary lacks.
     superseded: FENCED,
     'primary-found': FOLLOW,
     'epoch-opened': PRIMARY,
@@ -179,7 +193,10 @@ const TRANSITIONS: Readonly<Record<RoleState, Partial<Record<RoleEvent, Transiti
   failed: { 'stop-requested': FAIL, fault: FAIL },
 };
 
-/** @throws AssertionError if the event is not valid in the state, which indicates a bug. */
+/**
+ * Returns the state that the event leads to, and the effects to execute.
+ * @throws AssertionError if the event is not valid in the state, which indicates a bug.
+ */
 export function transition(
   state: RoleState,
   event: RoleEvent,

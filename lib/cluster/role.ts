@@ -10,7 +10,7 @@ import { messageOf } from '../base/errors.ts';
 import type { Logger } from '../env/observe/logger.ts';
 import { type RoleEffect, type RoleEvent, type RoleState, transition } from './role-machine.ts';
 
-/** Gives the code that each effect of a transition runs. */
+/** Maps each effect of a role transition to the function that executes it. */
 export type RoleEffects = Readonly<Record<RoleEffect, () => void>>;
 
 export class Role {
@@ -54,7 +54,10 @@ export class Role {
     for (const effect of effects) this.#effects[effect]();
   }
 
-  /** Puts the node into the final state `failed`. After a first failure, or during a stop, it only logs. */
+  /**
+   * Puts the node into the final state `failed`. If the node has already failed or is stopping, it only logs
+   * the error.
+   */
   fail(error: unknown): void {
     if (error === this.#failure) return;
     if (this.#failure !== undefined || this.#state === 'stopping') {

@@ -38,7 +38,8 @@ export class AdminService implements AdminApi {
     const { environment, logger } = this.#parts.node;
     const { facts, following, epochs, failover } = this.#parts;
     const progress = new EventEmitter();
-    // `on` buffers the events, so the promotion runs to its end even if the caller reads slowly or leaves.
+    // `on` buffers the events, so the promotion runs to its end even if the caller reads slowly or stops
+    // reading.
     const events = on(progress, 'event', { close: ['end'] });
     const parts = { environment, logger, facts, following, epochs, failover };
     const promotion = new Promotion(parts, options, (event) => progress.emit('event', event));
@@ -53,9 +54,10 @@ export class AdminService implements AdminApi {
     }
     const isMatch = ({ nodeId, name }: Member): boolean =>
       nodeId !== directory.identity.nodeId && (nodeId === nodeIdOrName || name === nodeIdOrName);
-    // A follower that has never confirmed anything is not a member, but can be forgotten too.
+    // Search the followers too: one that has never confirmed anything is not a member, but can be forgotten.
     const matches = [...members.all, ...(generation.downstream?.followers.all ?? [])].filter(isMatch);
-    // A wiped node keeps its name, so prefer the entry that is not streaming.
+    // Two entries can match, because a wiped node keeps its name under a new id. Prefer the stale entry,
+    // which is the one that is not streaming.
     const node = matches.find(({ nodeId }) => !facts.isStreamingTo(nodeId)) ?? matches[0];
     if (node === undefined) {
       throw new ShiplogError('not-found', `no other member or follower is called ${nodeIdOrName}`);

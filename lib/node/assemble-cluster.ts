@@ -34,11 +34,17 @@ export interface AssemblyOptions {
   readonly members: MemberList;
   readonly book: VoteBook;
   readonly live: () => LiveNodeOptions;
-  /** Returns the free disk space, after reclaiming what can be deleted more cheaply than the log. */
+  /**
+   * Returns the free disk space. If space is low, it first deletes idle snapshots, so that less log has to
+   * go.
+   */
   readonly freeBytes: () => Promise<number>;
 }
 
-/** Only `Node` holds all parts. It passes single parts on, never this object. */
+/**
+ * The parts that make a node a member of a cluster. Only the class `Node` holds all of them; other code is
+ * given the parts that it needs.
+ */
 export interface ClusterParts {
   readonly role: Role;
   readonly fullDisk: FullDiskPolicy;
@@ -72,7 +78,8 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     'start-receiver': () => {
       if (generation.engine !== undefined) upstream.start(upstreamAddress.url!, generation.engine);
     },
-    // Fencing must not wait. In all other cases the receiver has ended, or the caller has already stopped it.
+    // The stop is not awaited, because fencing must take effect at once. In all other transitions the log
+    // receiver has already ended, or the caller has stopped it.
     'stop-receiver': () => void upstream.stop(),
     'drop-followers': () => generation.dropFollowers('this node is not the primary any more'),
     bootstrap: () => replacement.begin(),
@@ -199,7 +206,8 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     replacement,
     dropMember,
     onTick: () => deferredSaves.retry(),
-    // This machine's clock may have been set while the node was down, so a peer's cluster time is preferred.
+    // Adopt a peer's cluster time (the clock for key expiry) until this node knows that time itself. This
+    // machine's clock is less reliable, because it may have been changed while the node was down.
     onPeerTime: (timeMs) => {
       if (!time.isKnown) time.syncTo(timeMs);
     },

@@ -14,7 +14,10 @@ import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
 
 export interface DataHostParts {
   readonly node: NodeOptions;
-  /** This transport adds no token of this node, because forwarded writes carry their client's token. */
+  /**
+   * Forwards clients' writes to the primary. It does not add this node's access token, because a forwarded
+   * write carries its client's token.
+   */
   readonly clientTransport: Transport;
   readonly live: () => LiveNodeOptions;
   readonly directory: Pick<DataDirectory, 'identity'>;

@@ -1,4 +1,7 @@
-/** Opens, holds and closes the one generation that a node works on. A bootstrap exchanges it for another. */
+/**
+ * Opens, holds and closes the node's current generation: its database and the log that continues it.
+ * Installing a snapshot replaces the generation with a new one.
+ */
 import { ShiplogError, assert } from '../base/errors.ts';
 import type { CurrentGeneration } from '../cluster/current-generation.ts';
 import type { FullDiskPolicy } from '../cluster/full-disk-policy.ts';
@@ -10,7 +13,10 @@ import type { Engine } from '../storage/engine.ts';
 import type { GroupCommit } from '../write/group-commit.ts';
 import { OpenGeneration, type OpenGenerationOptions } from './open-generation.ts';
 
-/** The slot derives these options of a generation from the role and the data directory. */
+/**
+ * The options of `OpenGeneration` that `GenerationSlot` supplies itself, from the role and the data
+ * directory.
+ */
 type DerivedOption = 'onSecond' | 'mayCommit' | 'keepsLog' | 'isEnding' | 'onFailed' | 'onTableMoved';
 
 export interface GenerationSlotOptions extends Omit<OpenGenerationOptions, DerivedOption> {
@@ -19,7 +25,8 @@ export interface GenerationSlotOptions extends Omit<OpenGenerationOptions, Deriv
 }
 
 /**
- * The clock's offset is saved when it has changed by this much, so a restart may be off by up to this much.
+ * The offset between this machine's clock and the cluster time is saved only when it has changed by at least
+ * this much. After a restart, the node's cluster time may therefore be off by up to this much.
  */
 const CLOCK_SAVE_THRESHOLD_MS = 1_000;
 
@@ -55,7 +62,8 @@ export class GenerationSlot implements CurrentGeneration {
       ...this.#options,
       onSecond: () => this.#saveClockOffset(),
       mayCommit: () => this.#mayCommit(),
-      // A starting or fenced node may be a former primary whose log holds the only copy of some writes.
+      // Keep the log while the node is starting or fenced. It may be a former primary whose log holds the
+      // only copy of some writes.
       keepsLog: () => role.state === 'starting' || directory.identity.fence !== null,
       isEnding: () => isEnding(role.state),
       onFailed: (error) => role.fail(error),
@@ -79,7 +87,10 @@ export class GenerationSlot implements CurrentGeneration {
     );
   }
 
-  /** Saves the identity of the table's file, so that the next start notices if the file was replaced. */
+  /**
+   * Saves a mark that identifies the SQLite file on disk, so that the next start notices if the file was
+   * replaced.
+   */
   async #saveTableFileMark(): Promise<void> {
     const { node, directory, fullDisk } = this.#options;
     const tableFile = node.stores.fileMarkOf(directory.current!.generation.databasePath);
@@ -89,7 +100,8 @@ export class GenerationSlot implements CurrentGeneration {
   }
 
   /**
-   * Returns true on a primary, including a stopping one: it still commits the writes that it has accepted.
+   * Returns true if this node may commit writes. A primary may, even while it stops, so that it can finish
+   * the writes that it has accepted.
    */
   #mayCommit(): boolean {
     const { state } = this.#options.role;
@@ -120,7 +132,8 @@ export class GenerationSlot implements CurrentGeneration {
     const generation = this.#open;
     if (generation === undefined) return;
     await generation.finish(reason);
-    // The errors for the waiting writes contain their positions, so the log must still be open here.
+    // Fail the writes that wait for replicas before the engine closes. Their errors contain log positions,
+    // which come from the open engine.
     this.releaseWaiters(
       'ack-timeout',
       'stored by this node, which ends before enough replicas have confirmed it',

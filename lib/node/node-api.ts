@@ -15,7 +15,7 @@ import type { WriteRouting, Writes } from '../data/write-api.ts';
 
 export interface NodeApi {
   readonly nodeId: string;
-  /** This is null until the node has joined or founded a cluster. */
+  /** The id of the node's cluster, or null until the node has joined or founded one. */
   readonly clusterId: string | null;
   readonly nodeName: string;
 
@@ -35,8 +35,9 @@ export interface PeerApi {
   /** Serves `GET /wal`, the endless stream of the log. */
   serveLog(request: TransportRequest): Promise<TransportResponse>;
   /**
-   * Serves `GET` and `HEAD /snapshot`. The snapshot has all that is visible now or, if `min` is given, at
-   * least the log through `min`. The caller must have waited until `min` is visible.
+   * Serves `GET` and `HEAD /snapshot`. The snapshot contains every write that reads can see now or, if `min`
+   * is given, at least the writes through that position. The caller must have waited until reads can see
+   * `min`.
    */
   serveSnapshot(request: TransportRequest, min?: Position): Promise<TransportResponse>;
   /** Serves `POST /peer/writes`, the lasting connection on which a replica forwards its clients' writes. */

@@ -10,7 +10,10 @@ export interface NodeOptions extends ClusterOptions {
   readonly cacheBytes: number;
   readonly checkpointOperations: number;
   readonly checkpointIntervalMs: number;
-  /** Sets the pause between two scrubs of log and table; 0 disables scrubs and the table's rolling digest. */
+  /**
+   * The pause between two scrubs, the background integrity checks of log and table. 0 disables them, and also
+   * the running checksum of the table's content.
+   */
   readonly scrubIntervalMs: number;
   readonly retention: {
     readonly bytesMin: number;

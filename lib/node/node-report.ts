@@ -55,7 +55,7 @@ export class NodeReport {
   readonly #options: NodeReportOptions;
   readonly #startedMs: number;
   readonly #census: KeyCensus;
-  /** Caches the free disk space from the last query; it is null if that is unknown. */
+  /** The free disk space as last reported by the file system, or null if it is unknown. */
   #freeBytes: number | null = null;
 
   constructor(options: NodeReportOptions) {
@@ -67,7 +67,8 @@ export class NodeReport {
   }
 
   /**
-   * Returns `primary` only while this node commits writes. The stored role stays `primary` on a fenced node.
+   * Returns `primary` only while this node commits writes. The role in node.json is not used, because it
+   * stays `primary` after the node has been fenced.
    */
   get role(): NodeRole {
     return commitsWrites(this.#options.role.state) ? 'primary' : 'replica';
@@ -100,8 +101,8 @@ export class NodeReport {
   // ——— status ———
 
   /**
-   * Returns the status after refreshing the free space and the salvage files, which an operator may move
-   * away.
+   * Returns the status after rereading the free disk space and the list of salvage files. The list can change
+   * at any time, because an operator may move those files away.
    */
   async freshStatus(): Promise<NodeStatus> {
     const { node, role, replacement } = this.#options;
@@ -300,7 +301,10 @@ export class NodeReport {
     };
   }
 
-  /** Returns the gauges of all followers. A primary adds the members that have not connected in its term. */
+  /**
+   * Returns the gauges of all followers. A primary also lists, as disconnected, the members that have not
+   * connected since it started or became the primary.
+   */
   #followerGauges(): readonly FollowerGauges[] {
     const { members, directory } = this.#options;
     const ownId = directory.identity.nodeId;
@@ -309,7 +313,8 @@ export class NodeReport {
       nodeId !== ownId && !followers.some((follower) => follower.nodeId === nodeId);
     const absent = this.role === 'primary' ? members.all.filter(isAbsent) : [];
     const names = [...followers, ...absent].map(({ name }) => name);
-    // A replacement node often has its predecessor's name, and both are members until one is forgotten.
+    // Append part of the node id to a name that occurs twice, so that metric labels stay unique. A
+    // replacement node often has its predecessor's name, and both are members until one is removed.
     const labelOf = ({ name, nodeId }: Pick<Member, 'name' | 'nodeId'>): string =>
       names.indexOf(name) === names.lastIndexOf(name) ? name : `${name}-${nodeId.slice(0, 8)}`;
     return [

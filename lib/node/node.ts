@@ -40,8 +40,9 @@ import { Recovery } from './recovery.ts';
 import { RestoredPrimary } from './restored-primary.ts';
 
 /**
- * A starting primary repeats its check for a clone at this interval, because replicas may still report its
- * previous process as their primary.
+ * While a starting primary suspects that another process runs with its id, it takes no writes and checks
+ * again at this interval. The suspicion can be false: replicas may still report this node's previous process
+ * as their primary.
  */
 const CLONE_RETRY_MS = 200;
 
@@ -69,7 +70,10 @@ export class Node implements NodeApi {
   /** Resolves with the cause when the node has failed and the process must exit. */
   readonly failed: Promise<Error>;
   #live: LiveNodeOptions;
-  /** Recovery chooses this event, and `takeUpRole` applies it once the port is open. */
+  /**
+   * The event that gives the node its first role. Recovery chooses it, and `takeUpRole` applies it once the
+   * port is open.
+   */
   #firstEvent: RoleEvent | undefined;
   /** All calls of `stop` share this promise, so the node shuts down only once. */
   #stopped: Promise<void> | undefined;
@@ -89,8 +93,8 @@ export class Node implements NodeApi {
       members,
       book,
       live,
-      // Idle snapshots are deleted before log that a replica needs. Without that log, a replica that has just
-      // installed a snapshot would have to fetch another one.
+      // When disk space is low, delete idle snapshots first, so that the log that replicas need can stay.
+      // Without that log, a replica that has installed a snapshot would have to fetch another one.
       freeBytes: () => this.#snapshots.reclaimSpace(LIMITS.diskFreeBytesMin),
     });
     const { role, generation, upstream, upstreamAddress, readGate, step, acknowledgements } = this.#cluster;
@@ -120,7 +124,8 @@ export class Node implements NodeApi {
       step,
       acknowledgements,
     });
-    // The snapshot service empties this directory at start, which also removes copies left by exports.
+    // Exports keep their temporary copies in the snapshot directory. It is emptied at each start, so leftover
+    // copies are removed.
     this.#data = createDataServices(host, {
       disk: environment.disk,
       directory: directory.snapshotDirectory,
@@ -207,7 +212,8 @@ export class Node implements NodeApi {
    */
   static async start(options: NodeOptions): Promise<Node> {
     const { environment, logger, dataDirectory, isNewCluster, follow, peers } = options;
-    // This check comes before the directory is created, so that an operator can move the lost one back.
+    // Refuse to found a new cluster if a mark shows that an earlier data directory vanished from this path.
+    // Check before the directory is created, so that an operator can still move the lost one back.
     const wouldFound = !isNewCluster && follow === undefined && peers.length === 0;
     if (wouldFound && !(await environment.disk.exists(dataDirectory))) {
       await new LossMark(environment.disk, dataDirectory).refuseEmptyPlace();
@@ -261,7 +267,8 @@ export class Node implements NodeApi {
     } else if (this.#firstEvent !== 'recovered-as-primary') role.apply(this.#firstEvent);
     else await this.#beginAsPrimary();
     if (isEnding(this.#state)) return;
-    // The search for the original node has finished, so a copied directory now becomes this node's own.
+    // Record that the data directory belongs to this node, so that later starts do not treat it as a fresh
+    // copy. This comes only now, after the check whether the node that it was copied from still runs.
     await fullDisk.trySave('note that this data directory is in use', () =>
       directory.own(this.#options.environment.clock.wallMs()),
     );
@@ -283,7 +290,9 @@ export class Node implements NodeApi {
       }
       if (this.#state !== 'starting') return;
       for (const peer of answers) {
-        // A copy of the primary is expected to lag behind the original's replicas, so they are not rivals.
+        // Do not fence this node for a replica that is ahead of it if another process runs with this node's
+        // id. This node is then probably a copy of the primary, and is expected to lag behind the original's
+        // replicas.
         const isRival =
           peer.nodeId !== own.nodeId && (clone === undefined || judgePeer(own, peer).kind !== 'ahead');
         if (isRival && failover.judgeRival(peer)) return;
@@ -337,7 +346,8 @@ export class Node implements NodeApi {
   beginStop(): void {
     if (this.#state !== 'stopping') this.#cluster.role.apply('stop-requested');
     this.#cluster.generation.downstream?.close('the node is stopping');
-    // Leaving step now keeps writes on the primary from waiting for this node while it drains its requests.
+    // Give up the read lease now, so that writes at `ack=step` do not wait for this replica while it finishes
+    // its requests.
     void this.#cluster.upstream.leaveStep();
   }
 
@@ -351,20 +361,21 @@ export class Node implements NodeApi {
   async #shutDown(): Promise<void> {
     this.#directoryMonitor.stop();
     await closeInOrder([
-      // A commit that is waiting for disk space must not block the stop.
+      // First abort any commit that is waiting for disk space, so that it cannot block the stop.
       () => this.#cluster.generation.engine?.beginClose(),
       () => this.#restored.stop(),
       () => this.#cluster.failover.stop(),
       () => this.#cluster.replacement.stop(),
       () => this.#cluster.upstream.stop(),
       () => this.#data.routing.close(),
-      // The log closes before the snapshots, because the process may be killed while a large one is written.
+      // Close the log before the snapshots. Waiting for a large snapshot can take so long that the process is
+      // killed, and the log should be closed by then.
       () => this.#cluster.generation.close('the node is stopping'),
       () => this.#snapshots.close(),
       () => this.#writeProbe.close(),
       () => this.#cluster.generation.saveCleanStop(),
-      // An aborted promotion may still be writing these files, so they close before the directory is
-      // unlocked.
+      // Close the files of votes and members before the directory is unlocked, because an aborted promotion
+      // may still be writing them.
       () => this.#book.close(),
       () => this.#members.close(),
       () => this.#directory.close(),

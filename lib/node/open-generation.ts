@@ -24,7 +24,9 @@ export interface OpenGenerationOptions {
   readonly members: MemberList;
   /** Holds the writes that wait for confirmations from replicas. */
   readonly acknowledgements: Acknowledgements;
-  /** Is called when a replica has applied more of the log or has left step. */
+  /**
+   * Is called when a replica has applied more of the log, or when writes at `ack=step` no longer wait for it.
+   */
   readonly onConfirmed: () => void;
   /** Exchanges states with the other members, and waits only briefly for their answers. */
   readonly askMembers: () => Promise<void>;
@@ -33,9 +35,15 @@ export interface OpenGenerationOptions {
   /** Returns true if this node may append writes to the log's current epoch. */
   readonly mayCommit: () => boolean;
   readonly queueBytesMax: () => number;
-  /** Returns true if this node's configuration makes writes wait for the replicas that are in step. */
+  /**
+   * Returns true if this node is configured for `ack=step`, at which a write waits until the replicas that
+   * hold a read lease have applied it.
+   */
   readonly keepsStep: () => boolean;
-  /** Returns the free disk space, after reclaiming what can be deleted more cheaply than the log. */
+  /**
+   * Returns the free disk space. If space is low, it first deletes idle snapshots, so that less log has to
+   * go.
+   */
   readonly freeBytes: () => Promise<number>;
   readonly keepsLog: () => boolean;
   /** Returns true if the node is stopping or has failed, which aborts the replay of the log. */
@@ -45,7 +53,7 @@ export interface OpenGenerationOptions {
   readonly onTableMoved: () => Promise<void>;
 }
 
-/** Retention keeps the whole log while the needs of the followers are unknown. */
+/** Tells log retention to delete nothing. It is used while it is unknown how much log the followers need. */
 const KEEP_ALL: LogNeeds = { neededAfterLsn: 0, readAfterLsn: null };
 
 export class OpenGeneration {
@@ -86,7 +94,8 @@ export class OpenGeneration {
    * @throws ShiplogError as `Engine.open` does.
    */
   static async open(options: OpenGenerationOptions): Promise<OpenGeneration> {
-    // A long replay calls these functions before the generation exists, so they begin as placeholders.
+    // These two callbacks begin as placeholders. `Engine.open` may call them while it replays the log, before
+    // the `OpenGeneration` that implements them exists.
     let logNeeds = (): LogNeeds => KEEP_ALL;
     let noteApplied = (): void => {};
     const engine = await Engine.open({
@@ -139,8 +148,8 @@ export class OpenGeneration {
       heartbeat: () => this.#heartbeat(),
       visibleWriteLevel: () => this.engine.table.writeLevel,
       untilVisible: (lsn, signal) => this.engine.table.visible.reached(lsn, signal),
-      // The stored role is used because it changes before the role state does, and `beginTerm` runs in
-      // between.
+      // Read the role from node.json, not from the role state machine. During a promotion node.json changes
+      // first, and `Downstream.beginTerm` must see a primary before the state machine follows.
       isPrimary: () => directory.identity.role === 'primary',
       onConfirmed: () => {
         acknowledgements.noteChange();
@@ -180,7 +189,8 @@ export class OpenGeneration {
         neededAfterLsn: this.#logNeeds.neededAfterLsn ?? wal.end.lsn,
       };
     }
-    // A replica relays the primary's last heartbeat, however old. Without one, it sends an empty path.
+    // A replica relays the primary's last heartbeat, however old, and appends its own id to `path`, the nodes
+    // that the heartbeat has passed. If it has none, it sends its own position with an empty `path`.
     const last = this.#options.lastHeartbeat();
     return last === undefined || last.path.length === 0
       ? own

@@ -37,7 +37,7 @@ export interface RecoveryOptions {
   readonly epochs: Pick<EpochChanges, 'commitEpochBegin' | 'becomePrimary'>;
   readonly idChange: NodeIdChange;
   readonly fullDisk: FullDiskPolicy;
-  /** This node had this URL in its previous run, if the URL has changed since. */
+  /** The URL that this node had in its previous run, or undefined if its URL has not changed. */
   readonly formerUrl: string | undefined;
 }
 
@@ -56,7 +56,8 @@ export class Recovery {
    */
   async run(): Promise<RoleEvent> {
     const begin = await this.#begin();
-    // A node without data keeps the loss mark, because it may yet try to found a cluster.
+    // Once the node has data, remove the mark that says that its data directory once vanished. A node without
+    // data keeps the mark, which stops it from founding a new cluster by mistake.
     if (begin !== 'recovered-without-data') {
       await this.#lossMark.clear().catch((error: unknown) =>
         this.#options.node.logger.warn('a mark that the data directory was gone can not be removed', {
@@ -87,7 +88,8 @@ export class Recovery {
     switch (plan.kind) {
       case 'open-primary': {
         const begin = await this.#openAsPrimary();
-        // A restored primary evaluates `follow` later, once its port is open.
+        // Warn that a primary ignores the option `follow`. A primary restored from a backup gets no warning
+        // here, because it does check `follow` once its port is open.
         if (plan.isFollowIgnored && !isRestoredWithFollow(this.#options)) {
           logger.warn("this data directory is a primary's: follow in the configuration is ignored");
         }
@@ -112,9 +114,10 @@ export class Recovery {
   }
 
   /**
-   * Completes a join once the port is open, and checks whether the upstream's address leads to this node.
-   * That happens on the first primary if all nodes share one configuration file. Because that node may have
-   * lost its disk, it founds a cluster only if its peers report that none exists.
+   * Continues the start of a node without data, once its port is open. It checks whether the upstream's
+   * address leads to this node itself. That happens on the first primary if all nodes share one configuration
+   * file. Such a node may also have lost its disk. So, unless `newCluster` is set, it founds a cluster only
+   * if its peers report that none exists.
    * @throws ShiplogError `bad-config`, `no-primary`.
    */
   async beginWithoutData(): Promise<RoleEvent> {
@@ -227,12 +230,14 @@ export class Recovery {
     if (directory.identity.role === null) await directory.setIdentity({ role: 'primary' });
     await generation.open();
     const { wal } = generation.engine!;
-    // A crash can leave a segment without any frame, so the log's content decides whether an epoch exists.
+    // Open the first epoch if the log holds no record yet. The existence of a segment file proves nothing,
+    // because a crash can leave an empty one.
     if (wal.end.lsn === directory.current!.base.lsn) await this.#openFirstEpoch();
     const currentEpochId = wal.history.current!.id;
     const term = termOf(directory.identity);
     const opened = term.lastEpochId;
-    // If the log has lost this node's last epoch, new writes would go into an outdated epoch and be lost.
+    // Refuse to start if the log lacks the last epoch that this node opened. New writes would otherwise go
+    // into an outdated epoch and be lost.
     if (opened !== null && wal.history.find(opened) === undefined) {
       throw new ShiplogError(
         'log-damaged',
@@ -244,7 +249,8 @@ export class Recovery {
     }
     const { formerUrl } = this.#options;
     await members.add({ nodeId, name: node.name, url: node.advertiseUrl, writeLevel: OWN_WRITE_LEVEL });
-    // If this directory is a copy, the original node may still run at the former URL under the same id.
+    // Keep polling this node's former URL. If this directory is a copy, the original node may still run there
+    // under the same id.
     if (formerUrl !== undefined) await members.keepUrl(formerUrl);
     this.#throwIfFailed();
     return wal.ended === undefined ? 'recovered-as-primary' : 'recovered-handed-over';
@@ -261,7 +267,7 @@ export class Recovery {
       { number: (wal.history.current?.number ?? 0) + 1, id: randomId(node.environment.random) },
       0,
     );
-    // Once the table has applied the record, every snapshot belongs to an epoch.
+    // Wait until SQLite has applied the epoch-begin record, so that every snapshot of it belongs to an epoch.
     await Promise.race([table.appliedThrough(wal.end.lsn), failed]);
   }
 
@@ -283,15 +289,17 @@ export class Recovery {
     const begin = book.hasVotedForPeer ? 'recovered-promised' : 'recovered-as-replica';
     const { own } = book;
     if (own === undefined) return begin;
-    // A crash interrupted this node's promotion. If the new epoch is in the log, the promotion is completed.
-    // If only the old epoch has ended, failover decides after asking the peers. Otherwise it is abandoned.
+    // This node's vote for itself shows that a crash interrupted its promotion. If the new epoch is in the
+    // log, complete the promotion. If the log only has the end of the old epoch, leave the decision to
+    // `Failover`, which asks the peers first. Otherwise abandon the promotion.
     const { wal } = generation.engine!;
     if (wal.history.current?.id === own.epoch.id) {
       await epochs.becomePrimary(own.epoch);
       return 'recovered-as-primary';
     }
     if (wal.ended?.nextEpoch.id === own.epoch.id) return begin;
-    // On a full disk the node serves reads but does not follow. Failover retries the withdrawal every second.
+    // Withdraw this node's vote for its own promotion. If the disk is too full for that, start in the state
+    // `promised`, which serves reads but does not replicate. `Failover` retries the withdrawal every second.
     return (await fullDisk.trySave('give up an interrupted promotion', () => book.withdraw(own.epoch.id)))
       ? begin
       : 'recovered-promised';
@@ -303,7 +311,8 @@ export class Recovery {
   }
 
   /**
-   * Returns the stored `followsPrimary` flag if it belongs to this upstream, and false for a new upstream.
+   * Returns whether this replica should move to the new primary after a failover. The stored flag applies
+   * only to the stored upstream, so the result is false for any other URL.
    */
   #storedFollowsPrimary(upstreamUrl: string): boolean {
     const { identity } = this.#options.directory;

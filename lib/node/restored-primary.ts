@@ -1,14 +1,14 @@
 /**
- * Decides what `follow` means to the primary of a restored backup. Every restore makes a cluster of its own,
- * so fencing never settles between two nodes that were restored from one backup.
+ * Decides what the option `follow` means to the primary of a restored backup. Every restore makes a cluster
+ * of its own. Two nodes that were restored from one backup therefore never fence each other.
  *
  *   at the address in `follow`        this node is unused       this node has writes or replicas
- *   a cluster from the same backup    becomes its replica       ends, and keeps its data
+ *   a cluster from the same backup    becomes its replica       exits, and keeps its data
  *   any other cluster                 refuses to start          is the primary
  *   no answer                         is the primary            is the primary
  *
- * Silence can mean the old primary, which is gone for good, or a restored node that starts later. So the
- * node goes on asking while it is the primary, and the first row still applies then.
+ * If nothing answers, `follow` may name the old primary, which is gone for good, or a restored node that
+ * starts later. So the node goes on asking while it is the primary, and the first row still applies then.
  */
 import { ShiplogError, isShiplogError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
@@ -48,7 +48,8 @@ export function isRestoredWithFollow({
 }): boolean {
   const { identity, current } = directory;
   if (node.follow === undefined || node.follow === node.advertiseUrl) return false;
-  // A promoted replica may also have begun its epoch right after a snapshot, but it has followed before.
+  // Exclude a promoted replica, whose epoch may also begin right after a snapshot. Unlike a restored node, it
+  // has a stored value of `follow` from its time as a replica.
   if (identity.role !== 'primary' || identity.configuredFollow !== null) return false;
   if (current === undefined || current.base.lsn === 0) return false;
   return generation.engine?.history.current?.firstLsn === current.base.lsn + 1;
@@ -125,7 +126,10 @@ export class RestoredPrimary {
     return isPrimary(peer) || peer.isFollowing ? peer : undefined;
   }
 
-  /** A cluster that was restored from this node's backup ends the backup's last epoch at the same point. */
+  /**
+   * Returns true if the peer's cluster was restored from the same backup as this node. Its history then ends
+   * the backup's last epoch at the same LSN and with the same chain.
+   */
   #hasSameBackup({ history }: PeerState): boolean {
     const backup = this.#options.directory.current!;
     const lastEpoch = backup.history.current;
@@ -147,8 +151,9 @@ export class RestoredPrimary {
   }
 
   /**
-   * Two nodes may name each other in `follow`, and only one of them must yield. So they wait for different
-   * times: an unused node yields first, and among equals the one with the greater cluster id.
+   * Returns how many polls in a row must find the other restored primary before this node steps down. Two
+   * nodes may name each other in `follow`, and only one may step down, so their counts differ. A node without
+   * writes or replicas goes first. If that is a tie, the node with the greater cluster id does.
    */
   #sightingsBeforeYielding(other: PeerState): number {
     const hasGreaterId = this.#options.generation.engine!.clusterId > other.clusterId!;
@@ -159,7 +164,8 @@ export class RestoredPrimary {
     if (!this.#isLeading) return;
     if (!this.#isUnused) throw this.#twoPrimariesError();
     this.#options.role.apply('superseded');
-    // A write that is still being synced must reach the log before `#becomeReplica` checks that none exists.
+    // Wait for writes that are still being synced. `#becomeReplica` drops the data only if the log holds no
+    // client's write, and it must not miss one.
     await this.#options.generation.untilIdle();
     await this.#becomeReplica();
     if (!isEnding(this.#options.role.state)) this.#options.role.apply('reseed');

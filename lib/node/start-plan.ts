@@ -6,10 +6,10 @@ export interface StartFacts {
   readonly hasData: boolean;
   /** Is true if the data directory is a copy of another node's. */
   readonly isCopy: boolean;
-  /** The data directory records this role; it is null before the first start. */
+  /** The role that is recorded in the data directory, or null before the first start. */
   readonly storedRole: NodeRole | null;
   readonly storedUpstreamUrl: string | null;
-  /** The option `follow` had this value when the stored upstream was chosen. */
+  /** The value that the option `follow` had when the stored upstream was chosen. */
   readonly storedFollow: string | null;
   readonly follow: string | undefined;
   /** Other nodes reach this node at this URL. */
@@ -28,12 +28,16 @@ export type StartPlan =
   | { readonly kind: 'ask-peers'; readonly peers: readonly string[]; readonly knownUrl?: string }
   | { readonly kind: 'found' };
 
-/** @throws ShiplogError `bad-config` if the directory is a replica's and no upstream is known. */
+/**
+ * Decides whether the node opens its data, joins a cluster or founds one.
+ * @throws ShiplogError `bad-config` if the directory is a replica's and no upstream is known.
+ */
 export function planStart(facts: StartFacts): StartPlan {
-  // If all nodes share one configuration file, `follow` names the first primary on that node too.
+  // Ignore the option `follow` if it names this node itself. That happens on the first primary when all nodes
+  // share one configuration file.
   const follow = facts.follow === facts.advertiseUrl ? undefined : facts.follow;
-  // An unchanged `follow` may predate this node's promotion. A new `follow` on a copied directory means that
-  // the operator wants a replica.
+  // A copy of a primary's directory starts as a new replica if the operator has set a new `follow`. An
+  // unchanged `follow` does not count, because it may be left over from before the node was promoted.
   if (
     facts.hasData &&
     facts.storedRole === 'primary' &&
@@ -43,11 +47,13 @@ export function planStart(facts: StartFacts): StartPlan {
   ) {
     return { kind: 'open-seeded', upstreamUrl: follow };
   }
-  // Data without a stored role comes from a restore, or from a crash in the last step of founding a cluster.
+  // Open the data as a primary unless it is a replica's. That includes data without a stored role, which
+  // comes from a restore or from a crash in the last step of founding a cluster.
   if (facts.hasData && facts.storedRole !== 'replica') {
     return { kind: 'open-primary', isFollowIgnored: follow !== undefined };
   }
-  // An unchanged `follow` may name a former primary, so the stored upstream wins. A changed `follow` wins.
+  // If the option `follow` is unchanged, prefer the stored upstream, because `follow` may name a former
+  // primary. If the operator has changed `follow`, use the new value.
   const isUnchanged = facts.storedFollow !== null && facts.storedFollow === facts.follow;
   const upstreamUrl =
     (isUnchanged ? facts.storedUpstreamUrl : undefined) ?? follow ?? facts.storedUpstreamUrl ?? undefined;
@@ -67,7 +73,8 @@ export function planStart(facts: StartFacts): StartPlan {
     };
   }
   if (upstreamUrl !== undefined) return { kind: 'join', upstreamUrl };
-  // `follow` may be this node's own address in any spelling. Recovery checks that once the port is open.
+  // If `follow` is this node's own address, still plan a join and do not found a cluster yet. Recovery
+  // detects the own address, however it is spelled, once the port is open, and decides then.
   if (facts.follow !== undefined && !facts.isNewCluster && facts.storedRole === null) {
     return { kind: 'join', upstreamUrl: facts.follow };
   }

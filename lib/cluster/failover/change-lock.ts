@@ -1,4 +1,4 @@
-/** Lets one change of this node's role run at a time. */
+/** Describes a change of this node's role. `ChangeLock` lets only one such change run at a time. */
 import { Broadcast } from '../../base/async/broadcast.ts';
 import { type Clock, deadlineAfter } from '../../env/time/clock.ts';
 
@@ -13,8 +13,8 @@ export interface RoleChange {
 }
 
 /**
- * How long a change waits for a search to release the lock. A promotion's target waits longer than this for a
- * vote.
+ * The longest time that a role change waits for the periodic search for the primary to release the lock. It
+ * is shorter than the time for which a node that is being promoted waits for this node's vote.
  */
 const WAIT_TIMEOUT_MS = 5_000;
 
@@ -49,12 +49,15 @@ export class ChangeLock {
     }
   }
 
-  /** Like `run`, but first waits up to `WAIT_TIMEOUT_MS` for a search to release the lock. */
+  /**
+   * Like `run`, but if the periodic search for the primary holds the lock, first waits up to
+   * `WAIT_TIMEOUT_MS` for its release.
+   */
   async runAfterSearch<Value>(change: RoleChange, work: () => Promise<Value>): Promise<Value> {
     if (this.#holder?.kind === 'search') {
       const deadline = deadlineAfter(this.#clock, WAIT_TIMEOUT_MS, () => new Error('the deadline'));
       while (this.#holder?.kind === 'search' && !deadline.signal.aborted) {
-        // At the deadline, `run` reports the holder.
+        // The timeout error is ignored: `run` below throws the busy error, which names the lock's holder.
         await this.#released.next(deadline.signal).catch(() => {});
       }
       deadline.cancel();

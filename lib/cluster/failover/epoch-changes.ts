@@ -60,7 +60,8 @@ export class EpochChanges {
     const { committer, history, wal } = generation.engine!;
     role.apply('handover-begun');
     try {
-      // In the state `handing-over`, new writes wait outside the queue, so the queue drains.
+      // Wait for the write queue to drain. It cannot refill, because new writes are held back in the state
+      // `handing-over`.
       await generation.untilIdle();
       await this.#untilVisibleInStep(wal.end.lsn);
       if (this.#state !== 'handing-over') {
@@ -81,8 +82,9 @@ export class EpochChanges {
   }
 
   /**
-   * Lets writes with `ack=step` complete before the handover. Afterwards the replicas send their
-   * confirmations to the new primary, so this node could no longer acknowledge those writes.
+   * Waits until the writes through `lsn` are visible on the replicas that `ack=step` waits for. This must
+   * happen before the handover. Afterwards the replicas confirm to the new primary, so this node could no
+   * longer acknowledge those writes.
    */
   async #untilVisibleInStep(lsn: number): Promise<void> {
     const { acknowledgements, keepsStep } = this.#options;
@@ -127,7 +129,8 @@ export class EpochChanges {
       );
       this.#throwIfEnding();
     } catch (error) {
-      // The log now holds the new epoch, but the role does not match it. Only recovery can reconcile the two.
+      // Fail the node: its log holds the new epoch, but it has not become that epoch's primary. Recovery
+      // completes the promotion at the next start.
       role.fail(error);
       throw new ShiplogError(
         'outcome-unknown',
@@ -185,8 +188,8 @@ export class EpochChanges {
   }
 
   /**
-   * Saves the primary role, once the epoch-begin record is durable. If the node crashes between the two
-   * steps, recovery finds the node's vote for itself and calls this method again.
+   * Saves the primary role. Call it after the epoch-begin record is durable. If the node crashes before the
+   * role is saved, recovery finds the node's vote for its own promotion and calls this method again.
    */
   async becomePrimary(epoch: EpochRef): Promise<void> {
     const { node, directory, members, book, generation, upstreamAddress, fencing } = this.#options;

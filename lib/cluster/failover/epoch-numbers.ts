@@ -4,8 +4,9 @@ import type { NodeFacts } from './node-facts.ts';
 import type { VoteBook } from './vote-book.ts';
 
 /**
- * Returns the highest epoch number that this node has opened, seen or voted for. The epoch named by an
- * epoch-end record counts too, because its target may have opened it.
+ * Returns the highest epoch number that this node has opened, seen or voted for. If the log ends with a
+ * handover (an epoch-end record), the next epoch that it names counts too: the successor may have opened that
+ * epoch.
  */
 export function highestEpochNumber(facts: NodeFacts, book: VoteBook): number {
   return Math.max(

@@ -1,10 +1,12 @@
 /**
  * Monitors the other nodes, and coordinates this node's part in a change of primary.
  *
- * About once a second, a round polls the members: a primary polls those that do not stream from it, and a
- * node without a live stream polls all of them. A primary is fenced as soon as a peer's history requires it
- * (see `judgePeer`). Any other node acts on the states through `PrimarySearch`. `PeerService` answers the
- * peers' requests, and `ChangeLock` lets only one change of role run at a time.
+ * About once a second, this node polls members for their states; one such poll is a "round". A primary polls
+ * the members that do not stream from it. A node without a live replication stream polls all members.
+ *
+ * A primary is fenced (stops acknowledging writes) as soon as a peer's epoch history requires it; see
+ * `judgePeer`. On any other node, `PrimarySearch` acts on the states. `PeerService` answers the peers'
+ * requests, and `ChangeLock` lets only one change of role run at a time.
  */
 import { ShiplogError, isDiskFull } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -27,11 +29,17 @@ import { type BeforePoll, PrimarySearch } from './primary-search.ts';
 import { ReplacedMembers } from './replaced-members.ts';
 import type { Vote, VoteBook } from './vote-book.ts';
 
-/** The interval between rounds after a handover. It is short because writes wait for the outcome. */
+/**
+ * How often a former primary polls its peers after it has handed over. The interval is short because clients'
+ * writes wait until the node knows who the new primary is.
+ */
 const HANDED_OVER_INTERVAL_MS = 200;
-/** How long `askBriefly` waits for a member's answer. Writes wait during that time. */
+/** How long `askBriefly` waits for the members' answers. It is short because it delays clients' writes. */
 const BRIEFLY_MS = 300;
-/** The most peer states that are kept between rounds. A member whose state is evicted still gets polled. */
+/**
+ * The most peer states that this node keeps in memory between two polls. A member whose state is evicted
+ * still gets polled.
+ */
 const REPORTED_MAX = 32;
 
 export interface FailoverParts extends PeerQuestionsParts {
@@ -41,7 +49,7 @@ export interface FailoverParts extends PeerQuestionsParts {
   readonly replacement: Pick<DataReplacement, 'setAside'>;
   /** Removes a node that will never return from the member list. */
   readonly dropMember: (nodeId: string) => Promise<void>;
-  /** Is called before each periodic round, about once a second. */
+  /** Is called before each periodic poll of the peers, about once a second. */
   readonly onTick: () => void;
 }
 
@@ -50,7 +58,7 @@ export class Failover {
   readonly #parts: FailoverParts;
   readonly #facts: NodeFacts;
   readonly #book: VoteBook;
-  /** The states that peers have reported since the last round, by node id. */
+  /** The states that peers have reported since this node's last poll, by node id. */
   readonly #reported = new Map<string, PeerState>();
   /** The nodes that have reported a state but are not in this node's member list. */
   readonly #strangers = new Map<string, { readonly state: PeerState; readonly reportedMs: number }>();
@@ -61,12 +69,15 @@ export class Failover {
   #timer: Timer | undefined;
   #isRound = false;
   #isWanted = false;
-  /** Makes the current round stop waiting, and continue with the answers that it already has. */
+  /** Ends the running poll's wait for slow peers. The poll continues with the answers that it already has. */
   #stopAsking = (): void => {};
   #round: Promise<void> = Promise.resolve();
   #isStopped = false;
   readonly #roundFailure: LogOnce;
-  /** Another primary that runs with this node's id. This node may have to yield to it. */
+  /**
+   * Another primary that runs with this node's id, because one data directory is a copy of the other. This
+   * node may have to step down in its favour.
+   */
   #clone: PeerState | undefined;
 
   constructor(parts: FailoverParts) {
@@ -96,7 +107,9 @@ export class Failover {
     return this.#book;
   }
 
-  /** Returns the reason why this node cannot take up its role, if there is one. */
+  /**
+   * Returns why the last attempt to change role or to reach the primary failed, or undefined if it did not.
+   */
   get failureReason(): string | undefined {
     return this.#roundFailure.reason ?? this.#search.failureReason;
   }
@@ -106,7 +119,7 @@ export class Failover {
     return this.#service.serve(path, request);
   }
 
-  /** Withdraws a vote durably. If no vote remains, this node resumes following. */
+  /** Durably withdraws this node's vote for a promotion. If no vote remains, replication resumes. */
   giveUp(vote: Vote): Promise<void> {
     return this.#search.giveUp(vote);
   }
@@ -136,7 +149,7 @@ export class Failover {
     });
   }
 
-  /** Starts a round now, or right after the current round, because the cluster may have changed. */
+  /** Polls the peers now, or right after the running poll. Call it when the cluster may have changed. */
   wake(): void {
     this.#isWanted = true;
     if (this.#isRound || this.#isStopped) return;
@@ -151,7 +164,8 @@ export class Failover {
         await this.#runRound();
         this.#roundFailure.end();
       } catch (error) {
-        // The next round tries again. The log and the status show the operator why the change is delayed.
+        // Log the error and carry on, because the next poll tries again. The node's status shows the error
+        // too.
         this.#roundFailure.note(error);
       }
     }
@@ -159,8 +173,9 @@ export class Failover {
   }
 
   async #runRound(): Promise<void> {
-    // Record the votes before polling. A target's answer proves a withdrawal only if the request was sent
-    // after the vote: an older answer lacks the vote simply because the vote did not exist yet.
+    // Note which votes this node holds before the poll, because only those may be released by its answers. A
+    // vote is released when the node being promoted no longer lists it. An answer that predates the vote does
+    // not list it either, and must not be mistaken for a withdrawal.
     const before: BeforePoll = {
       voteIds: this.#book.votes.map(({ epoch }) => epoch.id),
       endedId: this.#facts.ended?.nextEpoch.id,
@@ -196,7 +211,7 @@ export class Failover {
       const known = members.all.find(({ nodeId }) => nodeId === peer.nodeId);
       if (known === undefined || known.url === peer.url) continue;
       await members.add(peer).catch((error: unknown) => {
-        // The new URL stays in memory, and is saved once the disk has free space.
+        // Ignore a full disk: the new URL stays in memory, and is saved once the disk has free space.
         if (!isDiskFull(error)) throw error;
       });
     }
@@ -239,9 +254,10 @@ export class Failover {
 
   /**
    * Returns the nodes of this cluster that reported recently but are missing from this node's member list.
-   * They may have joined while this node was away, so a promotion must ask them. A node that knows only an
-   * older position of the primary is left out: it has been removed from the cluster, and its member list is
-   * stale.
+   * They may have joined while this node was away, so a promotion must ask them.
+   *
+   * A node is left out if the latest position of the primary that it knows is older than the one that this
+   * node knows. Such a node has been removed from the cluster, and its member list is stale.
    */
   get strangers(): readonly PeerState[] {
     const sinceMs = this.#parts.environment.clock.monotonicMs() - LIMITS.peerSilentMs;
@@ -260,8 +276,8 @@ export class Failover {
     else {
       this.#recordState(peer);
       this.#judgeAsPrimary([peer]);
-      // Only a primary's state triggers a round. If every state did, two nodes would trigger each other
-      // forever.
+      // Poll at once only if the sender is a primary. A poll sends this node's own state, so if every
+      // received state started a poll, two nodes would poll each other without pause.
       if (peer.state === 'primary') {
         this.#stopAsking();
         this.wake();
@@ -282,8 +298,9 @@ export class Failover {
   }
 
   /**
-   * Handles a state that carries this node's id. Two clones that could not reach each other at startup may
-   * both have become the primary.
+   * Handles a peer that reports this node's own id, and schedules a check of which one must step down. Two
+   * nodes started from copies of one data directory can both become the primary if they cannot reach each
+   * other at startup.
    */
   #noteOwnId(answer: PeerState): void {
     const { state } = this.#facts;
@@ -309,7 +326,8 @@ export class Failover {
   }
 
   /**
-   * Fences this node, which is the primary or about to be, if the peer's history requires it.
+   * Compares the peer's epoch history with this node's, and fences this node if it was replaced, conflicts
+   * with the peer or has lost data. Call it on a node that is the primary or about to be.
    * @returns true if this node was fenced.
    */
   judgeRival(peer: PeerState): boolean {
@@ -371,8 +389,8 @@ export class Failover {
   }
 
   /**
-   * Returns the error for a change that does not get the lock. The message names this node, because the
-   * target of a promotion shows the message too.
+   * Returns the error for a role change that does not get the lock. The message gives this node's name and
+   * URL, because a node that is being promoted may relay it to the operator.
    */
   busyWith({ activity }: RoleChange): ShiplogError {
     const { name, url } = this.#facts.peerState();
@@ -382,8 +400,8 @@ export class Failover {
 }
 
 /**
- * Inserts an entry as the newest, and evicts the oldest if the map is full. A peer can invent any number of
- * node ids.
+ * Inserts an entry as the newest, and evicts the oldest if the map is full. The map needs a bound because a
+ * peer can invent any number of node ids.
  */
 function setLast<Value>(map: Map<string, Value>, nodeId: string, value: Value): void {
   map.delete(nodeId);

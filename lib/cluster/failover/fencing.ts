@@ -34,9 +34,9 @@ export class Fencing {
   }
 
   /**
-   * Fences the node before it returns: the node acknowledges no further write and drops its followers. This
-   * is the entry point for every source that revokes the primary's role. The caller needs no lock, but must
-   * not call it on a node that is stopping or has failed.
+   * Fences the node synchronously: it acknowledges no further write and disconnects its followers. All code
+   * that revokes the primary's role calls this method. The caller needs no lock, but must not call it on a
+   * node that is stopping or has failed.
    */
   fence(kind: FenceKind, reason: string): void {
     const { logger, role, generation } = this.#options;
@@ -56,7 +56,8 @@ export class Fencing {
       'outcome-unknown',
       'this node is not the primary any more, and does not know whether the write survives',
     );
-    // The saved fence keeps the node from accepting writes after a restart, even if no peer answers then.
+    // Save the fence to disk, so that the node also refuses writes after a restart, even if no peer answers
+    // then.
     void this.saveFence({ kind, reason }).catch((error: unknown) => role.fail(error));
   }
 
@@ -70,7 +71,8 @@ export class Fencing {
   /** Stops replication and leaves the data unchanged until an operator decides. */
   async diverge(cause: string, code?: ErrorCode): Promise<void> {
     const { logger, role, upstream, upstreamAddress } = this.#options;
-    // The upstream words `other-cluster` from its own point of view, which would mislead in this node's log.
+    // Replace the text of an `other-cluster` error. The upstream wrote it, so its "this node" would name the
+    // wrong node in this node's log.
     const reason =
       code === 'other-cluster'
         ? `${upstreamAddress.url} belongs to another cluster than this node's data: ` +
@@ -89,8 +91,8 @@ export class Fencing {
   }
 
   /**
-   * Saves the fence, or removes it if `fence` is null. A full disk must not end the process here, because the
-   * node would restart without knowing that it is fenced.
+   * Saves the fence, or removes it if `fence` is null. On a full disk it only logs a warning, and the fence
+   * stays in memory. If the process exited instead, the node would restart without knowing that it is fenced.
    */
   async saveFence(fence: Fence | null): Promise<void> {
     const { directory, fullDisk } = this.#options;
@@ -98,9 +100,9 @@ export class Fencing {
   }
 
   /**
-   * Returns true if this node may set aside all operations after a fork, including those that another primary
-   * wrote. That holds if an operator ran `rejoin`, or if no acknowledgement can have relied on this node's
-   * copy.
+   * Returns true if this node may move all operations that the primary lacks to a salvage file and follow
+   * again, even operations that it received as a replica. That is allowed if an operator ran `rejoin`, or if
+   * no acknowledgement can have relied on this node's copy of them.
    */
   get isRejoinAllowed(): boolean {
     return this.#isRejoinAllowed;

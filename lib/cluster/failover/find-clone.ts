@@ -7,16 +7,17 @@ import { judgePeer } from './judge-peer.ts';
 import type { PeerState } from './peer-state.ts';
 
 export interface Clone {
-  /** The clone's state, if the clone answered as the primary. */
+  /** The state of the other process with this node's id, if that process answered as the primary. */
   readonly primary: PeerState | undefined;
-  /** True if the other nodes follow the clone. */
+  /** True if the replicas follow the other process with this node's id, and not this one. */
   readonly isFollowed: boolean;
-  /** The evidence for the clone, in words for the operator. */
+  /** Tells the operator what shows that another process runs with this node's id. */
   readonly reason: string;
 }
 
 /**
- * The margin, in operations, by which a copy must outgrow the original to count as its intended replacement.
+ * If two primaries run on copies of one data directory, the original normally stays. The copy stays only if
+ * it has written twice as many operations since their logs forked, plus more than this margin.
  */
 const FEW_OPERATIONS = 100;
 
@@ -25,7 +26,10 @@ export function isSameProcess(own: PeerState, answer: PeerState): boolean {
   return own.nodeId === answer.nodeId && own.startedMs === answer.startedMs && own.url === answer.url;
 }
 
-/** Returns the clone that keeps the starting node `own` from taking writes, or undefined if there is none. */
+/**
+ * Looks in the peers' answers for a clone (another process with this node's id) that keeps the starting node
+ * `own` from taking writes. Returns undefined if there is none.
+ */
 export function findClone(
   own: PeerState,
   answers: readonly PeerState[],
@@ -33,9 +37,9 @@ export function findClone(
 ): Clone | undefined {
   const clones = answers.filter((peer) => isClone(own, peer));
   const primary = clones.find(isPrimary);
-  // A replica that names this id as its primary, and has a live stream that is not from this node, suggests a
-  // clone. All such replicas must agree, because one that follows another replica notices a lost primary
-  // late.
+  // Look for indirect evidence of another process with this node's id: a replica names this id as its
+  // primary, but its live stream does not come from this process. All replicas that name this id must show
+  // that. One is not enough, because a replica that follows another replica is slow to notice a lost primary.
   const witnesses = answers.filter(
     ({ nodeId, heard }) => nodeId !== own.nodeId && heard?.primaryNodeId === own.nodeId,
   );
@@ -43,8 +47,8 @@ export function findClone(
     ? witnesses[0]
     : undefined;
   const isFollowed = witness !== undefined;
-  // If two clones start at the same time, only one may proceed. A clone in an unknown state may be taking
-  // writes.
+  // Find a process with this node's id that takes precedence. A running primary does. So does a process in an
+  // unknown state, which may be taking writes. If both are starting, `comesBefore` picks the one to proceed.
   const first = primary ?? clones.find((clone) => clone.state === 'unknown' || comesBefore(clone, own));
   if (first !== undefined) {
     return {
@@ -72,9 +76,12 @@ export function isClone(own: PeerState, peer: PeerState): boolean {
 }
 
 /**
- * Returns true if this node must yield to its clone. Both are primaries whose logs differ after `forkLsn`,
- * and exactly one must yield. An earlier epoch always yields. Otherwise the copy, or the later starter,
- * yields, unless it has written far more since the fork, which suggests that it is the intended replacement.
+ * Decides which of two primaries with the same node id steps down, and returns true if this node does. Their
+ * logs differ after `forkLsn`. Exactly one of the two gets true.
+ *
+ * A primary in an earlier epoch always steps down. Otherwise the one on the more recently copied data
+ * directory does or, if that is a tie, the one that started later. The exception is a node that has written
+ * far more since the fork: it is probably the intended replacement, so it stays.
  */
 export function givesWay(own: PeerState, clone: PeerState, forkLsn: number): boolean {
   if (judgePeer(own, clone).kind === 'superseded') return true;
@@ -84,7 +91,10 @@ export function givesWay(own: PeerState, clone: PeerState, forkLsn: number): boo
     : cloneCount > 2 * ownCount + FEW_OPERATIONS;
 }
 
-/** Returns false if this node need not yield wherever the fork is, which saves the search for the fork. */
+/**
+ * A cheap check before `givesWay`. Returns false if this node stays the primary wherever its log forks from
+ * that of `clone`, the other process with its id. The caller can then skip the search for the fork.
+ */
 export function mayGiveWay(own: PeerState, clone: PeerState): boolean {
   return (
     judgePeer(own, clone).kind === 'superseded' ||

@@ -1,7 +1,8 @@
 /**
- * Finds where the logs of a primary and its clone diverge. Both have written in the same epoch, so their
- * histories agree and only their checksum chains differ. A binary search over this node's batch boundaries
- * asks the clone to compare each chain value, with the same request that a replica uses.
+ * Finds where the logs of two primaries with the same node id diverge. Both have written in the same epoch,
+ * so their epoch histories agree and only their checksum chains differ. This node runs a binary search over
+ * its batch boundaries. At each step it asks the other node to compare the chain value, with the same request
+ * that a replica uses.
  */
 import type { LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError } from '../../base/errors.ts';
@@ -11,7 +12,9 @@ import { type Transport, readBody } from '../../env/network/transport.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 
 const ANSWER_MS_MAX = 5_000;
-/** The most batch boundaries that one pass through the log collects. */
+/**
+ * The most batch boundaries that one pass through the log keeps in memory as candidates for the fork point.
+ */
 const POINTS_MAX = 4_096;
 
 /**

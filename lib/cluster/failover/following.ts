@@ -44,13 +44,14 @@ export class Following {
     const { directory, members, book, role, generation, upstream, upstreamAddress, fencing } = this.#options;
     await upstream.stop();
     await upstreamAddress.set(url, true);
-    // During a bootstrap the fence stays until the snapshot is installed, because a restart would otherwise
-    // open the old data and serve it.
+    // Clear the saved fence, unless a snapshot is being downloaded. In that case the fence must stay until
+    // the snapshot is installed, or a restart would open the old data and serve it.
     if (role.state !== 'bootstrapping') await directory.setIdentity({ fence: null });
     fencing.setRejoinAllowed(false);
-    // The new primary holds every write that still waits here. Its copy counts as a confirmation only if all
-    // members know both nodes. Otherwise a later promotion could skip the new primary, or skip this node
-    // after the new primary is lost. The check uses ids because a wiped node keeps its address.
+    // Decide whether the new primary counts as one confirmation for the writes that still wait here; it holds
+    // them all. It counts only if both nodes are settled, which means that all members know them. Otherwise a
+    // later promotion could fail to ask the new primary, or fail to ask this node after the new primary is
+    // lost. The check compares ids and not URLs, because a wiped node keeps its URL.
     const areBothSettled = [directory.identity.nodeId, nodeId].every((id) =>
       members.all.some((member) => member.nodeId === id && member.isSettled === true),
     );
@@ -62,7 +63,8 @@ export class Following {
     await fulfilVotes(book, generation.engine);
     if (role.state === 'bootstrapping' || isEnding(role.state)) return;
     generation.admitFollowers();
-    // A bootstrap may have finished during the awaits above and opened a stream of its own.
+    // Stop the replication stream again: a snapshot download may have finished during the awaits above and
+    // opened a new stream.
     await upstream.stop();
     if (isEnding(role.state)) return;
     role.apply('primary-found');
@@ -76,7 +78,8 @@ export class Following {
   async yieldToClone(clone: PeerState, isFollowed: boolean): Promise<boolean> {
     const { node, directory, role, generation, facts, fencing, idChange, replacement } = this.#options;
     const { wal } = generation.engine!;
-    // A copied directory has no writes of its own on its first start, so its whole log is shared.
+    // Find the last LSN that both logs share. On its first start, a copied data directory has no writes of
+    // its own, so that is the end of its log.
     const forkLsn = directory.isCopy ? wal.end.lsn : await findFork(wal, clone.url, node.environment);
     if (!isFollowed && !givesWay(facts.peerState(), clone, forkLsn)) return false;
     const reason =
@@ -94,15 +97,17 @@ export class Following {
   }
 
   /**
-   * Replaces the data with a snapshot from `url`, whose log has different content in the same epochs. The
-   * operations after the last common one go into a salvage file.
+   * Replaces this node's data with a snapshot from `url`. It is used when the two logs have the same epochs
+   * but different content. This node's operations after the last common one go into a salvage file.
    */
   async replaceDamaged(url: string): Promise<void> {
     const { node, generation, replacement } = this.#options;
     await replacement.replaceDamaged(url, await findFork(generation.engine!.wal, url, node.environment));
   }
 
-  /** Reopens the stream from the current upstream after a refusal has ended it. */
+  /**
+   * Reopens the replication stream from the current upstream, which has ended the last one with a refusal.
+   */
   reconnect(): void {
     const { generation, upstream, upstreamAddress } = this.#options;
     if (generation.engine !== undefined) upstream.restart(upstreamAddress.url!, generation.engine);
@@ -120,7 +125,8 @@ export class Following {
     const { directory, role, fencing } = this.#options;
     if (role.state !== 'promised') return;
     fencing.setRejoinAllowed(false);
-    // A primary that has handed over has no upstream. It waits until it or its target opens an epoch.
+    // A former primary has no upstream to resume, so it returns to `handed-over`. It waits there until it or
+    // its chosen successor opens an epoch.
     role.apply(directory.identity.role === 'primary' ? 'released-handed-over' : 'released');
   }
 }

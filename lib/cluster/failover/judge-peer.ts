@@ -42,8 +42,8 @@ export function judgePeer(own: JudgedLog, peer: JudgedLog): PeerVerdict {
 }
 
 /**
- * Returns the last LSN that this node shares with the peer, according to their histories. The peer's reported
- * end is ignored, because its open epoch may have grown since it answered.
+ * Returns the last LSN that this node shares with the peer, according to their epoch histories. The log end
+ * that the peer reported is ignored, because its log may have grown since it answered.
  */
 export function sharedWith(own: JudgedLog, peer: JudgedLog): number {
   return forkPoint(own.history, own.end.lsn, peer.history, Number.MAX_SAFE_INTEGER);

@@ -92,7 +92,10 @@ export class NodeFacts {
     return [...peers, ...[follow, this.formerUrl].filter((url) => url !== undefined)];
   }
 
-  /** Returns true if this node's configuration makes writes wait for the replicas that are in step. */
+  /**
+   * Returns true if this node is configured for `ack=step`, at which a write waits until the replicas that
+   * hold a read lease have applied it.
+   */
   get keepsStep(): boolean {
     return this.#options.keepsStep();
   }
@@ -110,7 +113,8 @@ export class NodeFacts {
   }
 
   /**
-   * Returns why this node is fenced or diverged. An upstream of another cluster does not count as a reason.
+   * Returns why this node is fenced or diverged, or null if it is neither. It also returns null if the only
+   * cause is that its upstream belongs to another cluster.
    */
   get fenceReason(): string | null {
     const { fence } = this.#options.directory.identity;
@@ -153,7 +157,10 @@ export class NodeFacts {
     return this.#options.upstream.silentMs;
   }
 
-  /** Returns true if the upstream granted leases until a moment ago and has now fallen silent. */
+  /**
+   * Returns true if the upstream granted read leases to this replica until a moment ago and has now fallen
+   * silent.
+   */
   isUpstreamQuiet(): boolean {
     return this.#options.upstream.isQuiet;
   }

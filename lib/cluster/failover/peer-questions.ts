@@ -2,9 +2,9 @@
  * Sends the `/peer/…` requests of a change of primary, and chooses which nodes to ask. `PeerService` answers
  * them.
  *
- * A URL only says where a node may be; the answer says which node it is. Machines can swap addresses, and one
- * URL can lead to different nodes from the two ends of a tunnel. A URL is therefore never skipped just
- * because it equals this node's own.
+ * Nodes are identified by the id in their answer, never by their URL. Machines can swap addresses, and one
+ * URL can lead to different nodes from the two ends of a tunnel. So even a URL that equals this node's own is
+ * asked.
  */
 import type { Environment } from '../../env/environment.ts';
 import type { Logger } from '../../env/observe/logger.ts';
@@ -21,20 +21,20 @@ import type { Vote, VoteBook } from './vote-book.ts';
 
 const STATE_TIMEOUT_MS = 1_500;
 /**
- * The timeout for an upstream whose stream has gone quiet. It can be short, because that upstream was
- * responsive before.
+ * The timeout for a request to an upstream whose replication stream has suddenly gone silent. That upstream
+ * was responsive a moment ago, so a short wait is enough to tell whether it is still there.
  */
 const QUIET_TIMEOUT_MS = 500;
 const VOTE_TIMEOUT_MS = 8_000;
 const HANDOVER_TIMEOUT_MS = 15_000;
 /**
- * The timeout for a URL that has already timed out during this promotion. A promotion polls several times,
- * and each poll waits for the slowest node.
+ * The short timeout for a URL that has already timed out during this promotion. A promotion polls several
+ * times and each poll waits for the slowest node, so a dead node would otherwise delay every poll.
  */
 const SILENT_TIMEOUT_MS = 100;
 /**
- * The primary polls former members and configured peers only once in this many rounds. A round runs about
- * once a second.
+ * The primary polls the members about once a second. Only one in this many polls also includes former members
+ * and configured peers, where a rival primary might appear.
  */
 const RIVALS_EVERY = 10;
 
@@ -102,8 +102,9 @@ export class PeerQuestions {
       ...this.#movedTargetUrls(asked, reported),
       ...(hasPrimary() ? rivals : this.#furtherUrls([...asked.values()])),
     ]);
-    // Go one step further. A node that was promoted without a member list knows only its former upstream,
-    // which may now be a replica that can name the primary.
+    // If no primary has answered yet, also poll the nodes that the latest answers name. A node that was
+    // promoted without a member list knows only its former upstream. That upstream may now be a replica whose
+    // member list leads to the primary.
     if (!hasPrimary()) await ask(this.#furtherUrls([...asked.values()]));
     return asked;
   }
@@ -143,8 +144,9 @@ export class PeerQuestions {
   }
 
   /**
-   * Returns the URLs in the peers' member lists, of former members and of configured peers. After a long
-   * absence, this node's own member list may not lead to the primary.
+   * Returns more URLs at which to look for the primary: those in the peers' member lists, those of former
+   * members, and the configured peers. After a long absence, this node's own member list may not lead to the
+   * primary.
    */
   #furtherUrls(peers: readonly PeerState[]): readonly string[] {
     const { clusterId } = this.#facts.peerState();
@@ -155,8 +157,9 @@ export class PeerQuestions {
   }
 
   /**
-   * Returns other URLs for the vote targets that did not answer. Only its target can withdraw a vote, and the
-   * target may have moved to a URL that it has reported or that other members list.
+   * Returns other URLs to try for each node whose promotion this node has voted for and that did not answer.
+   * Only that node can release the vote, so it must be found. It may have moved to a URL that it has reported
+   * or that other members list.
    */
   #movedTargetUrls(
     asked: ReadonlyMap<string, PeerState>,
@@ -170,8 +173,8 @@ export class PeerQuestions {
   }
 
   /**
-   * Returns the URLs at which a removed primary might reappear. Few ever do, so most rounds get an empty
-   * list.
+   * Returns the URLs of former members and configured peers, at which a removed primary might reappear. That
+   * is rare, so all but one in `RIVALS_EVERY` calls return an empty list.
    */
   #rivalUrls(): readonly string[] {
     const { members } = this.#parts;
@@ -184,7 +187,8 @@ export class PeerQuestions {
 
   /**
    * Polls the other nodes before a restarted primary takes writes. Unreachable nodes delay the start only
-   * briefly. It also polls the URLs that the peers list for this node's id, to find a clone.
+   * briefly. It also polls the URLs that the peers list for this node's id, to find another process that runs
+   * with the same id.
    */
   async askOthers(): Promise<readonly PeerState[]> {
     const { members } = this.#parts;
@@ -237,8 +241,8 @@ export class PeerQuestions {
     const answers = await this.#askAll(urls, enough);
     const isHere = ([, state]: Answer): boolean => isSameProcess(own, state);
     if (answers.some(isHere)) {
-      // This node answered at another node's URL, so the two may have swapped addresses. Try this node's old
-      // URLs.
+      // This node reached itself at another node's URL, so the two may have swapped addresses. Look for the
+      // other node at the URLs that are recorded for this one.
       const ownUrls = [
         own.url,
         ...members.all.flatMap((member) => (member.nodeId === nodeId ? [member.url] : [])),
@@ -286,7 +290,8 @@ export class PeerQuestions {
     try {
       return await this.#calls.ask(url, target, content, timeoutMs);
     } catch (error) {
-      // Remember only real timeouts. A refused request or connection fails at once, and delays nothing.
+      // Shorten later timeouts for this URL only if this request timed out. A refused request or connection
+      // fails at once, so it does not delay the promotion.
       if (clock.monotonicMs() - askedMs >= timeoutMs) silent?.add(url);
       throw error;
     }
@@ -321,7 +326,8 @@ export class PeerQuestions {
       { epoch, nodeId: this.#facts.nodeId },
       STATE_TIMEOUT_MS,
     ).catch(() => {
-      // A lost withdrawal is harmless: the member polls this node, and sees that the vote is gone.
+      // Ignore the failure. The member polls this node, sees that the promotion was given up, and then
+      // releases its vote.
     });
   }
 

@@ -1,5 +1,6 @@
 /**
- * Answers the requests that other nodes send for a change of primary. `PeerQuestions` sends them.
+ * Answers the requests that other nodes send for a change of primary. `PeerQuestions` sends them. The
+ * "target" is the node that is being promoted.
  *
  *   /peer/state     the two nodes exchange their states
  *   /peer/promise   this node votes for a promotion, and then reports its position
@@ -35,7 +36,7 @@ export interface PeerServiceParts {
   readonly lock: ChangeLock;
   readonly following: Pick<Following, 'pause'>;
   readonly epochs: Pick<EpochChanges, 'endEpoch'>;
-  /** Withdraws a vote durably, and resumes following if no vote remains. */
+  /** Durably withdraws this node's vote for a promotion, and resumes replication if no vote remains. */
   readonly giveUp: (vote: Vote) => Promise<void>;
   /** Receives each state that a peer sends, before this node answers with its own state. */
   readonly onState: (peer: PeerState) => void;
@@ -117,8 +118,8 @@ export class PeerService {
     }
     if (state === 'starting' || state === 'stopping' || state === 'failed') refuse(`is ${state}`);
     const highest = highestEpochNumber(this.#facts, this.#book);
-    // This node already knows an epoch with that number or a higher one. The target may succeed with a new
-    // number.
+    // Refuse the vote if this node already knows an epoch with that number or a higher one. The requesting
+    // node can retry with a higher number.
     if (vote.epoch.number <= highest) {
       refuse(
         `has promised itself to epoch ${highest} already, asked for ${vote.epoch.number}: try again`,
@@ -131,7 +132,8 @@ export class PeerService {
     if (this.#book.votes.length >= VOTES_MAX) {
       refuse(`has promised itself to ${VOTES_MAX} promotions that came to no end`);
     }
-    // A live stream shows that the primary is alive. That is no obstacle if the primary itself is the target.
+    // Refuse an unforced vote while this node has a live replication stream, which shows that the primary is
+    // alive. The exception is a primary that asks for votes for its own promotion.
     const isFromPrimary = own.heard?.primaryNodeId === vote.targetNodeId;
     if (own.isFollowing && state === 'following' && !isFromPrimary && !isForced) {
       refuse(

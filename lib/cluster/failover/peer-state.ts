@@ -12,9 +12,9 @@ export interface PeerState {
   readonly name: string;
   readonly url: string;
   /**
-   * The peer's role state, or `unknown` for a state that a later release has added. Such a peer may be taking
-   * writes, and is not followed. Its history and votes still count, because ignoring them could hide a later
-   * epoch.
+   * The peer's role state, or `unknown` if the peer runs a newer release and reports a state that this
+   * release lacks. A peer in an unknown state may be taking writes, and this node does not follow it. Its
+   * history and votes still count, because ignoring them could hide a later epoch.
    */
   readonly state: RoleState | 'unknown';
   /** The id of the peer's cluster, or null if the peer has not joined one yet. */
@@ -29,14 +29,14 @@ export interface PeerState {
   readonly isReady: boolean;
   /** True while the peer has a live stream from its upstream that carries the primary's heartbeats. */
   readonly isFollowing: boolean;
-  /** The peer's open votes. */
+  /** The peer's votes for promotions that have neither succeeded nor been withdrawn. */
   readonly promises: readonly Vote[];
   /**
    * The highest epoch number that the peer has ever voted for, including its votes for itself. It is infinite
    * if the peer runs release 0.4, which does not report it.
    */
   readonly promisedMax: number;
-  /** The last position that the peer has seen the primary announce. */
+  /** The last log position that the primary announced to the peer. The peer's own log may end before it. */
   readonly heard: AnnouncedPosition | null;
   readonly members: readonly Member[];
   /**
@@ -50,17 +50,17 @@ export interface PeerState {
    */
   readonly copiedMs?: number;
   /**
-   * The cluster time, by which keys expire. It is absent if no key expires or the peer does not know the
-   * time.
+   * The cluster's shared clock, against which keys expire. It is absent if no key expires or the peer does
+   * not know that time.
    */
   readonly timeMs?: number;
 }
 
 const INTEGER = v.pipe(v.number(), v.safeInteger());
 const NODE_URL = v.pipe(v.string(), v.regex(MEMBER_URL));
-/** A flag is false if it is missing or invalid. */
+/** The schema of a boolean field in a peer's state. A missing or invalid value is read as false. */
 const FLAG = v.fallback(v.boolean(), false);
-/** An optional number counts as absent if it is invalid. */
+/** The schema of an optional number in a peer's state. An invalid value is read as absent. */
 const OPTIONAL_NUMBER = v.fallback(v.optional(WHOLE_NUMBER), undefined);
 
 const PEER_VOTE = v.object({ ...VOTE.entries, targetUrl: NODE_URL });
@@ -104,17 +104,18 @@ const FIELD_WORDS = new Map<unknown, string>([
 ]);
 
 /**
- * Returns true if the target of a vote has lost its record of the vote's epoch. A target saves the epoch
- * number before it asks for votes, so its disk must have been rolled back. It may have opened the epoch, and
- * other nodes may hold writes that it acknowledged.
+ * Returns true if `target`, a node that asked for votes to open `epoch`, has no record of that epoch. A node
+ * saves the epoch number before it asks for votes, so its disk must have been rolled back. It may have opened
+ * the epoch, and other nodes may hold writes that it acknowledged.
  */
 export function hasLostEpoch(target: PeerState, epoch: EpochRef): boolean {
   return target.promisedMax < epoch.number && target.history.find(epoch.id) === undefined;
 }
 
 /**
- * Returns the peers that have lost their record of an epoch for which one of the given peers has voted. A
- * peer whose state predates the vote is a false positive.
+ * Returns the peers whose disk seems to have been rolled back: one of the given peers has voted for their
+ * promotion, but they have no record of it. A peer that reported its state before that promotion began is
+ * returned too, wrongly.
  */
 export function rolledBackTargets(peers: readonly PeerState[]): readonly PeerState[] {
   const votes = peers.flatMap((peer) => peer.promises.filter(({ kind }) => kind === 'failover'));
@@ -123,15 +124,18 @@ export function rolledBackTargets(peers: readonly PeerState[]): readonly PeerSta
   );
 }
 
-/** Returns true if `first` knows only an earlier position of the primary than `second` does. */
+/**
+ * Returns true if the latest position of the primary that `first` knows is older than the one `second` knows.
+ */
 export function knowsOlderPosition(first: PeerState, second: PeerState): boolean {
   const [one, other] = [latestKnownPosition(first), latestKnownPosition(second)];
   return one.number === other.number ? one.lsn < other.lsn : one.number < other.number;
 }
 
 /**
- * Returns the latest position of the primary that a node knows. The log counts too, because an announced
- * position is saved only if the log lags behind it.
+ * Returns the latest position of the primary that a node knows: the later of its own log end and `heard`, the
+ * last position announced to it. `heard` alone is not enough, because a node saves it only while its log lags
+ * behind.
  */
 function latestKnownPosition({ history, end, heard }: PeerState): {
   readonly number: number;

@@ -28,13 +28,16 @@ export interface PrimarySearchParts {
   readonly following: Following;
   readonly epochs: Pick<EpochChanges, 'openEpoch'>;
   readonly replacement: Pick<DataReplacement, 'setAside'>;
-  /** Fences this node, and starts another round of polling. */
+  /** Fences this node, so that it acknowledges no more writes, and polls the peers again. */
   readonly fence: (kind: FenceKind, reason: string) => void;
   /** Sends this node's state to all members. */
   readonly announce: () => Promise<void>;
 }
 
-/** This node's open votes, and the epoch that its epoch-end record named, at the moment when a poll began. */
+/**
+ * What this node was waiting for when a poll began: the epoch ids of its open votes, and the id of the epoch
+ * to which its log had handed over, if any.
+ */
 export interface BeforePoll {
   readonly voteIds: readonly string[];
   readonly endedId: string | undefined;
@@ -99,8 +102,8 @@ export class PrimarySearch {
     }
     const primary = this.#primaryAmong(peers);
     if (primary !== undefined) return this.#turnTo(primary, peers, asked);
-    // Release withdrawn votes in every state, not only in `promised`: any open failover vote keeps this node
-    // from following a primary with a lower epoch number.
+    // Release the votes for abandoned promotions in every state, not only in `promised`. Any open failover
+    // vote keeps this node from following a primary with a lower epoch number.
     await this.#releaseIfWithdrawn(asked, before);
     if (state === 'handed-over' && !this.#isOvertaken(peers)) await this.#takeBackIfWithdrawn(asked, before);
     if (state === 'following' && !this.#facts.peerState().isFollowing) this.#parts.following.reconnect();
@@ -183,8 +186,8 @@ export class PrimarySearch {
     const { state, isDamaged, upstreamUrl, followsPrimary } = this.#facts;
     const own = this.#facts.peerState();
     const isSameEpoch = primary.history.current!.id === own.history.current?.id;
-    // This node diverged within the primary's current epoch. Only a later epoch or an operator can resolve
-    // that.
+    // Stay diverged if the logs forked within the primary's current epoch. Only a later epoch or an operator
+    // can resolve that.
     if (state === 'diverged' && isSameEpoch) return;
     const forkLsn = sharedWith(own, primary);
     if (state === 'following' && this.#keepsUpstream(isSameEpoch, forkLsn >= own.end.lsn)) {
@@ -203,8 +206,8 @@ export class PrimarySearch {
     }
     this.#addressFailure.end();
     if (state === 'bootstrapping') {
-      // The bootstrap retries by itself. Point its next attempt at the primary, unless its configured
-      // upstream is ready.
+      // The snapshot download retries by itself, so only redirect its next attempt to the primary. Keep the
+      // upstream that the operator configured if that upstream is ready to serve.
       const hasReadyUpstream =
         !followsPrimary && peers.some((peer) => peer.url === upstreamUrl && peer.isReady);
       if (upstreamUrl !== primary.url && !hasReadyUpstream) await this.#parts.following.follow(primary);
@@ -238,8 +241,9 @@ export class PrimarySearch {
   }
 
   /**
-   * Returns true if this node was the primary throughout the given epoch. One term can span several epochs,
-   * because a primary opens a new epoch to undo a handover or to override a replica's vote.
+   * Returns true if the given epoch lies within this node's latest term, its unbroken time as the primary. A
+   * term can span several epochs, because a primary opens a new epoch to undo a handover or to override a
+   * replica's vote.
    */
   #isOwnTerm({ history }: PeerState, { firstLsn }: Epoch): boolean {
     const { firstEpochId, lastEpochId } = this.#facts.term;
@@ -251,8 +255,9 @@ export class PrimarySearch {
   }
 
   /**
-   * Replaces this node's data after a checksum mismatch, but only if an operator has allowed it. This node
-   * cannot know which of the two logs is damaged, and the primary would refuse another attempt to follow.
+   * Replaces this node's data after its log's checksum has differed from the primary's, but only if an
+   * operator has allowed it. This node cannot know which of the two logs is damaged. Without permission it
+   * does nothing, because the primary would refuse another attempt to follow.
    */
   async #replaceDamaged(primary: PeerState): Promise<void> {
     if (this.#parts.fencing.isRejoinAllowed) await this.#parts.following.replaceDamaged(primary.url);
@@ -288,13 +293,14 @@ export class PrimarySearch {
   }
 
   /**
-   * Returns true if the target, which no longer holds its own vote for `epoch`, never opened that epoch. The
-   * target's history normally proves this. If the target's disk was rolled back, every other member must also
-   * report a history without the epoch.
+   * Returns true if `target`, which has stopped trying to promote itself into `epoch`, never opened that
+   * epoch. Normally it is enough that the target's history lacks the epoch. If the target's disk was rolled
+   * back, every other member must also report a history without the epoch.
    */
   #isGivenUp(epoch: EpochRef, target: PeerState, asked: ReadonlyMap<string, PeerState>): boolean {
     const knowsNothing = (peer: PeerState | undefined): boolean => {
-      // A starting peer has not read its log yet, and the same may be true of a peer in an unknown state.
+      // A starting peer has not read its log yet, so its history proves nothing. The same may be true of a
+      // peer in an unknown state.
       if (peer === undefined || peer.state === 'starting' || peer.state === 'unknown') return false;
       return peer.history.find(epoch.id) === undefined;
     };
@@ -308,8 +314,8 @@ export class PrimarySearch {
   }
 
   /**
-   * Makes this node the primary again, in a new epoch, if it ended its epoch for a switchover that the target
-   * has durably withdrawn.
+   * Undoes a handover. If this node ended its epoch for a switchover and the chosen successor has durably
+   * given up, this node becomes the primary again in a new epoch.
    */
   async #takeBackIfWithdrawn(asked: ReadonlyMap<string, PeerState>, before: BeforePoll): Promise<void> {
     const { ended } = this.#facts;
@@ -322,8 +328,9 @@ export class PrimarySearch {
     ) {
       return;
     }
-    // Reuse the withdrawn epoch's number, and never a higher one. A failover that ran meanwhile without this
-    // node has the target's vote, and therefore a higher number. That failover must supersede this epoch.
+    // Open the new epoch with the number of the abandoned one, never a higher number. A failover may have run
+    // meanwhile without this node, and it must supersede the new epoch. It does, because this node's chosen
+    // successor voted in it, and votes only for numbers above that of the abandoned epoch.
     const { number } = ended.nextEpoch;
     this.#parts.logger.warn('the target has given up the switchover: this node takes writes again', {
       target: target.url,

@@ -36,36 +36,37 @@ export interface PromotionFacts {
   readonly fenceReason: string | null;
   /** A description of the damage in this node's table, if there is any. */
   readonly tableDamage?: string | null;
-  /** True if writes wait for the replicas that are in step (`ack=step`). */
+  /** True if the node is configured for `ack=step`: writes wait for the replicas that hold a read lease. */
   readonly keepsStep: boolean;
   readonly options: PromoteOptions;
   /**
-   * True if the members answered after they were asked to vote. A stream that was live before no longer
-   * blocks the failover.
+   * True if `answers` were collected after the members were asked to vote. Voting stops a member's
+   * replication, so a replication stream that was live before no longer blocks the failover.
    */
   readonly haveVoted: boolean;
 }
 
-/** The plan of a promotion, with the facts that the target needs to execute it. */
+/** The plan of a promotion, with the facts that the node being promoted needs to execute it. */
 export interface JudgedPromotion {
   readonly plan: PromotionPlan;
   readonly kind: PromotionKind;
   /** The running primary that would hand over in a switchover. */
   readonly primary: PeerState | undefined;
   /**
-   * The highest LSN of the target's epoch that any node holds or has seen announced. Operations are lost if
-   * it is beyond the end of the target's log.
+   * The highest LSN that any node holds or has seen announced in the current epoch of the node being
+   * promoted. If that node's log ends before this LSN, the promotion loses operations.
    */
   readonly announcedLsn: number;
   /**
-   * True if the only obstacle is another replica's live stream. If the primary is dead, that stream times out
-   * within seconds.
+   * True if the only obstacle to the failover is that another replica still reports a live stream from the
+   * primary. Waiting may help: if the primary is dead, that stream times out within seconds.
    */
   readonly waitsForSilence: boolean;
 }
 
 /**
- * The most operations that a switchover's target may lag by. Writes are paused while the target catches up.
+ * A switchover is refused if the replica to be promoted lags by more than this many operations. Writes are
+ * paused while it catches up, so the limit keeps that pause short.
  */
 export const SWITCHOVER_BEHIND_MAX = 10_000;
 
@@ -94,8 +95,9 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
       refusal = refuse('promotion-under-way', `${own.name} is handing over to another node at this moment`);
       break;
     case 'primary':
-      // If a replica has voted for a later epoch whose target is gone, the primary releases it by opening a
-      // still later epoch.
+      // Promoting the current primary normally does nothing. The exception is a replica that is blocked by
+      // its vote for a later epoch, whose candidate is gone. The primary then runs a failover to a still
+      // later epoch, which releases the replica.
       kind = hasLaterVote(facts) ? 'failover' : 'none';
       refusal = kind === 'none' ? null : judgeFailover(facts, announcedLsn, warnings);
       if (kind === 'none' && facts.answers.size === 0 && facts.members.length > 1) {
@@ -214,8 +216,8 @@ function judgeSwitchover({ own }: PromotionFacts, primary: PeerState): Promotion
 }
 
 /**
- * Returns a vote that forbids the target to follow this primary. No stream can start until that vote is
- * released.
+ * Returns a vote of the node `own` for another node's failover that forbids it to follow this primary. The
+ * node cannot replicate from the primary until that vote is released.
  */
 function voteAgainst(own: PeerState, { history }: PeerState): Vote | undefined {
   const { id, number } = history.current!;
@@ -256,8 +258,9 @@ function judgeFailover(
   }
   const uncounted = whyUncounted(facts);
   if (uncounted !== null) return unlessForced(uncounted);
-  // A live stream does not make the loss of a forced failover uncountable: the replica stops the stream when
-  // it votes, and reports its position afterwards.
+  // Refuse an unforced failover while a replica still streams from the primary. This check is not part of
+  // `whyUncounted`, because the loss can still be counted: the replica stops its stream when it votes, and
+  // reports its position afterwards.
   const streaming = stillStreaming(facts);
   if (streaming !== undefined) {
     return unlessForced(
@@ -301,8 +304,8 @@ function stillStreaming(facts: PromotionFacts): PeerState | undefined {
 }
 
 /**
- * Returns the reason why unreported operations may exist, which makes the loss uncountable, or null if there
- * is none.
+ * Returns why the operations that a failover would lose cannot be counted, or null if they can. They cannot
+ * be counted if some node may hold operations that the answers do not show.
  */
 function whyUncounted(facts: PromotionFacts): string | null {
   const { own, answers, members, primaryNodeId, fenceReason } = facts;
@@ -321,8 +324,8 @@ function whyUncounted(facts: PromotionFacts): string | null {
     );
   }
   if (fenceReason !== null) return `${own.name} is ${own.state}: ${fenceReason}`;
-  // An acknowledged write is on two nodes, so one node, the primary, need not answer. That no longer holds if
-  // a node's disk was rolled back: the primary may then have the only copy.
+  // A failover may skip the old primary, because a write that a replica confirmed is also on that replica. If
+  // any node's disk was rolled back, the primary may have the only copy, so it must answer too.
   const isSure = rolledBackTargets([own, ...peers]).length === 0;
   const unreachableMembers = members.filter(
     (member) =>
@@ -330,14 +333,15 @@ function whyUncounted(facts: PromotionFacts): string | null {
       !answers.has(member.nodeId) &&
       !(isSure && member.nodeId === primaryNodeId),
   );
-  // The target's own former id need not answer if no other replica exists. The target has then copied its
-  // data from the primary since it was wiped, including all that its former id held.
+  // If the node being promoted was wiped, its old id is still a member and can never answer. Ignore that id
+  // if no other replica exists. The node must then have refilled its data from the primary, so it has
+  // everything that it held under the old id.
   const silent =
     answers.size === 0 && unreachableMembers.every((member) => isFormerSelf(facts, member))
       ? []
       : unreachableMembers;
-  // If the target is the primary itself, the one node that need not answer may be a removed member instead.
-  // This promotion then releases the replicas that still hold a vote for that member.
+  // If the node being promoted is already the primary, it may skip one unreachable node that was removed from
+  // the cluster. This promotion then releases the replicas that are still blocked by a vote for that node.
   const isForgotten =
     isSure &&
     own.state === 'primary' &&
@@ -378,8 +382,9 @@ function isInPlaceOf(node: PeerState, former: Member): boolean {
 }
 
 /**
- * Returns true if `member` is the target's own id from before a wipe. A settled target has coexisted with
- * that member, so the two are different nodes with the same name.
+ * Returns true if `member` is the id that the node being promoted had before its data was wiped. It returns
+ * false if the node is settled (known to all members): the two have then run side by side, so they are
+ * different nodes with the same name.
  */
 function isFormerSelf({ own, primaryNodeId }: PromotionFacts, member: Member): boolean {
   return (
@@ -390,9 +395,9 @@ function isFormerSelf({ own, primaryNodeId }: PromotionFacts, member: Member): b
 }
 
 /**
- * Returns true if the target's member list comes from the latest primary, whose list contains both the
- * primary and the target. A node that has just fetched a snapshot has no list, or lists only its own
- * followers.
+ * Returns true if the node being promoted has its member list from the latest primary. Such a list contains
+ * both the primary and the node itself. A node that has only fetched a snapshot so far has no list, or lists
+ * only its own followers.
  */
 function isListed({ own, primaryNodeId }: PromotionFacts): boolean {
   const isMember = (nodeId: string): boolean => own.members.some((member) => member.nodeId === nodeId);
@@ -400,13 +405,14 @@ function isListed({ own, primaryNodeId }: PromotionFacts): boolean {
 }
 
 /**
- * Returns true if the target is the primary and the peer follows it. That peer's live stream is no obstacle.
+ * Returns true if the node being promoted is already the primary and the peer follows it. That peer's live
+ * replication stream does not block the promotion.
  */
 function isOwnFollower({ own }: PromotionFacts, peer: PeerState): boolean {
   return own.state === 'primary' && peer.heard?.primaryNodeId === own.nodeId;
 }
 
-/** Returns the peer that is furthest ahead of the target, or undefined if no peer is ahead. */
+/** Returns the peer whose log is furthest ahead of the node being promoted, or undefined if none is ahead. */
 function furthest({ own, answers }: PromotionFacts): PeerState | undefined {
   let found: PeerState | undefined;
   for (const peer of answers.values()) {
@@ -471,8 +477,9 @@ function forcedWarnings(facts: PromotionFacts, overridden: PromotionRefusal): st
   const asked = replicas.filter((member) => member.nodeId === own.nodeId || answers.has(member.nodeId));
   const warnings = [`overridden: ${overridden.message}`];
   if (asked.length < replicas.length) {
-    // A write that more replicas confirmed than are unreachable is on a replica that answered. That write is
-    // safe if the target has everything that those replicas have.
+    // Work out which ack levels are safe. If a write was confirmed by more replicas than are now unreachable,
+    // at least one replica that answered has it. The write survives if the node being promoted has everything
+    // that the answering replicas have.
     const hasMost = [...answers.values()].every(
       (peer) => !['ahead', 'superseded', 'conflict'].includes(judgePeer(own, peer).kind),
     );
@@ -490,7 +497,8 @@ function forceCommand(facts: PromotionFacts, announcedLsn: number): string {
 }
 
 /**
- * Returns how many operations a forced failover would lose. Operations in another epoch cannot be counted.
+ * Returns how many operations a forced failover would lose. Returns `unknown` if a peer is ahead in another
+ * epoch, or if operations may exist that no answer shows.
  */
 function lossByForce(facts: PromotionFacts, announcedLsn: number): number | 'unknown' {
   const { own } = facts;

@@ -42,7 +42,10 @@ import {
   positionOf,
 } from './promotion-plan.ts';
 
-/** How long the target waits for the primary's epoch-end record. Writes are paused during that time. */
+/**
+ * How long a switchover waits for the old primary's epoch-end record to arrive in this node's log before it
+ * is cancelled. Clients' writes are paused during that time.
+ */
 const CATCH_UP_TIMEOUT_MS = 10_000;
 
 /** The result of a poll: the known members, their answers, and the nodes that have no data yet. */
@@ -96,7 +99,7 @@ export class Promotion {
       await this.#failover.exclusivelySoon(PROMOTING, () => this.#execute(judged));
     } catch (error) {
       this.#refuse(this.#refusalFrom(error));
-      // Start a round at once, which resolves any vote that the failed promotion left open.
+      // Poll the peers at once. The poll finishes or withdraws any vote that the failed promotion left open.
       this.#failover.wake();
     } finally {
       this.#failover.peers.endPromotion();
@@ -104,8 +107,8 @@ export class Promotion {
   }
 
   async #plan(): Promise<JudgedPromotion> {
-    // While another promotion of this node runs, the cluster is in an intermediate state. Report that
-    // promotion as the reason for a refusal, and not the intermediate state.
+    // If another promotion of this node is running, give that as the reason for any refusal. The plan's own
+    // reason would describe a half-finished change and mislead the operator.
     const isUnderWay = this.#failover.changeUnderWay?.kind === 'promotion';
     const judged = await this.#judgeAfterSilence();
     if (!isUnderWay || judged.plan.refusal === null) return judged;
@@ -162,8 +165,8 @@ export class Promotion {
     const answers = new Map(
       [...states].filter(([each, { clusterId }]) => members.has(each) && clusterId === peerState.clusterId),
     );
-    // A node that seems to have lost its own vote may just have answered before it cast the vote, so ask it
-    // again.
+    // Ask again each node that has no record of a promotion for which it received votes. Its disk may have
+    // been rolled back, but it may also have answered before it began that promotion.
     const rolledBack = rolledBackTargets([this.#facts.peerState(), ...answers.values()]);
     for (const answer of (await this.#failover.peers.askStates(rolledBack.map(({ url }) => url))).values()) {
       if (answers.has(answer.nodeId)) answers.set(answer.nodeId, answer);
@@ -179,11 +182,12 @@ export class Promotion {
   }
 
   /**
-   * Adds the members and vote targets that a node knows to `members`, up to the maximum size of a cluster.
+   * Adds to `members` the nodes that a peer knows: its own member list, and the nodes whose failover it has
+   * voted for. It stops at the maximum size of a cluster.
    */
   #addMembers(members: Map<string, Member>, { members: listed, promises }: PeerState): void {
-    // The target of a failover vote may have opened its epoch, so it must be asked even if no member list
-    // names it.
+    // A node that received a failover vote may have become a primary, so it must be asked even if no member
+    // list names it.
     const kept = promises.filter(({ kind }) => kind === 'failover');
     const targets = kept.map(({ targetNodeId, targetUrl }) => ({
       nodeId: targetNodeId,
@@ -251,7 +255,8 @@ export class Promotion {
   }
 
   /**
-   * Returns the epoch of an interrupted switchover, if the primary had already ended its epoch for this node.
+   * If a switchover to this node was interrupted after the old primary had ended its epoch, returns the epoch
+   * that this node was to open. Otherwise returns undefined.
    */
   #ownEndedEpoch(): EpochRef | undefined {
     const { ended, nodeId } = this.#facts;
@@ -268,8 +273,8 @@ export class Promotion {
     try {
       await this.#failover.peers.askHandover(primary, vote.epoch);
     } catch (error) {
-      // A refusal proves that the primary did not end its epoch. Without a valid answer the outcome is
-      // unknown, so wait and see whether the epoch-end record arrives.
+      // Give up only if the primary explicitly refused, which proves that it did not end its epoch. After any
+      // other error the outcome is unknown, so wait and see whether the epoch-end record arrives.
       if (isShiplogError(error) && error.code !== 'peer-protocol' && error.code !== 'outcome-unknown') {
         await this.#giveUp(vote, []);
         return this.#refuse(this.#refusalFrom(error));
@@ -389,9 +394,9 @@ export class Promotion {
    * Asks every member for its vote. Returns the members' states, the messages of those that refused, and the
    * error of a member that was only busy.
    *
-   * A new member may have joined since the poll and confirmed writes that no other replica has, so members
-   * named in the answers are asked too. This finds every such member: a node that has voted confirms no
-   * further member list, so no member that is missing from the voters' lists can become settled.
+   * Members named in the answers are asked too: one may have joined since the poll and confirmed writes that
+   * no other replica has. This finds every such member. A new member's confirmations count only once all
+   * members have confirmed a member list that names it, and a node that has voted confirms no further list.
    */
   async #collect(
     known: readonly Member[],
@@ -417,8 +422,8 @@ export class Promotion {
         // Treat a member without a valid answer as unreachable. The position in a refusal still counts,
         // because it may show that the member is ahead.
         if (!isShiplogError(error) || error.code === 'peer-protocol') return;
-        // A different node answers at that URL, such as a wiped node or this node. The member itself is
-        // unreachable.
+        // Treat the member as unreachable if a different node answers at its URL, such as a wiped node or
+        // this node.
         if (error.code === 'other-cluster' || error.code === 'duplicate-node') return;
         refusals.push(messageOf(error));
         if (error.code === 'promotion-under-way') busy = error;
@@ -431,8 +436,8 @@ export class Promotion {
       const unasked = [...members.values()].filter(({ nodeId }) => !asked.has(nodeId));
       if (unasked.length === 0) return { members: [...members.values()], answers, refusals, busy };
       for (const { nodeId } of unasked) asked.add(nodeId);
-      // A wiped node's old and new ids share one URL. Ask them in turn, because the node is busy for one
-      // request while it answers the other.
+      // Ask members that share a URL one after the other. A wiped node's old and new ids share one, and the
+      // node would refuse a second concurrent request as busy.
       await Promise.all(
         [...Map.groupBy(unasked, ({ url }) => url).values()].map(async (sharing) => {
           for (const member of sharing) await ask(member);
@@ -443,8 +448,8 @@ export class Promotion {
 
   #newVote(kind: Vote['kind'], answers: ReadonlyMap<string, PeerState>): Vote {
     const own = this.#facts.peerState();
-    // If a log ends with an epoch-end record, skip the next number: a target that is now unreachable may have
-    // used it.
+    // Collect the epoch numbers that may be in use. If a log ends with a handover (an epoch-end record), the
+    // next number counts too: a successor that is now unreachable may have opened that epoch.
     const numbers = [own, ...answers.values()].flatMap((peer) => [
       (peer.history.current?.number ?? 0) + (peer.isEnded ? 1 : 0),
       ...peer.promises.map(({ epoch }) => epoch.number),
@@ -493,8 +498,8 @@ export class Promotion {
       kind !== 'forced' ? 0 : acceptLoss === 'unknown' ? null : acceptLoss,
       (reason) => this.#step('opening', reason),
     );
-    // Report success without waiting for the members. The epoch is already open, and later rounds keep
-    // notifying them.
+    // Report success without waiting for the members to hear of it. The epoch is already open, and the
+    // periodic polls reach any member that misses this announcement.
     this.#step('announcing', 'telling the members');
     void this.#failover.announce();
     this.#reportPromoted(kind, lost, warnings);

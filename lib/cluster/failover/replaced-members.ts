@@ -1,4 +1,4 @@
-/** Lets the primary remove the members that a wiped node has replaced. */
+/** Lets the primary remove a node's old id from the member list after the node was wiped and got a new id. */
 import type { Logger } from '../../env/observe/logger.ts';
 import type { MemberList } from '../membership/member-list.ts';
 import type { NodeFacts } from './node-facts.ts';
@@ -24,20 +24,21 @@ export class ReplacedMembers {
   }
 
   /**
-   * Removes the old ids of wiped nodes. A wiped node returns with the same name and URL but a new id. Its old
-   * id never answers again, which keeps new members from being settled and blocks unforced failovers.
+   * Removes the old ids of wiped nodes from the member list. A wiped node returns with the same name and URL
+   * but a new id. Its old id never answers again. That blocks unforced failovers, and keeps new members from
+   * becoming settled (known to all members).
    *
-   * The old disk may still come back, with its old member list, and be promoted. A failover skips the
-   * primary, so at least two other settled members must exist: one of them is then asked, and names the
-   * successor.
+   * An old id is removed only if at least two other settled members exist. The node's old disk may still come
+   * back and be promoted, with a member list that lacks the new id. That failover may skip the primary, but
+   * it must ask one of the two members, which names the new id.
    */
   async remove(peers: readonly PeerState[]): Promise<void> {
     const { members, logger } = this.#parts;
     if (this.#facts.state !== 'primary') return;
     const own = this.#facts.peerState();
     const termStartLsn = this.#termStartLsn(own);
-    // A settled member has coexisted with all other members, so it replaces none of them, even if it has the
-    // same name.
+    // Only a new member can be a wiped node that has returned. A settled member (one that all members know)
+    // has run side by side with all the others, so it replaces none of them, even if it has the same name.
     const isNew = (peer: PeerState): boolean =>
       members.all.some(({ nodeId, isSettled }) => nodeId === peer.nodeId && isSettled !== true);
     const present = [own, ...peers.filter((peer) => peer.isReady && peer.isFollowing)].filter(isNew);
@@ -53,10 +54,11 @@ export class ReplacedMembers {
           member.isSettled === true && member.nodeId !== nodeId && member.nodeId !== successor.nodeId,
       );
       if (witnesses.length < 2) continue;
-      // The URL that the successor reports is no proof: the successor must actually answer at that URL.
+      // Check that the node with the new id really answers at the old id's URL. Its own claim to that URL is
+      // no proof.
       if (successor !== own && !holdsAll((await this.#parts.peers.askStates([url])).get(successor.nodeId))) continue;
-      // A member that is still streaming has only lost its URL, and may confirm writes that no other replica
-      // has.
+      // Keep the old id if it still streams from this node. It was then not wiped: another node has taken
+      // over its URL. It may still confirm writes that no other replica has.
       if (this.#facts.state !== 'primary' || this.#facts.isStreamingTo(nodeId)) continue;
       logger.info('a member has come back with a new node id: its former id is removed from the members', {
         member: name,
@@ -68,8 +70,8 @@ export class ReplacedMembers {
   }
 
   /**
-   * Returns the end of the log at the first call in this term. A member that has not connected since this
-   * node started or became the primary cannot have confirmed a later LSN.
+   * Returns an upper bound for the LSN confirmed by a member that has not connected since this node started
+   * or became the primary. The bound is the end of the log at the first call since then.
    */
   #termStartLsn({ end }: PeerState): number {
     const epochId = this.#facts.term.lastEpochId;

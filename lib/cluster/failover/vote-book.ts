@@ -3,7 +3,7 @@
  * durable before any other node learns of them.
  *
  * A vote is called a "promise" in everything that is stored or sent: promises.json, /peer/promise, JSON
- * fields, messages and the state `promised`.
+ * fields, messages and the state `promised`. Its "target" is the node that is being promoted.
  *
  * A later vote does not replace an earlier one, even for the same target: the later promotion may fail, while
  * the earlier one has opened its epoch and relies on the vote. A vote ends when its target withdraws it, or
@@ -16,9 +16,9 @@ import type { Disk } from '../../env/disk/disk.ts';
 import { DurableJsonFile, readValidatedJson } from '../../env/disk/durable-file.ts';
 
 /**
- * A node's commitment to a promotion. With a `failover` vote, the node confirms no more writes of a lower
- * epoch. Only the target holds a `switchover` vote: it opens the epoch once its log ends with the epoch-end
- * record that names the epoch.
+ * A node's commitment to the promotion of a node, the target. With a `failover` vote, the node confirms no
+ * more writes of a lower epoch. Only the target itself holds a `switchover` vote. It opens the new epoch once
+ * the old primary's epoch-end record for that epoch has arrived in its log.
  */
 export interface Vote {
   readonly kind: 'switchover' | 'failover';
@@ -65,7 +65,10 @@ export class VoteBook {
   readonly #file: DurableJsonFile;
   #nodeId: string;
   #content: Content;
-  /** The newest announced position, while its save has not started yet. */
+  /**
+   * The newest position announced by the primary that is waiting to be saved. It is cleared when its save
+   * starts.
+   */
   #unsaved: AnnouncedPosition | undefined;
   #saving: Promise<void> = Promise.resolve();
 
@@ -128,9 +131,9 @@ export class VoteBook {
   }
 
   /**
-   * Removes the votes for other nodes' epochs up to `number`. Call this only once this node's log has reached
-   * that epoch. Merely turning to the new primary is not enough: until the log contains the new epoch, only
-   * the vote keeps this node from confirming the old primary's writes.
+   * Removes this node's votes for other nodes' epochs up to `number`. Call this only once this node's log has
+   * reached that epoch. Connecting to the new primary is not enough: until the log contains the new epoch,
+   * only the vote keeps this node from confirming the old primary's writes.
    */
   async fulfil(number: number): Promise<void> {
     await this.#withdraw(
@@ -138,7 +141,10 @@ export class VoteBook {
     );
   }
 
-  /** Switches to a new node id and removes all votes. They belong to the clone that keeps the old id. */
+  /**
+   * Switches to a new node id and removes all votes. The votes were copied with the data directory, and
+   * belong to the node that keeps the old id.
+   */
   async beginAs(nodeId: string): Promise<void> {
     this.#nodeId = nodeId;
     await this.withdrawAll();
