@@ -44,8 +44,8 @@ export interface AppOptions extends Omit<RouteOptions, 'bodyIdleMs' | 'stallMs' 
   /** A request is aborted if its body makes almost no progress for this long. */
   readonly bodyIdleMs?: number;
   /**
-   * A large response is aborted if the client reads nothing for this long. The kernel reports progress late:
-   * only when a third of its buffer, which can hold 4 MiB, is free.
+   * A large response is aborted if the client reads nothing for this long. A slow reader can look idle,
+   * because the kernel reports progress only when a third of its send buffer (up to 4 MiB) is free.
    */
   readonly answerIdleMs?: number;
   readonly lingerMs?: number;
@@ -75,7 +75,7 @@ export function createApp({
   app.use(admission(options, new WriteGuard(allowedHosts)));
   app.use(router.routes());
   app.use(unrouted);
-  // Koa reports broken connections here, and would print them otherwise.
+  // Log broken connections at debug level. Without this listener, Koa would print each of them.
   app.on('error', (error: unknown) =>
     options.logger.debug('a connection broke', { error: messageOf(error) }),
   );

@@ -10,15 +10,18 @@ import type { OpenStreams } from './connection/open-streams.ts';
 import type { DataCalls } from './data/data-calls.ts';
 import type { RequestTarget } from './request/request-target.ts';
 
-/** What middleware leaves for those behind it. */
+/** The per-request state that middleware stores in `ctx.state` for later middleware and for the routes. */
 export interface HttpState {
-  /** Set by admission, before any route runs. */
+  /** The parsed request target. The admission middleware sets it before any route runs. */
   target: RequestTarget;
-  /** Also set there, for whoever lets a request wait: by then its token may be gone. */
+  /**
+   * Returns the current guard that checks access tokens. A route that makes a request wait checks the token
+   * again afterwards, because it may have been revoked meanwhile. The admission middleware sets this.
+   */
   access: () => AccessGuard;
   /**
-   * Set there where a proxy may read the request differently, and with it where the next one begins: its
-   * answer is the last.
+   * The admission middleware sets this if the head is malformed. A proxy may then disagree with this server
+   * about where the next request begins, so the connection closes after the response.
    */
   isAmbiguous?: true;
 }
@@ -31,13 +34,13 @@ export interface RouteOptions extends Lingering {
   readonly node: NodeApi;
   readonly streams: OpenStreams;
   readonly logger: Logger;
-  /** A client that takes nothing of an answer for so long is dropped. */
+  /** A client that reads nothing of its response for this long is disconnected. */
   readonly stallMs: number;
-  /** The present one: there is another when the tokens change. */
+  /** Returns the current guard that checks access tokens. The guard is replaced when the tokens change. */
   readonly access: () => AccessGuard;
-  /** Undefined where clients are not asked for certificates. */
+  /** Checks client certificates. Undefined if clients are not asked for certificates. */
   readonly certificates: CertificateGuard | undefined;
-  /** Shared with the connections that bring data calls themselves. */
+  /** Executes data requests such as `/get` and `/set`. Connections that bypass Koa use the same instance. */
   readonly calls: DataCalls;
   readonly requestBodies: BodyBudget;
   readonly bodyIdleMs: number;

@@ -41,7 +41,10 @@ export class AccessGuard {
     );
   }
 
-  /** Checks again a request that was already admitted. Admission has replaced its `url` with the route. */
+  /**
+   * Returns whether the token of an already admitted request still allows that request. The admission
+   * middleware has replaced the request's `url` with its route, so `url` can be looked up directly.
+   */
   allowsStill({ method, url, headers }: IncomingMessage): boolean {
     try {
       this.check(headers.authorization, scopeOf(method!, url!) ?? 'open');

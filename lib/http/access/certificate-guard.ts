@@ -1,7 +1,8 @@
 /**
- * Limits a connection to the scopes that its client certificate lists as URIs in its subject alternative
- * names. A certificate grants nothing by itself: the request still needs a token. The subject's name or unit
- * would be simpler to fill in, but other CAs use those fields with other meanings.
+ * Limits a connection to the scopes that its client certificate lists. Each scope is a URI with this prefix
+ * in the certificate's subject alternative names. A certificate grants nothing by itself: the request still
+ * needs a token. The subject's name or unit would be simpler to fill in, but other CAs use those fields with
+ * other meanings.
  */
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -44,14 +45,16 @@ export class CertificateGuard {
 }
 
 function scopesIn(socket: Socket, nowMs: number): readonly Scope[] {
-  // `authorized` is not enough: a resumed TLS session reports it even if the client sent no certificate.
+  // Require the certificate itself as well as `authorized`. A resumed TLS session reports `authorized` even
+  // if the client sent no certificate.
   if (!(socket instanceof TLSSocket) || !socket.authorized) return [];
   const certificate = socket.getPeerX509Certificate();
   // TLS does not verify the certificate again when it resumes a session, so check here that it has not
   // expired.
   if (certificate === undefined || certificate.validToDate.getTime() < nowMs) return [];
   const names = certificate.subjectAltName ?? '';
-  // Node quotes any name that contains a separator. Our URIs never do, so drop quoted text before splitting.
+  // Drop quoted text before splitting the list of names at its commas. Node.js quotes any name that contains
+  // a separator, and our scope URIs never contain one.
   const uris = names.replaceAll(/"(?:[^"\\]|\\.)*"/g, '').split(', ');
   return SCOPES.filter((scope) => uris.includes(SCOPE_URI + scope));
 }

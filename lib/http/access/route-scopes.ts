@@ -29,13 +29,14 @@ export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
   'POST /import': 'client-write',
   'GET /import': 'client-write',
 
-  // These routes answer only yes or no, for health checks that cannot send a token.
+  // The health checks need no token, because their callers may be unable to send one. They answer only yes or
+  // no.
   'GET /healthz': 'open',
   'GET /readyz': 'open',
   'GET /primary': 'open',
   'GET /replica': 'open',
 
-  // The console's files are open, because the console is the page that asks for a token.
+  // The web console's files need no token, because the console is the page where the user enters one.
   'GET /console/': 'open',
 
   'GET /wal': 'replication',

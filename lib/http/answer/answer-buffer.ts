@@ -9,7 +9,7 @@ import { rangeOf } from './json-value.ts';
 import { LARGE_ANSWER_BYTES } from './large-answer.ts';
 import { headOf } from './problem.ts';
 
-/** The sending side of a connection. */
+/** The sending side of a client connection. */
 export interface Outlet {
   /** Sends a range of bytes. The caller may overwrite them as soon as this method returns. */
   write(bytes: Buffer, start: number, end: number): void;
@@ -22,13 +22,17 @@ const ETAG_BEGINNING = `\r\n${ETAG_HEADER}: "`;
 export class AnswerBuffer {
   readonly #keepAliveS: number;
   /**
-   * The buffer is sized so that, below `FULL_BYTES`, another head and body always fit unless they are large.
+   * Holds the serialized responses. While it holds less than `FULL_BYTES`, it has room for one more head and
+   * body. A head or body of `LARGE_ANSWER_BYTES` or more bypasses the buffer.
    */
   readonly #writer = new ByteWriter(Buffer.allocUnsafeSlow(2 * FULL_BYTES + 2 * LARGE_ANSWER_BYTES));
-  /** The buffer's ranges, each with its connection. A range ends where the next one starts. */
+  /** Records which connection each range of the buffer is for. A range ends where the next one starts. */
   #pieces: { readonly outlet: Outlet; readonly start: number }[] = [];
   #second = Number.NaN;
-  /** The Date and Connection headers that node:http would add, followed by the empty line. */
+  /**
+   * The last lines of a response head: the Date and Connection headers that node:http would add, and the
+   * empty line. `open` keeps the connection alive, and `last` announces that it closes.
+   */
   #endings!: Readonly<Record<'open' | 'last', Buffer>>;
 
   constructor(keepAliveTimeoutMs: number) {

@@ -6,8 +6,8 @@ const DOT = 0x2e;
 const DASH = 0x2d;
 
 /**
- * Writes responses into a buffer without creating strings. V8 caches the string of each converted number for
- * a while, which only wastes memory for LSNs, since they never repeat.
+ * Writes responses into a buffer without creating strings. Converting LSNs to strings would waste memory: V8
+ * caches the string of each converted number for a while, and LSNs never repeat.
  */
 export class ByteWriter implements ByteRange {
   readonly bytes: Buffer;
@@ -46,7 +46,8 @@ export class ByteWriter implements ByteRange {
   }
 
   addDecimal(value: number): void {
-    // The loop below uses 32-bit arithmetic, which is much faster, so larger numbers take the slow path.
+    // Numbers that don't fit in 31 bits are converted through a string. The loop below handles only smaller
+    // ones, because it uses 32-bit arithmetic, which is much faster.
     if (value >= 2 ** 31) return this.addAscii(String(value));
     const { bytes, end: start } = this;
     let end = start + 1;

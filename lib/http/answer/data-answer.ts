@@ -1,4 +1,7 @@
-/** Builds the responses to data calls, and defines the names, order and format of their headers. */
+/**
+ * Builds the responses to data calls (`/get`, `/set`, `/batch` and the like), and defines the names, order
+ * and format of their headers.
+ */
 import type { BodyBudget, BodyReservation } from '../../base/body-budget.ts';
 import { type ShiplogError, expectedError, isShiplogError } from '../../base/errors.ts';
 import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
@@ -41,17 +44,21 @@ const CONTENT_TYPES: Readonly<Record<ValueFormat, string>> = {
   json: 'application/json',
 };
 
-/** The parts that all responses of one kind share, serialized in advance. */
+/**
+ * The status and headers that all responses of one kind (such as "found, as JSON") share. They are serialized
+ * once, in advance.
+ */
 export interface AnswerKind {
   readonly status: number;
   readonly format: ValueFormat;
   /**
-   * The fixed headers that follow the variable ones, except Content-Length. No Content-Type means no body.
+   * The headers that are the same in every response of this kind, except Content-Length. They are sent after
+   * the position, ETag and expiry. If they lack Content-Type, the response has no body.
    */
   readonly headers: Readonly<Record<string, string>>;
   /**
-   * `beginning` is the head up to the position's value. `end` runs from `headers` up to Content-Length's
-   * value.
+   * The two constant parts of the serialized head. `beginning` runs from the status line up to the value of
+   * `Shiplog-Position`. `end` holds `headers`, and stops where the value of Content-Length begins.
    */
   readonly beginning: Buffer;
   readonly end: Buffer;
@@ -62,13 +69,20 @@ export const FOUND = {
   json: kindOf(200, 'json', CONTENT_TYPES.json),
 } as const;
 export const NOT_MODIFIED = { text: kindOf(304, 'text'), json: kindOf(304, 'json') } as const;
-/** Caches the response kinds of writes by ack level. The number of replicas bounds the number of levels. */
+/**
+ * Caches the pre-serialized response headers of successful writes, by format and ack level. The cache stays
+ * small, because the number of replicas bounds the number of ack levels.
+ */
 const WRITTEN: Readonly<Record<ValueFormat, Map<ReachedAck, AnswerKind>>> = {
   text: new Map(),
   json: new Map(),
 };
 
-/** The response to nearly all requests. `AnswerBuffer` writes the same headers without creating strings. */
+/**
+ * The response to nearly all data requests, kept as fields instead of header strings. `AnswerBuffer`
+ * serializes these fields without creating strings, and must produce the same headers as the `headers`
+ * getter.
+ */
 export class UsualAnswer implements DataAnswer {
   readonly kind: AnswerKind;
   readonly position: Position;
@@ -114,9 +128,10 @@ export class UsualAnswer implements DataAnswer {
 }
 
 /**
- * Returns the position to report for a write: the write's own, even if later ones are visible. A failover
- * could keep this write and lose the later ones, and a client holding a later position would wrongly get
- * `position-lost`. A write that is not synced has no position yet, so it reports the visible one.
+ * Returns the log position that the response to a write reports. That is the write's own position, even if
+ * later writes are visible already. A failover could keep this write and lose the later ones, and a client
+ * that held a later position would then wrongly get `position-lost`. A write that is not synced has no
+ * position yet, so its response reports `visible`, the latest position that reads see.
  */
 export function positionAfterWrite(
   { position }: { readonly position: Position | null },
@@ -126,9 +141,9 @@ export function positionAfterWrite(
 }
 
 /**
- * Returns the position to report with an error. If the write is stored despite the error, that is the write's
- * own position. With an earlier one, a client could mistake a replica's response for a confirmation of the
- * write.
+ * Returns the log position that an error response reports, normally `visible`. If the write is stored despite
+ * the error, it returns the write's own position. Given an earlier position, a client could see that a
+ * replica has reached it, and wrongly conclude that the replica has the write.
  */
 export function positionAfterProblem(error: unknown, visible: Position): Position {
   const isStored = isShiplogError(error, 'ack-timeout') || isShiplogError(error, 'not-shown-yet');
@@ -149,7 +164,7 @@ export function writtenAnswer(
   );
 }
 
-/** Builds the response to a plain put that is synced on the primary (`ack=local`). */
+/** Builds the response to an unconditional put that is synced on the primary (`ack=local`). */
 export function putAnswer(position: Position): DataAnswer {
   return new UsualAnswer(PUT, position, position, OK);
 }

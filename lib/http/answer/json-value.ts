@@ -3,7 +3,9 @@ import { type ByteRange, copyBytes, textOf } from '../../protocol/operation-code
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 const SPACE = 0x20;
-/** Above this size, `JSON.stringify` is faster than scanning the bytes here. */
+/**
+ * Longer values are always encoded by `JSON.stringify`, which is then faster than scanning the bytes here.
+ */
 const SHORT_BYTES_MAX = 512;
 
 export function rangeOf(source: string | Buffer): ByteRange {

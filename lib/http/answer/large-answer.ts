@@ -14,8 +14,8 @@ import { ClientGoneError } from '../request/request-chunks.ts';
 export const LARGE_ANSWER_BYTES = 64 * KIB;
 
 /**
- * Waits for a turn to encode a large value. Encoding the largest value as JSON takes most of a second, so
- * many such requests must not run back to back and block other clients.
+ * Waits for a separate turn of the event loop in which to encode a large value. Encoding the largest value as
+ * JSON takes most of a second, so many such requests in one turn would block other clients.
  */
 export async function untilTurn(client: Client, clock: PacedClock): Promise<void> {
   await new Promise<void>((resolve) => clock.inTurn(resolve));
@@ -23,8 +23,8 @@ export async function untilTurn(client: Client, clock: PacedClock): Promise<void
 }
 
 /**
- * Checks, before the expensive encoding, that the value's JSON would fit the budget at six bytes per
- * character.
+ * Refuses a request if the JSON of its value might not fit the memory budget for large responses. The check
+ * runs before the expensive encoding, so it assumes the worst case of six bytes per character.
  * @throws ShiplogError `overloaded`.
  */
 export function checkJsonBudget({ usedBytes, bytesMax }: BodyBudget, length: number): void {

@@ -30,7 +30,7 @@ export function problemOf(error: unknown): Problem {
 }
 
 function asKnown(error: unknown): ShiplogError {
-  // Replace the error's message, because it contains a file path.
+  // Give the client a generic message for a full disk, because the original message reveals a file path.
   if (error instanceof DiskFullError) {
     return new ShiplogError('disk-full', FULL_DISK_DETAIL, { retryAfterS: error.retryAfterS });
   }
@@ -56,7 +56,8 @@ export function logIfInternal(
 }
 
 /**
- * Serializes an error as a whole HTTP response that closes the connection, for use without a response object.
+ * Serializes an error as a complete HTTP response with `Connection: close`. It is written directly to a
+ * socket for which node:http has created no response object.
  */
 export function problemAsHttp(error: unknown): string {
   const { status, headers, body } = problemOf(error);

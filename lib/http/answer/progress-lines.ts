@@ -43,7 +43,9 @@ export class ProgressLines {
     return this.#ctx.respond === false;
   }
 
-  /** Call this after each acknowledged batch. It sends at most one line a second. */
+  /**
+   * Reports progress to the client, in at most one line a second. Call this after each acknowledged batch.
+   */
   show(progress: Progress): void {
     const { node, request, clock } = this.#options;
     noteDoubt(request, node.step);
@@ -63,15 +65,17 @@ export class ProgressLines {
   }
 
   /**
-   * Writes a line with its own step stamp, because the primary may become isolated long after the head was
-   * sent.
+   * Writes one JSON line. Each line has its own `step` field, the warning that `Shiplog-Step` gives in other
+   * responses. A header alone would not do: the primary may lose contact with its replicas long after the
+   * headers were sent.
    */
   #write(progress: Progress): Promise<unknown> {
     const { node, request } = this.#options;
     const position = formatPosition(progress.position);
     const document = { ...progress, position, step: stepStamp(request, node.step) };
     if (!this.hasBegun) {
-      // Only a head that leaves with the last line can name the position of the last write.
+      // Set the position header only if this first line is also the final one. Before that, the position of
+      // the operation's last write is not known.
       if (progress['type'] !== 'progress') this.#ctx.set(POSITION_HEADER, position);
       this.#ctx.set('Content-Type', NDJSON_TYPE);
       this.#ctx.status = 200;

@@ -16,8 +16,8 @@ export interface StallBound {
 
 /**
  * Writes a response as fast as its client reads it. The writer waits until the kernel has accepted each
- * slice, so this process buffers at most one slice for a slow client. (A true result of `write` would only
- * mean that Node's own buffer is not full.)
+ * slice, so this process buffers at most one slice for a slow client. It does not rely on the result of
+ * `res.write`, which only says whether the buffer of Node.js is full.
  */
 export class ResponseWriter {
   readonly #res: ServerResponse;

@@ -29,8 +29,9 @@ export function watchFormatOf(accept = ''): WatchFormat {
 }
 
 /**
- * Returns the body of a 200 that stands in for a 503 on an event stream, or undefined for any other answer.
- * An EventSource gives up for good at any other status, but reconnects when a stream ends.
+ * Converts a 503 for a client of server-sent events into a 200 whose only event is the error. Returns
+ * undefined for any other response. A browser's EventSource gives up for good at any status but 200, whereas
+ * it reconnects when a stream ends.
  */
 export function problemAsEvent(problem: Problem, accept: string | undefined): Problem | undefined {
   if (problem.status !== 503 || watchFormatOf(accept) !== EVENTS) return undefined;
@@ -43,8 +44,8 @@ export function problemAsEvent(problem: Problem, accept: string | undefined): Pr
 }
 
 /**
- * Formats one event. The line includes `doubt`, so that an isolated node does not appear to have every
- * change.
+ * Formats one event of a watch. `doubt` says why this node may be missing changes. The line includes it, so
+ * that the client of an isolated node does not assume that it has seen every change.
  */
 export function watchLine(
   format: WatchFormat,

@@ -1,7 +1,9 @@
 import { KIB } from '../../base/limits.ts';
 import { http } from '../../env/network/node-http.ts';
 
-/** Chunks of this size or larger are kept as they are, because their object overhead is negligible. */
+/**
+ * Only chunks below this size are merged. For larger chunks, the overhead of one object each is negligible.
+ */
 const SMALL_BYTES = 1 * KIB;
 const CAPACITY_MIN = 256;
 /**
@@ -10,9 +12,9 @@ const CAPACITY_MIN = 256;
 const CHUNK_COST_BYTES = 256;
 
 /**
- * A request whose unread body takes about as much memory as it has bytes. Node keeps each received chunk as
- * an object but counts only its bytes, so 64 KiB in one-byte chunks would take 20 MB. This class merges the
- * small chunks that arrive while an earlier one is still unread.
+ * A request whose unread body takes about as much memory as it has bytes. Node.js keeps each received chunk
+ * as an object but counts only its bytes, so 64 KiB in one-byte chunks would take 20 MB. This class merges
+ * the small chunks that arrive while an earlier one is still unread.
  */
 export class CompactRequest extends http.IncomingMessage {
   #gathered: Buffer = EMPTY;
@@ -20,12 +22,12 @@ export class CompactRequest extends http.IncomingMessage {
   #gatheredChunks = 0;
 
   /**
-   * Receives a chunk from Node's parser.
+   * Receives a chunk of the body from the HTTP parser of Node.js.
    * @returns false to pause the input.
    */
   override push(chunk: Buffer | null, encoding?: BufferEncoding): boolean {
-    // The first chunk is never held back, because it wakes the body's reader, whose `read` then gets the
-    // rest.
+    // Hold a small chunk back for merging only if an earlier chunk is still unread. That earlier chunk wakes
+    // the body's reader, and the reader's call of `read` then releases the merged chunks.
     if (chunk !== null && chunk.length < SMALL_BYTES && this.readableLength > 0) {
       this.#gather(chunk);
       return (
@@ -38,7 +40,8 @@ export class CompactRequest extends http.IncomingMessage {
   }
 
   override read(size?: number): unknown {
-    // `read(0)` only asks the source for more data and consumes nothing.
+    // Release the merged chunks to the reader, except on `read(0)`, which only asks the source for more data
+    // and consumes nothing.
     if (size !== 0) this.#flush();
     return super.read(size);
   }

@@ -11,8 +11,8 @@ import { descriptorOf } from './node-insides.ts';
 
 const LOG_INTERVAL_MS = 60_000;
 /**
- * This many descriptors are reserved for files and peer connections, or an eighth of the limit if that is
- * fewer.
+ * Incoming connections must leave this many file descriptors free for files and for connections to peers. If
+ * an eighth of the process's descriptor limit is fewer, only that eighth is kept free.
  */
 const DESCRIPTORS_KEPT = 64;
 
@@ -32,7 +32,10 @@ export class ConnectionCaps {
   readonly #loggedMs = new Map<keyof typeof MESSAGES, number>();
   #refusedCount = 0;
 
-  /** @param perAddressMax must be high enough for a load balancer, whose clients all share one address. */
+  /**
+   * @param perAddressMax the most connections that one client address may have. It must be high enough for a
+   * load balancer, whose clients all share one address.
+   */
   constructor(options: { readonly clock: Clock; readonly logger: Logger }, perAddressMax: number) {
     this.#options = options;
     this.#perAddressMax = perAddressMax;
@@ -74,17 +77,17 @@ export class ConnectionCaps {
 }
 
 /**
- * Returns whether enough file descriptors remain free. If connections used them all, libuv would drop further
- * connections without a count or a log line. The kernel assigns the lowest free descriptor, so a high number
- * means that nearly all are in use.
+ * Returns whether enough file descriptors remain free to keep this connection. The kernel assigns the lowest
+ * free descriptor, so a high number on the socket means that nearly all are in use. If connections used them
+ * all, libuv would drop further connections without a count or a log line.
  */
 export function isWithinDescriptorCap(socket: Socket, limit = Infinity): boolean {
   return descriptorOf(socket) < limit - Math.min(DESCRIPTORS_KEPT, Math.ceil(limit / 8));
 }
 
 /**
- * Returns the key under which an address is counted. An IPv6 client controls a whole /64, so that counts as
- * one.
+ * Returns the key under which the connections from an address are counted. All IPv6 addresses in one /64
+ * network share a key, because a single client controls the whole network.
  */
 export function originOf(address: string): string {
   const mapped = /^::ffff:([\d.]+)$/.exec(address)?.[1];

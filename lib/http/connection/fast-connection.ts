@@ -26,8 +26,8 @@ export const PENDING_MAX = 256;
 /** If a request head arrives in more chunks than this, the connection is handed over to node:http. */
 const HEAD_CHUNKS_MAX = 16;
 /**
- * An idle connection stays open this much longer than advertised, as in node:http, since a request may be in
- * transit.
+ * An idle connection stays open this much longer than its Keep-Alive header says, because a request may be in
+ * transit. node:http does the same.
  */
 const KEEP_ALIVE_EXTRA_MS = 1_000;
 /**
@@ -60,20 +60,25 @@ export class FastConnection implements Requester {
   readonly #path: ConnectionOwner;
   readonly #host: FastPathHost;
   readonly #reader: RequestReader;
-  /** Stops reading into the shared buffer, and directs further input to the socket's own stream. */
+  /**
+   * Ends this connection's use of the read buffer that all connections share. Further input goes to the
+   * socket's own stream.
+   */
   readonly #endInput: () => void;
   readonly #outlet: SocketOutlet;
   /** The bytes that were received but not yet consumed as requests. */
   #rest: Buffer = EMPTY;
   #restChunks = 0;
-  /** The buffer that holds `#rest`, if one was allocated for the whole of an incomplete request. */
+  /**
+   * A buffer with room for the whole of the incomplete request, if one was allocated. It starts with `#rest`.
+   */
   #memory: Buffer | undefined;
   /**
-   * The full size of the incomplete request in `#rest`: 0 if not yet known, undefined if there is no such
-   * request.
+   * The full size of the request whose first bytes are in `#rest`. It is 0 while the head is incomplete, and
+   * undefined if no request is partly received.
    */
   #wantedBytes: number | undefined;
-  /** The incomplete request, if its body is already counted in the memory budget. */
+  /** The request whose body is still arriving, if that body is already counted in the memory budget. */
   #reservedFor: DataRequest | undefined;
   /** The requests whose responses have not been sent yet, in order of arrival. */
   readonly #pending: DataRequest[] = [];
@@ -113,8 +118,8 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * Whether the client has left. As in node:http, a half-close counts as leaving for requests that still wait
-   * to start. Requests that have started are answered.
+   * Whether the client has left. A client that has closed only its sending side also counts, as in node:http.
+   * Its requests that still wait to start are then dropped, but those that have started are answered.
    */
   get isGone(): boolean {
     return this.#isGone || this.#hasEnded;
@@ -126,9 +131,10 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * Checks the connection's timeouts. Activity since the last tick counts as happening now, so no timeout
-   * fires early.
-   * @returns true if the connection was handed over or closed, which costs far more than the check.
+   * Checks the connection's timeouts; the owner calls this periodically. Any activity since the previous call
+   * counts as happening at `nowMs`, so no timeout fires early.
+   * @returns true if the connection was closed or handed over to node:http. Both cost far more than the
+   * check.
    */
   tick(nowMs: number): boolean {
     const isPartial = this.#wantedBytes !== undefined;
@@ -141,8 +147,8 @@ export class FastConnection implements Requester {
       return false;
     }
     if (isStuck) {
-      // Hand a stalled request over: node:http has a timeout for heads, and the Koa application has one for
-      // bodies.
+      // Hand a request that has stopped arriving over to node:http, where it can time out. node:http has a
+      // timeout for heads, and the Koa application has one for bodies.
       this.#requestHandOver('slow');
       return true;
     }
@@ -155,7 +161,8 @@ export class FastConnection implements Requester {
   close(): void {
     this.#isClosing = true;
     this.#socket.pause();
-    // The buffered responses already say keep-alive, so the client may send more. node:http handles that.
+    // If responses are still waiting to be sent, let node:http close the connection. Those responses already
+    // say keep-alive, so the client may send more requests, and node:http handles them.
     if (this.#outlet.isBusy && !this.#isDiscardingInput) this.#requestHandOver('closing');
     else this.#proceed();
   }
@@ -194,7 +201,10 @@ export class FastConnection implements Requester {
     if (this.#hasBlockedInput() || this.#handOverReason !== undefined) this.#proceed();
   };
 
-  /** Returns `#rest` followed by `chunk`. With `#memory`, each chunk of a long body is copied only once. */
+  /**
+   * Returns the unconsumed bytes (`#rest`) followed by `chunk`. If `#memory` has room, the chunk is appended
+   * there in place, so that each chunk of a long body is copied only once.
+   */
   #joined(chunk: Buffer): Buffer {
     const length = this.#rest.length + chunk.length;
     if (this.#memory === undefined || length > this.#memory.length) return Buffer.concat([this.#rest, chunk]);
@@ -309,15 +319,15 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * Closes the connection. A paused socket may hold unread input, and closing it then would reset the
-   * connection and discard responses that the client has not read. Such a socket lingers; see
-   * lingering-close.ts.
+   * Closes the connection. A paused socket may hold unread input, and closing it at once would reset the
+   * connection and discard responses that the client has not read. So a paused socket first closes its
+   * sending side and discards input for a while; see lingering-close.ts.
    */
   #end(): void {
     if (!this.#socket.isPaused() || this.#hasEnded) return this.#socket.destroySoon();
     this.#isDiscardingInput = this.#isEnding = true;
-    // Start the linger timer only after the last response is sent: a slow reader gets `answerIdleMs` for
-    // that.
+    // Start the timer that destroys the socket only after the last response is sent. Until then, a slow
+    // reader is subject to the `answerIdleMs` timeout instead.
     this.#socket.end(() => destroyAfter(this.#socket, this.#host.pacedClock, LINGER_MS));
     this.#socket.resume();
   }
@@ -353,12 +363,13 @@ export class FastConnection implements Requester {
       return undefined;
     }
     const { calls, isFull } = this.#host;
-    // A pipelined request must see the effects of earlier ones, so it waits unless it can queue behind them.
+    // A pipelined request waits until the earlier ones are answered, because it must see their effects. The
+    // exception is an unconditional set behind other such sets, since those commit in order.
     if (this.#isBusy() && !(this.#pending.at(-1)!.isQueued && calls.mayQueue(request))) return undefined;
     const isWhole = request.end <= bytes.length;
     this.#handOverReason = isFull() ? 'overload' : this.#reserve(request) ? undefined : 'memory';
-    // A request that may be refused by its head goes to node:http, which refuses it without waiting for the
-    // body.
+    // If the body is incomplete and the head alone may get the request refused, hand it to node:http. There
+    // it is refused without waiting for the body.
     if (!isWhole && !calls.takesBody(request)) this.#handOverReason ??= 'refused';
     if (this.#handOverReason !== undefined) return undefined;
     if (!isWhole) {
@@ -369,8 +380,9 @@ export class FastConnection implements Requester {
     this.#reservedFor = undefined;
     this.#pending.push(request);
     this.#path.noteRequest();
-    // A GET that is not pipelined is batched with those of other connections. Writes start immediately,
-    // because their commit group may close in this turn.
+    // A `/get` that is not pipelined waits until the end of this event-loop turn, to be looked up together
+    // with those of other connections. Any other request starts immediately, because a write could otherwise
+    // miss a group commit that starts in this turn.
     if (
       request.head.route === '/get/' &&
       this.#rest.length === 0 &&
@@ -401,12 +413,13 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * Receives a request's response, and sends responses in request order. Only those of queued writes can
-   * arrive out of order, and they are safe to keep because their bodies are short and immutable.
+   * Receives a request's response, and sends responses in request order. A response that is ready too early
+   * is kept until its turn. That is safe: it happens only to pipelined writes, whose response bodies are
+   * short and never overwritten.
    */
   onAnswer(request: DataRequest, answer: DataAnswer | undefined): void {
-    // The body stays in memory until the request is answered, even after a disconnect, so release it only
-    // now.
+    // Release the request body's share of the memory budget only now. The body stays in memory until the
+    // request is answered, even if the client has disconnected.
     this.#releaseBody(request);
     if (this.#isGone) return answer?.memory?.release();
     // There is no response if the client left while the request was waiting.

@@ -7,25 +7,34 @@ import type { WriteGuard } from '../access/write-guard.ts';
 import type { DataCalls } from '../data/data-calls.ts';
 import type { ListenerLimits } from './listener-limits.ts';
 
-/** The objects that the fast path shares with the Koa application. */
+/** The objects that the fast path (the server for data requests that bypasses Koa) shares with Koa. */
 export interface FastPathOptions {
   readonly calls: DataCalls;
-  /** Returns the current write guard, which a configuration reload may replace. */
+  /**
+   * Returns the current guard that checks the Host and Origin of writes. A configuration reload may replace
+   * it.
+   */
   readonly guard: () => WriteGuard;
-  /** Returns the current access guard, which a configuration reload may replace. */
+  /** Returns the current guard that checks access tokens. A configuration reload may replace it. */
   readonly access: () => AccessGuard;
 }
 
 /** The fast path's options, plus the services that the listener provides. */
 export interface FastPathHost extends FastPathOptions {
   readonly clock: Clock;
-  /** Spreads out timeouts, so that dropping many clients does not block the event loop. */
+  /**
+   * A clock that runs one due timer per event-loop turn, so that many clients that time out together do not
+   * block the event loop.
+   */
   readonly pacedClock: PacedClock;
   readonly limits: ListenerLimits;
   /** Gives a connection to node:http. */
   readonly accept: (socket: Socket) => void;
   /** Returns whether the listener as a whole has reached its limit of unanswered requests. */
   readonly isFull: () => boolean;
-  /** Called when a connection has left the fast path. */
+  /**
+   * Called when a connection has closed or was handed to node:http. A listener that is shutting down then
+   * checks whether it still has to wait.
+   */
   readonly onProgress: () => void;
 }

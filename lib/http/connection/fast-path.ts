@@ -1,7 +1,8 @@
 /**
- * The fast path in front of Koa. It receives every connection first, and answers data calls itself. For any
- * other request it lends the connection to node:http, and takes it back after the response. So the fast path
- * never rejects a request itself; only the data calls do.
+ * The fast path answers data calls (`/get`, `/set` and the like) directly from the socket, without node:http
+ * and Koa. It receives every connection first. For any other request it lends the connection to node:http,
+ * and takes it back after the response. So the fast path never rejects a request itself: errors come from the
+ * data call's handler, or from node:http and Koa.
  */
 import type { Socket } from 'node:net';
 
@@ -17,7 +18,7 @@ import { InputBuffer, lend } from './node-insides.ts';
 
 export class FastPath implements ConnectionOwner {
   readonly host: FastPathHost;
-  /** All connections receive into one buffer, and answer through another. */
+  /** All connections share this buffer for reading. They also share `answers` for writing. */
   readonly input = new InputBuffer();
   readonly answers: AnswerBuffer;
   readonly reads: GatheredReads;
@@ -73,7 +74,8 @@ export class FastPath implements ConnectionOwner {
   noteRequest(): void {
     this.#requestCount += 1;
     this.#pendingCount += 1;
-    // Schedule the flush first, so that it runs before any slow work that this request defers.
+    // Schedule the sending of buffered responses before the request starts. The sending then runs ahead of
+    // any slow work that the request defers.
     this.#planEndOfTurn();
   }
 
@@ -83,8 +85,8 @@ export class FastPath implements ConnectionOwner {
   }
 
   /**
-   * Schedules the batched reads and the flush for the end of this event-loop turn. Responses then leave
-   * together, so a client with many connections wakes only once.
+   * Schedules two steps for the end of this event-loop turn: execute the collected `/get` requests, and send
+   * all buffered responses. Responses then leave together, so a client with many connections wakes only once.
    */
   #planEndOfTurn(): void {
     if (this.#isTurnPlanned) return;
@@ -114,7 +116,8 @@ export class FastPath implements ConnectionOwner {
     if (!hasEnded && rest.length > 0) socket.unshift(rest);
     this.#lent.set(socket, lend(socket, this.host.accept));
     if (hasEnded) {
-      // An ended stream does not allow `unshift`, so replay its last events directly.
+      // The socket has ended, so `unshift` can't put the unconsumed bytes back. Emit them and the `end` event
+      // directly, for node:http to see.
       socket.emit('data', rest);
       socket.emit('end');
     } else {
@@ -137,8 +140,9 @@ export class FastPath implements ConnectionOwner {
   }
 
   /**
-   * Checks the connections' timeouts, a few in each turn. It also yields after each handover or close,
-   * because many of those in one turn would delay other clients.
+   * Checks the timeouts of the connections, a few in each event-loop turn. It also ends the turn after a
+   * connection was closed or handed to node:http, because many of those in one turn would delay other
+   * clients.
    */
   #tick(connections: Iterator<FastConnection>): void {
     const nowMs = this.host.clock.monotonicMs();

@@ -3,8 +3,8 @@
  * a server can't tell such a client from one that has left. So node:http finishes the requests of that
  * connection, except those that must not outlive their client:
  *
- * - A stream that may be silent for long would hold its place until a write to it fails.
- * - A replica closes a forwarded write only when it has given up on it.
+ * - A stream that may be silent for long would count against the request limit until a write to it fails.
+ * - A replica closes the connection of a forwarded write only when it has given up on that write.
  * - A request that waits to begin could be executed long after its client has given up.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -21,19 +21,20 @@ type ReceivedHead = Pick<IncomingMessage, 'method' | 'url' | 'headers'>;
 const SILENT_STREAM_ROUTES: ReadonlySet<string> = new Set(['/watch', '/wal', '/snapshot', '/peer/']);
 
 /**
- * Ends the connection when its client stops sending, if this request must not outlive its client.
+ * Closes the connection when its client closes its sending side, but only for a request that must not outlive
+ * its client (see the list at the top of this file).
  * @param res the response of the request that is about to start.
  * @param node undefined for a listener that serves no node.
  */
 export function handleHalfClose(res: ServerResponse, node: DataNode | undefined): void {
-  // The application replaces `url` with the route, so the target is read before it runs.
+  // Save `url` now, because the Koa application later replaces it with the route.
   const { socket, method, url, headers } = res.req;
   const onEnd = (): void => {
     if (needsClient({ method, url, headers }, node)) socket.end();
   };
-  // If the socket has ended but the request is incomplete, either the fast path is replaying the input and
-  // will emit `end` again, or the request is truncated. Ending the socket now would suppress the 400 response
-  // to a truncated request.
+  // If the client has already closed its side, act now, but only for a complete request. An incomplete
+  // request has two possible causes. Either the fast path is replaying the input and will emit `end` again,
+  // or the request is truncated, and ending the socket now would suppress its 400 response.
   if (socket.readableEnded && res.req.complete) return onEnd();
   socket.once('end', onEnd);
   res.once('close', () => socket.off('end', onEnd));
@@ -51,7 +52,7 @@ function needsClient({ method, url, headers }: ReceivedHead, node: DataNode | un
     const isRead = method === 'GET' || method === 'HEAD' || target.route === '/mget';
     return isDataTarget(target) && !isRead && isAwaitingPrimary(node);
   } catch {
-    // The application will hit the same error and report it to the client.
+    // Ignore the error here. The Koa application will hit the same error and report it to the client.
     return false;
   }
 }
@@ -59,7 +60,7 @@ function needsClient({ method, url, headers }: ReceivedHead, node: DataNode | un
 function isAwaitingPrimary(node: DataNode): boolean {
   const route = node.routing.writeRoute();
   if (!(route instanceof Promise)) return false;
-  // The request awaits the route separately, and reports any failure there.
+  // Ignore a rejection here. The request's handler asks for the write route again, and reports any failure.
   route.catch(() => {});
   return true;
 }

@@ -1,8 +1,8 @@
 /**
- * Bounds the pipelined requests that wait behind an earlier request on their connection. Node has already
- * parsed them, and they take many times their wire size in memory. A connection is paused while it has too
- * many, or while they exceed the memory budget. If the total count exceeds its limit, the connection with the
- * most is closed.
+ * Bounds the "held" requests: pipelined requests that wait behind an earlier request on their connection.
+ * Node.js has already parsed them, and they take many times their wire size in memory. A connection is paused
+ * while it has too many, or while they exceed the memory budget. If the total count exceeds its limit, the
+ * connection with the most is closed.
  */
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
@@ -11,29 +11,36 @@ import { BodyBudget } from '../../base/body-budget.ts';
 import { announcesBody } from '../request/request-body.ts';
 
 /**
- * A connection is paused above this many held requests. Requests in the chunk already read are still
- * accepted.
+ * A connection is paused while more than this many of its pipelined requests wait. The count can go higher,
+ * because the requests in a chunk that was already read are still accepted.
  */
 const COUNT_MAX = 256;
-/** A connection with at most this many held requests is never closed because of the total limit. */
+/**
+ * A connection with at most this many waiting pipelined requests is never closed to enforce the limit on the
+ * total of all connections.
+ */
 const GUARANTEED_COUNT = 16;
 /** The estimated heap size of one header name or value. */
 const HEADER_PART_BYTES = 64;
 
 interface Held {
   count: number;
-  /** The number of held requests that did not fit in the memory budget. */
+  /** The number of this connection's waiting requests that did not fit in the memory budget. */
   overBudgetCount: number;
 }
 
 export class HeldRequests {
   readonly #totalMax: number;
   /**
-   * This budget is separate from the one for request bodies, because held requests are not authorized yet.
-   * Exceeding it only pauses a connection.
+   * The memory budget for waiting pipelined requests. Exceeding it only pauses a connection. It is separate
+   * from the budget for request bodies, so that these requests, which are not authorized yet, can't use that
+   * up.
    */
   readonly #memory: BodyBudget;
-  /** A connection's entry stays until the connection closes, even while it has no held requests. */
+  /**
+   * The counts of waiting requests for each connection. An entry stays until its connection closes, even at
+   * zero.
+   */
   readonly #bySocket = new Map<Socket, Held>();
   #total = 0;
 
@@ -42,7 +49,10 @@ export class HeldRequests {
     this.#memory = new BodyBudget(bytesMax);
   }
 
-  /** Counts a held request. Call the returned function when the request starts or its connection closes. */
+  /**
+   * Counts a pipelined request that has to wait. Call the returned function when the request starts or its
+   * connection closes.
+   */
   add(request: IncomingMessage): () => void {
     const { socket } = request;
     const held = this.#bySocket.get(socket) ?? this.#track(socket);
@@ -80,7 +90,8 @@ export class HeldRequests {
     const held: Held = { count: 0, overBudgetCount: 0 };
     this.#bySocket.set(socket, held);
     socket.once('close', () => this.#forget(socket));
-    // Node resumes the socket by itself after each complete request and each response, so pause it again.
+    // Node.js resumes the socket by itself after each complete request and each response. Pause it again if
+    // it is still over its limits.
     socket.on('resume', () => {
       if (this.#bySocket.has(socket) && !mayRead(held)) socket.pause();
     });
@@ -105,7 +116,7 @@ export class HeldRequests {
   }
 }
 
-/** Estimates the memory that Node holds for a request whose body is not being read. */
+/** Estimates the memory that Node.js holds for a request whose body is not being read. */
 function keptBytes(request: IncomingMessage): number {
   const { headers, rawHeaders, readableHighWaterMark } = request;
   const bodyBytes = announcesBody(request)

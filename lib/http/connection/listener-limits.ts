@@ -3,11 +3,11 @@ import { LIMITS } from '../../base/limits.ts';
 export const DEFAULT_LIMITS = {
   connectionsMax: LIMITS.connectionsMax,
   /**
-   * The limit on active requests, including streams. Held pipelined requests have a separate limit of the
-   * same size.
+   * The limit on active requests, including streams. Pipelined requests that wait behind another request are
+   * counted separately, against a limit of the same size.
    */
   waitingRequestsMax: LIMITS.waitingRequestsMax,
-  /** The memory budget for all held pipelined requests together. */
+  /** The memory budget for all pipelined requests that wait behind another request. */
   readAheadBytesMax: LIMITS.readAheadBytesMax,
   headBytesMax: LIMITS.requestHeadBytesMax,
   /** The time limit for a request head. It also applies to a new connection that sends nothing. */

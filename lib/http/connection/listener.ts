@@ -47,7 +47,10 @@ export interface ListenerOptions {
   readonly tls?: TlsCredentials;
   /** The application's certificate guard, if clients must present certificates. */
   readonly certificates?: CertificateGuard | undefined;
-  /** Enables the fast path. Without it, every request goes to `handler`. */
+  /**
+   * Enables the fast path, which answers data requests without node:http and Koa. If this is absent, every
+   * request goes to `handler`.
+   */
   readonly fast?: FastPathOptions;
 }
 
@@ -55,8 +58,8 @@ export interface CloseOptions {
   /** Connections that are still open after this time are destroyed. */
   readonly graceMs: number;
   /**
-   * Called once, when only streams remain in flight, so that the caller can end them cleanly. Streams that
-   * are still open afterwards are aborted through their signals.
+   * Called once, when the only unfinished responses are streams (such as `/watch`), so that the caller can
+   * end them cleanly. Streams that are still open afterwards are aborted through their signals.
    */
   readonly endStreams?: () => void;
 }
@@ -66,8 +69,8 @@ export class HttpListener {
   /** The same object as `#server` if the listener uses HTTPS, otherwise undefined. */
   readonly #secureServer: SecureServer | undefined;
   /**
-   * The TCP sockets beneath TLS. They are tracked here because the server cannot close those still in a
-   * handshake.
+   * The TCP sockets beneath TLS, tracked so that shutdown can destroy them. The HTTPS server itself cannot
+   * close a socket that is still in its handshake.
    */
   readonly #rawSockets = new Set<Socket>();
   readonly #options: ListenerOptions;
@@ -102,7 +105,8 @@ export class HttpListener {
       insecureHTTPParser: false,
       maxHeaderSize: this.#limits.headBytesMax,
       headersTimeout: this.#limits.headersTimeoutMs,
-      // Each route limits its own request body, and a stream may run for ever.
+      // Turn off the request timeout of node:http. Each route limits the time for its own request body, and a
+      // streamed body may run for ever.
       requestTimeout: 0,
       keepAliveTimeout: this.#limits.keepAliveTimeoutMs,
       connectionsCheckingInterval: Math.min(1_000, this.#limits.headersTimeoutMs),
@@ -127,8 +131,8 @@ export class HttpListener {
     this.#server.on('drop', () =>
       this.#caps.refuse('total', { connectionsMax: this.#limits.connectionsMax }),
     );
-    // With these listeners, Node does not send `100 Continue` itself. The route sends it when it reads the
-    // body.
+    // Listening for `checkContinue` and `checkExpectation` keeps Node.js from answering an Expect header
+    // itself. The route sends `100 Continue` when it starts to read the body.
     for (const event of ['request', 'checkContinue', 'checkExpectation'] as const) {
       this.#server.on(event, (req: IncomingMessage, res: ServerResponse) => this.#handle(req, res));
     }
@@ -203,11 +207,11 @@ export class HttpListener {
     this.#closing = true;
     const { clock, streams } = this.#options;
     const closed = new Promise<void>((resolve) => this.#server.close(() => resolve()));
-    // Only a connection's last response gets `Connection: close`; on an earlier one it would drop the later
-    // requests.
+    // Set `Connection: close` only on the last pending response of each connection. On an earlier response,
+    // it would drop the requests that are pipelined behind it.
     for (const res of this.#inFlight.queues.map((queue) => queue.at(-1)!)) {
-      // If the head is already sent, the client expects keep-alive. Its next request then becomes the last
-      // one.
+      // A response whose head is already sent has promised keep-alive. On such a connection, the response to
+      // the next request gets `Connection: close` instead.
       if (!res.headersSent) this.#makeLast(res);
     }
 
@@ -232,7 +236,8 @@ export class HttpListener {
   }
 
   /**
-   * Routes new connections to the fast path first. The server still counts them against its connection limit.
+   * Makes new connections go to the fast path, which answers data requests itself, instead of to node:http.
+   * The server still counts them against its connection limit.
    */
   #installFastPath(options: FastPathOptions): FastPath {
     const event = this.#secureServer === undefined ? 'connection' : 'secureConnection';
@@ -257,8 +262,8 @@ export class HttpListener {
   }
 
   /**
-   * Applies the connection limits before any other listener runs, so a refused connection costs no TLS
-   * handshake.
+   * Checks the connection limits before any other handler of the `connection` event runs, so that a refused
+   * connection costs no TLS handshake.
    */
   #capConnections(): void {
     const listeners = this.#server.listeners('connection') as ((this: Server, socket: Socket) => void)[];
@@ -269,10 +274,11 @@ export class HttpListener {
   }
 
   #handle(req: IncomingMessage, res: ServerResponse): void {
-    // The client has been told that its head timed out or that the connection closes, so ignore later
-    // requests.
+    // Ignore a request on a connection whose last response is already decided, for example a head timeout or
+    // a response with `Connection: close`.
     if (this.#inFlight.isGivenUp(req.socket)) {
-      // Keep reading, so that the client is not reset before it reads the last responses, but stop parsing.
+      // Stop parsing, but keep reading and discarding input. Unread input would cause a TCP reset, and the
+      // client could lose its last responses.
       req.socket.removeAllListeners('data').on('data', () => {});
       this.#held.release(req.socket);
       return;
@@ -281,8 +287,8 @@ export class HttpListener {
     this.#unreadable.noteHead(req.socket);
     const isFull = this.#isFull();
     const before = this.#inFlight.add(res);
-    // Drop a client that stops reading its response. Streams have their own rules, and a response that is not
-    // ready yet does not count.
+    // Disconnect a client that stops reading its response. The timeout has no effect while no output is
+    // waiting, nor on streaming responses, which have their own timeouts.
     res.setTimeout(this.#limits.answerIdleMs, () => {
       this.#pacedClock.inTurn(() => {
         if (!this.#options.streams.has(res) && (res.socket?.writableLength ?? 0) > 0) res.destroy();
@@ -295,7 +301,8 @@ export class HttpListener {
         this.#fast?.takeBack(socket);
       }
     });
-    // Close after an Upgrade request: Node drops the rest of that chunk, and could resume parsing in the
+    // Make this the connection's last response during shutdown, or if the request has an Upgrade header.
+    // After such a request, Node.js drops the rest of the received chunk, and could resume parsing in the
     // middle of the next request.
     if (this.#closing || req.headers.upgrade !== undefined) this.#makeLast(res);
     if (before !== undefined) return this.#handleAfter(before, req, res);
@@ -331,13 +338,13 @@ export class HttpListener {
       endWait();
       if (!req.socket.destroyed) this.#begin(req, res);
     };
-    // Requests without a body can finish immediately, so defer them: a thousand in one turn would delay other
-    // clients.
+    // If the request has no body, start it in a later event-loop turn. Such requests can finish immediately,
+    // so a thousand pipelined ones would otherwise run in one turn and delay other clients.
     before.once('close', () => (announcesBody(req) ? proceed() : this.#options.clock.defer(proceed)));
   }
 
   /**
-   * Destroys a connection that sent CONNECT. Node detaches such a connection from the server and no longer
+   * Destroys a connection that sent CONNECT. Node.js detaches such a connection from the server and no longer
    * closes its earlier responses, so this method closes them.
    */
   #refuseTunnel(socket: Socket): void {
@@ -348,10 +355,13 @@ export class HttpListener {
     }
   }
 
-  /** Returns whether only streams without writes remain. Requests pipelined behind a stream do not count. */
+  /**
+   * Returns whether every request still in progress is a stream that carries no client writes. Requests that
+   * are pipelined behind a stream are ignored.
+   */
   #hasOnlyStreams(): boolean {
-    // During shutdown, idle fast-path connections are already closed, so each remaining one has a request to
-    // answer.
+    // Any connection that is still on the fast path has a request to answer, because shutdown has already
+    // closed the idle ones.
     if (this.#fast !== undefined && this.#fast.connectionCount > 0) return false;
     return this.#inFlight.queues.every(
       ([res]) => this.#options.streams.has(res!) && !this.#options.streams.hasWrites(res!),
@@ -369,7 +379,7 @@ export class HttpListener {
 }
 
 /**
- * The length of the accept queue, which the kernel may cap. With Node's default of 511, a burst of
+ * The length of the accept queue, which the kernel may cap. With the Node.js default of 511, a burst of
  * connections waits for seconds.
  */
 const BACKLOG = 4_096;

@@ -1,5 +1,5 @@
 /**
- * Uses undocumented parts of Node 24 to make connections cheaper. Each optimization first checks that the
+ * Uses undocumented parts of Node.js 24 to make connections cheaper. Each optimization first checks that the
  * internals look as expected, and otherwise falls back to the slower, documented API.
  */
 import { writeSync } from 'node:fs';
@@ -33,7 +33,7 @@ export function descriptorOf(socket: Socket): number {
 
 /** The size of the shared read buffer, which matches libuv's default read size. */
 const SIZE_BYTES = 64 * KIB;
-/** Views of the read buffer are cached up to this length; requests are rarely longer. */
+/** Views (subarrays) of the read buffer are cached only up to this length. Requests are rarely longer. */
 const KEPT_VIEW_BYTES_MAX = 4 * KIB;
 
 /**
@@ -43,7 +43,7 @@ const KEPT_VIEW_BYTES_MAX = 4 * KIB;
 type OnRead = (length: number) => boolean;
 
 /**
- * One read buffer that many sockets share. By default Node allocates, trims and wraps a 64 KiB buffer for
+ * One read buffer that many sockets share. By default Node.js allocates, trims and wraps a 64 KiB buffer for
  * every chunk, which is an eighth of the cost of a short request. The `onread` option of net.Socket avoids
  * that, but a server cannot set it for accepted sockets. So this class sets the option's private fields
  * directly, and finds their symbols by inspecting a socket that was created with the option.
@@ -86,7 +86,8 @@ export class InputBuffer {
 const NAMES = namesOfOnRead();
 
 /**
- * Finds the private symbols that store a socket's `onread` option. Returns undefined if this Node has none.
+ * Finds the private symbols under which a socket stores its `onread` option. Returns undefined if this
+ * version of Node.js has no such symbols.
  */
 function namesOfOnRead(): { readonly buffer: symbol; readonly onRead: symbol } | undefined {
   const option = { buffer: Buffer.alloc(1), callback: () => true };
@@ -102,9 +103,9 @@ function namesOfOnRead(): { readonly buffer: symbol; readonly onRead: symbol } |
 // ——— writing ———
 
 /**
- * Writes directly to a socket's descriptor, because the stream's bookkeeping is a tenth of the cost of a
- * short request. Bytes that the kernel does not accept at once are copied to the stream, as are all later
- * writes until the stream has drained. With TLS, and on Windows, all writes use the stream.
+ * Writes directly to a socket's file descriptor, because the bookkeeping of the Node.js stream is a tenth of
+ * the cost of a short request. Bytes that the kernel does not accept at once are copied to the stream, as are
+ * all later writes until the stream has drained. With TLS, and on Windows, all writes use the stream.
  */
 export class SocketOutlet implements Outlet {
   readonly #socket: Socket;
@@ -113,8 +114,8 @@ export class SocketOutlet implements Outlet {
   readonly #onWritten: (() => void) | undefined;
 
   /**
-   * @param onDrain called when the outlet is no longer busy. With TLS, use the socket's `drain` event
-   * instead.
+   * @param onDrain called when no more output is waiting to be sent. It is not called for a TLS socket;
+   * listen for that socket's `drain` event instead.
    */
   constructor(socket: Socket, onDrain: () => void) {
     this.#socket = socket;
@@ -135,13 +136,14 @@ export class SocketOutlet implements Outlet {
 
   write(bytes: Buffer, start: number, end: number): void {
     const socket = this.#socket;
-    // A destroyed socket's descriptor may already have been reused for a file.
+    // Never write to a destroyed socket: its descriptor number may already have been reused for a file.
     if (socket.destroyed) return;
     const isIdle = socket.writableLength === 0;
     const taken = isIdle && this.#descriptor >= 0 ? this.#writeAtOnce(bytes, start, end) : 0;
     if (start + taken === end) return;
     const rest = bytes.subarray(start + taken, end);
-    // An idle TLS stream encrypts the bytes before `write` returns, so it needs no copy.
+    // Give the stream a copy, because the caller reuses `bytes`. Only an idle TLS stream needs no copy, since
+    // it encrypts the bytes before `write` returns.
     socket.write(isIdle && this.#isEncrypted ? rest : Buffer.from(rest), this.#onWritten);
   }
 
@@ -149,7 +151,8 @@ export class SocketOutlet implements Outlet {
     try {
       return writeSync(this.#descriptor, bytes, start, end - start);
     } catch {
-      // The kernel's buffer is full or the connection is broken. The stream then waits, or reports the error.
+      // The kernel's buffer is full or the connection is broken. Report that nothing was written: the caller
+      // then writes through the socket's stream, which waits or reports the error.
       return 0;
     }
   }
@@ -165,7 +168,7 @@ export function allowHalfOpen(server: Server): void {
 /**
  * Gives a connection to a node:http server, as if the server had accepted it.
  * @returns a function that takes the connection back between two requests. That function returns false and
- * changes nothing if another request has begun, or if this Node does not expose its parser.
+ * changes nothing if another request has begun, or if this version of Node.js does not expose its parser.
  */
 export function lend(socket: Socket, accept: (socket: Socket) => void): () => boolean {
   const before = listenersOf(socket);
@@ -176,7 +179,8 @@ export function lend(socket: Socket, accept: (socket: Socket) => void): () => bo
   return () => {
     const { parser, _httpMessage: answer } = internalsOf(socket);
     if (parser?.finish === undefined || answer != null || !socket.readable || !socket.writable) return false;
-    // In the middle of a request, `finish` returns an error but leaves the parser usable.
+    // Leave the connection with node:http if another request has begun. In that case `finish` returns an
+    // error, and the parser stays usable.
     if (parser.finish() !== undefined) return false;
     for (const [event, listener] of added) socket.off(event, listener);
     // Calling the server's `close` listeners makes it treat the connection as ended and free its parser.

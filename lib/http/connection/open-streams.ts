@@ -12,7 +12,8 @@ export class OpenStreams {
   /** Called when a stream opens, so that a closing listener stops waiting for that response. */
   onOpened: () => void = () => {};
   /**
-   * The open streams. Those that carry clients' writes are ended first, while the node still takes writes.
+   * The open streams. At shutdown, those that carry clients' writes (`hasWrites`) are ended first, while the
+   * node still accepts writes.
    */
   readonly #open = new Map<
     ServerResponse,
@@ -38,7 +39,8 @@ export class OpenStreams {
   /** Registers `res` as a stream until it closes, and returns the signal that tells it to end. */
   open(res: ServerResponse, { hasWrites = false }: { readonly hasWrites?: boolean } = {}): AbortSignal {
     const controller = new AbortController();
-    // Check access again: the request's token may have been revoked while it waited for a position.
+    // Check access again: the request's token may have been revoked while the request waited for this node to
+    // reach its `min` log position.
     if (!this.#isAllowed(res.req)) res.destroy();
     // Do not register a destroyed response: its `close` event may have passed, so its entry would never be
     // removed.

@@ -1,6 +1,6 @@
 /**
- * Handles input that Node cannot parse as a request: invalid HTTP, and heads that are too large or too slow.
- * The client gets one error response, and then the connection closes.
+ * Handles input that Node.js cannot parse as a request: invalid HTTP, and heads that are too large or too
+ * slow. The client gets one error response, and then the connection closes.
  */
 import type { Socket } from 'node:net';
 
@@ -25,19 +25,24 @@ const LINGER_MS = 1_000;
 export class UnreadableRequests {
   readonly #options: UnreadableRequestsOptions;
   readonly #refused = new WeakSet<Socket>();
-  /** Extended deadlines for heads that timed out while this node had paused their sockets. */
+  /**
+   * The timers that give a client more time for its request head. A client gets one if its head timed out
+   * while this server had paused reading from the socket.
+   */
   readonly #lateHeads = new WeakMap<Socket, Timer>();
 
   constructor(options: UnreadableRequestsOptions) {
     this.#options = options;
   }
 
-  /** Cancels a socket's extended deadline, because its request head is now complete. */
+  /**
+   * Call this when a request head is complete. It cancels the timer, if any, that gave that head extra time.
+   */
   noteHead(socket: Socket): void {
     this.#lateHeads.get(socket)?.cancel();
   }
 
-  /** Handles a `clientError` of Node's server. */
+  /** Handles a `clientError` event of the node:http server. */
   refuse(error: NodeJS.ErrnoException, socket: Socket): void {
     if (this.#refused.has(socket)) return;
     if (error.code === 'ERR_HTTP_REQUEST_TIMEOUT' && socket.isPaused()) {
@@ -46,18 +51,20 @@ export class UnreadableRequests {
     }
     this.#refused.add(socket);
     const { inFlight, pacedClock } = this.#options;
-    // If the connection's last response is already decided and its request is complete, later bytes do not
-    // matter.
+    // Ignore the parse error if the connection's last response is already decided and all its requests are
+    // complete. The invalid bytes then come after the last request that will be answered.
     if (inFlight.isGivenUp(socket) && inFlight.over(socket).every((res) => res.req.complete)) return;
     inFlight.giveUp(socket);
-    // Node reports all timed-out heads together once a second, so spread the responses over several turns.
+    // Answer each timed-out head in its own event-loop turn. Node.js reports all of them together once a
+    // second, and answering them at once would delay other clients.
     if (error.code === 'ERR_HTTP_REQUEST_TIMEOUT') pacedClock.inTurn(() => this.#answer(error, socket));
     else this.#answer(error, socket);
   }
 
   /**
-   * Restarts the head timeout when a paused socket resumes, because the delay was not the client's fault.
-   * Node reports a timeout only once, so this method sets its own timer.
+   * Gives a client a new head timeout, starting when its socket resumes. The first timeout was not the
+   * client's fault, since this server had paused the socket. Node.js reports a timeout only once, so this
+   * method sets its own timer.
    */
   #extendDeadline(error: NodeJS.ErrnoException, socket: Socket): void {
     const { pacedClock, limits } = this.#options;

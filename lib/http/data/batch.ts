@@ -37,7 +37,7 @@ export function batch(request: DataRequest, calls: CallContext): void {
 }
 
 /**
- * Validates everything but the body; the getters of the head throw on invalid input.
+ * Validates everything but the body. Reading the getters of `head` is enough: they throw on invalid input.
  * @throws ShiplogError
  */
 export function admitBatch({ head }: DataRequest): void {
@@ -85,7 +85,8 @@ function answerTo(
 
 const WRITTEN = Buffer.from('{"outcome":"written","position":');
 /**
- * This bounds the JSON of one result without its position and count, and also the JSON around the results.
+ * An upper bound for sizing the response buffer. It covers the JSON of one operation's result, without its
+ * position and counter value. It also covers the JSON that surrounds the list of results.
  */
 const FIXED_BYTES_MAX = 52;
 
@@ -95,7 +96,8 @@ function documentOf({
   ack,
   results,
 }: Extract<BatchResult, { readonly outcome: 'written' }>): ByteRange {
-  // The batch's position is its last one, so no position in the results is longer.
+  // Size each result for the text of the batch's position. That is the position of the batch's last
+  // operation, so no result has a longer one.
   const bytesEach = FIXED_BYTES_MAX + (position === null ? 0 : formatPosition(position).length);
   const json = new ByteWriter(
     Buffer.allocUnsafe(
@@ -169,7 +171,10 @@ function batchIn(body: ByteRange): readonly BatchWrite[] {
 }
 
 const CONDITION_FIELDS = ['ifMatch', 'ifAbsent'];
-/** Each kind of operation is listed under the name of the JSON field that holds its key. */
+/**
+ * The kinds of operation in a batch, each with its allowed JSON fields and its parser. The name of a kind is
+ * also the field that holds the key, as in `{"del":"key"}`.
+ */
 const KINDS = {
   set: {
     fields: ['set', 'value', ...EXPIRY_FIELDS, ...CONDITION_FIELDS],

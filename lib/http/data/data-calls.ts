@@ -97,7 +97,9 @@ export class DataCalls implements CallContext {
   readonly #seconds: ReadonlyMap<DataCall, BulkHistogram | undefined>;
   readonly #writeBodies: BodyBudget;
   readonly #readBodies = new BodyBudget(LIMITS.readRequestBodiesBytesMax);
-  /** This counts the requests that `executeAll` has completed so far. It is undefined outside that method. */
+  /**
+   * While `executeAll` runs, the number of its requests that are answered so far. Undefined at other times.
+   */
   #answeredTogether: number | undefined;
 
   constructor(options: DataCallsOptions) {
@@ -111,17 +113,26 @@ export class DataCalls implements CallContext {
     this.#writeBodies = options.requestBodies;
   }
 
-  /** Returns the budget against which the caller must count a request's body until the response. */
+  /**
+   * Returns the memory budget for the request bodies of a call. The caller must count a body against it until
+   * the request is answered.
+   */
   budgetOf({ bodies }: DataCall): BodyBudget {
     return bodies === 'of reads' ? this.#readBodies : this.#writeBodies;
   }
 
-  /** Returns whether the request could be pipelined (`DataRequest.isQueued`) if it began now. */
+  /**
+   * Returns whether the request may start while earlier writes of its connection are still unanswered. Only
+   * unconditional sets that this node executes itself may do so (see `DataRequest.isQueued`).
+   */
   mayQueue(request: DataRequest): boolean {
     return this.takesBody(request) && request.call.mayQueue?.(request.head) === true;
   }
 
-  /** Returns false if this node may refuse the request before its body has arrived. */
+  /**
+   * Returns whether it is worth waiting for the request's body. It is not if the head is invalid, or if the
+   * request is a write that this node can't execute itself right now and so may refuse.
+   */
   takesBody(request: DataRequest): boolean {
     try {
       request.call.admit?.(request);
@@ -151,8 +162,8 @@ export class DataCalls implements CallContext {
   }
 
   /**
-   * Executes a group of requests of the same call. For each request that did not have to wait, the metrics
-   * record the duration of the whole group.
+   * Executes several requests for the same route. The latency metric records the duration of the whole group
+   * for each request that is answered at once.
    */
   executeAll(requests: readonly DataRequest[]): void {
     const beganMs = this.clock.monotonicMs();

@@ -33,8 +33,8 @@ export interface DataCall {
   /** GET includes HEAD. */
   readonly methods: readonly string[];
   /**
-   * Selects the memory budget for bodies. Reads have their own, so that a read-only client can't block
-   * writes.
+   * Selects the memory budget for request bodies. Reads have their own budget, so that a read-only client
+   * can't use up the memory for writes.
    */
   readonly bodies: 'none' | 'of writes' | 'of reads';
   readonly isRead?: true;
@@ -51,7 +51,8 @@ export interface DataCall {
   /** Lists the query parameters that this call takes in addition to the common ones. */
   readonly parameters?: readonly string[];
   /**
-   * Returns whether later requests on the connection may start before this one ends (`DataRequest.isQueued`).
+   * Returns whether a request with this head may be in flight together with other such requests of its
+   * connection (see `DataRequest.isQueued`).
    */
   readonly mayQueue?: (head: RequestHead) => boolean;
 }
@@ -71,29 +72,37 @@ export interface CallContext {
   fail(request: DataRequest, error: unknown): void;
 }
 
-/** A request that may have to wait, for example for a position or for a new primary. */
+/**
+ * A request that may have to wait, for example until this node reaches a log position, or for a new primary.
+ */
 export interface WaitingRequest extends StampedRequest {
   readonly head: RequestHead;
   readonly requester: Client;
 }
 
 /**
- * A data request that has passed the access checks. It may come from the fast path, from Koa or from a
- * replica.
+ * A data request that has passed the access checks. It was read directly from a socket, came through Koa, or
+ * was forwarded by a replica.
  */
 export class DataRequest implements WaitingRequest {
   readonly call: DataCall;
   readonly head: RequestHead;
   readonly requester: Requester;
-  /** The next request begins at this offset, which lies beyond the buffer if the body is still incomplete. */
+  /**
+   * The offset in the input buffer at which this request ends and the next one begins. It lies beyond the
+   * buffer if the body is still incomplete.
+   */
   readonly end: number;
-  /** This is the size of a body that arrived together with the head. */
+  /** The size of the body in the input buffer. It is 0 if the body is read separately, with `readBody`. */
   readonly bodyBytes: number;
-  /** The idempotency key is kept here because many requests share one `head` object. */
+  /**
+   * The value of the Idempotency-Key header. It is stored here and not in `head`, because requests with
+   * different idempotency keys share one cached `head` object.
+   */
   idempotencyKey: string | undefined;
   /**
-   * If true, later plain sets of the connection may start before this one has its response. They commit after
-   * it.
+   * If true, later unconditional sets on the same connection may start before this request is answered. They
+   * commit after it.
    */
   isQueued = false;
   isVerified = false;

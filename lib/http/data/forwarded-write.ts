@@ -42,8 +42,9 @@ export function forwardedWriteOf(
 export function relayedAnswer({ status, headers, body }: ForwardedResponse, visible: Position): DataAnswer {
   const position = parsePosition(headers['shiplog-position'] ?? '');
   const ack = headers['shiplog-ack'] ?? '';
-  // Most responses are a plain OK, which this node can build from a cached template. Templates are cached by
-  // ack level, so the pattern bounds the levels that a peer can make this node store.
+  // Answer a plain OK from a cached template, since most responses are of that kind. There is one template
+  // for each ack level. The pattern limits the level to four digits, so that a peer can't grow the cache
+  // without bound.
   if (
     status === 200 &&
     position !== undefined &&

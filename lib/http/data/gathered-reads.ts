@@ -1,6 +1,6 @@
 /**
- * Holds `GET /get/KEY` requests until the end of the event loop's turn, because the row cache finds many rows
- * faster together (`RowCache.prefetch`).
+ * Collects `GET /get/KEY` requests until the end of the event-loop turn, or until there are `READS_MAX` of
+ * them. The row cache finds many rows faster together than one by one (`RowCache.prefetch`).
  */
 import { LIMITS } from '../../base/limits.ts';
 import type { DataCalls } from './data-calls.ts';

@@ -35,9 +35,10 @@ export function get(request: DataRequest, calls: CallContext): Answering {
 }
 
 /**
- * Reads the key after a wait. It bypasses the cached bytes, which may be overwritten before an asynchronous
- * response leaves.
- * @param hasTurn is true if the request has already waited for its turn to build a large response.
+ * Reads the key once `waiting` resolves. It does not use the row cache's bytes directly, because they may be
+ * overwritten before an asynchronous response is sent.
+ * @param hasTurn is true if the request has already waited for its own event-loop turn to build a large
+ * response.
  */
 async function readAfter(
   waiting: Promise<void>,
@@ -51,8 +52,8 @@ async function readAfter(
 }
 
 /**
- * Responds once all nodes in step show the row, so that a later read on another node can't return an older
- * value.
+ * Responds once the row is visible on every node that is "in step", that is, every node that promises
+ * up-to-date reads. Otherwise a later read on one of those nodes could return an older value.
  */
 function whenEverywhere(
   row: Row | undefined,
@@ -60,7 +61,8 @@ function whenEverywhere(
   calls: CallContext,
   hasTurn: boolean,
 ): Answering {
-  // Take the position together with the row. A client that watched from a later position would miss a change.
+  // Take the position to report now, together with the row, and not after the wait. If the key changed during
+  // the wait, a client that starts a watch from the later position would miss that change.
   const visible = calls.node.reads.visiblePosition();
   const waiting = untilEverywhere(request, calls.node, row?.position.lsn, request.key);
   if (waiting === undefined) return answerWith(row, visible, request, calls, hasTurn);
@@ -130,7 +132,8 @@ function cachedRow(reads: Reads, key: ByteRange): Row | null | undefined {
 }
 
 /**
- * Drops `Content-Length` from a HEAD response, because the length of large JSON is known only by building it.
+ * Removes `Content-Length` from the response to a HEAD request for a large JSON value. Finding the length
+ * would require the expensive encoding.
  */
 function unmeasured({ status, headers, body }: DataAnswer): DataAnswer {
   const { 'Content-Length': _length, ...others } = headers;

@@ -78,7 +78,8 @@ function documentOf({ entries }: KeyList, { delimiter }: KeyListRequest, next: s
 }
 
 function nextTarget(asked: Query, after: string): string {
-  // The next page needs no `min` or `wait`, because this node shows that position already.
+  // Leave `min` and `wait` out of the link to the next page, because this node has already reached the
+  // position that `min` asks for. `after` gets a new value.
   const kept = [...asked].filter(([name]) => name !== 'after' && name !== 'min' && name !== 'wait');
   return `/keys?${[...kept, ['after', after] as const].map(([name, value]) => `${name}=${encodeKeepingSlashes(value)}`).join('&')}`;
 }

@@ -5,8 +5,9 @@ import type { ByteRange } from '../../protocol/operation-codec.ts';
 import type { BodyBounds } from '../request/body-bounds.ts';
 
 /**
- * The parser allows this many JSON entries per list item. That is generous, so that a list that is somewhat
- * too long gets the more helpful error `batch-too-large`.
+ * The JSON parser's limit on entries is this number times the maximum length of the list. The factor is
+ * generous, so that a list that is somewhat too long still parses and gets the more helpful error
+ * `batch-too-large`.
  */
 export const ENTRIES_PER_ITEM = 16;
 
@@ -49,8 +50,8 @@ export function listOf(
 }
 
 /**
- * Validates each item. Building an item's path for error messages costs more than the check, so the list is
- * checked again with paths only after a failure.
+ * Validates each item of a list. The first pass omits the item's path for error messages (such as `keys[3]`),
+ * because building it costs more than the check. After a failure, a second pass adds the paths.
  * @throws the error of `check`.
  */
 export function checkEach<Item>(

@@ -1,4 +1,4 @@
-/** `POST /mget` reads many keys at one position. */
+/** `POST /mget` reads many keys from one consistent state of the data. */
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
@@ -22,8 +22,9 @@ export async function mget(request: DataRequest, calls: CallContext): Promise<Da
 }
 
 /**
- * Reads the values and the position in one turn of the event loop, so that they belong to the same state.
- * @param hasTurn is true if the request has already waited for its turn to build a large response.
+ * Reads the values and the log position in one turn of the event loop, so that they belong to the same state.
+ * @param hasTurn is true if the request has already waited for its own event-loop turn to build a large
+ * response.
  */
 function answerWith(
   keys: readonly string[],
@@ -54,7 +55,10 @@ function answerWith(
   return waiting.length === 0 ? answer() : Promise.all(waiting).then(answer);
 }
 
-/** Builds the JSON of one key by hand. For short values, serializing objects takes 50% longer. */
+/**
+ * Builds the JSON for one key by hand, because `JSON.stringify` of an object takes 50% longer for short
+ * values.
+ */
 function shownText(key: string, found: ReadResult | undefined): string {
   if (found === undefined) return `{"key":${JSON.stringify(key)},"value":null}`;
   const expires =

@@ -24,7 +24,8 @@ import type { ParsedWrite, WriteCall } from './write-call.ts';
  */
 export function admitWrite(request: DataRequest): void {
   const { head } = request;
-  // A bare question mark was probably meant as part of the key. Ignoring it would write a different key.
+  // Refuse a question mark without parameters. It was probably meant as part of the key, so ignoring it would
+  // write a different key.
   if (head.search !== '' && head.query.size === 0) {
     throw new ShiplogError(
       'unknown-parameter',
@@ -52,8 +53,8 @@ export function refuseBody({ headers }: RequestHead, hint: string): void {
 }
 
 /**
- * Returns the bounds for a call that takes no body. A chunked body has to be read, because it may turn out to
- * be empty.
+ * Returns a size limit of zero for the chunked body of a call that takes no body. Such a body has to be read,
+ * because it may turn out to be empty. Returns undefined if the request is not chunked.
  * @param hint tells the client where the content of a body belongs.
  */
 export function emptyBodyBounds({ headers }: RequestHead, hint: string): BodyBounds | undefined {
@@ -92,7 +93,8 @@ function answerTo(result: WriteResult, operation: RequestedOperation, call: Writ
         ? writtenAnswer(result, isPut, visible)
         : countedAnswer(result, result.count, call.request.head.format, visible);
     case 'precondition-failed':
-      // A condition applies only if the request would succeed without it (RFC 9110, 13.2.1).
+      // Deleting a missing key gives 404 and not 412, because a condition applies only if the request would
+      // succeed without it (RFC 9110, 13.2.1).
       if (result.current !== null || isPut) return preconditionFailed(result.current, 'text', visible);
       return problemAnswer(noSuchKey(operation.key), visible);
     case 'absent':

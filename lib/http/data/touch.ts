@@ -1,4 +1,4 @@
-/** `POST /touch/KEY` changes a key's deadline, without the client sending the value again. */
+/** `POST /touch/KEY` changes when a key expires, without the client sending the value again. */
 import { ShiplogError } from '../../base/errors.ts';
 import { textOf } from '../../protocol/operation-codec.ts';
 import type { CallContext, DataRequest } from './data-request.ts';

@@ -8,13 +8,16 @@ import type { WaitingRequest } from './data-request.ts';
 
 type ReadingNode = Pick<NodeApi, 'reads' | 'step'>;
 
-/** Returns whether reads on this node show the position already. */
+/** Returns whether reads on this node already see the write at `position`. */
 export function isShown(node: ReadingNode, position: Position): boolean {
   const hot = node.reads.hotReads();
   return hot !== undefined && position.lsn <= hot.visibleLsn && hot.history.contains(position);
 }
 
-/** Returns whether the node meets the request's `min` and `read=step` without waiting. */
+/**
+ * Returns whether this node can serve the request without waiting. It must have reached the position `min`,
+ * and for `read=step` it must show every acknowledged write.
+ */
 export function isFresh(node: ReadingNode, { min, isSure }: Freshness): boolean {
   return (min === undefined || isShown(node, min)) && (!isSure || node.step.isSure);
 }
@@ -32,7 +35,8 @@ export async function untilShown(
   freshness: Freshness,
 ): Promise<void> {
   if (!isFresh(node, freshness)) await waitUntilFresh(request, node, freshness);
-  // A read that begins out of step may be stale, even if the node is back in step when the response leaves.
+  // Record now whether this node may lack acknowledged writes. If so, the read may be stale, and its response
+  // must warn of that even if the node catches up before the response is sent.
   if (request.isRead) noteDoubt(request, node.step);
 }
 
@@ -55,7 +59,8 @@ async function waitUntilFresh(
 }
 
 /**
- * Waits until all nodes in step show what was read. Returns undefined if they do already.
+ * Waits until what was read is visible on every node that is "in step", that is, every node that promises
+ * up-to-date reads. Returns undefined if no wait is needed.
  * @param lsn is the LSN of the row, or undefined if the key is missing.
  * @throws ShiplogError `not-in-step` if the request has `read=step` and this node has fallen out of step.
  */
@@ -72,8 +77,9 @@ export function untilEverywhere(
 }
 
 /**
- * Checks, after the data is read, that the node is still in step if the request has `read=step`.
- * @throws ShiplogError `not-in-step` otherwise.
+ * For a request with `read=step`, checks that this node still shows every acknowledged write. Call it after
+ * the data is read.
+ * @throws ShiplogError `not-in-step` if the check fails.
  */
 export function verifyStep(request: WaitingRequest, node: ReadingNode): void {
   if (!request.head.reading.isSure) return;

@@ -28,8 +28,9 @@ import { checkForwarded, redirectTo, routeAtOnce, routeOfWrite } from './write-r
 export type ParseWrite = (call: WriteCall, body: ByteRange | undefined) => ParsedWrite;
 
 /**
- * Any write but a plain set is built only when this node executes it. That saves a forwarding replica the
- * hash for the idempotency record.
+ * A parsed write: either an unconditional set as bytes, or a function that builds the write. The function
+ * runs only on the node that executes the write, so a replica that forwards it does not compute the hash for
+ * the idempotency record.
  */
 export type ParsedWrite = PlainSet | (() => WriteRequest);
 
@@ -62,7 +63,8 @@ export class WriteCall implements PlainSetListener, ForwardListener {
     checkForwarded(head, route, this.#calls.node);
     const body = bounds && (request.body(bounds) as ByteRange);
     this.#parsed = parse(this, body);
-    // Forwarded writes are not pipelined: if the connection to the primary broke, they could be reordered.
+    // Let later writes of the connection start early only if this node executes the write itself. Forwarded
+    // writes go one at a time, because they could be reordered if the connection to the primary broke.
     request.isQueued = route.kind === 'local' && call.mayQueue?.(head) === true;
     this.#dispatch(route, body);
   }
@@ -71,7 +73,8 @@ export class WriteCall implements PlainSetListener, ForwardListener {
   async #beginAsync(parse: ParseWrite, bounds: BodyBounds | undefined): Promise<void> {
     const { request } = this;
     const { node } = this.#calls;
-    // A node that can't take the write says so before the client uploads the body.
+    // Find out where the write goes before reading its body. A node that can't take the write then refuses or
+    // redirects it before the client uploads the body.
     const before = bounds && (await routeOfWrite(request, node));
     if (before?.kind === 'redirect') return this.#dispatch(before, undefined);
     const body = bounds && (await request.body(bounds));

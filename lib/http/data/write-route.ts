@@ -16,8 +16,9 @@ import { CLUSTER_HEADER, FORWARDED_HEADER } from './forwarded-write.ts';
 type RoutingNode = Pick<NodeApi, 'clusterId' | 'reads' | 'routing'>;
 
 /**
- * Returns the route if it is known without waiting. Returns undefined if the caller has to wait or the write
- * is refused; `routeOfWrite` then gives the route or the error.
+ * Returns where a write goes (execute here, forward or redirect), if that is known without waiting. Returns
+ * undefined if the caller has to wait or the write is refused; `routeOfWrite` then gives the route or the
+ * error.
  */
 export function routeAtOnce(node: RoutingNode): WriteRoute | undefined {
   try {
@@ -31,8 +32,8 @@ export function routeAtOnce(node: RoutingNode): WriteRoute | undefined {
 }
 
 /**
- * Returns the route, waiting if the primary is changing. The write is dropped if its client disconnects
- * during the wait.
+ * Returns where a write goes (execute here, forward or redirect), and waits if the primary is changing. The
+ * write is dropped if its client disconnects during the wait.
  * @throws ClientGoneError, ShiplogError.
  */
 export async function routeOfWrite(
@@ -41,8 +42,9 @@ export async function routeOfWrite(
 ): Promise<WriteRoute> {
   const known = routeAtOnce(node);
   const route = known ?? (await node.routing.writeRoute());
-  // A client may have only half-closed its connection, so a local write that did not wait goes ahead. A
-  // forwarded write does not: the replica has given up and has reported that to its client.
+  // Drop the write if its sender has disconnected, with one exception. A client's own write that this node
+  // can execute without waiting goes ahead, because the client may have closed only its sending side. A write
+  // that a replica forwarded never does: the replica has given up and has reported that to its client.
   if (requester.isGone && (known?.kind !== 'local' || head.headers[FORWARDED_HEADER] !== undefined)) {
     throw new ClientGoneError();
   }
@@ -56,8 +58,8 @@ export async function routeOfWrite(
  */
 export function checkForwarded({ headers }: RequestHead, route: WriteRoute, node: RoutingNode): void {
   if (headers[FORWARDED_HEADER] === undefined) return;
-  // A primary that lost its disk may have founded a new cluster, while its former replicas still forward
-  // writes to it.
+  // Refuse a write that was forwarded from another cluster. A primary that lost its disk may have founded a
+  // new cluster, while its former replicas still forward writes to it.
   const clusterId = headers[CLUSTER_HEADER];
   if (clusterId !== undefined && clusterId !== node.clusterId) {
     throw new ShiplogError(

@@ -24,7 +24,7 @@ export function admission({ access, certificates }: RouteOptions, writes: WriteG
       ctx.state.isAmbiguous = true;
       throw error;
     }
-    // Koa sees only the route as the URL, so that it cannot decode or normalize the key.
+    // Show Koa only the route (such as `/get/`) as the URL, so that Koa cannot decode or normalize the key.
     ctx.url = target.route;
     // An unknown route needs no scope, because it is answered with 404 or 405.
     const needed = scopeOf(ctx.method, target.route) ?? 'open';
@@ -36,7 +36,10 @@ export function admission({ access, certificates }: RouteOptions, writes: WriteG
   };
 }
 
-/** Refuses duplicate Host headers: Node uses the first, but a proxy in front may have used the last. */
+/**
+ * Refuses a missing Host header in HTTP/1.1, and duplicate Host headers. Of duplicates, Node.js uses the
+ * first, but a proxy in front may have used the last.
+ */
 function checkHostCount(req: IncomingMessage): void {
   const count = req.headersDistinct['host']?.length ?? 0;
   if (count > 1) throw new ShiplogError('bad-request', `the request has ${count} Host headers, expected one`);
@@ -46,8 +49,8 @@ function checkHostCount(req: IncomingMessage): void {
 }
 
 /**
- * Refuses requests whose length two parsers could read differently (request smuggling). Node refuses most
- * itself.
+ * Refuses requests whose length two parsers could read differently (request smuggling). Node.js itself
+ * already refuses most of them.
  */
 function checkFraming(req: IncomingMessage): void {
   const coding = req.headers['transfer-encoding'];

@@ -6,6 +6,9 @@ export interface Client {
   readonly isGone: boolean;
   /** Calls `listener` when the client disconnects. Returns a function that removes the listener. */
   onGone(listener: () => void): () => void;
-  /** Returns the current access guard. The client's token may have been revoked during the wait. */
+  /**
+   * Returns the current guard that checks access tokens. Check the token again after a wait, because it may
+   * have been revoked meanwhile.
+   */
   access(): AccessGuard;
 }

@@ -18,8 +18,8 @@ import { percentDecode } from './percent.ts';
 export function textInForm(body: Buffer): Buffer {
   if (body.toString('latin1', 0, FIELD.length) !== FIELD) return body;
   const field = body.subarray(FIELD.length);
-  // A shell strips the final newline from $(…), and `curl -d @FILE` strips all newlines. So a body that ends
-  // with one is probably a raw file and not a form.
+  // Refuse a body that ends with a newline, because it is probably a raw file and not a form. A form rarely
+  // ends that way: a shell strips the final newline from $(…), and `curl -d @FILE` strips all newlines.
   if (LINE_ENDS.includes(field.at(-1))) {
     throw badForm(
       'the body begins with value= as a form does, ' +
@@ -50,8 +50,8 @@ export function textInForm(body: Buffer): Buffer {
 const FIELD = 'value=';
 const LINE_ENDS: readonly (number | undefined)[] = [0x0a, 0x0d];
 /**
- * Matches a character that no form encoder leaves unescaped. A field that has one was typed, so it is not
- * decoded.
+ * Matches a character that every form encoder would escape. A field that contains one was typed by hand, so
+ * it is stored without decoding.
  */
 const NOT_OF_ENCODERS = /[^\w.~*!'()%+-]/;
 

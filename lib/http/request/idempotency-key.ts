@@ -55,11 +55,15 @@ export function idempotentRequestOf(
   };
 }
 
-/** Quotes a bare key, or unquotes a quoted one. For printable ASCII, JSON strings equal those of RFC 8941. */
+/**
+ * Returns the quoted form of a bare idempotency key, or the bare form of a quoted one. It uses JSON for this,
+ * because JSON and RFC 8941 quote printable ASCII in the same way.
+ */
 function otherSpellingOf(key: string): string | undefined {
   if (!QUOTED_KEY.test(key)) return JSON.stringify(key);
   const bare = JSON.parse(key) as string;
-  // A key that includes its own quotes has no bare spelling.
+  // If the unquoted text is itself in quotes, the key has no bare form: sent bare, it would be read as a
+  // quoted key.
   return QUOTED_KEY.test(bare) ? undefined : bare;
 }
 

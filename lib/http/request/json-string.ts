@@ -56,7 +56,8 @@ function noString(kind: string): ShiplogError {
 
 const NON_STRING_LENGTH_MAX = 4 * KIB;
 /**
- * Longer bodies get only the parser's own error message, because `diagnose` is much slower than the parser.
+ * `diagnose` explains invalid JSON only in bodies up to this length, because it is much slower than
+ * `JSON.parse`. Longer bodies get the error message of `JSON.parse`.
  */
 const DIAGNOSED_LENGTH_MAX = MIB;
 const EXAMPLE = '"value"';

@@ -55,10 +55,10 @@ export function encodeKeepingSlashes(text: string): string {
 }
 
 /**
- * Spells an encoded key so that no client takes it for another key. Clients remove the segments `.` and `..`
- * from a path (RFC 3986, 5.2.4), and browsers do so even if the dots are escaped. With its slashes escaped,
- * the key is a single segment. No spelling of the keys `.` and `..` gets through a browser, but what is left
- * of their path names no key.
+ * Escapes a percent-encoded key further if it has a `.` or `..` segment. Clients remove such segments from a
+ * path (RFC 3986, 5.2.4), and would then ask for another key. Browsers do so even if the dots are escaped, so
+ * this function escapes the slashes, which makes the key a single segment. The keys `.` and `..` themselves
+ * can't get through a browser in any form, but the path that the browser sends instead names no key.
  */
 export function escapeDotSegments(encodedKey: string): string {
   if (!DOT_SEGMENT.test(encodedKey)) return encodedKey;

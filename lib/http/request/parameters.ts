@@ -9,7 +9,7 @@ import type { WriteDurability } from '../../data/write-api.ts';
 import type { Query } from './query.ts';
 
 export interface Freshness {
-  /** The request waits until the node has reached this position. */
+  /** The request waits until this node has reached this log position. */
   readonly min: Position | undefined;
   readonly waitMs: number;
   /** True for `read=step`: the read must reflect every write that was acknowledged before it. */

@@ -1,5 +1,5 @@
 /**
- * Encodes a batch of plain sets directly into the log's format, without creating strings or objects:
+ * Encodes a batch of unconditional sets directly into the log's format, without creating strings or objects:
  *
  *   {"operations":[{"set":"key","value":"text"}, …]}      with any white space, and any escape but \u
  *
@@ -40,7 +40,10 @@ export function plainSetsIn(body: ByteRange): EncodedPuts | undefined {
 
 class Scanner {
   readonly #body: ByteRange;
-  /** The encoded puts. A buffer of the body's size is enough, because a put is shorter than its JSON. */
+  /**
+   * Receives the puts in the log's format. A buffer of the body's size is enough, because an encoded put is
+   * shorter than its JSON.
+   */
   readonly #payload: Buffer;
   #index: number;
   #length = 0;

@@ -14,13 +14,16 @@ import { RequestChunks } from './request-chunks.ts';
 export interface RequestBodyOptions {
   readonly reservation: BodyReservation;
   readonly clock: Clock;
-  /** In each period of this length, the body must end or deliver its share of bytes; see `PERIODS_MAX`. */
+  /**
+   * The length of one timeout period. In each period, the body must end or deliver at least its announced
+   * length divided by `PERIODS_MAX`.
+   */
   readonly idleMs: number;
 }
 
 /**
- * A body must arrive within this many idle periods, because memory is reserved for its whole announced
- * length.
+ * A body must arrive within this many periods of `idleMs`. Memory is reserved for its whole announced length,
+ * so a slower client would hold that reservation for too long.
  */
 const PERIODS_MAX = 60;
 
@@ -92,8 +95,9 @@ async function collect(
         // Usually the whole body arrives in one chunk, which needs no copy.
         buffer = chunk;
       } else if (newSize > buffer.length) {
-        // The announced length is reserved in the budget, but memory is allocated only as bytes arrive. A
-        // thousand clients could each announce a large body and send one byte.
+        // Grow the buffer only as bytes arrive, although the whole announced length is reserved in the
+        // budget. Otherwise a thousand clients could each announce a large body, send one byte, and have it
+        // all allocated.
         const capacity = Math.min(announcedBytes ?? bytesMax, Math.max(newSize, 2 * buffer.length, 4 * KIB));
         if (!reservation.growTo(capacity)) throw outOfBudget();
         const grown = Buffer.allocUnsafeSlow(capacity);

@@ -7,7 +7,7 @@ import type { Clock } from '../../env/time/clock.ts';
 
 export interface RequestChunksOptions {
   readonly clock: Clock;
-  /** In each such period of waiting, the body must end or deliver `progressBytesMin` bytes. */
+  /** The body times out unless it ends or delivers `progressBytesMin` bytes within this much waiting time. */
   readonly idleMs: number;
   readonly progressBytesMin?: number;
 }

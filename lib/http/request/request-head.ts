@@ -16,8 +16,8 @@ import { type BodyKind, bodyKindOf } from './value.ts';
 
 /**
  * The head of a data request, without its key and body. Each part is parsed on first use and then cached,
- * because clients repeat the same head and the fast path reuses this object. A getter throws a ShiplogError
- * if its part is invalid.
+ * because requests that repeat the same head can share this object. A getter throws a ShiplogError if its
+ * part is invalid.
  */
 export class RequestHead {
   readonly method: string;
@@ -42,7 +42,10 @@ export class RequestHead {
   #bodyKind: BodyKind | undefined;
   #forwardedHeaders: Readonly<Record<string, string>> | undefined;
   #terms: string | undefined;
-  /** The guards that last accepted this head. A check runs again only if its guard has been replaced. */
+  /**
+   * The guards that last accepted this head's token, and its Host and Origin. Each check runs again only
+   * after its guard has been replaced, as by a configuration reload.
+   */
   #admittedBy: AccessGuard | undefined;
   #allowedBy: WriteGuard | undefined;
 
@@ -112,7 +115,11 @@ export class RequestHead {
     return (this.#counting ??= countingOf(this.query));
   }
 
-  /** The parts of the head that determine what a write stores, as JSON array elements for its fingerprint. */
+  /**
+   * The parts of the head that determine what a write stores: its own parameters and its conditions, as JSON
+   * array elements. They go into the fingerprint that detects a different request under the same idempotency
+   * key.
+   */
   get terms(): string {
     const own = (name: string): string[] => (this.query.has(name) ? [`${name}=${this.query.get(name)}`] : []);
     return (this.#terms ??= JSON.stringify([

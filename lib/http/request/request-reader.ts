@@ -5,7 +5,7 @@
  *   field   = name ":" *( SP / HTAB ) value *( SP / HTAB ) CRLF
  *   body    = as many bytes as Content-Length says
  *
- * The reader accepts only requests whose framing is unambiguous, and frames them exactly as Node's parser
+ * The reader accepts only requests whose framing is unambiguous, and frames them exactly as node:http
  * would. It leaves everything else to node:http: other line endings, folded lines, unusual or repeated
  * lengths, chunked bodies and upgrades. So the two parsers never disagree, which rules out request smuggling
  * between them. The reader does not interpret keys, parameters or bodies.
@@ -20,7 +20,7 @@ import { type DataCall, DataRequest, type Requester } from '../data/data-request
 import { IDEMPOTENCY_KEY_LENGTH_MAX } from './idempotency-key.ts';
 import { RequestHead } from './request-head.ts';
 
-/** The reasons why the reader leaves a request to node:http, which then serves or refuses it. */
+/** The reasons why `RequestReader` leaves a request to node:http, which then serves or refuses it. */
 export const FOREIGN_REASONS = [
   'method',
   'target',
@@ -40,8 +40,8 @@ export const HEAD_BYTES_MAX = 8 * KIB;
 export const BODY_BYTES_MAX = 1 * MIB;
 
 /**
- * A cache of recently parsed heads, shared by all connections and indexed by their text. A program sends few
- * different heads, although each body length makes another one.
+ * A cache of recently parsed request heads, shared by all connections and indexed by their text without the
+ * key. A client program sends few different heads, although each Content-Length value adds an entry.
  */
 export type KnownHeads = Map<string, CachedHead>;
 const KNOWN_HEADS_MAX = 512;
@@ -53,10 +53,16 @@ const KNOWN_HEADS_MAX = 512;
 export class RequestReader {
   readonly #headBytesMax: number;
   readonly #requester: Requester;
-  /** Returns the current write guard, which a configuration reload may replace. */
+  /**
+   * Returns the current guard that checks the Host and Origin of writes. A configuration reload may replace
+   * it.
+   */
   readonly #guard: () => WriteGuard;
   readonly #known: KnownHeads;
-  /** The last head for each method and route, indexed by `Start.index`. */
+  /**
+   * The most recent head that this connection sent for each pair of method and route, indexed by
+   * `Start.index`.
+   */
   readonly #remembered: (CachedHead | undefined)[] = [];
 
   constructor(
@@ -128,7 +134,8 @@ export class RequestReader {
     if (!matchesAt(bytes, searchEnd, VERSION)) {
       return fieldsStart > bytes.length ? this.#unfinished(bytes, index) : 'version';
     }
-    // Start the search at the request line's CRLF, because a request may have no headers.
+    // Search for the empty line that ends the head. Start at the request line's own CRLF, because a request
+    // may have no headers.
     const lastLineEnd = bytes.indexOf(EMPTY_LINE, fieldsStart - CRLF.length);
     if (lastLineEnd === -1) return this.#unfinished(bytes, index);
     const end = lastLineEnd + EMPTY_LINE.length;
@@ -181,7 +188,7 @@ export class RequestReader {
   }
 }
 
-/** The method and route with which the requests for a data call begin. */
+/** One way in which a data request can begin: a method and a route, such as `GET /get/`. */
 interface Start {
   readonly index: number;
   readonly call: DataCall;
@@ -216,7 +223,8 @@ const VERSION = Buffer.from(' HTTP/1.1\r\n');
 const CRLF = Buffer.from('\r\n');
 const EMPTY_LINE = Buffer.from('\r\n\r\n');
 /**
- * These tables mark the bytes allowed in each part of a request. Like node:http, they refuse non-ASCII bytes.
+ * Lookup tables of the bytes that are allowed in a key, in a query, and in an idempotency key. Like
+ * node:http, they refuse non-ASCII bytes.
  */
 const IN_KEY = allBut('?#');
 const IN_QUERY = allBut('#');
@@ -248,8 +256,8 @@ function endOf(set: Uint8Array, bytes: Buffer, index: number): number {
 
 interface CachedHead {
   /**
-   * The head's bytes from the end of the key to the body. If there is an `Idempotency-Key`, they stop before
-   * its value, which differs in each request.
+   * The head's bytes from the end of the key in the path up to the body. If the head has an `Idempotency-Key`
+   * header, they stop before its value, which differs in each request.
    */
   readonly rest: Buffer;
   /** The head's bytes after the value of `Idempotency-Key`, or undefined if there is no such header. */
@@ -260,7 +268,10 @@ interface CachedHead {
 
 const IDEMPOTENCY_KEY = /(\r\nidempotency-key:[ \t]*)[\x21-\x7e]{1,255}(?=\r\n)/i;
 
-/** Compares the input with a remembered head. Returns the index of the body, or -1 if the heads differ. */
+/**
+ * Compares the input after the key with a cached head. Returns the index at which the body starts, or -1 if
+ * the heads differ.
+ */
 function endOfHead(
   bytes: Buffer,
   keyEnd: number,

@@ -48,16 +48,18 @@ export function parseRequestTarget(target: string): RequestTarget {
   return fromPath(rest.startsWith('/') ? rest : `/${rest}`, authority);
 }
 
-/** Returns whether the target is a data call, whose response carries a position. */
+/** Returns whether the target reads or writes keys. The response to such a request carries a log position. */
 export function isDataTarget(target: RequestTarget): boolean {
   return target.rawKey !== undefined || BULK_ROUTES.has(target.route);
 }
 
-/** Spells a target for a `Location` header, so that a client that follows it asks for the same key. */
+/**
+ * Escapes a request target for a `Location` header, so that a client that follows it asks for the same key.
+ */
 export function targetForRedirect(target: string): string {
   const { route, rawKey, search } = parseRequestTarget(target);
   if (rawKey === undefined) return target;
-  // Browsers and `fetch` take a backslash for a slash.
+  // Escape backslashes, because browsers and `fetch` would turn them into slashes.
   return route + escapeDotSegments(rawKey.replaceAll('\\', '%5C')) + search;
 }
 
@@ -96,7 +98,7 @@ function fromPath(raw: string, authority: string | undefined): RequestTarget {
 function routeOf(path: string): string {
   if (path.startsWith(PEER_ROUTE)) return PEER_ROUTE;
   if (path.startsWith(CONSOLE_ROUTE)) return CONSOLE_ROUTE;
-  // Koa reparses the URL with the legacy `url.parse` if it has unusual characters, so map such paths to a
-  // dummy route.
+  // Map a path with unusual characters to a dummy route that matches nothing. Koa would otherwise parse it
+  // again with the legacy `url.parse`.
   return /^[\w./~-]*$/.test(path) ? path : '/%';
 }

@@ -11,7 +11,8 @@ import { Query } from './query.ts';
 export interface WatchParameters extends WatchRequest {
   readonly freshness: Freshness;
   /**
-   * The response ends after the batch that brings the number of changes to this limit. It may be Infinity.
+   * The response ends once it has sent this many changes, but never in the middle of an atomic batch. It may
+   * be Infinity.
    */
   readonly limit: number;
   /** The response ends when no change has arrived for this long. It may be Infinity. */
@@ -55,8 +56,8 @@ export function watchParametersOf(query: string, headers: IncomingHttpHeaders): 
 }
 
 /**
- * Decides where a watch starts. `Last-Event-ID` overrides the query, because an EventSource reuses its first
- * URL.
+ * Decides where a watch starts. `Last-Event-ID` overrides the query, because a browser's EventSource
+ * reconnects with its original URL and reports its progress only in that header.
  */
 function startOf(parameters: Query, lastEventId: string | string[] | undefined): WatchRequest['start'] {
   const after = parameters.get('after');

@@ -1,4 +1,7 @@
-/** Passes the data calls that arrive through Koa, rather than the fast path, to http/data. */
+/**
+ * Adds the Koa routes for `/get`, `/set` and the other data calls. They serve the requests that the fast path
+ * (http/connection) leaves to Koa, with the same handlers in http/data.
+ */
 import type { Router } from '@koa/router';
 
 import type { DataAnswer } from '../answer/data-answer.ts';
@@ -37,7 +40,8 @@ export function addDataRoutes(
         if (answer.memory === undefined) show(ctx, answer);
         else await sendLarge(ctx, answer, new ResponseWriter(ctx.res, { clock, stallMs }));
       } finally {
-        // Release the body's memory only after the response, because the values stay in memory until then.
+        // Release the request body's share of the memory budget only after the response, because the values
+        // from the body stay in memory until then.
         reservation.release();
       }
     });
@@ -55,7 +59,7 @@ async function sendLarge(
   writer: ResponseWriter,
 ): Promise<void> {
   const { res } = ctx;
-  // The client disconnected during the wait, so no `close` event will come to release the memory.
+  // If the client has already disconnected, release the memory here, because no `close` event will come.
   if (res.destroyed) {
     memory!.release();
     throw new ClientGoneError();

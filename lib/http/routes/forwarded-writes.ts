@@ -1,5 +1,5 @@
 /**
- * Executes the writes that replicas forward over lasting connections. Each write is authorized as if its
+ * Executes the writes that replicas forward over persistent connections. Each write is authorized as if its
  * client had sent it here: by the client's access token, and by the certificate of the connection.
  */
 import type { Scope } from '../../protocol/access-token.ts';
@@ -20,11 +20,14 @@ import type { RouteOptions } from '../http-context.ts';
 import { RequestHead } from '../request/request-head.ts';
 import { parseRequestTarget } from '../request/request-target.ts';
 
-/** A node has one instance, so the limits apply to all its connections together. */
+/** A node has one instance of this class, so its limits apply to the writes from all replicas together. */
 export class ForwardedWrites {
   readonly options: RouteOptions;
   #inFlightCount = 0;
-  /** Most writes have the same head as the previous write, which then is not parsed or validated again. */
+  /**
+   * Caches the parsed head of the previous write. Most writes repeat that head, and then skip parsing and
+   * validation.
+   */
   #last: { readonly headers: ReceivedWrite['headers']; readonly head: RequestHead } | undefined;
 
   constructor(options: RouteOptions) {
@@ -75,7 +78,8 @@ export class ForwardedWrites {
     }
     let head = this.#last?.headers === headers ? this.#last.head : undefined;
     if (head?.method !== method || head.route !== route || head.search !== search) {
-      // The header keeps this node from forwarding the write again if it is no longer the primary.
+      // Mark the write as forwarded, so that this node does not forward it again if it is no longer the
+      // primary.
       head = new RequestHead(method, call, search, { ...headers, [FORWARDED_HEADER]: 'a replica' });
       this.#last = { headers, head };
     }
@@ -112,7 +116,7 @@ class Replica implements Requester {
     return !this.#sender.isAwaited;
   }
 
-  /** Registers nothing, because callers check `isGone` again after each wait. */
+  /** Never calls a listener. That is enough, because callers check `isGone` again after each wait. */
   onGone(): () => void {
     return () => {};
   }

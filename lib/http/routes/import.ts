@@ -1,7 +1,7 @@
 /**
- * `POST /import` stores any number of JSON lines. The response streams progress while the body is read, and
- * ends with `lines`: exactly that many lines from the start of the body are stored. `GET /import?id=…`
- * repeats that outcome.
+ * `POST /import` stores any number of JSON lines. The response streams progress while the body is read. Its
+ * last line has the field `lines`: exactly that many lines from the start of the body are stored. `GET
+ * /import?id=…` reports that outcome again.
  */
 import type { Router } from '@koa/router';
 

@@ -33,8 +33,9 @@ export function requestOf(
 }
 
 /**
- * Calls `requestOf` for a route that sends its response itself. The head of that response, success or error,
- * gets the `Shiplog-Step` header at the moment when it is sent.
+ * Converts a Koa request as `requestOf` does, for a route that writes its own response. It also adds the
+ * `Shiplog-Step` header, the warning of possibly stale data, at the moment when the response's head is sent.
+ * That applies to error responses too.
  */
 export function stampedRequestOf(
   ctx: HttpContext,
@@ -43,7 +44,8 @@ export function stampedRequestOf(
 ): WaitingRequest {
   const request = requestOf(ctx, parameters);
   const { res } = ctx;
-  // node:http has no event for a head that is about to leave, but sends every head through this method.
+  // Wrap `writeHead` to add the header at the last moment. node:http has no event for that moment, but it
+  // sends every response head through this method.
   const writeHead = res.writeHead.bind(res);
   res.writeHead = ((...given: Parameters<typeof writeHead>) => {
     const stamp = stepStamp(request, node.step);

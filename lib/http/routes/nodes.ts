@@ -19,7 +19,8 @@ export function addNodeRoutes(router: Router<HttpState>, options: RouteOptions):
     const freshness = request.head.reading;
     await untilShown(request, node, freshness);
     verifyStep(request, node);
-    // With `min` alone, the node may serve a file that it made before the last acknowledged writes.
+    // For `read=step`, require a snapshot that reaches this node's current position. With the client's `min`
+    // alone, the node could serve a snapshot file that it made before the latest acknowledged writes.
     const min = freshness.isSure ? node.reads.visiblePosition() : freshness.min;
     await transportRoute(options, (request) => node.peers.serveSnapshot(request, min))(ctx);
   });

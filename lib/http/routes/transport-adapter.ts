@@ -1,8 +1,8 @@
 /**
  * Adapts Koa to the `TransportRequest` and `TransportResponse` with which a node serves other nodes.
  * Responses are streams without a limit on size or idle time, because their senders have their own rules,
- * such as heartbeats. The same holds for request bodies with confirmations or forwarded writes. Any other
- * request body must be small and arrive in time.
+ * such as heartbeats. The same holds for the request bodies in which a replica streams its confirmations or
+ * forwarded writes. Any other request body must be small and arrive in time.
  */
 
 import { ShiplogError, messageOf } from '../../base/errors.ts';
@@ -15,8 +15,9 @@ import { announcesBody, readRequestBody } from '../request/request-body.ts';
 import { ResponseWriter, UNBUFFERED } from '../answer/response-writer.ts';
 
 /**
- * `endless` and `writes` bodies are streamed to the handler. A `whole` body is read completely, within its
- * limits, before the handler is called.
+ * How a request body reaches the handler. A `whole` body is read completely, within its limits, before the
+ * handler is called. An `endless` body is streamed to the handler. So is a `writes` body, which carries
+ * forwarded writes and so is ended first at shutdown.
  */
 export type RequestBodyKind = 'whole' | 'endless' | 'writes';
 
@@ -113,7 +114,7 @@ async function send(ctx: HttpContext, response: TransportResponse): Promise<void
     await dropBody(response);
     return;
   }
-  // Send the head now, because an idle log may produce no body for a while.
+  // Send the response head now. A replication stream may have no body bytes to send for a while.
   res.flushHeaders();
   const writer = new ResponseWriter(res);
   // An abort must close the connection even while `write` is waiting for a client that reads nothing.

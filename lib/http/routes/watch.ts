@@ -17,7 +17,8 @@ import { type WatchParameters, watchParametersOf } from '../request/watch-parame
 import { stampedRequestOf } from './koa-request.ts';
 
 /**
- * Each client may have this many unsent bytes. Larger pieces count against a budget that all clients share.
+ * Each watching client may have this many unsent bytes without counting against the memory budget. A larger
+ * chunk of output counts against a budget that all watching clients share.
  */
 const OWN_BYTES = 16 * KIB;
 
@@ -54,7 +55,10 @@ class WatchAnswer {
   readonly #options: WatchAnswerOptions;
   readonly #writer: ResponseWriter;
   #changeCount = 0;
-  /** This is the time when the last change, or else the first line, was sent. */
+  /**
+   * The time when the last change was sent or, before any change, when the first line was sent. The `wait`
+   * timeout of a long poll counts from here.
+   */
   #activeMs: number | undefined;
   #isOver = false;
 
@@ -67,8 +71,8 @@ class WatchAnswer {
   async send(watch: Watch): Promise<void> {
     const { format, logger } = this.#options;
     try {
-      // Keep the events out of variables while a slow client reads, because they hold whole batches in
-      // memory.
+      // Pass the events on with `then` instead of storing them in a variable. A variable would keep them
+      // alive while a slow client reads, and they hold whole batches of writes in memory.
       while (!this.#isOver) {
         await watch
           .next(Math.min(LIMITS.watchHeartbeatMs, this.#quietLeftMs))
@@ -93,7 +97,8 @@ class WatchAnswer {
    */
   #write(events: readonly WatchEvent[]): Promise<unknown> | undefined {
     const { largePieces } = this.#options;
-    // Check the budget before building the text, because thousands of clients may watch one large value.
+    // Check the memory budget before building the text. Thousands of clients may watch one large value, and
+    // each would otherwise build its own copy only to be refused.
     const valueBytes = events.reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
     if (valueBytes > OWN_BYTES && largePieces.usedBytes + valueBytes > LIMITS.watchPiecesBytesMax) {
       throw overloaded();
