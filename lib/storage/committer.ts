@@ -17,7 +17,9 @@ export interface CommitterOptions {
   readonly table: VisibleTable;
   readonly metrics: Metrics;
   readonly throttle: Pick<WriteThrottle, 'admit'>;
-  /** Resolves when the amount of log after the last checkpoint is within its limit. */
+  /**
+   * Resolves when the log written since the last checkpoint is within its size limit. Commits wait for this.
+   */
   readonly waitForCheckpoint: () => Promise<void>;
   /** Called once, when the log has failed and must not take another write. */
   readonly onPoisoned: (error: ShiplogError) => void;
@@ -74,7 +76,8 @@ export class Committer {
     assert(!this.#isCommitting, 'commits must not overlap');
     this.#isCommitting = true;
     try {
-      // Control records skip the backpressure, so that a promotion can succeed on a full disk.
+      // Only groups without a control record (one that begins or ends an epoch) wait for the store to catch
+      // up. A promotion writes control records, and must succeed even when a full disk blocks the store.
       if (sources.every(({ control }) => control === undefined)) await this.#waitForCapacity(sources);
       const batches = await this.#append(sources);
       table.show(batches);

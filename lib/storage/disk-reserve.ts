@@ -13,7 +13,7 @@ export interface DiskReserveOptions {
   readonly table: Pick<VisibleTable, 'unappliedBytes'>;
   /** Asks the file system how many bytes are free now. */
   readonly freeBytes: () => Promise<number>;
-  /** Called whenever writes are refused. */
+  /** Called whenever a write is refused because only the space reserved for deletes is left. */
   readonly onRefused: () => void;
 }
 
@@ -41,10 +41,10 @@ export class DiskReserve {
 
   async #measure(): Promise<ShiplogError | undefined> {
     const { store, freeBytes, onRefused } = this.#options;
-    // A table that is smaller than the reserve needs only its own size to be deleted.
+    // Reserve no more space than the table's size. That is enough to delete all rows of a small table.
     const keptBytes = Math.min(DELETES_BYTES, store.sizeBytes());
-    // The next checkpoint's growth is reserved too: without a checkpoint, neither the log nor SQLite's WAL
-    // can shrink.
+    // Count the bytes by which the next checkpoint extends the database file as already used. If the
+    // checkpoint found no space, neither the log nor SQLite's WAL could shrink.
     const growthBytes = store.growthBytes();
     if (this.#leftOf((await freeBytes()) - growthBytes) >= keptBytes) return undefined;
     onRefused();

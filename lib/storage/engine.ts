@@ -1,6 +1,7 @@
 /**
- * The storage engine of one generation of data: it assembles the log, the store, the visible table and the
- * committer. `Engine.open` runs crash recovery, so an open engine is always consistent.
+ * The storage engine assembles the log, the SQLite store, the visible table (what reads see) and the
+ * committer for one generation, which is a directory with a database and its log. `Engine.open` runs crash
+ * recovery, so an open engine is always consistent.
  */
 import { closeInOrder } from '../base/async/close-in-order.ts';
 import { retryWhileDiskFull } from '../env/disk/disk-full-retry.ts';
@@ -50,7 +51,8 @@ export interface EngineOptions {
   /** Returns the free disk space. If it is low, retention may delete log that a replica still needs. */
   readonly freeBytes: () => Promise<number>;
   /**
-   * Returns true while the log may hold the only copy of writes that await salvage. Retention pauses then.
+   * Returns true while the log may hold the only copy of writes that still have to be saved elsewhere
+   * (salvaged). No old log segments are deleted during that time.
    */
   readonly keepsLog: () => boolean;
   /** Returns true once the node is stopping. A replay then ends early, and the next start finishes it. */
@@ -65,8 +67,8 @@ export interface EngineOptions {
 
 const RETENTION_INTERVAL_MS = 60_000;
 /**
- * The most payload by which the store can lag behind a running node: the last write group may start just
- * below `unappliedBytesMax`, and becomes visible as a whole.
+ * A replay waits when this many payload bytes are not in the store yet. It is the most that a running node
+ * can accumulate: a write group may start just below `unappliedBytesMax`, and is then added as a whole.
  */
 const REPLAYED_BYTES_MAX = LIMITS.unappliedBytesMax + LIMITS.batchBytesMax + LIMITS.framePayloadBytesMax;
 
@@ -176,8 +178,9 @@ export class Engine implements HotReads {
     let wal: Wal | undefined;
     let engine: Engine | undefined;
     try {
-      // Checkpoint first, so that the log need not be read up to the store's position. If a reader or a full
-      // disk prevents this, the log keeps its frames until the next checkpoint.
+      // Checkpoint before opening the log, so that log recovery can skip the frames that the store already
+      // has. A reader or a full disk may prevent the checkpoint. The log then keeps those frames until the
+      // next one.
       const checkpointed = await store.checkpoint().catch((error: unknown) => {
         if (!isDiskFull(error)) throw error;
         return undefined;
@@ -214,7 +217,8 @@ export class Engine implements HotReads {
       await this.#waitToReplay();
       this.table.show([batch]);
     }
-    // Apply the replayed records at once, so that a failing store shows during the start.
+    // Apply the replayed records to the store without the usual delay. If the store is broken, the error then
+    // appears during the start.
     void this.table.appliedThrough(this.wal.end.lsn);
     if (this.wal.end.lsn > fromLsn) {
       this.#options.node.logger.info('replayed the log', {
@@ -235,7 +239,7 @@ export class Engine implements HotReads {
         if (this.#options.isEnding()) throw new ShiplogError('stopping', 'this node is stopping');
         await this.table.waitForCapacity(REPLAYED_BYTES_MAX);
       },
-      // Log that is retained for replicas may be what has filled the disk.
+      // Delete old log segments: those that are kept for replicas may be what has filled the disk.
       onDiskFull: () => this.#removeOldLog(),
     });
   }
@@ -299,7 +303,8 @@ export class Engine implements HotReads {
   }
 
   /**
-   * Rejects the commits that wait for capacity. They have written nothing, and might otherwise wait forever.
+   * Starts the shutdown by rejecting the commits that wait for the store or for a checkpoint. They have
+   * written nothing yet, and might otherwise wait forever.
    */
   beginClose(): void {
     this.#isClosed = true;

@@ -2,13 +2,16 @@
 import type { EpochHistory } from '../protocol/epoch-history.ts';
 
 /**
- * Finds cached rows by the bytes of their keys. A place is the handle of one row. It is valid only until the
- * next `find`, and only in the current turn of the event loop.
+ * Finds cached rows by the bytes of their keys. `find` returns a "place", a number that locates one row in
+ * the cache. A place is valid only until the next `find`, and only in the current turn of the event loop.
  */
 export interface CachedRows {
   /** This buffer holds the cached keys and values as UTF-8. */
   readonly bytes: Buffer;
-  /** Returns the place of the row whose key is `source[start, end)`, or undefined on a cache miss. */
+  /**
+   * Returns the cache offset ("place") of the row whose key is `source[start, end)`, or undefined on a cache
+   * miss.
+   */
   find(source: Uint8Array, start: number, end: number): number | undefined;
   /**
    * Loads the rows of `count` keys into the processor's cache, to speed up `find`. Key `i` is
@@ -19,7 +22,7 @@ export interface CachedRows {
   isAbsentAt(place: number): boolean;
   /** Returns the LSN of the row's last write. */
   lsnAt(place: number): number;
-  /** Returns the row's deadline, or null if the row never expires. */
+  /** Returns the time at which the cached row expires, or null if it never expires. */
   expiresAtMsAt(place: number): number | null;
   valueStartAt(place: number): number;
   valueEndAt(place: number): number;

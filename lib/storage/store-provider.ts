@@ -15,8 +15,8 @@ export interface StoreProvider {
   open(path: string): Promise<Store>;
   newVerifier(): Verifier;
   /**
-   * Returns a fingerprint of a cleanly closed database file, which differs from that of any earlier or later
-   * state. Returns undefined if the file was not closed cleanly.
+   * Returns a fingerprint (the "mark") of a cleanly closed database file. Any earlier or later state of the
+   * file has a different one. Returns undefined if the file was not closed cleanly.
    */
   markOf(path: string): string | undefined;
   isAsClosed(path: string, mark: string): boolean;
@@ -32,7 +32,10 @@ export interface StoreProvider {
   findDamage(disk: Disk, current: Current): Promise<string | undefined>;
 }
 
-/** Verifies snapshot files from a peer. A verifier is slow to start, so create it before the download. */
+/**
+ * Verifies snapshot files from a peer. A verifier is slow to start, so create it before downloading the
+ * snapshot.
+ */
 export interface Verifier {
   /**
    * @throws ShiplogError `data-directory-invalid` if the file is not the snapshot that the peer announced.
@@ -41,7 +44,10 @@ export interface Verifier {
   close(): Promise<void>;
 }
 
-/** @param idempotencyBounds limit the age and number of idempotency records. Default: 24 hours, a million. */
+/**
+ * Returns the provider of SQLite stores.
+ * @param idempotencyBounds limit the age and number of idempotency records. Default: 24 hours, a million.
+ */
 export const sqliteStores = (idempotencyBounds?: IdempotencyBounds): StoreProvider => ({
   create: (path, clusterId) => Promise.resolve(createSqliteDatabase(path, { clusterId })),
   open: (path) => SqliteStore.open({ path, idempotencyBounds }),
@@ -54,13 +60,14 @@ export const sqliteStores = (idempotencyBounds?: IdempotencyBounds): StoreProvid
       { disk, comparesValues: false },
       { ...generation, clusterId, base },
     );
-    // Rows that changed while the file was being copied can only be checked if the log reaches back to the
-    // start of the copy.
+    // The data directory may have been copied while the node was writing. Rows that changed during the copy
+    // can only be checked against the log. So report damage if the log begins after the database file's own
+    // LSN.
     const fileLsn = lsnOfFileAlone(generation.databasePath);
     if (findings.length === 0 && fileLsn !== undefined && fileLsn < log.start.lsn) {
       return `store.sqlite is of LSN ${fileLsn}, the log begins after LSN ${log.start.lsn}`;
     }
-    // SQLite reports several problems in one message, below a headline that contains asterisks.
+    // Report only the first problem. SQLite puts several into one message, below a headline with asterisks.
     const first = findings[0]?.message.split('\n').find((line) => !line.includes('***'));
     return findings.length === 0
       ? undefined

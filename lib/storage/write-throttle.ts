@@ -12,25 +12,37 @@
 import { MIB } from '../base/limits.ts';
 import { type Clock, sleep } from '../env/time/clock.ts';
 
-/** Work that commits leave behind for a background task. */
+/** Work that commits create for a background task: operations to apply to SQLite, or log to checkpoint. */
 export interface Backlog {
   /** How many more bytes the backlog should take. It is negative if the backlog is above its target. */
   readonly headroomBytes: number;
-  /** How long the task needs for one step. It is 0 if slowing commits down would not help. */
+  /**
+   * How long the background task needs for one step (a transaction or a checkpoint). It is 0 if slowing
+   * commits down would not help the task.
+   */
   readonly stepMs: number;
 }
 
-/** Even a backlog without headroom admits this much in each step, up to its hard limit. */
+/**
+ * The throttle assumes at least this much headroom in a backlog. Commits therefore keep moving when a backlog
+ * is above its target, until it reaches its hard limit.
+ */
 const HEADROOM_BYTES_MIN = 8 * MIB;
-/** Timers are too coarse for a shorter wait, so its debt is carried over to a later commit. */
+/**
+ * A commit skips any wait shorter than this, because timers are too coarse. A later commit makes up for the
+ * skipped time.
+ */
 const WAIT_MS_MIN = 2;
-/** A waiting commit checks this often whether a finished step has raised the allowed rate. */
+/**
+ * A throttled commit recomputes its wait this often. A transaction or checkpoint that has finished meanwhile
+ * may have raised the allowed write rate.
+ */
 const RECHECK_MS = 20;
 
 export class WriteThrottle {
   readonly #clock: Clock;
   readonly #backlogs: readonly Backlog[];
-  /** The bytes that were admitted ahead of the allowed rate, as of `#settledAtMs`. */
+  /** The bytes by which commits have exceeded the allowed write rate. Last updated at `#settledAtMs`. */
   #debtBytes = 0;
   #settledAtMs = 0;
 
@@ -40,8 +52,9 @@ export class WriteThrottle {
   }
 
   /**
-   * Admits a commit of `bytes`, and returns a promise only if it has to wait first. A commit pays off at most
-   * twice its own size, so a small write does not wait for the large batch before it.
+   * Admits a commit of `bytes`, and returns a promise only if the commit has to wait first. The wait is at
+   * most the time that twice its size takes at the allowed rate. So a small write does not pay for a large
+   * batch before it.
    */
   admit(bytes: number): Promise<void> | undefined {
     this.#settle();
@@ -52,8 +65,8 @@ export class WriteThrottle {
   }
 
   /**
-   * Returns a promise while a large commit would have to wait. Bulk work awaits it before each batch, so that
-   * its waiting does not hold up the other writes in the queue.
+   * Returns a promise if earlier commits have exceeded the allowed write rate. Bulk work, such as an import,
+   * awaits it before queueing each batch. Waiting inside the write queue would hold up other writes.
    */
   waitForBulk(): Promise<void> | undefined {
     return this.#waitForDebt(0);
@@ -65,7 +78,10 @@ export class WriteThrottle {
     return sleep(this.#clock, Math.min(waitMs, RECHECK_MS)).then(() => this.#waitForDebt(debtBytesMax));
   }
 
-  /** Pays off debt for the time that has passed, and returns the milliseconds that one byte costs now. */
+  /**
+   * Reduces `#debtBytes` by the bytes that the allowed rate has permitted since the last call.
+   * @returns the current allowed rate, as milliseconds per byte.
+   */
   #settle(): number {
     let msPerByte = 0;
     for (const { headroomBytes, stepMs } of this.#backlogs) {

@@ -11,31 +11,40 @@ export interface ColdReadsOptions {
   readonly readInThread: (keys: readonly string[]) => Promise<number>;
 }
 
-/** Prefetching begins when reads take longer than the first average, and ends below the second. */
+/** Prefetching begins when the average read takes longer than `COLD_MS`, and ends below `WARM_MS`. */
 const COLD_MS = 0.06;
 const WARM_MS = 0.025;
-/** A single read counts for no more than this, since the thread may just have lost its processor. */
+/**
+ * One read enters the average read time with at most this duration. A longer one may only mean that the
+ * thread was preempted, not that it waited for the disk.
+ */
 const SAMPLE_MS_MAX = 0.5;
-/** The moving average reflects about this many reads. */
+/** The moving average of the read time covers about this many reads. */
 const AVERAGED_READS = 32;
 
 export class ColdReads {
   readonly #options: ColdReadsOptions;
   #averageMs = 0;
   #isCold = false;
-  /** The keys of this turn of the event loop, which go to the thread together. */
+  /** The keys requested in this turn of the event loop. They go to the prefetch thread in one call. */
   #next: { readonly keys: string[]; readonly done: Promise<void> } | undefined;
 
   constructor(options: ColdReadsOptions) {
     this.#options = options;
   }
 
-  /** Records the duration of a read on the main thread. A read of prefetched pages says nothing. */
+  /**
+   * Records the duration of a read on the main thread. It is ignored while prefetching is on, because
+   * prefetched rows are always fast to read.
+   */
   noteRead(durationMs: number): void {
     if (!this.#isCold) this.#addSamples(durationMs, 1);
   }
 
-  /** Returns undefined while reads are fast. The promise never rejects: the read itself reports any error. */
+  /**
+   * Loads the keys' rows into memory in a worker thread, or returns undefined if reads are fast anyway. The
+   * promise never rejects: the read that follows reports any error.
+   */
   prefetch(keys: readonly string[]): Promise<void> | undefined {
     if (!this.#isCold) return undefined;
     if (this.#next === undefined) {
@@ -49,7 +58,8 @@ export class ColdReads {
 
   async #read(keys: readonly string[]): Promise<void> {
     this.#next = undefined;
-    // If the thread fails, its reads count as fast, so that the main thread soon reads by itself again.
+    // If the prefetch thread fails, record a duration of 0. The average then falls, and prefetching soon
+    // ends.
     const durationMs = await this.#options.readInThread(keys).catch(() => 0);
     this.#addSamples(durationMs / keys.length, keys.length);
   }

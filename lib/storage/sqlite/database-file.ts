@@ -14,7 +14,9 @@ export function verifyDatabaseFile(path: string, depth: FileCheck): AppliedRecor
   return withFile(path, { readonly: true }, (database) => check(database, path, depth));
 }
 
-/** Verifies the file and gives it to another cluster. It is synced when this returns. */
+/**
+ * Verifies a database file and rewrites its cluster id to `clusterId`. The file is synced when this returns.
+ */
 export function adoptDatabaseFile(path: string, clusterId: string): AppliedRecord {
   return withFile(path, { readonly: false }, (database) => {
     check(database, path, 'all');
@@ -30,7 +32,8 @@ function check(database: Database, path: string, depth: FileCheck): AppliedRecor
   assertSchema(database, path);
   if (depth === 'pages') {
     keepFewPages(database);
-    // The file has just been written, so nearly all its pages are in the page cache and mapping is safe.
+    // Memory-map the file for speed. A disk error on a mapped page would kill the process. But this file was
+    // written moments ago, so nearly all its pages are still in the page cache.
     mapBeginning(database);
   }
   const verdict = database.pragma(depth === 'all' ? 'integrity_check(1)' : 'quick_check(1)', {
@@ -38,7 +41,8 @@ function check(database: Database, path: string, depth: FileCheck): AppliedRecor
   }) as string;
   if (verdict !== 'ok') throw damaged(path, verdict);
   const record = readAppliedRecord(database);
-  // Look for rows that no node can have written. An oversized row could not even be read.
+  // Treat the file as damaged if a row has an LSN beyond the file's position, an oversized key or value, or
+  // an invalid expiry time. No node writes such rows, and an oversized one could not even be read.
   const wrong = database
     .prepare<
       [number, number, number, number],

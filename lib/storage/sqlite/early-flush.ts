@@ -8,7 +8,10 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { type Clock, sleep } from '../../env/time/clock.ts';
 
-/** Work that ends sooner than this has written too little to matter. */
+/**
+ * Background syncing starts only after a transaction or checkpoint has run this long. A shorter one writes
+ * too little to delay the log's syncs.
+ */
 const BEGIN_AFTER_MS = 100;
 const PAUSE_MS = 20;
 
@@ -16,8 +19,9 @@ export class EarlyFlush {
   readonly #path: string;
   readonly #clock: Clock;
   /**
-   * The database file stays open until `close`. Closing any descriptor of it would drop SQLite's POSIX locks.
-   * The WAL has no locks, and may be replaced, so it is opened for each sync.
+   * The descriptor for syncing the database file. It stays open until `close`, because closing any descriptor
+   * of that file would drop SQLite's POSIX locks. SQLite's WAL has no locks and may be replaced, so it is
+   * opened anew for each sync.
    */
   #databaseFile: Promise<FileHandle | undefined> | undefined;
   #workCount = 0;
@@ -28,7 +32,7 @@ export class EarlyFlush {
     this.#clock = clock;
   }
 
-  /** Flushes both files again and again until `work` settles, and returns its result. */
+  /** Syncs the database file and SQLite's WAL repeatedly until `work` settles, and returns its result. */
   async during<Result>(work: Promise<Result>): Promise<Result> {
     this.#workCount += 1;
     const timer = this.#clock.setTimer(BEGIN_AFTER_MS, () => {
@@ -42,7 +46,10 @@ export class EarlyFlush {
     }
   }
 
-  /** Call this only when no SQLite connection uses the file that was at the path any longer. */
+  /**
+   * Closes the descriptor of the database file. Call it only after all SQLite connections to that file are
+   * closed, because it drops their POSIX locks.
+   */
   async close(): Promise<void> {
     const databaseFile = this.#databaseFile;
     this.#databaseFile = undefined;

@@ -25,7 +25,8 @@ export function lsnOfFileAlone(path: string): number | undefined {
       database.close();
     }
   } catch {
-    // Some file systems have no hard links. Other checks report an unreadable file.
+    // The LSN is unknown, which is no error here. Either the file system has no hard links, or the file is
+    // unreadable, which other checks report.
     return undefined;
   } finally {
     remove();

@@ -6,16 +6,19 @@ import type { Database, Statement } from 'better-sqlite3';
 
 const ID_BYTES = 3;
 const BITS = 2 ** (8 * ID_BYTES);
-/** Reading this many ids takes a few milliseconds. */
+/** The filter loads at most this many request ids in one query, which then takes only a few milliseconds. */
 const ROWS_PER_READ = 8_192;
-/** Bits of removed records are never cleared, so the filter is rebuilt after this many new ids. */
+/**
+ * The filter is rebuilt after this many new request ids. It never clears the bits of removed records, so it
+ * would otherwise fill up and rule out nothing.
+ */
 const NEW_IDS_MAX = BITS / 8;
 
 export class IdempotencyFilter {
   readonly #select: Statement<[number], readonly [lastLsn: number | null, ids: string | null]>;
   readonly #bits = new Uint8Array(BITS / 8);
   #throughLsn = 0;
-  /** The number of ids added since the filter first became complete. */
+  /** The number of request ids added since the filter's initial load. Undefined during that load. */
   #newCount: number | undefined;
   #isWhole = false;
 
@@ -33,7 +36,7 @@ export class IdempotencyFilter {
     this.#isWhole = false;
   }
 
-  /** Reads the next slice of ids that the filter lacks. */
+  /** Loads the next few thousand request ids that the table has and the filter still lacks. */
   catchUp(): void {
     if (this.#isWhole) return;
     if ((this.#newCount ?? 0) > NEW_IDS_MAX) {

@@ -41,7 +41,10 @@ export function* loggedRecordsIn(payload: Buffer, firstLsn: number): Generator<L
   }
 }
 
-/** A transaction may remove twice as many records as it adds, plus this many. */
+/**
+ * Limits the cleanup in one transaction: it removes at most twice as many old idempotency records as it adds
+ * new ones, plus this many.
+ */
 const REMOVED_MORE = 100;
 const ROWS_PER_STATEMENT = 32;
 
@@ -96,7 +99,10 @@ export class IdempotencyTable {
     if (surplus > 0) this.#count -= removeFirst.run(surplus).changes;
   }
 
-  /** Drops the statements and the count, because the rolled-back transaction may have created the table. */
+  /**
+   * Forgets the prepared statements and the record count after a rollback. The rollback may have undone the
+   * creation of the `answers` table.
+   */
   noteRollback(): void {
     this.#statements = undefined;
   }

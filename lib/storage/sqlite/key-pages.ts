@@ -35,9 +35,9 @@ export function countKeys(
 }
 
 /**
- * Builds the WHERE clause for a range. The bounds may be invalid UTF-8; the cast to text lets SQLite compare
- * them with keys and use the key index. Expired keys are few and have their own index, so a subquery excludes
- * them without reading any row.
+ * Builds the WHERE clause for a key range. The bounds are bytes and may be invalid UTF-8. Casting them to
+ * text lets SQLite compare them with keys and use the key index. A subquery excludes expired keys: they are
+ * few and have their own index, so no row has to be read.
  */
 function conditionOf({ nowMs, throughLsn }: ListedRange): string {
   return (
@@ -82,7 +82,8 @@ class PageBuilder {
         `key${isReverse ? ' DESC' : ''} LIMIT ?`,
     );
     if (delimiter === undefined && detail !== 'value') {
-      // Fetching all rows in one call is faster than iterating.
+      // Without a delimiter or values, only `limit` ends the page. Fetch all rows in one call, which is
+      // faster than iterating. The one extra row shows whether more follow.
       const rows = statement.pluck(detail === 'key').all(...parametersOf(this.#request), limit + 1);
       this.isLast = rows.length <= limit;
       this.entries = rows.slice(0, limit);
@@ -104,14 +105,17 @@ class PageBuilder {
     this.isLast = true;
   }
 
-  /** Returns whether the page must end before the next entry. Checking only then proves that more follow. */
+  /**
+   * Returns whether the page has no room for the next entry. Call it only once that entry has been read, so
+   * that a full page implies that more entries follow.
+   */
   #isFull(value: string | undefined): boolean {
     const { limit, bytesMax } = this.#request;
     this.#bytes += value === undefined ? 0 : Buffer.byteLength(value);
     return this.entries.length >= limit || (this.#bytes > bytesMax && this.entries.length > 0);
   }
 
-  /** Adds one entry for all keys with the prefix `folded`, and moves the bounds past them. */
+  /** Lists all keys with the prefix `folded` as one entry, and narrows the key range to skip them. */
   #jumpOver(folded: string): void {
     this.entries.push({ key: folded, isFolded: true });
     const { low, high } = this.#bounds;

@@ -3,19 +3,25 @@ import { hashOfKey, isSameKey } from '../table/key-hash.ts';
 import { sortRanges } from './sort-ranges.ts';
 
 /**
- * Finds the last put or delete of each key in a payload. Earlier ones are invisible after the transaction, so
- * the writer skips them. Keys are compared as bytes, because a `Map` of strings would take a fifth of the
- * transaction's time.
+ * Finds the last put or delete of each key in a transaction's payload. The writer skips the earlier ones,
+ * which the last one overwrites anyway. Keys are compared as bytes, because a `Map` of strings would take a
+ * fifth of the transaction's time.
  */
 export class LastWrites {
-  /** The number of distinct keys. Each key has a place, numbered in order of first appearance. */
+  /**
+   * The number of distinct keys. They are numbered in order of first appearance; a key's number is its
+   * "place".
+   */
   count = 0;
-  /** For each place, the byte offset and the index in the payload of the key's last operation. */
+  /** For each distinct key, the byte offset and the index of its last operation in the payload. */
   readonly offsets: Uint32Array;
   readonly indexes: Uint32Array;
   readonly #bytes: Buffer;
   readonly #other: OperationCursor;
-  /** The hash table: pairs of a hash and 1 + a place, 0 = free. At least half of the slots stay free. */
+  /**
+   * A hash table of the keys. A slot is a pair: the key's hash, and 1 + the key's index in `offsets` (0 =
+   * free). At least half of the slots stay free.
+   */
   readonly #slots: Uint32Array;
 
   constructor(bytes: Buffer, operationCount: number) {
@@ -47,7 +53,7 @@ export class LastWrites {
     this.indexes[place] = index;
   }
 
-  /** Puts the places into the order of their keys' bytes. No operation may be noted after this. */
+  /** Sorts `offsets` and `indexes` by the bytes of their keys. Do not call `note` after this. */
   sortByKey(): void {
     const starts = new Uint32Array(this.count);
     const ends = new Uint32Array(this.count);

@@ -1,6 +1,6 @@
 /**
- * Reads single rows on the main thread, in some microseconds each: one read-only connection that leaves no
- * transaction behind.
+ * Reads single rows on the main thread, in a few microseconds each. It uses one read-only connection, and
+ * keeps no transaction open beyond the current turn of the event loop.
  */
 import type { Database, Statement } from 'better-sqlite3';
 import type { IdempotencyRecord } from '../../protocol/idempotency-record.ts';
@@ -28,7 +28,10 @@ export class PointReader {
   /** This statement is prepared once the table of idempotency records exists. */
   #selectRecord: Statement<[Buffer], IdempotencyRecord> | undefined;
   #idempotencyFilter: IdempotencyFilter | undefined;
-  /** True once the filter has caught up by a step in this read transaction. One step is the limit. */
+  /**
+   * True once the idempotency filter has loaded more request ids in this read transaction. It may do so only
+   * once per transaction, because each load blocks the event loop for a few milliseconds.
+   */
   #hasFilterRead = false;
   readonly #hasIdempotencyRecords: Statement<[], number>;
   readonly #begin: Statement<[]>;
@@ -68,7 +71,8 @@ export class PointReader {
   /** See `Store.dueKeys`. */
   dueKeys(untilMs: number, after: DueKey | undefined, countMax: number): readonly DueKey[] {
     this.#beginReads();
-    // Prepare this lazily: the deadline index exists only after the first row with a deadline.
+    // Prepare the statement on first use. The index that it names is created only when the first row with an
+    // expiry time is written.
     this.#selectDue ??= this.#database.prepare(
       'SELECT key, expires_at_ms AS expiresAtMs FROM kv INDEXED BY kv_by_deadline WHERE expires_at_ms ' +
         '<= ? AND (expires_at_ms, key) > (?, ?) ORDER BY expires_at_ms, key LIMIT ?',
@@ -97,9 +101,9 @@ export class PointReader {
   }
 
   /**
-   * Opens a read transaction that all reads of this turn of the event loop share. Taking and releasing the
-   * read lock costs two system calls, as much as reading a row. The transaction blocks checkpoints for one
-   * turn at most, and `noteApplied` ends it early so that reads never miss an applied write.
+   * Opens a read transaction that all reads in this turn of the event loop share. A transaction for each read
+   * would cost two system calls for the lock, as much as the read itself. The shared one blocks checkpoints
+   * for one turn at most. `noteApplied` ends it early, so that reads never miss an applied write.
    */
   #beginReads(): void {
     if (this.#database.inTransaction) return;
@@ -113,8 +117,8 @@ export class PointReader {
     try {
       this.#commit.run();
     } catch (error) {
-      // After a read has hit a damaged page, COMMIT repeats the error but still ends the transaction. The
-      // read has already reported the damage.
+      // Ignore the error if the transaction has ended. After a read has hit a damaged page, COMMIT ends the
+      // transaction but repeats that read's error, which is already reported.
       if (this.#database.inTransaction) throw error;
     }
   }

@@ -2,7 +2,7 @@
  * Remembers the probable row id of each key, because a lookup in SQLite's index takes as long as reading the
  * row. Hints may be wrong: if the hinted row is missing or has another key, the reader uses the index.
  *
- *   hash of the key ──▶ a bucket of four places, each   tag of the key  8 bits │ row id  24 bits
+ *   hash of the key ──▶ a bucket of four slots, each   tag of the key  8 bits │ row id  24 bits
  *
  * The writer thread adds hints for all rows while it scans the table; the main thread adds those that it had
  * to look up. They share the memory without a lock, because a hint is a single 32-bit number.
@@ -14,13 +14,16 @@ const ROW_ID_BITS = 24;
 const ROW_ID_MAX = 2 ** ROW_ID_BITS - 1;
 const BUCKETS_MIN = 1024;
 const BUCKETS_MAX = 2 ** ROW_ID_BITS / PLACES;
-/** Fuller buckets lose more hints than their memory is worth. */
+/**
+ * The hint table gets at least this many slots per row. With fewer, full buckets would drop too many hints to
+ * justify the saved memory.
+ */
 const PLACES_PER_ROW = 1.5;
 
 export class RowHints {
   /**
-   * The memory from which the other thread builds its own `RowHints`. Of its 64 MiB, only the buckets in use
-   * are resident.
+   * The shared memory with the hints. Pass it to another thread's `RowHints` constructor to share them. Of
+   * its 64 MiB, only the buckets in use are resident.
    */
   readonly shared: SharedArrayBuffer;
   readonly #places: Int32Array;
@@ -71,7 +74,7 @@ export class RowHints {
     return 0;
   }
 
-  /** Returns the index of the first place in the hash's bucket. */
+  /** Returns the index of the first slot in the hash's bucket. */
   #firstPlace(hash: number): number {
     return (hash & (this.#bucketCount[0]! - 1)) * PLACES;
   }

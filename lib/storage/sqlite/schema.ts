@@ -23,11 +23,12 @@ import { FIRST_WRITE_LEVEL, WRITE_KINDS } from '../../protocol/write-level.ts';
 import type { AppliedState } from '../table/store.ts';
 import type { AppliedRecord } from './applied-record.ts';
 
-/** "Ship" in ASCII: `file` and `sqlite3 .dbinfo` show it. */
+/** SQLite's `application_id` for Shiplog databases: "Ship" in ASCII. `file` and `sqlite3 .dbinfo` show it. */
 export const APPLICATION_ID = 0x53686970;
 /**
- * The values of SQLite's `user_version`: the highest write level that the table has ever held. A release
- * refuses a file with a higher level than it knows.
+ * The format versions of a database file, stored in SQLite's `user_version`. A file has the version (write
+ * level) of the newest kind of write that it has ever held. A release refuses a version that it does not
+ * know.
  */
 const FORMAT = {
   first: FIRST_WRITE_LEVEL,
@@ -60,7 +61,7 @@ const TABLES = {
 ) STRICT`,
 } as const;
 
-/** This partial index holds only rows with a deadline, so other rows cost nothing. */
+/** An index of the keys by expiry time. It is a partial index, so rows that never expire cost nothing. */
 const DEADLINE_INDEX = {
   kv_by_deadline: 'CREATE INDEX kv_by_deadline ON kv(expires_at_ms, key) WHERE expires_at_ms IS NOT NULL',
 } as const;
@@ -87,8 +88,8 @@ export function createSchema(database: Database, clusterId: string): void {
 }
 
 /**
- * Upgrades the format; call it in the transaction that writes the first row with a deadline. Until then the
- * file keeps the first format, which earlier releases can open too.
+ * Upgrades the file to the format with an expiry index. Call it in the transaction that writes the first row
+ * with an expiry time. Until then the file keeps the first format, which earlier releases can open too.
  */
 export function allowDeadlines(database: Database): void {
   if (formatOf(database) >= FORMAT.withDeadlines) return;
@@ -112,14 +113,16 @@ export function formatOf(database: Database): number {
   return database.pragma('user_version', { simple: true }) as number;
 }
 
-/** Returns false for a file from an earlier release, which keeps the space of deleted rows. */
+/**
+ * Returns whether the file shrinks when rows are deleted (auto-vacuum). Files from earlier releases do not.
+ */
 export function givesSpaceBack(database: Database): boolean {
   return database.pragma('auto_vacuum', { simple: true }) !== 0;
 }
 
 /**
- * Refuses whatever is not a Shiplog database of this format. Tables, triggers and views that are
- * not ours are refused too: a snapshot comes from elsewhere, and a trigger in it would run here.
+ * Throws unless the file is a Shiplog database of a known format. Extra tables, triggers and views are
+ * refused too: a snapshot comes from another machine, and a trigger in it would run on this node.
  * @throws ShiplogError `data-directory-invalid`.
  */
 export function assertSchema(database: Database, path: string): void {
@@ -141,8 +144,8 @@ export function assertSchema(database: Database, path: string): void {
           : 'it was never completely written'),
     );
   }
-  // Skip the automatic indexes on keys and request ids, which have no SQL. SQLite reserves their names, so
-  // they can't be forged.
+  // List the schema without SQLite's automatic indexes on keys and request ids, which have no SQL to compare.
+  // Skipping them by name is safe: SQLite reserves these names, so no other object can have them.
   const found = database
     .prepare<[], { name: string; sql: string | null }>(
       "SELECT name, sql FROM sqlite_schema WHERE name NOT IN ('sqlite_autoindex_kv_1', " +
@@ -174,7 +177,10 @@ interface EpochRow {
   readonly end_chain: number | null;
 }
 
-/** Reads the applied position and history. They are consistent only in a transaction or without a writer. */
+/**
+ * Reads the applied position and the epoch history. This takes two queries, so call it inside a transaction
+ * or while nothing else writes. Otherwise the two may not match.
+ */
 export function readAppliedState(database: Database): AppliedState {
   const applied = database
     .prepare<[], { cluster_id: string; lsn: number; chain: number }>(

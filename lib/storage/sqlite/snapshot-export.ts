@@ -24,13 +24,14 @@ export function exportSnapshot(database: Database, path: string): ExportResult {
 export function copyDatabase(database: Database, path: string): void {
   assert(!existsSync(path), `${path} exists already`);
   try {
-    // The copy need not survive a crash: the next process removes leftover copies.
+    // Do not sync the copy. It need not survive a crash, because the next start removes leftover copies.
     database.pragma('synchronous = OFF');
     keepFewPages(database);
-    // Enable auto-vacuum in the copy, for the node that installs it. Setting the pragma on a database that
-    // already has it would be a write.
+    // Enable auto-vacuum in the copy, so that the file shrinks after deletes on the node that installs it.
+    // Skip the pragma if the source has auto-vacuum already: it would then be a write on a read-only
+    // connection.
     if (!givesSpaceBack(database)) database.pragma('auto_vacuum = FULL');
-    // One read transaction from beginning to end: the copy is of one position.
+    // VACUUM INTO reads in a single transaction, so the copy shows the table at exactly one log position.
     database.prepare('VACUUM INTO ?').run(path);
   } catch (error) {
     removeCopy(path);

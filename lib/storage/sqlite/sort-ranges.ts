@@ -1,16 +1,20 @@
-/** Each pass sorts by this many bytes. With the number of a range they fill a 64-bit integer. */
+/**
+ * Each pass of the radix sort compares this many bytes. Together with the 32-bit index of the byte range,
+ * they fill one 64-bit integer.
+ */
 const BYTES_PER_PASS = 4;
 
 /**
- * Returns the numbers of byte ranges in the order of their content. A range that ends early is padded with
- * zeros, so ranges that differ only in trailing zeros come in any order.
+ * Sorts the byte ranges `bytes[starts[i], ends[i])` by content, and returns their indexes in that order. A
+ * shorter range is padded with zeros, so ranges that differ only in trailing zeros come in any order.
  *
- * It is a radix sort from the first bytes on, whose passes use the native sort of integers. A sort with a
+ * This is a most-significant-digit radix sort whose passes use the native sort of integers. A sort with a
  * comparison function takes several times as long.
  */
 export function sortRanges(bytes: Uint8Array, starts: Uint32Array, ends: Uint32Array): Uint32Array {
   const entries = new BigUint64Array(starts.length);
-  // On a little-endian machine, the range's number is the lower half of an entry and its digit the upper.
+  // View each 64-bit entry as two 32-bit halves (little-endian). The lower half is the index of a byte range.
+  // The upper half holds the four bytes of that range that the current pass sorts by.
   const halves = new Uint32Array(entries.buffer);
   for (let index = 0; index < starts.length; index += 1) halves[2 * index] = index;
 
@@ -28,7 +32,8 @@ export function sortRanges(bytes: Uint8Array, starts: Uint32Array, ends: Uint32A
     }
     if (!isOneDigit) entries.subarray(from, to).sort();
     if (!hasMoreBytes) continue;
-    // Ranges with the same digit form a run that the next bytes decide.
+    // Find each run of ranges that are still tied after this pass, and queue it to be sorted by the next
+    // bytes.
     for (let first = from, next = from + 1; first < to; first = next, next += 1) {
       while (next < to && halves[2 * next + 1] === halves[2 * first + 1]) next += 1;
       if (next - first > 1) runs.push({ from: first, to: next, depth: depth + BYTES_PER_PASS });

@@ -33,12 +33,15 @@ import { assert } from '../../base/errors.ts';
 import { readAppliedState } from './schema.ts';
 import type { CheckpointResult } from './store-calls.ts';
 
-/** The WAL may reach this size, plus what is applied during one checkpoint. */
+/**
+ * After a checkpoint, the store empties SQLite's WAL if it has reached this size. The WAL can exceed the size
+ * by what is applied during one checkpoint.
+ */
 export const WAL_BYTES_MAX = 32 * 1024 * 1024;
 
 /**
- * A point read, or a commit that is just writing the head of the WAL's index, makes a passive
- * checkpoint give up at once. Both are over in microseconds: try again.
+ * A passive checkpoint is tried up to this many times in a row. It gives up at once when it meets a
+ * single-row read, or a commit that is updating the WAL index header. Both last only microseconds.
  */
 const ATTEMPTS_MAX = 10;
 
@@ -48,7 +51,7 @@ export class SqliteCheckpointer {
   readonly #database: Database;
   readonly #frameBytes: number;
 
-  /** The connection must be one made by `openWriter`: it is the one that syncs. */
+  /** @param database must come from `openWriter`, whose settings make a checkpoint sync the files. */
   constructor(database: Database) {
     this.#database = database;
     this.#frameBytes = (database.pragma('page_size', { simple: true }) as number) + FRAME_HEADER_BYTES;

@@ -16,7 +16,10 @@ const CODES_WITHOUT_REASON: readonly unknown[] = [
   'SQLITE_CANTOPEN',
 ];
 
-/** The probe is larger than the single page that SQLite failed to write. */
+/**
+ * The data of a test write that shows whether the disk or the quota is exhausted. It is larger than the
+ * single page that SQLite failed to write.
+ */
 const PROBE = Buffer.alloc(64 * 1024);
 
 /**
@@ -35,7 +38,8 @@ function isWithoutSpace(directory: string): boolean {
   try {
     file = openSync(path, 'w', 0o600);
     rmSync(path);
-    // A write may be partial, and only the next one then reports the full disk.
+    // Keep writing until all bytes are out. On a full disk one write may be partial, and only the next one
+    // fails.
     for (let at = 0; at < PROBE.length;) at += writeSync(file, PROBE, at, PROBE.length - at, at);
     fsyncSync(file);
     return false;

@@ -11,20 +11,27 @@ import { COMMANDS } from '../../base/installation.ts';
 import { assertSchema } from './schema.ts';
 
 /**
- * Up to 3.51.2 a checkpoint that met a reset of the WAL at the wrong moment could lose committed
- * pages (sqlite.org, "the WAL-reset bug"). This store checkpoints while it writes, all the time.
+ * The oldest SQLite version that Shiplog accepts. Up to 3.51.2, a checkpoint that raced with a reset of the
+ * WAL could lose committed pages (sqlite.org, "the WAL-reset bug"). This store is exposed to that race,
+ * because it checkpoints while it writes.
  */
 const SQLITE_VERSION_MIN = '3.51.3';
 
-/** Mapped pages count towards the process's memory, although the kernel can reclaim them. */
+/**
+ * A connection memory-maps at most this much of the database file. Mapped pages count towards the process's
+ * memory, although the kernel can reclaim them.
+ */
 const MAPPED_BYTES_MAX = 128 * 1024 * 1024;
 
-/** The page cache for one-time scans. Unlike SQLite's usual 16 MB, it fits into the processor's cache. */
+/**
+ * The size of SQLite's page cache for a connection that reads every page only once. Unlike the usual 16 MB,
+ * it fits into the processor's cache.
+ */
 const PASSING_CACHE_KIB = 1_000;
 
 /**
- * How long a connection waits for another one's lock. In WAL mode only recovery and closing hold any for
- * long.
+ * How long a connection waits for another connection's lock. In WAL mode, a lock is held for long only during
+ * SQLite's recovery and while a connection closes.
  */
 const BUSY_TIMEOUT_MS = 5_000;
 
@@ -34,8 +41,8 @@ export function openReader(path: string): Database {
 }
 
 /**
- * Opens a connection for single-row reads, with the start of the file mapped. If an unreadable mapped page
- * kills the process, clients retry on another node.
+ * Opens a connection for single-row reads, with the start of the file memory-mapped. A disk error on a mapped
+ * page kills the process. That is acceptable, because clients then retry on another node.
  */
 export function openPointReader(path: string): Database {
   const database = openReader(path);
@@ -66,12 +73,13 @@ export function openWriter(path: string): Database {
   if (mode !== 'wal') {
     throw new ShiplogError('store-failed', `${path} stays in journal mode ${String(mode)}, expected wal`);
   }
-  // With NORMAL, a commit does not sync. That is safe, because replaying the log restores what a power cut
-  // loses. SQLite still syncs the WAL's header whenever the WAL restarts; otherwise an old header could
-  // revive old frames over a newer database. A checkpoint syncs the WAL before it copies, and the database
-  // before the WAL may restart.
+  // With NORMAL, a SQLite commit does not sync. That is safe, because replaying Shiplog's log restores what a
+  // power cut loses. OFF would skip syncs that prevent corruption. SQLite syncs its WAL's header whenever the
+  // WAL restarts, so that an old header can't revive old frames over a newer database. A checkpoint syncs the
+  // WAL before it copies pages, and the database before the WAL may restart.
   database.pragma('synchronous = NORMAL');
-  // A checkpoint must not happen inside some unlucky commit; the checkpointer decides when.
+  // Turn automatic checkpoints off, because they would stall the commit that triggers them. The
+  // `Checkpointer` schedules all checkpoints.
   database.pragma('wal_autocheckpoint = 0');
   // Keep statement journals in memory. Otherwise they go to /var/tmp, which may be on another, full disk, and
   // need a spare file descriptor.
@@ -88,7 +96,7 @@ export function openUnchecked(path: string, options: { readonly readonly: boolea
   });
   try {
     assertSqliteVersion(database);
-    // Nothing in the schema of a file may run code by itself.
+    // Forbid the file's schema to call functions with side effects, because the file may come from anywhere.
     database.pragma('trusted_schema = OFF');
     return database;
   } catch (error) {
@@ -97,7 +105,7 @@ export function openUnchecked(path: string, options: { readonly readonly: boolea
   }
 }
 
-/** @throws ShiplogError `store-failed` below 3.51.3. */
+/** @throws ShiplogError `store-failed` if the SQLite library is older than `SQLITE_VERSION_MIN`. */
 export function assertSqliteVersion(database: Database): void {
   const version = database.prepare('SELECT sqlite_version()').pluck().get() as string;
   if (!isAtLeast(version, SQLITE_VERSION_MIN)) {

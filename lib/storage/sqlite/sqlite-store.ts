@@ -87,7 +87,7 @@ export function createSqliteDatabase(path: string, options: { readonly clusterId
 export interface SqliteStoreOptions {
   /** The database file. SQLite puts `-wal` and `-shm` files beside it. */
   readonly path: string;
-  /** The clock defers work to the end of a turn of the event loop. Default: the real clock. */
+  /** Ends each read transaction after the current turn of the event loop. Default: the real clock. */
   readonly clock?: Pick<Clock, 'defer'>;
   /** Limits the age and number of idempotency records. Default: 24 hours and a million. */
   readonly idempotencyBounds?: IdempotencyBounds | undefined;
@@ -96,13 +96,19 @@ export interface SqliteStoreOptions {
 /** Below this much free space, SQLite's WAL is not truncated: deletes need its space if the disk fills up. */
 const WAL_KEPT_BELOW_BYTES = 256 * MIB;
 
-/** Only a long reader, such as an export, lets the WAL grow beyond this size. */
+/**
+ * Under load, SQLite's WAL file is reused without truncation if it is smaller than this. Only a long reader,
+ * such as an export, lets it grow larger, and it is then truncated.
+ */
 const WAL_REUSED_BYTES_MAX = 1024 * MIB;
 
-/** A shared buffer of up to this size is kept, however small the transactions become. */
+/**
+ * The buffer that passes transactions to the writer thread is replaced when it is far too large for them. A
+ * buffer of up to this size is always kept.
+ */
 const SHARED_BYTES_KEPT = 16 * MIB;
 
-/** These threads start when they are first needed, and then stay. */
+/** The names of the worker threads that start on first use and then keep running. */
 type LastingThread = 'checkpointer' | 'lister' | 'prefetcher';
 
 export class SqliteStore implements Store {
@@ -116,7 +122,7 @@ export class SqliteStore implements Store {
   #givesSpaceBack: boolean;
   #freeBytes: number;
   readonly #writer: StoreThread;
-  /** The threads that start on first use and then stay. */
+  /** The worker threads that start on first use and then keep running, by name. */
   readonly #lasting = new Map<LastingThread, Promise<StoreThread>>();
   readonly #listings = new Set<Promise<unknown>>();
   #isCheckpointed = false;
@@ -206,7 +212,7 @@ export class SqliteStore implements Store {
   }
 
   /**
-   * May show a transaction a moment before the `apply` that wrote it resolves.
+   * Reads a row. It may already see a transaction whose `apply` call has not resolved yet.
    * @throws ShiplogError `store-failed`.
    */
   get(key: string): StoredRow | undefined {
@@ -259,12 +265,13 @@ export class SqliteStore implements Store {
   }
 
   /**
-   * Returns shared memory from which the writer thread reads its transaction. Transferring a buffer instead
-   * would detach it, and V8 would then check every access to any buffer.
+   * Returns shared memory in which to pass a transaction to the writer thread. Transferring an ordinary
+   * buffer would detach it. Once any buffer has been detached, V8 adds a check to every buffer access.
    */
   #sharedBytes(bytes: number): Uint8Array {
     const { byteLength } = this.#shared;
-    // The buffer has twice the size that is needed, so that transactions of similar sizes can reuse it.
+    // Replace the buffer if it is too small or far too large. Allocate twice the needed size, so that later
+    // transactions of similar size can reuse it.
     if (bytes > byteLength || byteLength > Math.max(8 * bytes, SHARED_BYTES_KEPT)) {
       this.#shared = new SharedArrayBuffer(2 * bytes);
     }
@@ -287,8 +294,8 @@ export class SqliteStore implements Store {
     while (this.#exchange !== undefined) await this.#exchange;
     this.#isCheckpointing = true;
     try {
-      // The first checkpoint runs during the node's start. The writer is idle then, so it saves starting a
-      // thread.
+      // Run the first checkpoint in the writer thread. It happens during the node's start, when the writer is
+      // idle, and this saves starting the checkpointer thread.
       if (!this.#isCheckpointed) {
         this.#isCheckpointed = true;
         return await this.#writer.call('emptyWalOrSync', undefined);
@@ -301,7 +308,8 @@ export class SqliteStore implements Store {
       const { point, walBytes } = await checkpointer.call('checkpoint', undefined);
       const isQuiet = point?.lsn === this.#applied.lsn;
       if (point === undefined || (walBytes < WAL_BYTES_MAX && !isQuiet)) return point;
-      // Almost everything is copied, so the writer pauses briefly to copy the rest and empty the WAL.
+      // SQLite's WAL is large, or writes have paused, so empty the WAL. The writer thread must copy the
+      // remaining pages for that, which is brief because the checkpoint has copied almost all of them.
       return (await this.#emptyWal(walBytes)) ?? point;
     } catch (error) {
       throw storeError(error, `can't checkpoint ${this.#path}`);
@@ -311,8 +319,8 @@ export class SqliteStore implements Store {
   }
 
   /**
-   * Restarts the WAL, and truncates it unless the next transaction is about to fill it again. To free a large
-   * file and allocate it anew keeps the file system's journal busy, and the log's syncs wait for that.
+   * Restarts SQLite's WAL, and truncates it unless the next transaction is about to fill it again. Freeing a
+   * large file and allocating it again keeps the file system's journal busy, which delays the log's syncs.
    */
   async #emptyWal(walBytes: number): Promise<LogPoint | undefined> {
     if (this.#isApplying && walBytes < WAL_REUSED_BYTES_MAX) {
@@ -381,7 +389,8 @@ export class SqliteStore implements Store {
     for (const thread of lasting) if (thread !== undefined) await this.#endTask(thread);
     if (!(await this.#writer.call('finishVacuum', undefined))) return false;
     try {
-      // Reopen the reader in this turn, before the writer can report a transaction in the new file.
+      // Reopen the reader on the new file without an `await` in between. Otherwise the writer could report a
+      // transaction that reads, still on the old file, would miss.
       this.#reader.close();
       this.#reader = new PointReader({
         database: openPointReader(this.#path),
@@ -444,7 +453,8 @@ export class SqliteStore implements Store {
       begun.resolve();
       return { lsn, chain, ...(await thread.call('digest', { currentRound, round })) };
     });
-    // If pinning fails, both promises reject, and the caller need only handle one of them.
+    // If the digest fails before it has begun, both promises reject. Mark `begun` as handled, so that the
+    // caller need only handle `digest`.
     begun.promise.catch(() => {});
     digest.catch(begun.reject);
     return { begun: begun.promise, digest };
@@ -474,7 +484,8 @@ export class SqliteStore implements Store {
     read: (thread: StoreThread) => Promise<Result>,
     name: LastingThread = 'lister',
   ): Promise<Result> {
-    // Wait for a file swap to finish. The swap in turn waits for the listings that have already started.
+    // Do not read while a vacuum swaps the database file. The swap in turn waits for reads that have already
+    // started, which `#listings` tracks.
     while (this.#exchange !== undefined) await this.#exchange;
     const listing = this.#lastingThread(name).then(read);
     this.#listings.add(listing);
@@ -529,11 +540,12 @@ export class SqliteStore implements Store {
     if (isProcessEnding) this.endDigests();
     await Promise.all([...this.#tasks].map((thread) => thread.close()));
     this.#reader.close();
-    // Close the writer last: the last connection copies the rest of the WAL, which must not block this
-    // thread.
+    // Close the writer thread's connection last. The last connection to close checkpoints the rest of
+    // SQLite's WAL, and that work must not block the main thread.
     await this.#writer.close();
     await this.#earlyFlush.close();
-    // Abandoned threads may still write to these files. The space is freed when the process exits.
+    // Remove the table copies of the aborted threads. Those threads may still be writing to them, so the disk
+    // space is freed only when the process exits.
     for (const [, path] of abandoned) removeCopy(path);
   }
 
@@ -606,7 +618,8 @@ function joined(
       batch.firstLsn === lsn + 1,
       `the batch holds LSNs ${batch.firstLsn} to ${batch.lastLsn}, expected ${lsn + 1} and on`,
     );
-    // A control record is always the only operation of its batch.
+    // Look for a record that begins an epoch. Such a control record is always alone in its batch, so only
+    // batches with one operation need decoding.
     const control = operationCount(batch) === 1 ? checkOperations(batch.payload, 1) : undefined;
     if (control?.kind === 'epoch-begin') {
       const { epoch, parentEnd } = control;

@@ -40,12 +40,16 @@ import {
 } from './store-calls.ts';
 import { TableVacuum } from './table-vacuum.ts';
 
-/** These limit a page of rows that is sent to the main thread. A single row may exceed the length. */
+/**
+ * A page of rows for the main thread ends at this many rows, or once its keys and values reach
+ * `PAGE_LENGTH_MAX` characters. The last row may go beyond that length.
+ */
 const PAGE_ROWS_MAX = 1_000;
 const PAGE_LENGTH_MAX = 1024 * 1024;
 
 /**
- * At this niceness a worker gets a tenth of a core that the main thread also wants, and all of an idle core.
+ * Background workers raise their niceness by this much. A worker then gets a tenth of a core that the main
+ * thread also wants, and all of an idle core.
  */
 const NICENESS = 10;
 
@@ -115,13 +119,15 @@ class SqliteWorker {
   #prefetch(keys: readonly string[]): number {
     const startedMs = performance.now();
     const blocksReadBefore = process.resourceUsage().fsRead;
-    // `length` of a text reads all of it, also the part in overflow pages.
+    // Query the `length` of each value only to load its pages. SQLite must read a whole text to count its
+    // characters, including the part in overflow pages.
     this.#databaseOrThrow()
       .prepare(
         'SELECT sum(length(kv.value)) FROM json_each(?) AS wanted CROSS JOIN kv ON kv.key = wanted.value',
       )
       .get(JSON.stringify(keys));
-    // Without any input from the disk, a long duration only means that other threads had the processor.
+    // Report 0 ms if the process read nothing from the disk. The rows were in memory then, and a long
+    // duration would only mean that this thread was preempted.
     return process.resourceUsage().fsRead === blocksReadBefore ? 0 : performance.now() - startedMs;
   }
 
@@ -148,7 +154,8 @@ class SqliteWorker {
     this.#vacuum = undefined;
     this.#database = openWriter(old.name);
     old.close();
-    // Carry over the digest sum, so that the next scan verifies that the vacuum lost no row.
+    // Pass the table's checksum on to the new file's writer. The next full scan of the table then verifies
+    // that the vacuum lost no row.
     this.#writer = new SqliteWriter(this.#database, this.#hints!, {
       idempotencyBounds: this.#idempotencyBounds,
       digestSum: writer.digestSum,
@@ -169,7 +176,8 @@ class SqliteWorker {
 
   #pin(): { readonly lsn: number; readonly chain: number } {
     const database = this.#databaseOrThrow();
-    // BEGIN alone pins nothing: the transaction starts to see one state with its first read.
+    // Open a read transaction and read from it at once. SQLite fixes a transaction's snapshot at its first
+    // read, not at BEGIN.
     database.exec('BEGIN');
     const { lsn, chain } = readAppliedState(database);
     return { lsn, chain };
@@ -223,7 +231,8 @@ class SqliteWorker {
   }
 
   #rowsByKey({ prefix, afterKey }: KeyedRowsRequest): KeyedRowsPage {
-    // Keys with one prefix stand together: SQLite compares their bytes.
+    // SQLite orders keys by their bytes, so all keys with the prefix are adjacent. Read from the first of
+    // them until a key does not match.
     const statement = this.#databaseOrThrow().prepare<[string], KeyedRow>(
       `SELECT ${KEYED_ROW_FIELDS} FROM kv WHERE key ${afterKey === null ? '>=' : '>'} ? ORDER BY key`,
     );
@@ -262,11 +271,11 @@ port.on('message', (message: StoreCallMessage | typeof CLOSE_MESSAGE) => {
 });
 
 /**
- * Lowers this thread's priority. Durable writes are served from memory, so clients do not wait for the store,
- * but all of them wait for the main thread.
+ * Lowers this worker thread's priority in favour of the main thread, which every client waits for. Clients do
+ * not wait for SQLite to apply a write, because reads get it from memory until then.
  */
 function lowerPriority(): void {
-  // On other systems the priority would apply to the whole process.
+  // Only Linux sets the priority per thread. On other systems the call would slow down the whole process.
   if (process.platform !== 'linux') return;
   try {
     setPriority(Math.min(constants.priority.PRIORITY_LOW, getPriority() + NICENESS));
@@ -292,7 +301,8 @@ function freeBytesAfterCheckpoint(database: Database): number {
   const tableBytes =
     (database.pragma('page_count', { simple: true }) as number) *
     (database.pragma('page_size', { simple: true }) as number);
-  // In this order, a checkpoint that runs meanwhile is counted twice instead of never.
+  // Measure the file's pending growth before the free space. If a checkpoint extends the file in between, the
+  // growth is subtracted twice, which is safe. In the other order it would be missed.
   const growthBytes = bytesLacking(database.name, tableBytes);
   return freeBytesBeside(database.name) - growthBytes;
 }

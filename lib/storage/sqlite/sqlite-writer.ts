@@ -16,20 +16,33 @@ import { sqliteCodeOf } from './sqlite-code.ts';
 import type { ApplyRequest, EmptyWalRequest } from './store-calls.ts';
 
 /**
- * How long emptying the WAL waits for readers. Point reads take microseconds; long readers are not awaited.
+ * Emptying SQLite's WAL waits at most this long for readers. That is enough for single-row reads, which take
+ * microseconds. With a long reader, such as an export, the attempt fails.
  */
 const EMPTYING_WAIT_MS = 100;
 
-/** Rows are written in groups, because the call into SQLite is a third of a row's cost. */
+/**
+ * One SQL statement handles this many rows. With a statement per row, the call into SQLite would be a third
+ * of the cost.
+ */
 const ROWS_PER_STATEMENT = 32;
 
-/** The page cache holds the whole index of the idempotency records, whose ids are random. */
+/**
+ * The size of the writer's SQLite page cache. It is large enough for the whole index of the idempotency
+ * records, because their random ids touch all of its pages.
+ */
 const PAGE_CACHE_KIB = 48 * 1024;
 
-/** The key index of a table with this many rows fits into the page cache, so sorting would gain nothing. */
+/**
+ * A transaction's keys are sorted only if the table has more rows than this. The key index of a smaller table
+ * fits into the page cache, so sorting would gain nothing.
+ */
 const UNSORTED_ROWS_MAX = 250_000;
 
-/** These limit one slice of a scan, which delays the next transaction by a few milliseconds. */
+/**
+ * A full table scan reads at most this many rows, or about `SLICE_LENGTH_MAX` characters, at a time. It then
+ * delays the next transaction by only a few milliseconds.
+ */
 const SLICE_ROWS_MAX = 4096;
 const SLICE_LENGTH_MAX = 1024 * 1024;
 
@@ -40,7 +53,9 @@ const PAGES_PER_STEP = 512;
 
 export interface SqliteWriterOptions {
   readonly idempotencyBounds: IdempotencyBounds;
-  /** The rolling digest's sum from an earlier writer that had the same rows. */
+  /**
+   * The checksum of all rows (see `RollingDigest`), if an earlier writer of the same rows has computed it.
+   */
   readonly digestSum?: number | undefined;
 }
 
@@ -91,7 +106,8 @@ export class SqliteWriter {
    * @returns the rolling digest after the transaction.
    */
   apply(request: ApplyRequest): string | null {
-    // If the disk has space again, this transaction also releases the pages that earlier ones have freed.
+    // An earlier full disk has left auto-vacuum in incremental mode. Try to switch it back to FULL, so that
+    // this transaction also releases the pages that earlier ones have freed.
     if (this.#owesSpace) {
       this.#owesSpace = !this.#hadSpaceTo(() => this.#database.pragma('auto_vacuum = FULL'));
     }
@@ -110,18 +126,21 @@ export class SqliteWriter {
   }
 
   /**
-   * Shrinks the file in small steps after a transaction on a full disk. Moving pages into the gaps needs as
-   * much space in the WAL as it frees, so each step truncates the file a little and restarts the WAL.
+   * Shrinks the database file in small steps after a transaction on a full disk. To shrink it, SQLite moves
+   * pages into the gaps, which needs as much space in its WAL as it frees. So each step truncates the file a
+   * little, and then restarts the WAL to reuse that space.
    */
   #giveSpaceBackInSteps(): void {
     while (this.#database.pragma('freelist_count', { simple: true }) !== 0) {
       const isShorter = this.#hadSpaceTo(() =>
         this.#database.exec(`PRAGMA incremental_vacuum(${PAGES_PER_STEP})`),
       );
-      // The WAL may hold pages that did not fit into the file before, but that the shorter table no longer
-      // needs.
+      // Try a checkpoint, so that the next step can reuse the WAL's space. It may succeed now even if it
+      // failed before, because the shrunken table no longer needs some of the pages that did not fit on the
+      // disk.
       const isEmptied = this.#hadSpaceTo(() => this.emptyWal({ keepsSize: true }));
-      // If neither step made progress, leave the rest to the next transaction.
+      // If both the vacuum step and the checkpoint ran out of space, give up. The next transaction tries
+      // again.
       if (!isShorter && !isEmptied) return;
     }
     this.#owesSpace = !this.#hadSpaceTo(() => this.#database.pragma('auto_vacuum = FULL'));
@@ -185,9 +204,9 @@ export class SqliteWriter {
   }
 
   /**
-   * Copies what is left in the WAL into the database and gives the WAL's space back. Called on the writer's
-   * own thread, where nothing can be committed meanwhile.
-   * @returns the position that is checkpointed now, or undefined if a reader blocked it.
+   * Checkpoints the rest of SQLite's WAL, and truncates the WAL unless `keepsSize` is set. It runs in the
+   * writer thread, so nothing can be committed meanwhile.
+   * @returns the position that is checkpointed now, or undefined if a reader blocked the checkpoint.
    */
   emptyWal({ keepsSize }: EmptyWalRequest = { keepsSize: false }): LogPoint | undefined {
     const before = this.#database.pragma('busy_timeout', { simple: true }) as number;
@@ -204,9 +223,9 @@ export class SqliteWriter {
   }
 
   /**
-   * Works like `emptyWal`, but also succeeds on a full disk, for use during the start. SQLite syncs its WAL
-   * before it copies anything, so the applied state is durable even if the copy fails. Reporting that
-   * position lets retention delete log, which may be what has filled the disk.
+   * Works like `emptyWal`, but also succeeds on a full disk, for use during the node's start. SQLite syncs
+   * its WAL before it copies any page, so the applied position is durable even if copying fails. Returning
+   * that position allows old log segments to be deleted, and they may be what has filled the disk.
    */
   emptyWalOrSync(): LogPoint | undefined {
     try {
@@ -219,8 +238,8 @@ export class SqliteWriter {
   }
 
   /**
-   * Advances the position, and asserts that the request follows it directly (etcd#17247 applied a batch
-   * twice).
+   * Updates the applied position in the database. Asserts that the request starts exactly at the stored
+   * position, so that no batch is skipped or applied twice (as happened in etcd#17247).
    */
   #advanceTo({ after, end }: ApplyRequest): void {
     const { changes } = this.#advance.run(end.lsn, end.chain, after.lsn, after.chain);
@@ -243,14 +262,15 @@ export class SqliteWriter {
     }
     this.#records.write(loggedRecordsIn(bytes, after.lsn + 1), wallMs, this.#sleeps);
     const lastRowId = this.#lastRowId.get() ?? 0;
-    // In key order, each page of the index is read and written once, however small the page cache is.
+    // For a large table, sort the keys first. Each page of the key index is then read and written only once,
+    // however small the page cache is.
     if (lastRowId + last.count > UNSORTED_ROWS_MAX) last.sortByKey();
     const keys = Array.from({ length: last.count }, (_, place) => last.keyAt(place));
-    // Keys without a row get this id, which sorts after all existing rows.
+    // This placeholder row id marks keys that are not in the table yet. It sorts after all existing rows.
     const noRow = lastRowId + 1;
     const rowIds = this.#rowIdsOf(keys, noRow);
-    // New ids must lie above the scan's position. If the last rows were deleted, the scan may be beyond
-    // `lastRowId`, and would miss rows that reuse their ids.
+    // Give new rows ids above the position of the running full table scan (`checkRows`). If the last rows
+    // were deleted, that scan may be beyond `lastRowId`, and would miss rows that reuse their ids.
     let newRowId = Math.max(lastRowId, this.#digest.scannedRowId);
     let rows: RowValues[number][] = [];
     let hasDeadline = false;
@@ -309,8 +329,8 @@ type RowValues = readonly [rowId: number, ...ReturnType<typeof columnsOf>];
 const VALUES_PER_ROW = 1 + ROW_COLUMNS.length;
 
 /**
- * A long value stays UTF-8: as a string it would be decoded once and encoded twice, for the digest and for
- * SQLite.
+ * Returns an operation's value for SQLite: a string if it is short, or else its UTF-8 bytes. As a string, a
+ * long value would be decoded once and encoded twice, for the row digest and for SQLite.
  */
 function valueOf(bytes: Buffer, { valueStart, end }: OperationCursor): string | Buffer {
   return end - valueStart > SHORT_TEXT_BYTES_MAX && isText(bytes, valueStart, end)
@@ -318,21 +338,24 @@ function valueOf(bytes: Buffer, { valueStart, end }: OperationCursor): string | 
     : bytes.toString('utf8', valueStart, end);
 }
 
-/** Returns the keys' places sorted by row id, so that rows on the same page are written together. */
+/** Returns the indexes of `rowIds` sorted by row id, so that rows on the same page are written together. */
 function inOrderOf(rowIds: Float64Array, idMax: number): Float64Array {
   const count = rowIds.length;
-  // Plain numbers sort three times as fast, so id and place are packed into one number if both fit.
+  // Use a comparison function only if a row id and its array index do not fit into one safe integer.
+  // Otherwise pack the two into one number, because plain numbers sort three times as fast.
   if ((idMax + 1) * count > Number.MAX_SAFE_INTEGER) {
     return Float64Array.from(rowIds.keys()).sort((one, other) => rowIds[one]! - rowIds[other]!);
   }
   const order = rowIds.map((rowId, place) => rowId * count + place).sort();
-  // Shiplog creates no negative row ids, but another program may have.
+  // Unpack the array index from each number. The number is negative for a negative row id, which Shiplog
+  // never creates but another program may have.
   return order.map((both) => (both < 0 ? (both % count) + count : both) % count);
 }
 
 /**
  * Builds an upsert of `rows` rows with distinct keys. Passing the row id saves SQLite a search for the key.
- * With `OR FAIL`, SQLite need not copy each page to undo the statement: an error rolls back the transaction.
+ * `OR FAIL` saves it from journaling pages to undo a failed statement. That undo is not needed, because the
+ * writer rolls back the whole transaction after any error.
  */
 function upsertOf(rows: number): string {
   const places = `(?, ${ROW_COLUMNS.map((column) => (column === 'value' ? 'CAST(? AS TEXT)' : '?')).join(', ')})`;

@@ -10,11 +10,13 @@ import type { SentKeyPage } from './key-pages.ts';
 import type { IdempotencyBounds } from './idempotency-table.ts';
 
 export interface StoreCalls {
-  /** Opens the thread's connection. All calls down to `countRows` need it. */
+  /** Opens the thread's connection. Every other call except `verifyFile` and `adoptFile` needs it first. */
   readonly open: { readonly request: OpenRequest; readonly result: OpenedTable };
   /** Applies one transaction. Only the writer thread takes this call. */
   readonly apply: { readonly request: ApplyRequest; readonly result: ApplyResult };
-  /** Scans the next slice of the table in the writer thread. Returns a result after the last slice. */
+  /**
+   * Reads the next rows of a full table scan, in the writer thread. Returns a result at the end of the table.
+   */
   readonly checkRows: { readonly request: undefined; readonly result: RowsCheck | undefined };
   /** Finishes a checkpoint and empties the WAL, in the writer thread. */
   readonly emptyWal: { readonly request: EmptyWalRequest; readonly result: LogPoint | undefined };
@@ -49,7 +51,10 @@ export interface StoreCalls {
     readonly request: ListedRange;
     readonly result: { readonly lsn: number; readonly count: number };
   };
-  /** Reads rows only to bring their pages into memory. Returns the milliseconds, or 0 if all were there. */
+  /**
+   * Reads rows only to bring their pages into memory. Returns the milliseconds that this took, or 0 if
+   * nothing had to be read from the disk.
+   */
   readonly prefetch: { readonly request: { readonly keys: readonly string[] }; readonly result: number };
   readonly countRows: { readonly request: undefined; readonly result: number };
   /** Checks a database file that is not a store yet. This call needs no `open`. */
@@ -74,7 +79,10 @@ export type StoreCallName = keyof StoreCalls;
 export interface OpenRequest {
   readonly path: string;
   readonly mode: 'write' | 'read';
-  /** The memory of the `RowHints` that the writer thread fills while it scans the table. */
+  /**
+   * Shared memory for `RowHints`, a cache of each key's row id. The writer thread fills it during table
+   * scans.
+   */
   readonly hints?: SharedArrayBuffer;
   /** The limits by which the writer thread removes idempotency records. */
   readonly idempotencyBounds?: IdempotencyBounds;
@@ -103,12 +111,15 @@ export interface ApplyRequest {
 }
 
 export interface EmptyWalRequest {
-  /** If true, the WAL file keeps its size, because deletes need that space on a nearly full disk. */
+  /**
+   * If true, SQLite's WAL file is restarted but not truncated. Its space stays allocated for the next
+   * transaction, or for deletes on a nearly full disk.
+   */
   readonly keepsSize: boolean;
 }
 
 export interface ApplyResult {
-  /** The rolling digest after the transaction. Null until the first scan has finished. */
+  /** The checksum of all rows after the transaction. Null until the first full table scan has finished. */
   readonly digest: string | null;
   /** The disk space that will be free after the next checkpoint. */
   readonly freeBytes: number;
@@ -168,10 +179,13 @@ export interface StoreThreadData {
   readonly isAwaited: boolean;
 }
 
-/** The message that ends a thread, after everything asked of it before. */
+/** Tells a worker thread to end once it has executed all earlier calls. */
 export const CLOSE_MESSAGE = 'close';
 
 export type StoreReplyMessage =
   | { readonly id: number; readonly outcome: 'done'; readonly result: unknown }
-  /** `code` is SQLite's, Node's or ours; the class doesn't cross between threads. */
+  /**
+   * A failed call. Error classes can't cross between threads, so `code` carries the error code from SQLite,
+   * Node.js or Shiplog.
+   */
   | { readonly id: number; readonly outcome: 'failed'; readonly code: string; readonly message: string };

@@ -64,7 +64,9 @@ export class StoreThread {
     });
   }
 
-  /** Finishes what was asked for, closes the connection, ends the thread. May be called again. */
+  /**
+   * Lets the queued calls finish, then closes the connection and ends the thread. Safe to call repeatedly.
+   */
   close(): Promise<void> {
     if (this.#ended === undefined) {
       this.#ended = failure(`the store is closed`);

@@ -27,7 +27,10 @@ import {
 import { SqliteWriter } from './sqlite-writer.ts';
 import type { ApplyRequest } from './store-calls.ts';
 
-/** These limit one step, which delays the next transaction by a few milliseconds. */
+/**
+ * One vacuum step copies at most this many rows, or about `STEP_LENGTH_MAX` characters. It then delays the
+ * next transaction by only a few milliseconds.
+ */
 const STEP_ROWS_MAX = 1024;
 const STEP_LENGTH_MAX = 1024 * 1024;
 
@@ -54,7 +57,8 @@ export class TableVacuum {
     );
     removeVacuumFile(this.#path);
     this.#new = new SqliteDatabase(vacuumPath(this.#path));
-    // The new file need not survive a crash until it replaces the old one.
+    // Write the new file without an on-disk journal or syncs. It need not survive a crash until it replaces
+    // the old file, and `seal` syncs it before that.
     this.#new.pragma('journal_mode = MEMORY');
     this.#new.pragma('synchronous = OFF');
     createSchema(this.#new, clusterId);
@@ -117,13 +121,15 @@ export class TableVacuum {
     if (this.#failure !== undefined) throw this.#failure;
     this.#new.close();
     sync(vacuumPath(this.#path));
-    // Sync the emptied WAL too. Otherwise a power cut could revive old frames over the new file.
+    // Sync the old file's emptied WAL too. Otherwise a power cut could bring its frames back, and SQLite
+    // would apply them to the new database file.
     sync(`${this.#path}-wal`);
   }
 
   /**
-   * Renames the new file over the old one. SQLite finds the `-wal` and `-shm` files by name, so the old WAL
-   * must be empty, and only this thread and the point reader may have the old file open.
+   * Renames the vacuumed file over the old database file. SQLite finds the `-wal` and `-shm` files by name,
+   * so the old WAL must be empty. Only this thread and the main thread's `PointReader` may have the old file
+   * open.
    */
   replaceOldFile(): void {
     renameSync(vacuumPath(this.#path), this.#path);

@@ -1,18 +1,22 @@
 /**
- * Decides how far SQLite may trail the log. In a large table, each random key dirties a page of its own,
- * unless a transaction has so many keys that they share pages. So the backlog may grow with the table. But
- * lists of keys, expiry and a clean stop wait for the running transaction, so its duration is limited, too.
+ * Decides how many logged operations may wait for SQLite (the backlog), and how large transactions are. A
+ * large table gets larger transactions: each random key dirties a page of its own, unless the transaction has
+ * so many keys that they share pages. The duration of a transaction is limited too, because key listings,
+ * expiry and a clean stop wait for it.
  */
 import { LIMITS, MIB } from '../../base/limits.ts';
 
 export interface ApplyPlan {
-  /** A transaction waits for this many full buffers, or for this many times the usual delay. */
+  /**
+   * The next transaction starts when this many buffers of operations are full, or after this many times the
+   * usual apply delay.
+   */
   readonly gatherFactor: 1 | 2 | 4;
-  /** A transaction takes at most this many buffers. */
+  /** One SQLite transaction applies at most this many buffers of operations (see `BUFFER_BYTES`). */
   readonly buffersMax: number;
-  /** The throttle keeps the unapplied bytes below this target. */
+  /** The write throttle slows commits down to keep the bytes not yet applied to SQLite below this target. */
   readonly backlogTargetBytes: number;
-  /** Above this limit, commits wait until a transaction ends. */
+  /** When more bytes than this are not yet applied to SQLite, commits wait until a transaction ends. */
   readonly backlogBytesMax: number;
 }
 
@@ -22,11 +26,17 @@ export const BUFFER_BYTES = 8 * MIB;
 const TRANSACTION_BUFFERS_MAX = 8;
 const TRANSACTION_MS_MAX = 6_000;
 const TARGET_BYTES_MIN = 32 * MIB;
-/** Under the throttle, the backlog settles at about this many transactions. */
+/**
+ * The target for unapplied bytes is this many times the size of one transaction. Under sustained, throttled
+ * load the backlog settles at about that size.
+ */
 const TRANSACTIONS_PER_TARGET = 2.5;
 const MARGIN_BYTES = LIMITS.unappliedBytesMax - 4 * TARGET_BYTES_MIN;
 
-/** @param bytesPerMs how fast the store has applied its last large transaction. */
+/**
+ * Chooses the transaction size and the backlog limits for a table of `tableBytes`.
+ * @param bytesPerMs how fast the store has applied its last large transaction.
+ */
 export function planApplying(tableBytes: number, bytesPerMs: number): ApplyPlan {
   const sizeFactor = factorOf(tableBytes / (48 * MIB));
   const transactionBytes = bytesPerMs * TRANSACTION_MS_MAX;
@@ -36,12 +46,16 @@ export function planApplying(tableBytes: number, bytesPerMs: number): ApplyPlan 
     gatherFactor: factorOf(Math.min(sizeFactor, buffersMax)),
     buffersMax,
     backlogTargetBytes: clamp(TRANSACTIONS_PER_TARGET * transactionBytes, TARGET_BYTES_MIN, targetBytesMax),
-    // The limit ignores the speed: one slow transaction must not put the present backlog above it.
+    // The hard limit depends on the table's size only, not on the measured speed. Otherwise one slow
+    // transaction could lower the limit below the current backlog, and stall all commits.
     backlogBytesMax: targetBytesMax + MARGIN_BYTES,
   };
 }
 
-/** The factors are powers of two, so that nodes with different ones still end some transactions together. */
+/**
+ * Rounds a ratio down to 1, 2 or 4. With powers of two, nodes that chose different factors still end some
+ * transactions at the same LSN, where they can compare their table digests.
+ */
 function factorOf(ratio: number): ApplyPlan['gatherFactor'] {
   return ratio < 2 ? 1 : ratio < 4 ? 2 : 4;
 }

@@ -19,22 +19,28 @@ export interface CheckpointerOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  /** The LSN up to which the store survives a crash without the log, at the start. */
+  /** The LSN of the last checkpoint when the checkpointer is created. The store is durable up to this LSN. */
   readonly checkpointedLsn: number;
   /** Bytes of log that no checkpoint has covered yet. */
   readonly uncheckpointedBytes: () => number;
   /** Returns the free disk space. */
   readonly freeBytes: () => Promise<number>;
-  /** A checkpoint is due after this many applied operations, or at half of `uncheckpointedBytesMax`. */
+  /**
+   * A checkpoint is due after this many applied operations. It is due earlier if the log since the last
+   * checkpoint reaches half of `LIMITS.uncheckpointedBytesMax`.
+   */
   readonly operations: number;
   /** A checkpoint is also due after this time, if anything was applied. */
   readonly intervalMs: number;
-  /** Called whenever a checkpoint has advanced the position that survives a crash without the log. */
+  /** Called after each checkpoint that made progress. Up to `point`, the store is durable without the log. */
   readonly onCheckpointed: (point: LogPoint) => void;
   readonly onFailed: (error: unknown) => void;
 }
 
-/** A reader (a snapshot being made) can keep a checkpoint from finishing: ask again after this time. */
+/**
+ * A checkpoint that could not finish is retried after this time. A long reader, such as a snapshot export,
+ * can block a checkpoint.
+ */
 const RETRY_MS = 200;
 
 export class Checkpointer implements Backlog {
@@ -46,11 +52,11 @@ export class Checkpointer implements Backlog {
   #isStopped = false;
   readonly #diskFullWarning: LogOnce;
   /**
-   * True if a table copy blocked the last checkpoint and the disk has space to spare. The log may then grow
-   * to a higher limit.
+   * True if a long reader, such as a table copy, blocked the last checkpoint and the disk has space to spare.
+   * A higher limit then applies to the log since the last checkpoint, so that writes can continue.
    */
   #isHeldUp = false;
-  /** Fires when commits that wait for capacity should check again. */
+  /** Wakes the commits that wait in `waitForCapacity`, so that they check the log's size again. */
   readonly #progress = new Broadcast();
   /** The error for the commits that were waiting when a checkpoint last found the disk full. */
   #lastRefusal: ShiplogError | undefined;
@@ -63,11 +69,11 @@ export class Checkpointer implements Backlog {
     this.#schedule(options.intervalMs);
   }
 
-  /** To be called after every transaction of the store. */
+  /** Starts a checkpoint if one is due. Call it after every transaction of the store. */
   noteApplied(): void {
     const { store, operations, uncheckpointedBytes } = this.#options;
-    // Large values reach the byte limit long before the operation count. Start at half of the limit, because
-    // at the limit itself all writes would wait for the checkpoint.
+    // Check the log's size as well as the operation count, because large values reach the size limit first.
+    // Start the checkpoint at half of that limit: at the limit itself, all writes would have to wait.
     if (
       store.applied.lsn - this.#checkpointedLsn >= operations ||
       uncheckpointedBytes() > LIMITS.uncheckpointedBytesMax / 2
@@ -130,21 +136,28 @@ export class Checkpointer implements Backlog {
       this.#checkpointedLsn = point.lsn;
       this.#options.onCheckpointed(point);
     }
-    // A woken commit that still lacks capacity requests another checkpoint at once. Wake it only after
-    // progress, or the two would spin.
+    // Wake the waiting commits only if the checkpoint advanced or the log is within its limit. Otherwise a
+    // woken commit would request another checkpoint at once, in a busy loop.
     if (isFurther || this.#hasCapacity()) this.#progress.fire();
     this.#schedule(point === undefined ? RETRY_MS : this.#options.intervalMs);
   }
 
-  /** Returns undefined if a reader or a full disk blocked the checkpoint. The log then keeps its records. */
+  /**
+   * Runs one checkpoint and returns its position. Returns undefined if a reader or a full disk blocked it;
+   * the log then keeps its records.
+   */
   async #checkpoint(): Promise<LogPoint | undefined> {
     const { store, uncheckpointedBytes, freeBytes } = this.#options;
     try {
       const point = await store.checkpoint();
       this.#diskFullWarning.end();
-      // SQLite's WAL grows along with the log. Neither may use up the space that the table copy needs.
+      // If a reader blocked the checkpoint, raise the log's size limit, but only while the disk has space to
+      // spare. The log and SQLite's WAL both grow meanwhile, and must not use up the space that a table copy
+      // needs.
       this.#isHeldUp = point === undefined && (await freeBytes()) >= LIMITS.diskFreeBytesMin;
-      // Cancel running digests, which can be repeated. On a large table they would block writes for minutes.
+      // If the checkpoint is blocked and the log is past half of its limit, cancel the running table digests.
+      // Their read transactions block checkpoints, and on a large table would stall writes for minutes. A
+      // digest can be requested again.
       if (point === undefined && uncheckpointedBytes() > LIMITS.uncheckpointedBytesMax / 2) {
         store.endDigests();
       }
@@ -152,9 +165,11 @@ export class Checkpointer implements Backlog {
     } catch (error) {
       if (!isDiskFull(error)) throw error;
       this.#diskFullWarning.note(error);
-      // Return to the lower limit: the log must not use up the space that a checkpoint needs.
+      // The disk is full, so go back to the normal, lower size limit for the log. The log must not use up the
+      // space that a checkpoint needs.
       this.#isHeldUp = false;
-      // Commits are better refused at once than slowed down: only deletes can free the disk.
+      // Turn the write throttle off by reporting a checkpoint duration of 0. Slowing commits down frees no
+      // disk space (only deletes do), so it is better to refuse them at once.
       this.#stepTimer.finish(0);
       this.#lastRefusal = new ShiplogError(
         'disk-full',

@@ -19,13 +19,17 @@ export interface ClusterTimeOptions {
   readonly clockAheadMs?: number | undefined;
 }
 
-/** The share of elapsed time by which the primary slews cluster time towards its wall clock. */
+/** The primary corrects cluster time towards its own wall clock by at most this share of the elapsed time. */
 const PRIMARY_SHARE = 0.01;
-/** The share of elapsed time by which a replica that is ahead slows down. It must exceed `PRIMARY_SHARE`. */
+/**
+ * A replica whose cluster time is ahead of the primary's runs slower by this share of the elapsed time. The
+ * value must exceed `PRIMARY_SHARE`, or the replica could not converge on a primary that is slowing down too.
+ */
 const REPLICA_SHARE = 0.05;
 /**
- * The longest that a heartbeat can be delayed: a stream is dropped after a shorter silence. A node that is
- * further ahead had a wrong time, for instance as the primary of a partitioned minority.
+ * A replica that is this far ahead of the time in a heartbeat jumps back instead of slowing down. No
+ * heartbeat arrives this late, because a replication stream is dropped after a shorter silence. So the
+ * replica's time was wrong, for instance because it was the primary of a partitioned minority.
  */
 const LATE_MS_MAX = 15_000;
 
@@ -39,7 +43,9 @@ export class ClusterTime {
   #aheadMs = 0;
   /** False until this node has received a primary's time or has become the primary. */
   #isKnown = false;
-  /** The monotonic time until which heartbeats from before the last suspend may still arrive. */
+  /**
+   * After the machine resumes from a suspend, stale heartbeats may still arrive until this monotonic time.
+   */
   #wakingUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ClusterTimeOptions) {
@@ -69,13 +75,14 @@ export class ClusterTime {
   syncTo(primaryMs: number): void {
     this.#advance();
     const isOwnGuess = !this.#isKnown;
-    // A heartbeat that waited in a socket during a suspend would bring expired keys back.
+    // Shortly after the machine resumes from a suspend, ignore heartbeats with an earlier time. They may have
+    // waited in a socket, and going back to their time would revive expired keys.
     const isWaking = this.#atMs < this.#wakingUntilMs;
     if (!isOwnGuess && isWaking && primaryMs < this.#ms) return;
     this.#isKnown = true;
     this.#aheadMs = Math.max(0, this.#ms - primaryMs);
-    // A delayed heartbeat carries a time that is too early, so slow down instead of jumping back. No delay
-    // explains a gap of `LATE_MS_MAX` or more.
+    // If this node is slightly ahead, the heartbeat may only have been delayed. Keep the time, and let
+    // `#advance` slow it down. A gap of `LATE_MS_MAX` or more is no delay, so the time jumps back.
     if (!isOwnGuess && this.#aheadMs > 0 && this.#aheadMs < LATE_MS_MAX) return;
     this.#ms = primaryMs;
     this.#aheadMs = 0;

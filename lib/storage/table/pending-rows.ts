@@ -22,7 +22,10 @@ const REFERENCE = 1;
 const LSN = 2;
 const SLOTS_AT_FIRST = 1024;
 const BYTES_AT_FIRST = 64 * KIB;
-/** The bitmap of request ids is small enough to stay in the processor's cache, which the slots are not. */
+/**
+ * The size of a bitmap that rules out most unknown request ids before the hash index is searched. The bitmap
+ * is small enough to stay in the processor's cache; the index is not.
+ */
 const ID_BITMAP_BYTES = 32 * KIB;
 
 interface PendingBatch {
@@ -36,7 +39,7 @@ export class PendingRows {
   #length = 0;
   #slots = new Uint32Array(SLOTS_AT_FIRST * SLOT_WORDS);
   #usedSlots = 0;
-  /** One bit for each request id with a record here. It exists from the first record on. */
+  /** Has a bit set for each request id with a pending idempotency record. Allocated with the first record. */
   #idBitmap: Uint8Array | undefined;
   #batches: PendingBatch[] = [];
   /** How many of `#batches` the store has applied. */
@@ -61,7 +64,7 @@ export class PendingRows {
     return this.#bytes.length + this.#slots.byteLength;
   }
 
-  /** The batches that the store does not have, in order. Their payloads are valid until `clear`. */
+  /** The batches that the store has not applied yet, in order. Their payloads are valid until `clear`. */
   get unapplied(): Batch[] {
     return this.#batches
       .slice(this.#appliedCount)
@@ -190,8 +193,8 @@ export class PendingRows {
   }
 
   /**
-   * Returns the slot of a key, and leaves `#found` at its operation. For an unknown key, returns the free
-   * slot where it belongs.
+   * Returns the hash index slot of a key, and moves the cursor `#found` to the key's last operation. For an
+   * unknown key, returns the free slot where it belongs.
    * @param isRequestId true to look for an idempotency record instead of a row.
    */
   #slotOf(source: Uint8Array, start: number, end: number, hash: number, isRequestId: boolean): number {
@@ -233,7 +236,10 @@ export class PendingRows {
   }
 }
 
-/** A request id is a hash, so its first bytes can serve as its place in the bitmap. */
+/**
+ * Returns the byte of the bitmap that holds a request id's bit. A request id is already a hash, so its first
+ * bytes serve as the index.
+ */
 function idByteOf(bytes: Buffer, idStart: number): number {
   return ((bytes[idStart]! << 8) | bytes[idStart + 1]!) & (ID_BITMAP_BYTES - 1);
 }

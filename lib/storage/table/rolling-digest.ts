@@ -21,7 +21,10 @@
  * restarts.
  */
 
-/** Sums are taken modulo this, so that adding a transaction's changes stays within the safe integers. */
+/**
+ * Sums of row digests are taken modulo this value. Adding a transaction's changes to a sum then never exceeds
+ * JavaScript's safe integers.
+ */
 const SUM_MODULUS = 2 ** 48;
 
 export function addDigests(sum: number, change: number): number {
@@ -34,7 +37,7 @@ export function formatDigest(sum: number): string {
 }
 
 export interface DigestSums {
-  /** The sum of all rows. Undefined until the first scan has finished. */
+  /** The sum of the digests of all rows. Undefined until the first full scan of the table has finished. */
   readonly all: number | undefined;
   readonly scanned: number;
 }
@@ -45,19 +48,22 @@ export class RollingDigest {
   #sums: DigestSums;
   #allChange = 0;
   #scannedChange = 0;
-  /** The current scan has read the rows up to this id. */
+  /** The running full scan of the table has read the rows up to this row id. */
   #scannedRowId = 0;
 
   /**
    * @param readRow returns the digest of a row as the table currently stores it.
-   * @param sum the sum of all rows, if it is already known.
+   * @param sum the sum of the digests of all rows, if it is already known.
    */
   constructor(readRow: (rowId: number) => number, sum?: number) {
     this.#readRow = readRow;
     this.#sums = { all: sum, scanned: 0 };
   }
 
-  /** The sum of all rows as of the last `settle`. Undefined until the first scan has finished. */
+  /**
+   * The sum of all row digests, without uncommitted changes. Undefined until the first full scan of the table
+   * has finished.
+   */
   get sum(): number | undefined {
     return this.#sums.all;
   }
@@ -66,7 +72,7 @@ export class RollingDigest {
     return this.#scannedRowId;
   }
 
-  /** The sum in hexadecimal as of the last `settle`. Null until the first scan has finished. */
+  /** The table's digest (`sum`) in hexadecimal. Null until the first full scan of the table has finished. */
   get text(): string | null {
     return this.#sums.all === undefined ? null : formatDigest(this.#sums.all);
   }
@@ -74,7 +80,8 @@ export class RollingDigest {
   /** Records a change of a row; call it before writing the row. For a delete, `digest` is 0. */
   note(rowId: number, digest: number, isNew: boolean): void {
     const isScanned = rowId <= this.#scannedRowId;
-    // The first scan has not reached this row yet, and will read its new content.
+    // There is no sum to update yet: the first full scan of the table has not reached this row. That scan
+    // will read the row's new content.
     if (this.#sums.all === undefined && !isScanned) return;
     const change = digest - (isNew ? 0 : this.#remembered.get(rowId) || this.#readRow(rowId));
     this.#allChange += change;
@@ -82,7 +89,9 @@ export class RollingDigest {
     this.#remembered.set(rowId, digest);
   }
 
-  /** Adds the recorded changes to the sums, after their transaction has committed. */
+  /**
+   * Adds the changes recorded by `note` to the digest sums. Call it after their transaction has committed.
+   */
   settle(): void {
     const { all, scanned } = this.#sums;
     this.#sums = {
@@ -93,14 +102,14 @@ export class RollingDigest {
     this.#scannedChange = 0;
   }
 
-  /** Discards the recorded changes, after their transaction was rolled back. */
+  /** Discards the changes recorded by `note`. Call it after their transaction was rolled back. */
   forget(): void {
     this.#allChange = 0;
     this.#scannedChange = 0;
     this.#remembered.clear();
   }
 
-  /** Adds the next row that the scan has read. */
+  /** Adds the digest of the next row to the sum of the running full table scan. */
   scan(rowId: number, digest: number): void {
     if (this.#sums.all === undefined) this.#remembered.set(rowId, digest);
     this.#scannedChange += digest;
@@ -108,8 +117,9 @@ export class RollingDigest {
   }
 
   /**
-   * Ends the current scan.
-   * @returns whether its sum equals the sum that writes have maintained; null after the first scan.
+   * Ends the running full table scan.
+   * @returns whether the scan's sum of row digests equals the sum that writes have maintained. Null after the
+   * first scan, which has nothing to compare with.
    */
   endScan(): boolean | null {
     this.settle();
@@ -125,12 +135,12 @@ const PAGE_ROWS = 4096;
 const PAGES_MAX = 4096;
 
 /**
- * Caches row digests, four bytes each, because rereading a row before overwriting it would cost half as much
- * as the write. An evicted digest can be computed from the table again.
+ * Caches row digests, four bytes each. Overwriting a row needs its old digest, and rereading the row for that
+ * would cost half as much as the write. An evicted digest can be computed from the table again.
  */
 class RememberedRows {
   readonly #pages = new Map<number, Uint32Array>();
-  /** The most recently used page. Rows are written in id order, so most accesses hit it. */
+  /** The most recently used page of digests. Rows are written in row id order, so most accesses hit it. */
   #page: Uint32Array = new Uint32Array(PAGE_ROWS);
   #pageNumber = -1;
 

@@ -32,20 +32,24 @@ const BUCKET_SLOTS = 8;
 const SLOT_WORDS = 2;
 const BUCKET_WORDS = SLOT_WORDS * BUCKET_SLOTS;
 const BUCKET_BYTES = 4 * BUCKET_WORDS;
-/** The index starts small and grows with the rows, so that it stays in the processor's caches. */
+/**
+ * The initial number of buckets in the hash index. The index grows only with the number of cached rows,
+ * because a small index stays in the processor's caches.
+ */
 const BUCKETS_AT_FIRST = 1024;
 /**
- * The index doubles when more than this share of its slots is used. In a fuller index more buckets overflow,
- * and their rows must be read from the store repeatedly.
+ * The hash index doubles when more than this share of its slots is used. In a fuller index more buckets would
+ * overflow and evict rows, which must then be read from the store again.
  */
 const USED_SLOTS_MAX = 2 / 8;
 /**
- * The largest share of the cache's memory that the index may take. A slot has 8 bytes, a typical entry 80.
+ * The hash index may take at most this share of the cache's memory. An index slot has 8 bytes, and a typical
+ * cached row 80.
  */
 const INDEX_SHARE = 1 / 4;
 /**
- * Larger rows are not cached, because they would evict too many others. Rows of 100 KB still pay: reading and
- * encoding one takes as long as sending it.
+ * Rows larger than this are not cached, because they would evict too many others. The limit is high because
+ * caching a row of 100 KB still pays: reading and encoding it takes as long as sending it.
  */
 const ENTRY_BYTES_MAX = 1 * MIB;
 
@@ -56,7 +60,10 @@ const ABSENT: StoredRow = { value: '', lsn: 0, expiresAtMs: null };
 type RowNumbers = Pick<StoredRow, 'lsn' | 'expiresAtMs'>;
 
 export class RowCache {
-  /** The ring with the keys and values. A place in it is valid until the next lookup or update. */
+  /**
+   * The ring buffer with the cached keys and values. An offset into it is valid until the next lookup or
+   * update.
+   */
   readonly bytes: Buffer;
   readonly #nowMs: () => number;
   readonly #onEvicted: (rowCount: number) => void;
@@ -69,11 +76,11 @@ export class RowCache {
   #readCount = 0;
   /** Scratch space for `prefetch`. */
   #fetched = new Uint32Array(0);
-  /** The place where the next entry is written. */
+  /** The ring buffer offset, in 4-byte words, at which the next entry is written. */
   #head = 0;
-  /** The place of the oldest entry. The space between the head and the tail is free. */
+  /** The ring buffer offset of the oldest entry. The space between `#head` and `#tail` is free. */
   #tail = 0;
-  /** The place where the entries of the previous lap around the ring end. */
+  /** The ring buffer offset at which the entries end that were written before `#head` last wrapped around. */
   #lapEnd = 0;
 
   /**
@@ -116,7 +123,8 @@ export class RowCache {
   }
 
   /**
-   * Returns the place of the row with the key `source[start, end)`; undefined if it is uncached or expired.
+   * Returns the ring buffer offset ("place") of the row with the key `source[start, end)`. Returns undefined
+   * if the row is not cached or has expired.
    */
   find(source: Uint8Array, start: number, end: number): number | undefined {
     this.#readCount += 1;
@@ -126,8 +134,9 @@ export class RowCache {
   }
 
   /**
-   * Loads the buckets and entries of several keys into the processor's caches. Each lookup waits for memory
-   * twice, and in these short loops the processor overlaps those waits.
+   * Loads the index buckets and entries of several keys into the processor's caches. A single lookup waits
+   * for memory twice: for its bucket, then for its entry. These short loops let the processor overlap the
+   * waits of many keys.
    * @param ends key `i` is `keys[ends[i], ends[i + 1])`.
    */
   prefetch(keys: Uint8Array, ends: Uint32Array, count: number): void {
@@ -146,11 +155,12 @@ export class RowCache {
       seen ^=
         words[fetched[index]!]! ^ words[Math.min(fetched[index]! + CACHE_LINE_WORDS, words.length - 1)]!;
     }
-    // Stored so that the compiler does not drop the reads above.
+    // The loops above read memory only to get it into the processor's cache. Store their result, or the
+    // compiler would remove them as dead code.
     fetched[count] = seen;
   }
 
-  /** Returns the place of the first entry with this hash, or 0 if there is none. */
+  /** Returns the ring buffer offset of the first entry with this hash, or 0 if there is none. */
   #firstPlaceOf(hash: number): number {
     for (let slot = this.#bucketOf(hash), left = BUCKET_SLOTS; left > 0; slot += SLOT_WORDS, left -= 1) {
       const place = this.#placeIn(slot, hash);
@@ -159,7 +169,9 @@ export class RowCache {
     return 0;
   }
 
-  /** Reads the clock only if the row has a deadline, which most rows don't. */
+  /**
+   * Returns whether the cached row has expired. It reads the clock only for the few rows with an expiry time.
+   */
   #hasExpired(place: number): boolean {
     const word = place + DEADLINE;
     return (this.#words[word]! | this.#words[word + 1]!) !== 0 && this.#numberAt(word) - 1 <= this.#nowMs();
@@ -174,7 +186,7 @@ export class RowCache {
     return this.#numberAt(place + LSN);
   }
 
-  /** Returns the row's deadline, or null if it never expires. */
+  /** Returns the time at which the cached row expires, or null if it never expires. */
   expiresAtMsAt(place: number): number | null {
     const deadline = this.#numberAt(place + DEADLINE);
     return deadline === 0 ? null : deadline - 1;
@@ -228,7 +240,7 @@ export class RowCache {
 
   /**
    * Adds an entry with its header and key; the caller writes the value.
-   * @returns the entry's place, or undefined if it is too large to cache.
+   * @returns the entry's ring buffer offset, or undefined if it is too large to cache.
    */
   #add(
     source: Buffer,
@@ -278,7 +290,7 @@ export class RowCache {
     return (hash & this.#bucketMask) * BUCKET_WORDS;
   }
 
-  /** Returns the place that a slot points to, if the slot holds this hash. */
+  /** Returns the ring buffer offset that an index slot points to, if the slot holds this hash. */
   #placeIn(slot: number, hash: number): number | undefined {
     if (this.#slots[slot] !== hash) return undefined;
     const reference = this.#slots[slot + 1]!;
@@ -288,7 +300,7 @@ export class RowCache {
   #setSlot(hash: number, place: number): void {
     if (this.#usedSlots > USED_SLOTS_MAX * BUCKET_SLOTS * (this.#bucketMask + 1)) this.#growIndex();
     const bucket = this.#bucketOf(hash);
-    // If the bucket is full, the new entry replaces this arbitrary slot.
+    // Pick an arbitrary slot to evict in case the bucket is full. The loop below prefers a free slot.
     let slot = bucket + ((hash >>> 28) & (BUCKET_SLOTS - 1)) * SLOT_WORDS;
     for (let index = 0; index < BUCKET_SLOTS; index += 1) {
       if (this.#slots[bucket + index * SLOT_WORDS + 1] !== 0) continue;
@@ -311,7 +323,9 @@ export class RowCache {
     }
   }
 
-  /** Removes an entry from the index. Its bytes are reused when the head reaches them. */
+  /**
+   * Removes an entry from the hash index. Its bytes stay in the ring buffer until new entries overwrite them.
+   */
   #clearSlot(place: number): void {
     const bucket = this.#bucketOf(this.#words[place + HASH]!);
     for (let index = 0; index < BUCKET_SLOTS; index += 1) {
@@ -323,8 +337,9 @@ export class RowCache {
   }
 
   /**
-   * Moves a row that was just read to the head if it would soon be overwritten.
-   * @returns the row's current place.
+   * Keeps a row that was just read from being evicted: if it would soon be overwritten, it moves to the head
+   * of the ring buffer.
+   * @returns the row's current offset in the ring buffer.
    */
   #used(place: number): number {
     const ahead = place >= this.#head ? place - this.#head : place - this.#head + this.#words.length;
@@ -332,17 +347,22 @@ export class RowCache {
     const hash = this.#words[place + HASH]!;
     const size = this.#entrySizeAt(place);
     this.#clearSlot(place);
-    // The new place may overlap the old one. That is safe: allocating writes nothing to the ring.
+    // The new location may overlap the old one. The entry stays intact until it is copied, because
+    // `#allocate` writes nothing to the ring buffer.
     const newPlace = this.#allocate(size);
     this.#words.copyWithin(newPlace, place, place + size);
     this.#setSlot(hash, newPlace);
     return newPlace;
   }
 
-  /** Allocates `size` words at the head, evicting the oldest entries, and returns their place. */
+  /**
+   * Allocates `size` words at the head of the ring buffer, evicting the oldest entries, and returns their
+   * offset.
+   */
   #allocate(size: number): number {
     if (this.#head + size > this.#words.length) {
-      // An entry is never split.
+      // The entry does not fit before the end of the ring buffer, and entries are never split. Evict the
+      // entries that remain there, and wrap around to offset 0.
       this.#forgetBefore(this.#lapEnd);
       this.#lapEnd = this.#head;
       this.#head = 0;
@@ -354,7 +374,7 @@ export class RowCache {
     return place;
   }
 
-  /** Evicts the entries of the previous lap that start before `end`. */
+  /** Evicts the oldest entries, from the ring buffer's tail up to the offset `end`. */
   #forgetBefore(end: number): void {
     const usedSlots = this.#usedSlots;
     while (this.#tail < end) {

@@ -16,12 +16,17 @@ export class StepTimer {
     return Math.max(this.#lastMs, this.#clock.monotonicMs() - this.#startedAtMs);
   }
 
-  /** Starts a step. A further attempt at a step that has not finished keeps the first start. */
+  /**
+   * Starts timing a step. If an unfinished step is retried, the time of its first attempt stays the start.
+   */
   start(): void {
     this.#startedAtMs ??= this.#clock.monotonicMs();
   }
 
-  /** Ends a step. `durationMs` is that of its last attempt: earlier ones say nothing about the next step. */
+  /**
+   * Ends a step. Pass the duration of its last attempt only, because failed attempts do not predict how long
+   * the next step will take.
+   */
   finish(durationMs: number): void {
     this.#startedAtMs = undefined;
     this.#lastMs = durationMs;

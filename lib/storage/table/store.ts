@@ -27,12 +27,13 @@ export interface TableDigest extends LogPoint {
 export interface RowsCheck extends DigestPoint {
   readonly rowCount: number;
   /**
-   * False if rows differ from what this node wrote. Null after the first scan, which only sets the baseline.
+   * False if the rows differ from what this node wrote. Null after the first full scan since the node's
+   * start, which only computes the digest that later scans compare with.
    */
   readonly isSound: boolean | null;
 }
 
-/** A key that has a deadline. */
+/** A key with the time at which it expires. */
 export interface DueKey {
   readonly key: string;
   readonly expiresAtMs: number;
@@ -68,7 +69,9 @@ export interface TableCopy extends LogPoint {
 /** A range of keys to list or count. */
 export interface ListedRange {
   readonly bounds: KeyBounds;
-  /** Keys that have expired by this time are left out. Undefined if the table has no deadlines. */
+  /**
+   * Keys that have expired by this time are left out. Undefined if no key in the table has an expiry time.
+   */
   readonly nowMs: number | undefined;
   /** Keys that were last written after this LSN are left out. */
   readonly throughLsn?: number | undefined;
@@ -81,7 +84,10 @@ export interface KeyPageRequest extends ListedRange {
   readonly detail: KeyDetail;
   /** The maximum total size of the page's values. A page of one entry may exceed it. */
   readonly bytesMax: number;
-  /** Keys that contain `delimiter` after this prefix are folded into one entry for each common part. */
+  /**
+   * Only used with `delimiter`. Keys that are equal up to the first delimiter after this prefix are listed as
+   * one entry, like the files of a subdirectory.
+   */
   readonly prefix: string;
   readonly delimiter: string | undefined;
 }
@@ -104,13 +110,19 @@ export interface KeyPage {
 }
 
 export interface Store {
-  /** State as of the last transaction that `apply` reported. */
+  /** The position and epoch history after the last transaction that `apply` has completed. */
   readonly applied: AppliedState;
 
-  /** The table's write level when it was opened: see `protocol/write-level`. */
+  /**
+   * The table's write level when it was opened. The level is a format version: it tells which kinds of writes
+   * a release must understand to read the table. See `protocol/write-level`.
+   */
   readonly writeLevel: number;
 
-  /** The table's rolling digest at `applied`. Undefined until `checkRows` has finished its first scan. */
+  /**
+   * The checksum of all rows at the position `applied`, which every write updates. Undefined until
+   * `checkRows` has scanned the whole table once.
+   */
   readonly rollingDigest: DigestPoint | undefined;
 
   /** Reads an applied row. The call is synchronous because it is on the path of every read. */
@@ -143,8 +155,8 @@ export interface Store {
   apply(batches: readonly Batch[]): Promise<void>;
 
   /**
-   * Scans the next slice of rows, which delays `apply` by a few milliseconds at most. At the end of the
-   * table, compares the scan's sum with the rolling digest.
+   * Reads the next few thousand rows of a full table scan, which delays `apply` by a few milliseconds at
+   * most. At the end of the table, compares the checksum of the scanned rows with `rollingDigest`.
    * @returns the result, or undefined if more rows remain.
    * @throws ShiplogError `store-failed`.
    */
@@ -164,9 +176,9 @@ export interface Store {
   exportSnapshot(path: string): Promise<SnapshotFile>;
 
   /**
-   * Starts a digest over the whole table at exactly the position that is applied now. `begun` resolves once
-   * the position is pinned: until then the caller must not call `apply`. No checkpoint gets past that
-   * position before the digest is made, which takes 20 s for a million rows.
+   * Starts a digest over the whole table at exactly the position that is applied now. The caller must not
+   * call `apply` until `begun` resolves, which means that a read transaction holds that position. No
+   * checkpoint gets past the position until the digest is finished, which takes 20 s for a million rows.
    */
   beginDigest(): { readonly begun: Promise<void>; readonly digest: Promise<TableDigest> };
 
@@ -185,7 +197,7 @@ export interface Store {
   /** The free disk space after the last transaction, minus `growthBytes`. */
   readonly freeBytes: number;
 
-  /** False if the database file keeps the space of deleted rows. A finished `vacuum` makes it true. */
+  /** True if the database file shrinks when rows are deleted. If false, a finished `vacuum` makes it true. */
   readonly givesSpaceBack: boolean;
 
   /**
@@ -196,7 +208,7 @@ export interface Store {
    */
   vacuum(): Promise<boolean>;
 
-  /** Number of rows, by a full count: for humans, not for hot paths. */
+  /** Counts all rows. This reads the whole table, so it is too slow for hot paths. */
   countRows(): Promise<number>;
 
   /**
@@ -227,8 +239,8 @@ export interface Store {
   copyTable(path: string): Promise<TableCopy>;
 
   /**
-   * Waits for running work and closes the store. Copies and digests may take minutes, so `isProcessEnding`
-   * aborts them and their callers get an error.
+   * Waits for running work and closes the store. If `isProcessEnding` is set, running table copies and
+   * digests are aborted instead, because they may take minutes. Their callers then get an error.
    */
   close(options?: { readonly isProcessEnding: boolean }): Promise<void>;
 }

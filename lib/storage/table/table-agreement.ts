@@ -7,7 +7,10 @@ import type { DigestPoint, TableFinding } from '../../protocol/digest-point.ts';
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 
 const POINTS_MAX = 32;
-/** The number of digests in a heartbeat. It exceeds the number of transactions in a second. */
+/**
+ * A heartbeat carries this many of the latest table digests. That is more than the transactions of one
+ * second, so that replicas see the digest of each transaction.
+ */
 const SENT_POINTS_MAX = 4;
 
 export class TableAgreement {
@@ -21,12 +24,18 @@ export class TableAgreement {
     this.#history = history;
   }
 
-  /** The result of the comparisons. Undefined until both nodes have had a digest at the same LSN. */
+  /**
+   * Whether this replica's table matches the primary's. Undefined until both have had a digest at the same
+   * LSN.
+   */
   get finding(): TableFinding | undefined {
     return this.#finding;
   }
 
-  /** Drops the former primary's digests and the result: its table may have been the wrong one. */
+  /**
+   * Forgets the former primary's digests and the result of comparing with them. After a mismatch, the former
+   * primary's table may have been the damaged one.
+   */
   forgetPrimary(): void {
     this.#primaryPoints = [];
     this.#finding = undefined;
@@ -44,7 +53,8 @@ export class TableAgreement {
 
   /** Records digests that the primary of the epoch `epochId` has sent. */
   notePrimary(points: readonly DigestPoint[], epochId: string): void {
-    // A new primary may start at a lower LSN than the previous one reported.
+    // Discard the digests from an earlier epoch. A new primary may start at a lower LSN than the previous one
+    // reported, and its digests would be skipped as old.
     const before = this.#primaryPoints.at(-1)?.epochId === epochId ? this.#primaryPoints : [];
     const added = points.filter(({ lsn }) => lsn > (before.at(-1)?.lsn ?? 0));
     if (added.length === 0) return;
@@ -63,7 +73,8 @@ export class TableAgreement {
   }
 
   /**
-   * Returns whether `lsn` of that epoch is part of this node's history. A former primary may have diverged.
+   * Returns whether this node's history contains the operation `lsn` of the epoch `epochId`. If not, a former
+   * primary wrote it after the histories diverged, and the digests are not comparable.
    */
   #isShared(lsn: number, epochId: string): boolean {
     const epoch = this.#history().find(epochId);

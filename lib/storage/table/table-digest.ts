@@ -15,7 +15,10 @@
 import { createHash } from 'node:crypto';
 import type { StoredRow } from '../../protocol/row.ts';
 
-/** Small rows are gathered here: a call into the hash costs more than a copy. */
+/**
+ * Small rows are collected in a buffer of this size and hashed together, because a call to `hash.update`
+ * costs more than copying them.
+ */
 const GATHER_BYTES = 64 * 1024;
 
 export class TableDigester {
@@ -45,7 +48,7 @@ export class TableDigester {
     return { rowCount: this.#rowCount, sha256: this.#hash.digest('hex') };
   }
 
-  /** @param highBits are added to the upper 32 bits of the value. */
+  /** Adds a 64-bit number to the digest. `highBits` is added to its upper 32 bits. */
   #addUint64(value: number, highBits = 0): void {
     this.#addUint32(Math.floor(value / 2 ** 32) + highBits);
     this.#addUint32(value % 2 ** 32);

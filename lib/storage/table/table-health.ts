@@ -35,7 +35,10 @@ export class TableHealth {
   readonly #options: TableHealthOptions;
   readonly #agreement: TableAgreement;
   readonly #scrubber: TableScrubber;
-  /** The result of the last scan. The first scan only sets the baseline and leaves no result. */
+  /**
+   * The result of the last full scan of the table. The first scan has nothing to compare with, and leaves
+   * this undefined.
+   */
   #checked: (TableFinding & { readonly reason: string }) | undefined;
   #isReported = false;
 
@@ -63,12 +66,12 @@ export class TableHealth {
       : { isSound: true, lsn, reason: null };
   }
 
-  /** The last rolling digests of this table. */
+  /** The checksums of this table after its latest transactions. Replicas compare theirs with them. */
   get digests(): readonly DigestPoint[] {
     return this.#agreement.newest;
   }
 
-  /** To be called after every transaction of the store. */
+  /** Records the table's new digest for the comparison with the primary. Call it after every transaction. */
   noteApplied(): void {
     const { rollingDigest } = this.#options.store;
     if (rollingDigest === undefined) return;
@@ -83,8 +86,8 @@ export class TableHealth {
   }
 
   /**
-   * Called when this node becomes the primary. Its table is now the reference for the replicas, and only its
-   * own scans check it.
+   * Called when this node becomes the primary. It stops comparing its table with another node's: the replicas
+   * now compare theirs with it. Only this node's own full scans still check the table.
    */
   beginTerm(): void {
     if (this.#agreement.finding?.isSound === false) {

@@ -18,7 +18,10 @@ export interface TableScrubberOptions {
 
 /** The first scan waits this long, so that it does not compete with the node's start. */
 const FIRST_DELAY_MS = 1_000;
-/** The pause after each slice of a few thousand rows. It limits a scan to about a fifth of a processor. */
+/**
+ * A table scan pauses this long after every few thousand rows. That limits it to about a fifth of a
+ * processor.
+ */
 const PAUSE_MS = 20;
 
 export class TableScrubber {
@@ -34,7 +37,7 @@ export class TableScrubber {
 
   constructor(options: TableScrubberOptions) {
     this.#options = options;
-    // `onUnreadable` reports scan errors, so the loop rejects only when the scrubber is stopped.
+    // The loop rejects only when the scrubber is stopped, so ignore that. Scan errors go to `onUnreadable`.
     this.#running = options.intervalMs === 0 ? Promise.resolve() : this.#run().catch(() => {});
   }
 
@@ -46,7 +49,8 @@ export class TableScrubber {
     this.#waiterCount += 1;
     try {
       const check = await this.#queueScan();
-      // The very first scan only sets the baseline, so scan again.
+      // The first scan after the node's start has no earlier checksum to compare with. Scan again for a
+      // verdict.
       return check.isSound === null ? await this.#queueScan() : check;
     } finally {
       this.#waiterCount -= 1;

@@ -21,10 +21,15 @@ export interface VacuumSchedulerOptions {
 
 const CHECK_INTERVAL_MS = 5_000;
 const RETRY_INTERVAL_MS = 10 * 60_000;
-/** The pause after each step of a few milliseconds. It limits a vacuum to about half of a processor. */
+/**
+ * A vacuum pauses this long after each step of a few milliseconds. That limits it to about half of a
+ * processor.
+ */
 const PAUSE_MS = 10;
 const UNUSED_SHARE_MIN = 1 / 10;
-/** The disk space that must remain for the log after the new file is written. */
+/**
+ * A vacuum starts only if this much disk space remains for the log after the new database file is written.
+ */
 const FREE_BYTES_MARGIN = 64 * MIB;
 
 export class VacuumScheduler {
@@ -34,7 +39,8 @@ export class VacuumScheduler {
 
   constructor(options: VacuumSchedulerOptions) {
     this.#options = options;
-    // The loop rejects when the scheduler is stopped.
+    // Only a file that does not shrink by itself needs the loop. Ignore the loop's rejection, which means
+    // that the scheduler was stopped.
     this.#running = options.store.givesSpaceBack ? Promise.resolve() : this.#run().catch(() => {});
   }
 
@@ -79,7 +85,7 @@ export class VacuumScheduler {
     logger.info('the table has moved', { sizeBytes: store.sizeBytes(), freedBytes: unusedBytes });
   }
 
-  /** Waits for a step that is under way. */
+  /** Stops the scheduler, and waits for the running vacuum step, if any. */
   async stop(): Promise<void> {
     this.#stopping.abort(new Error('the vacuum scheduler was stopped'));
     await this.#running;

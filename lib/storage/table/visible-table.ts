@@ -48,19 +48,25 @@ interface DigestRequest {
   readonly resolve: (digest: Promise<TableDigest>) => void;
 }
 
-/** A pending buffer is closed at `BUFFER_BYTES`, or at this many operations. */
+/** A buffer of unapplied operations is full at this many operations, or at `BUFFER_BYTES`. */
 const BUFFER_OPERATIONS_MAX = 65_536;
 /** Only transactions of at least this size measure the store's speed. Fixed costs dominate smaller ones. */
 const MEASURED_BYTES_MIN = 1 * MIB;
-/** A pending buffer that very large values have grown beyond this size is not reused. */
+/**
+ * A buffer of unapplied operations is reused only up to this size. One that very large values have grown
+ * further is dropped to free its memory.
+ */
 const SPARE_BYTES_MAX = 3 * BUFFER_BYTES;
 /** One UTF-16 code unit takes at most this many bytes in UTF-8. */
 const CHARACTER_BYTES_MAX = 3;
-/** `applyRest` starts no further transaction once a stop has taken this long. */
+/**
+ * During a shutdown, `applyRest` applies pending operations to the store for at most this long. It starts no
+ * transaction after that.
+ */
 const REST_MS_MAX = 2_000;
 /**
- * All nodes end a transaction whenever the log's timestamps cross a multiple of this interval. They then have
- * digests at the same LSNs, which `TableAgreement` compares.
+ * All nodes end a SQLite transaction whenever the log's timestamps cross a multiple of this interval. Their
+ * table digests are then taken at the same LSNs, so that `TableAgreement` can compare them.
  */
 const COMMON_END_MS = 1_000;
 
@@ -68,14 +74,19 @@ export class VisibleTable implements Backlog {
   readonly visible: Watermark;
   readonly applied: Watermark;
   readonly #options: VisibleTableOptions;
-  /** The unapplied operations, oldest first. New batches go into the last. */
+  /**
+   * The buffers of operations that the store has not applied yet, oldest first. New batches go into the last.
+   */
   readonly #pending: PendingRows[] = [new PendingRows()];
   /** The cleared buffers of the last transaction, which are kept for reuse. */
   #spareBuffers: PendingRows[] = [];
   readonly #transactionTimer: StepTimer;
   #appliedBytesPerMs = 0;
   #plan = planApplying(0, 0);
-  /** The next transaction takes this many buffers, to end where those of other nodes end. 0 = no such end. */
+  /**
+   * The number of pending buffers that the next transaction must take to end at the same LSN as on the other
+   * nodes (see `COMMON_END_MS`). It is 0 if no such boundary is pending.
+   */
   #buffersToCommonEnd = 0;
   readonly #cache: RowCache;
   /** Scratch buffers for the request id and the key of a lookup. */
@@ -85,7 +96,10 @@ export class VisibleTable implements Backlog {
   #newestWallMs = 0;
   #unappliedBytes = 0;
   #writeLevel: number;
-  /** A caller waits for the store to reach this LSN, so operations up to it are applied without delay. */
+  /**
+   * The highest LSN that a caller has waited for in `appliedThrough`. Operations up to it go to the store at
+   * once, without waiting for a larger transaction.
+   */
   #hurryLsn = 0;
   /** The timer that runs while operations accumulate for the next transaction. */
   #delay: Timer | undefined;
@@ -131,7 +145,10 @@ export class VisibleTable implements Backlog {
     return isApplying ? this.#transactionTimer.estimateMs : 0;
   }
 
-  /** The highest write level of any write that the table has ever held: see `protocol/write-level`. */
+  /**
+   * The highest write level of any write that the table has ever held. The level is a format version: it
+   * tells which kinds of writes a release must understand. See `protocol/write-level`.
+   */
   get writeLevel(): number {
     return this.#writeLevel;
   }
@@ -176,7 +193,8 @@ export class VisibleTable implements Backlog {
   }
 
   #rowOf(key: string): StoredRow | undefined {
-    // A string of this length exceeds the key limit in any encoding, and might overflow `#keyBytes`.
+    // Return early for a key above the size limit: it can't exist, and might overflow `#keyBytes`. A string
+    // never has fewer UTF-8 bytes than its `length`.
     if (key.length > LIMITS.keyBytesMax) return undefined;
     const bytes = this.#keyBytes;
     const end = bytes.write(key, 'utf8');
@@ -231,7 +249,7 @@ export class VisibleTable implements Backlog {
     return undefined;
   }
 
-  /** Makes durable batches visible. */
+  /** Makes batches that are durable in the log visible to reads, and queues them for the store. */
   show(batches: readonly Batch[]): void {
     for (const batch of batches) {
       const isCommonEnd = this.#isCommonEnd(batch);
@@ -247,8 +265,8 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Returns whether a transaction should end before this batch because a new interval begins. A node that is
-   * catching up skips this and makes large transactions.
+   * Returns whether a transaction should end before this batch, because its timestamp starts a new interval
+   * (see `COMMON_END_MS`). A node that is catching up ignores these boundaries and makes large transactions.
    */
   #isCommonEnd({ wallMs }: Batch): boolean {
     if (this.#isApplying || this.#buffersToCommonEnd > 0 || this.#pending.at(-1)!.isEmpty) return false;
@@ -317,8 +335,8 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * A digest of the table at the first end of a batch at or after `atLsn`, the same on every node.
-   * Rejects with the signal's reason when aborted before that position came.
+   * Computes a digest of the table at the end of the first batch that reaches `atLsn`. That position is the
+   * same on every node. Rejects with the signal's reason if the signal aborts before the position is reached.
    */
   digestAt(atLsn: number, signal?: AbortSignal): Promise<TableDigest> {
     return new Promise((resolve, reject) => {
@@ -364,9 +382,9 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Applies the pending operations just before the store closes. Replay would restore them too, but only the
-   * store's position can reveal that the log was truncated while the node was stopped. Operations that take
-   * too long or find no disk space are left to the replay.
+   * Applies the pending operations before the store closes. The next start could replay them from the log
+   * instead. But if the log is truncated while the node is stopped, only a store that is ahead of it reveals
+   * the loss. Operations that take too long or find no disk space are left to the replay.
    */
   async applyRest(): Promise<void> {
     const { clock, store, logger } = this.#options;
@@ -458,7 +476,8 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Cuts the batches after the first that reaches a requested digest's LSN, so the digest sees that state.
+   * Shortens a transaction so that it ends with the first batch that reaches a requested digest's LSN. The
+   * digest must be computed at exactly that position.
    */
   #upToDigest(batches: readonly Batch[]): readonly Batch[] {
     const last = batches.findIndex(({ lastLsn }) =>
@@ -476,7 +495,10 @@ export class VisibleTable implements Backlog {
     return buffers;
   }
 
-  /** Drops batches that the store has applied from memory, and adapts the backlog to the table's size. */
+  /**
+   * Frees the batches that the store has applied. Then recomputes the transaction size and the backlog limits
+   * from the table's size and the store's speed.
+   */
   #release(batches: readonly Batch[]): void {
     const bytes = batches.reduce((sum, { payload }) => sum + payload.length, 0);
     this.#unappliedBytes -= bytes;
@@ -504,7 +526,8 @@ export class VisibleTable implements Backlog {
       signal: this.#stopping.signal,
       attempt: async (isRetry) => {
         if (isRetry && this.#isStopped) return undefined;
-        // A smaller transaction may fit into the space that is left.
+        // After a full disk, retry with only the oldest buffer. A smaller transaction may fit into the space
+        // left.
         const taken = isRetry ? buffers.slice(0, 1) : buffers;
         const batches = this.#upToDigest(taken.flatMap((rows) => rows.unapplied));
         const startedMs = clock.monotonicMs();
@@ -545,7 +568,8 @@ export class VisibleTable implements Backlog {
     };
     digest.then(onEnd, onEnd);
     for (const request of due) request.resolve(digest);
-    // A failed digest rejects its requests, but must not fail the table.
+    // Wait until the digest has opened its read transaction. Ignore an error: the digest's requesters get it,
+    // and it must not stop the table.
     await begun.catch(() => {});
   }
 }
