@@ -31,15 +31,17 @@ export interface BootstrapOptions {
   readonly onHeartbeat: (heartbeat: HeartbeatFrame) => void;
 }
 
-/** Describes a node's old data while its engine is closed for a bootstrap. */
+/** Describes the data that a node had before it closed its storage engine to download a snapshot. */
 export interface OwnData {
   readonly clusterId: string;
   readonly history: EpochHistory;
   readonly end: LogPoint;
   /**
-   * The operations after this LSN are in a salvage file, so the snapshot need not contain them, and the old
-   * generation is kept. It equals the end of the log if only the table is damaged. If it is null, the
-   * snapshot must contain the whole log.
+   * The snapshot must contain this node's log only through this LSN. The later operations have been saved to
+   * a salvage file for the operator, and the old generation stays on disk.
+   *
+   * If only the table is damaged, this LSN is the end of the log. If the value is null, the snapshot must
+   * contain the whole log.
    */
   readonly salvagedAfterLsn: number | null;
 }
@@ -92,7 +94,8 @@ export class Bootstrap {
       } catch (error) {
         if (this.#stopping.signal.aborted) return undefined;
         if (isShiplogError(error, 'other-cluster') || isShiplogError(error, 'history-diverged')) throw error;
-        // A download that timed out has already reported the reason for each of its attempts.
+        // Record the failure, unless it is a timeout. Before a download times out, it has already reported
+        // why each of its attempts failed, and that reason is more useful.
         if (!isShiplogError(error, 'timeout')) this.#noteFailure(messageOf(error), error);
         await sleep(
           environment.clock,
@@ -119,7 +122,8 @@ export class Bootstrap {
     const { own } = this.#options;
     this.#download = new SnapshotDownload({
       baseUrl: upstreamUrl,
-      // The snapshot must reach at least the fork, or this node would lose operations that are still valid.
+      // Ask for a snapshot that reaches at least the last LSN that this node shares with the upstream. With
+      // an older snapshot, this node would lose operations that are still valid.
       ...(own?.salvagedAfterLsn != null && {
         min: formatPosition(own.history.positionOf(own.salvagedAfterLsn)),
       }),
@@ -147,7 +151,8 @@ export class Bootstrap {
       this.#refuseForeign(applied, upstreamUrl);
       await this.#stored?.end();
       this.#stored = undefined;
-      // If the stream after the snapshot has failed, installing the snapshot would force another bootstrap.
+      // Discard the snapshot if the download of the log that follows it has failed. This node could not
+      // continue from the snapshot, and would need another one right after installing it.
       attempt.signal.throwIfAborted();
       return {
         generation,
@@ -173,7 +178,8 @@ export class Bootstrap {
   }
 
   /**
-   * Throws if the snapshot is from another cluster. The response headers suffice, so no disk space is wasted.
+   * Throws if the snapshot is from another cluster. The cluster id is in the response headers, so this check
+   * can run before the download takes up disk space.
    */
   #refuseOtherCluster(clusterId: string, upstreamUrl: string): void {
     const { own } = this.#options;
@@ -211,8 +217,12 @@ export class Bootstrap {
   }
 
   /**
-   * Throws a retryable error for a cached snapshot from before the fork, because a later one will be recent
-   * enough. If nothing was set aside, an older snapshot may instead mean that the upstream has lost data.
+   * Throws the retryable error `not-ready` if the snapshot belongs to this node's history, but ends before
+   * the last LSN that this node shares with the upstream. The upstream has then served an old cached
+   * snapshot, and a later one will be recent enough.
+   *
+   * This applies only if `salvagedAfterLsn` is set. Otherwise an old snapshot may mean that the upstream has
+   * lost data, which a retry would not fix.
    */
   #refuseOlder({ lsn }: { readonly lsn: number }, last: EpochRef | undefined, upstreamUrl: string): void {
     const { own } = this.#options;
@@ -264,7 +274,8 @@ class StoredStream {
     const { node, upstreamUrl, directory, generation } = options;
     const { environment, logger, metrics } = node;
     const { disk } = environment;
-    // A restarted download may have another position, so the log of the previous attempt is deleted.
+    // Delete the log that the previous attempt stored. A restarted download may deliver a snapshot at another
+    // position, which that log would not continue.
     await disk.remove(generation.walDirectory);
     await disk.makeDirectory(generation.walDirectory);
     await disk.syncDirectory(generation.directory);
@@ -278,7 +289,8 @@ class StoredStream {
       directory: generation.walDirectory,
       clusterId: description.clusterId,
       base,
-      // The last epoch is enough to validate the following frames; the snapshot holds the earlier ones.
+      // Give the log a history with only the snapshot's last epoch. That is enough to validate the frames
+      // that follow the snapshot. The earlier epochs are in the snapshot, which has not arrived yet.
       applied: {
         ...base,
         history: new EpochHistory([
@@ -314,8 +326,8 @@ class StoredStream {
       advertiseUrl: node.advertiseUrl,
       onMembers: () => {},
       onHeartbeat: options.onHeartbeat,
-      // A refusal here means that the upstream has changed since the snapshot. It says nothing about this
-      // node's own data, so it becomes a retryable error.
+      // If the upstream refuses to send the log after its own snapshot, report a retryable error. The refusal
+      // means that the upstream has changed since the snapshot, not that this node's data is wrong.
       onRefused: (error) =>
         onFailed(
           new ShiplogError('not-ready', `${upstreamUrl} refused to continue its snapshot: ${error.message}`, {

@@ -60,7 +60,10 @@ export class DataReplacement {
     return this.#bootstrap?.failure;
   }
 
-  /** Returns the names of the salvage files that await an operator, as of the last call of `listSalvage`. */
+  /**
+   * Returns the names of the salvage files that no operator has dealt with yet, as of the last call of
+   * `listSalvage`. A salvage file holds operations that this node had but the primary lacks.
+   */
   get salvage(): readonly string[] {
     return this.#salvage;
   }
@@ -73,9 +76,9 @@ export class DataReplacement {
   // ——— giving up the old data ———
 
   /**
-   * Writes the operations after `forkLsn` to a salvage file, then replaces the data with a snapshot from
-   * `url`.
-   * @param openedEpoch is the epoch with which the surviving history continues after the fork, if known.
+   * Saves the operations after `forkLsn`, which the primary lacks, to a salvage file for the operator. Then
+   * replaces this node's data with a snapshot from `url`.
+   * @param openedEpoch is the epoch with which the primary's history continues after the fork, if known.
    */
   async setAside(forkLsn: number, url: string, openedEpoch: EpochRef | undefined): Promise<void> {
     await this.#options.upstream.stop();
@@ -109,8 +112,9 @@ export class DataReplacement {
   }
 
   /**
-   * Replaces the data with a snapshot from `url`, whose log has different content after `forkLsn` in the same
-   * epochs. This node's operations after `forkLsn` go into a salvage file.
+   * Replaces this node's data with a snapshot from `url`, when the two logs have the same epochs but
+   * different content after `forkLsn`. This node's operations after `forkLsn` are first saved to a salvage
+   * file for the operator.
    */
   async replaceDamaged(
     url: string,
@@ -126,8 +130,8 @@ export class DataReplacement {
       { generation: directory.current!.generation.name, url },
     );
     if (forkLsn < end.lsn) await this.#writeSalvage(forkLsn, undefined);
-    // From now on this node reports that its log ends at the fork. The later operations belong to the
-    // primary's own epoch, so a primary that learned of them would conclude that it had lost data.
+    // From now on, report to other nodes that this log ends at `forkLsn`. The later operations carry the
+    // primary's own epoch. If the primary learned of them, it would wrongly conclude that it had lost data.
     this.#own = { ...ownDataOf(engine, forkLsn), end: { lsn: forkLsn, chain: end.chain } };
     try {
       await beforeReseed();
@@ -152,8 +156,8 @@ export class DataReplacement {
    */
   async replaceTable(): Promise<void> {
     const { node, directory, role, generation, upstream } = this.#options;
-    // Until the snapshot arrives, this node can neither serve reads nor be promoted, so the primary must be
-    // up.
+    // Give up the table only while the primary is reachable. Until the snapshot has arrived, this node can
+    // neither serve reads nor be promoted.
     if (!upstream.isFollowingPrimary) {
       throw new ShiplogError(
         'no-primary',
@@ -162,7 +166,8 @@ export class DataReplacement {
       );
     }
     await upstream.stop();
-    // If the state changed during the await, the stream can stay closed: a return to `following` reopens it.
+    // Give up if this node's role changed while the stream was closing. The stream need not be reopened here,
+    // because the node reopens it when it returns to the state `following`.
     if (role.state !== 'following') {
       throw new ShiplogError('bad-request', `this node is ${role.state} by now`);
     }
@@ -177,7 +182,10 @@ export class DataReplacement {
 
   // ——— installing the snapshot ———
 
-  /** Starts the bootstrap in the background. The role machine calls this on entering `bootstrapping`. */
+  /**
+   * Starts to fetch and install a snapshot in the background. Is called when the node enters the state
+   * `bootstrapping`.
+   */
   begin(): void {
     this.#running = this.#run().catch((error: unknown) => this.#handleFailure(error));
   }
@@ -208,17 +216,20 @@ export class DataReplacement {
     if (this.#isCancelled) return;
     await fencing.saveFence(null);
     await this.#open();
-    // The new data is readable, so a full disk must not block here. A fulfilled vote can be removed later.
+    // Update the record of this node's votes in promotions, but do not wait for space if the disk is full.
+    // The new data can already serve reads, and a vote for a finished promotion can be removed later.
     await fullDisk.trySave('note what became of a promise', async () => {
       await fulfilVotes(book, generation.engine);
       if (book.hasVotedForPeer) await directory.setIdentity({ installedUnder: book.latest!.epoch.id });
     });
-    // If this node voted during the bootstrap, it reported its old position, and the snapshot may hold
-    // operations that the new primary lacks. No acknowledgement relied on this node's copy of them, so the
-    // node may set them aside.
+    // Allow this node to discard part of its new data and rejoin, if it voted for another node's promotion
+    // during the download. Its vote reported its old position, so the snapshot may hold operations that the
+    // new primary lacks. No write was acknowledged because of this node's copy of them, so the node may move
+    // them to a salvage file.
     fencing.setRejoinAllowed(book.hasVotedForPeer);
     if (this.#isCancelled) return;
-    // A node that has voted must not confirm any operation, so it does not begin to follow.
+    // A node that has voted for another node's promotion does not start to follow its upstream. Its vote is a
+    // promise to confirm no more operations of the old primary.
     role.apply(book.hasVotedForPeer ? 'snapshot-installed-promised' : 'snapshot-installed');
   }
 
@@ -248,7 +259,10 @@ export class DataReplacement {
     }
   }
 
-  /** Ignores the error with which a stop interrupts the opening of a generation. The next start opens it. */
+  /**
+   * Fails the node, unless the error only says that a shutdown interrupted the opening of the data. In that
+   * case the next start opens the data.
+   */
   #failUnlessStopping(error: unknown): void {
     const { role } = this.#options;
     if (!isEnding(role.state) || !isShiplogError(error, 'stopping')) role.fail(error);
@@ -260,7 +274,10 @@ export class DataReplacement {
   }
 }
 
-/** Describes a damaged copy that was never opened. Only its cluster and its starting position are known. */
+/**
+ * Describes the data in a copied data directory that was too damaged to open. Only its cluster and the
+ * position at which its log starts are known.
+ */
 function unopenedData(current: Current | undefined): OwnData | undefined {
   return (
     current && {

@@ -19,9 +19,10 @@ const PEER_STATUS = v.object({
 });
 
 /**
- * Returns the URL to follow: the primary if a peer is the primary or follows it, otherwise any member of a
- * cluster, otherwise `knownUrl`. The node at `knownUrl` is asked like a peer.
- * @throws ShiplogError `no-primary` if none is found: a node with an unmounted disk must not found a cluster.
+ * Asks the peers and the node at `knownUrl` which node to follow. Returns the primary if one of them is the
+ * primary or follows it, otherwise any member of a cluster, otherwise `knownUrl`.
+ * @throws ShiplogError `no-primary` if there is no node to follow. This node must not found a cluster
+ * instead, because its data may only be missing due to an unmounted disk.
  */
 export async function findUpstream(
   peers: readonly string[],
@@ -40,9 +41,10 @@ export async function findUpstream(
 }
 
 /**
- * Finds the upstream for the node that is configured as the first primary. Returns undefined if every peer
- * reports that it has never belonged to a cluster, so that this node may found one.
- * @throws ShiplogError `no-primary` if there is no upstream and any peer fails to report that.
+ * Finds a node to follow, for a node without data that is configured as the cluster's first primary. Returns
+ * undefined if every peer reports that it has never belonged to a cluster. Only then may this node found one.
+ * @throws ShiplogError `no-primary` if there is no node to follow, but some peer does not answer or has
+ * belonged to a cluster.
  */
 export async function findUpstreamOfFirst(
   peers: readonly string[],
@@ -78,7 +80,8 @@ async function upstreamAmong(
   const answers = all.filter(({ isMember }) => isMember);
   const primary = answers.find(({ isPrimary }) => isPrimary);
   if (primary !== undefined) return primary.url;
-  // A replica's upstream may be gone, or may be this very node, so each upstream is asked directly.
+  // No peer is the primary, so ask the nodes that the peers follow. Their URLs cannot be used unchecked: such
+  // a node may be gone, or may be this node itself.
   const upstreamUrls = [
     ...new Set(answers.flatMap(({ upstreamUrl }) => (upstreamUrl === null ? [] : [upstreamUrl]))),
   ];
@@ -134,7 +137,8 @@ async function askPeer(url: string, env: SearchEnvironment): Promise<PeerAnswer>
       url,
       nodeId: nodeId ?? undefined,
       isMember,
-      // A member reports no cluster id while it replaces its data, but it still lists the members.
+      // A missing cluster id alone does not prove that the peer is new. A member that is replacing its data
+      // with a snapshot reports no cluster id either, but it still lists the members.
       isNew: !isMember && members?.length === 0,
       isPrimary,
       upstreamUrl: isPrimary ? null : (upstream?.url ?? null),

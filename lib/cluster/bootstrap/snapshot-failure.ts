@@ -1,6 +1,7 @@
 /**
- * Describes why a node gets no snapshot. Nodes without data can follow each other in a cycle. To detect that,
- * each `not-ready` refusal lists the chain of waiting nodes in its field `waitingNodeIds`.
+ * Describes why a node cannot download a snapshot. One possible cause is that nodes without data follow each
+ * other in a cycle. To reveal such a cycle, a node that refuses a snapshot with `not-ready` lists the nodes
+ * that are waiting for one in the error's field `waitingNodeIds`.
  */
 import { isShiplogError } from '../../base/errors.ts';
 import { isId } from '../../base/id.ts';

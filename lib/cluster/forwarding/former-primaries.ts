@@ -62,8 +62,8 @@ export class FormerPrimaries {
     const deadline = deadlineAfter(clock, PROBE_TIMEOUT_MS, () => new Error('no answer'));
     const signal = AbortSignal.any([deadline.signal, probe.signal]);
     const isAlive = await this.#answers(url, signal);
-    // A node that is shutting down refuses connections but still finishes its writes, so wait out the
-    // timeout.
+    // After a failed probe, wait for the rest of the timeout before giving up on the node. A node that is
+    // shutting down refuses new connections, but still answers the writes that it has received.
     if (!isAlive) await sleep(clock, PROBE_TIMEOUT_MS, signal).catch(() => {});
     deadline.cancel();
     this.#probes.delete(url);
@@ -75,7 +75,8 @@ export class FormerPrimaries {
       const request = { method: 'GET', target: '/peer/writes', headers: {}, signal } as const;
       const response = await this.#options.transport.request(url, request);
       await readBody(response.body, LIMITS.controlPayloadBytesMax);
-      // A proxy answers 5xx for a node that it can't reach.
+      // A 5xx status does not count as a sign of life, because a proxy sends it for a node that it can't
+      // reach.
       return response.status < 500;
     } catch {
       return false;

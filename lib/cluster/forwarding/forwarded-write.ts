@@ -48,7 +48,10 @@ export interface ForwardListener {
   onFailed(error: unknown): void;
 }
 
-/** Holds a write that the primary has received from a replica. The underlying bytes never change. */
+/**
+ * A write that the primary has received from a replica. `target` and `body` point into a receive buffer that
+ * is never overwritten, so they need not be copied.
+ */
 export interface ReceivedWrite {
   readonly method: string;
   /** The request's path and query, percent-encoded. */

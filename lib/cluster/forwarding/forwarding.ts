@@ -35,11 +35,14 @@ export interface VisibilityTracker {
 }
 
 export interface ForwardingOptions {
-  /** Sends separate requests. They carry the client's credentials, and never this node's. */
+  /**
+   * Sends the writes that are forwarded as individual HTTP requests. These requests carry the client's
+   * credentials, and never this node's.
+   */
   readonly transport: Transport;
   /**
-   * Opens the channel with this node's credentials. Each write in the channel still carries its client's
-   * token.
+   * Opens the channel, the persistent connection for forwarded writes, with this node's credentials. Each
+   * write on that connection still carries its client's token.
    */
   readonly peerTransport: Transport;
   readonly clock: Clock;
@@ -54,8 +57,11 @@ export interface ForwardingOptions {
   /** Returns true if a new write would be forwarded to this URL. */
   readonly forwardsTo: (url: string) => boolean;
   /**
-   * Waits for the route that replaces `formerUrl`, which was the primary of `epochId` when a write was sent
-   * to it at `sentMs`. Resolves to undefined if this node does not learn the new route in time.
+   * Waits until this node knows where to send a write that the former primary did not execute. Resolves to
+   * undefined if this node does not find out in time.
+   * @param formerUrl is the node to which the write was sent.
+   * @param epochId is the epoch that was current when the write was sent.
+   * @param sentMs is the monotonic time at which the write was sent.
    */
   readonly routeAfter: (
     formerUrl: string,
@@ -65,13 +71,14 @@ export interface ForwardingOptions {
 }
 
 /**
- * The minimum time between two attempts to open a channel, so that a refusing primary causes no busy loop.
+ * The minimum time between two attempts to open the persistent connection for forwarded writes. Without it, a
+ * primary that refuses the connection would cause a busy loop.
  */
 const CHANNEL_INTERVAL_MS = 1_000;
 
 export class Forwarding {
   readonly options: ForwardingOptions;
-  /** The channel to the current primary. */
+  /** The persistent connection over which writes are forwarded to the current primary. */
   #channel: WriteChannel | undefined;
   /** All live channels, including channels to former primaries that still have writes in flight. */
   readonly #channels = new Set<WriteChannel>();
@@ -119,7 +126,8 @@ export class Forwarding {
   }
 
   /**
-   * Returns the channel to this primary, and starts to open one if needed. The caller does not wait for it.
+   * Returns the persistent connection to this primary, and starts to open one if there is none. The returned
+   * channel may still be connecting. Returns undefined if no channel can be opened yet.
    */
   #channelTo(primaryUrl: string): WriteChannel | undefined {
     if (this.#channel?.primaryUrl === primaryUrl) return this.#channel;
@@ -162,7 +170,10 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
   readonly #listener: ForwardListener;
   readonly #sentMs: number;
   readonly #epochId: string | undefined;
-  /** The primary's response. For a plain put it is `put`, and `awaited` holds the write's position. */
+  /**
+   * The primary's response, once it has arrived. A successful plain put has no full response: the value is
+   * then `'put'`, and `awaited` holds the write's position.
+   */
   #answer: ForwardedResponse | 'put' | undefined;
   #connection: AbortController | undefined;
   #channel: WriteChannel | undefined;
@@ -215,7 +226,8 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
         },
         signal: this.#connection.signal,
       })
-      // This limit fits the largest legitimate response, which lists the 4,096 positions of a full batch.
+      // Read the response with a size limit. The limit fits the largest valid response, which lists the 4,096
+      // positions of a full batch.
       .then(async (response) => ({
         status: response.status,
         headers: response.headers,
@@ -256,8 +268,9 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
       return;
     }
     this.#answer = response;
-    // A refusal, such as a failed condition, also reveals the primary's state. Wait until that state is
-    // visible here, because the client may read it next.
+    // Hold the response back until its position is visible on this replica, even if the write was refused. A
+    // refusal, such as a failed condition, reveals the primary's state, and the client's next read here must
+    // not return an older state.
     const position =
       response.status < 500 ? parsePosition(response.headers['shiplog-position'] ?? '') : undefined;
     if (position === undefined) this.onShown();
@@ -274,8 +287,8 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
   }
 
   /**
-   * Handles a transport failure. An abandoned write goes to the next primary only if it certainly never
-   * arrived.
+   * Handles a transport failure. The write is sent to the next primary only if this node has given up on the
+   * former primary, and the write certainly never reached it. Otherwise the client gets an error.
    */
   #onNoAnswer(error: unknown): void {
     const mayResend = this.#isAbandoned && error instanceof TransportError && !error.mayHaveArrived;
@@ -318,7 +331,8 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
     else if (answer.status >= 300) {
       this.onShown();
     }
-    // A write at `ack=memory` has no position yet; its header only names what the primary showed at the time.
+    // Report no position for a write at `ack=memory`, because it has none yet. Its `shiplog-position` header
+    // only says how far the primary had applied the log when it answered.
     else {
       this.#fail(
         notShown(
@@ -367,7 +381,8 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
 }
 
 /**
- * Builds the error for a write that is not visible here. `position` is undefined if the write has none yet.
+ * Builds the error for a write that the primary accepted, but that reads on this replica cannot see.
+ * `position` is undefined for a write at `ack=memory`, which is answered before it has a position.
  */
 function notShown(position: string | undefined, cause: unknown): ShiplogError {
   const isLost = isShiplogError(cause, 'position-lost');

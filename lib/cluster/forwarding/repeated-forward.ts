@@ -88,8 +88,8 @@ export class RepeatedForward implements ForwardListener {
 }
 
 /**
- * Returns true for an error that means "nothing was written". Such an error says nothing about earlier
- * attempts.
+ * Returns true for an error that means that this attempt wrote nothing. An earlier attempt of the same write
+ * may still have been executed.
  */
 function isRefusal(error: unknown): error is ShiplogError {
   return isShiplogError(error) && (error.status === 503 || error.status === 507);

@@ -44,10 +44,14 @@ export interface ChannelListener {
 }
 
 /**
- * The channel gathers writes for at least this many turns of the event loop. Idle turns take microseconds.
+ * Before it sends a write, the channel waits at least this many turns of the event loop for more writes to
+ * send with it. That adds little latency, because an idle turn takes microseconds.
  */
 const GATHER_TURNS_MIN = 3;
-/** The channel gathers writes for at most this many turns of the event loop, like the group commit. */
+/**
+ * The channel sends the buffered writes after at most this many turns of the event loop, even if more keep
+ * arriving. The group commit gathers writes in the same way.
+ */
 const GATHER_TURNS_MAX = 8;
 /**
  * The channel closes after this long without a write, for example because this node has become the primary.
@@ -71,7 +75,10 @@ export class WriteChannel {
   #sentNumber = 0;
   /** The number of the last write that the primary is known to have read. */
   #readNumber = 0;
-  /** The primary's `end` message has promised that it reads no write with a higher number than this. */
+  /**
+   * The number of the last write that the primary read before it sent `end`; Infinity until then. Writes with
+   * a higher number were certainly not executed.
+   */
   #endNumber = Number.POSITIVE_INFINITY;
   #isFlushScheduled = false;
   readonly #idleTimer: IdleTimer;
@@ -115,9 +122,9 @@ export class WriteChannel {
   }
 
   /**
-   * Stops waiting for a write's answer. If the primary is not known to have read the write, the channel
-   * closes. Otherwise the write could still be in transit, and be executed long after its client has checked
-   * the outcome.
+   * Stops waiting for a write's answer, and closes the channel unless the primary is known to have read the
+   * write. On an open channel, an unread write could stay in transit and be executed long after its client
+   * has checked the outcome.
    * @returns false if the write will certainly never be executed.
    */
   giveUp(number: number): boolean {
@@ -186,8 +193,8 @@ export class WriteChannel {
   }
 
   /**
-   * Checks that the primary supports the channel. An older release would never refuse the endless POST,
-   * because it reads a request body to the end first.
+   * Checks with a GET that the primary supports `/peer/writes`. Trying the POST directly would hang on an
+   * older release, which reads the whole request body before it answers, and this body never ends.
    */
   async #probe(): Promise<void> {
     const { transport, clock, primaryUrl } = this.#options;
@@ -263,7 +270,8 @@ export class WriteChannel {
         return;
       }
       case 'alive':
-        // The primary sends `alive` only after it has received a message, so both directions work.
+        // Open the channel for writes, unless it is closing. The primary sends `alive` only after it has
+        // received a message from this replica, so the connection works in both directions.
         this.#isOpen = !this.#isFinishing && !this.#connection.signal.aborted;
         return;
       case 'end':

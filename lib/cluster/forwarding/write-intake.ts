@@ -30,7 +30,8 @@ export interface WriteIntakeOptions {
 }
 
 /**
- * The intake stops reading writes while more bytes of answers than this wait for the replica to read them.
+ * The primary stops reading a replica's writes while more than this many bytes of answers wait to be sent to
+ * that replica. This bounds the memory that a replica can tie up by not reading.
  */
 const UNREAD_BYTES_MAX = MIB;
 
@@ -49,7 +50,10 @@ export class WriteIntake {
    * replica takes `alive` as proof that both directions work.
    */
   #hasReceived = false;
-  /** True if the replica understands `puts` messages. Older releases need a full answer for each write. */
+  /**
+   * True if the replica understands `puts` messages, each of which acknowledges a run of successful puts.
+   * Older releases need a full HTTP response for each write.
+   */
   #supportsPuts = false;
   /** True once the intake has stopped reading writes. */
   #isEnding = false;
@@ -89,8 +93,8 @@ export class WriteIntake {
     this.#idleTimer.restart(LIMITS.peerSilentMs);
     try {
       for await (const chunk of body) {
-        // The remaining writes are never executed. The `end` message tells the replica which write was read
-        // last.
+        // Once the connection is ending, execute no more writes. The `end` message tells the replica which
+        // write was read last, so it knows that the later ones were not executed.
         if (this.#isEnding) return;
         this.#idleTimer.restart(LIMITS.peerSilentMs);
         for (const message of incoming.push(chunk)) this.#handle(message);

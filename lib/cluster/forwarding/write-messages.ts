@@ -34,15 +34,24 @@ export type WriteMessage =
   | { readonly kind: 'puts'; readonly number: number; readonly count: number; readonly position: Position }
   | { readonly kind: 'alive' | 'end'; readonly number: number };
 
-/** A write with a larger body gets its own HTTP request, because it would delay the writes behind it. */
+/**
+ * Only a write with a body of at most this size is forwarded over the shared connection. A larger one gets
+ * its own HTTP request, because it would delay the writes behind it.
+ */
 const FORWARDED_BODY_BYTES_MAX = 64 * KIB;
-/** In this request header, a replica names the message kind that it understands in addition to `answer`. */
+/**
+ * A replica sets this request header to `puts` if it understands `puts` messages, the compact answers to
+ * successful puts. Without the header, the primary sends a full `answer` message for each write.
+ */
 export const KNOWN_ANSWERS_HEADER = 'shiplog-answers';
 const KINDS = ['write', 'answer', 'alive', 'end', 'puts'] as const;
 const PREFIX_BYTES = 4 + 1 + 6;
 const LENGTHS_BYTES = 4;
 const TIMEOUT_BYTES = 4;
-/** This limit fits the largest legitimate answer, which lists the 4,096 positions of a full batch. */
+/**
+ * The decoder refuses a larger message. The limit fits the largest valid answer, which lists the 4,096
+ * positions of a full batch.
+ */
 const MESSAGE_BYTES_MAX = LIMITS.controlPayloadBytesMax;
 const BUFFER_BYTES = 64 * KIB;
 const SPACE = 0x20;
@@ -54,7 +63,10 @@ export class OutgoingMessages {
   #endIndex = 0;
   #lastHeaders: ForwardedWrite['headers'] = {};
   #lastFields = '';
-  /** Describes the last buffered message if it is a `puts`, so that the next put can extend it. */
+  /**
+   * Describes the last buffered message if it is a `puts`, which acknowledges a run of consecutive puts. The
+   * next put can then be acknowledged by raising that message's count.
+   */
   #puts:
     | { readonly countIndex: number; readonly number: number; readonly position: Position; count: number }
     | undefined;
@@ -254,7 +266,10 @@ export class IncomingMessages {
     }
   }
 
-  /** Reads the method, which ends at the first space. Reuses the last string if the method is the same. */
+  /**
+   * Reads the HTTP method, which ends at the first space. If the previous write had the same method, its
+   * string is reused to save an allocation.
+   */
   #methodIn(bytes: Buffer, start: number, end: number): string {
     const last = this.#lastMethod;
     let length = 0;

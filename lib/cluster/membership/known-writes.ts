@@ -14,12 +14,18 @@ import {
 
 export interface WriteReader {
   readonly name: string;
-  /** The highest write level that the node can decode, or undefined if the node has not reported it yet. */
+  /**
+   * The newest version of the log's operation format that the node can decode (see `protocol/write-level`),
+   * or undefined if the node has not reported it yet.
+   */
   readonly writeLevel?: number | undefined;
 }
 
 export interface KnownWritesOptions {
-  /** Returns the highest write level that the log contains, or has ever contained. */
+  /**
+   * Returns the highest write level (version of the operation format) of any write that has ever been in the
+   * log.
+   */
   readonly levelInLog: () => number;
   /** Lists all members and followers except this node. */
   readonly readers: () => readonly WriteReader[];
@@ -27,14 +33,17 @@ export interface KnownWritesOptions {
 
 export class KnownWrites {
   readonly #options: KnownWritesOptions;
-  /** The highest level that `admit` has allowed. A write of this level may not have reached the log yet. */
+  /**
+   * The highest write level (version of the operation format) that `admit` has allowed. It is tracked apart
+   * from the log, because an admitted write may not have reached the log yet.
+   */
   #admittedLevel = 0;
 
   constructor(options: KnownWritesOptions) {
     this.#options = options;
   }
 
-  /** Returns the write level that every reader of the log must support. */
+  /** Returns the write level (version of the operation format) that every reader of the log must support. */
   get neededLevel(): number {
     return Math.max(this.#admittedLevel, this.#options.levelInLog());
   }
@@ -95,13 +104,17 @@ export function refuseUnknownTo(primary: WriteReader | undefined, kind: WriteKin
   );
 }
 
-/** A follower sends its write level in a header, because earlier releases refuse unknown query parameters. */
+/**
+ * In this header, a follower states the newest version of the operation format that it can decode. It is not
+ * a query parameter, because earlier releases refuse unknown query parameters.
+ */
 const LEVEL_HEADER = 'shiplog-write-level';
 
 export const OWN_LEVEL_HEADERS = { [LEVEL_HEADER]: String(OWN_WRITE_LEVEL) } as const;
 
 /**
- * Returns the write level in a follower's request. A follower that sends none supports only the first level.
+ * Returns the write level (version of the operation format) that a follower's request states, or undefined if
+ * it states none. Such a follower supports only the first level.
  */
 export function writeLevelIn(headers: Readonly<Record<string, string>>): number | undefined {
   const text = headers[LEVEL_HEADER];

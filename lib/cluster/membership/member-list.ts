@@ -23,15 +23,15 @@ export interface Member {
   /** True once every replica has saved a list that contains this member, so that no promotion can miss it. */
   readonly isSettled?: boolean;
   /**
-   * The highest write level that the member can decode: see `protocol/write-level`. It is absent until a
-   * primary has recorded the level.
+   * The newest version of the log's operation format that the member can decode: see `protocol/write-level`.
+   * It is absent until a primary has recorded it.
    */
   readonly writeLevel?: number;
 }
 
 /**
- * These patterns restrict the names and URLs of members. They allow no character that JSON escapes, so the
- * longest possible list still fits in a control frame.
+ * These patterns restrict the names and URLs of members. They allow no character that JSON would escape, so
+ * that even the longest member list fits in one control frame of the replication stream.
  */
 export const MEMBER_NAME = /^[\w.-]{1,128}$/;
 export const MEMBER_URL = /^https?:\/\/[!#-[\]-~]{1,256}$/;
@@ -69,8 +69,8 @@ interface MemberListContent {
 }
 
 /**
- * Validates members.json. The limits for a peer's list do not apply, because every file that an earlier release
- * wrote must still open. Release 0.1 wrote no `formerUrls`.
+ * Validates members.json. This schema is more lenient than the schema for a list from a peer, because every
+ * file that an earlier release wrote must still open. Release 0.1 wrote no `formerUrls`.
  */
 const CONTENT = v.object({
   members: v.optional(v.array(v.object({
@@ -126,8 +126,9 @@ export class MemberList {
     const known = this.all.find((each) => each.nodeId === nodeId);
     if (known !== undefined && matches(known, { nodeId, name, url, writeLevel })) return this.save();
     if (known === undefined && this.all.length >= LIMITS.membersMax) return;
-    // A settled member stays settled when its URL changes. That is safe: a node that only has the old URL
-    // cannot reach the member, and therefore cannot be promoted.
+    // Keep the flag `isSettled` (every replica knows this member) when the member's URL changes. That is
+    // safe: a replica that only knows the old URL cannot reach the member, and so cannot be promoted without
+    // it.
     const level = writeLevel ?? known?.writeLevel;
     const member = {
       nodeId,
@@ -139,7 +140,10 @@ export class MemberList {
     return this.#change([...this.all.filter((each) => each.nodeId !== nodeId), member]);
   }
 
-  /** Marks all members as settled. Call this only once every replica has saved the current list. */
+  /**
+   * Marks all members as settled, which lets their confirmations count toward acknowledging writes. Call this
+   * only once every replica has saved the current list.
+   */
   async settle(): Promise<void> {
     if (this.all.every((member) => member.isSettled === true)) return;
     return this.#change(this.all.map((member) => ({ ...member, isSettled: true })));
@@ -155,7 +159,10 @@ export class MemberList {
     return this.#change(members);
   }
 
-  /** Remembers the URL of a node that may never become a member, such as a new primary's former upstream. */
+  /**
+   * Adds a URL to `formerUrls`, so that the node there can later be told who the primary is. That node may
+   * never have been a member: it can be the former upstream of a new primary, for example.
+   */
   async keepUrl(url: string): Promise<void> {
     this.#content = { members: this.all, formerUrls: this.#withFormerUrls([url], this.all) };
     return this.save();

@@ -55,12 +55,14 @@ export class Membership {
   }
 
   /**
-   * Lists the other members with the LSN that each has on disk. The LSN is null if the member does not count.
+   * Lists the other members, each with the LSN through which it has the log on disk. The LSN is null if the
+   * member's confirmations do not count: it is disconnected, not ready, or not yet known to every replica.
    */
   get confirmedMembers(): readonly ConfirmedMember[] {
     const { members, followers, nodeId } = this.#options;
-    // No confirmation counts until this node is settled itself. A member that does not know this node could
-    // be promoted without asking this node's followers, and would lose the writes that they confirmed.
+    // Count no confirmations until this node is settled, which means that every member has saved a list that
+    // contains it. A member that does not know this node could be promoted without asking this node's
+    // followers. The writes that they confirmed would then be lost.
     const isSettled = members.all.some((member) => member.nodeId === nodeId && member.isSettled === true);
     return this.others.map((member) => {
       const follower = followers.get(member.nodeId);
@@ -75,8 +77,9 @@ export class Membership {
   }
 
   /**
-   * Lists the nodes that read this log now or will read it later. For a connected member, the write level
-   * from its stream takes precedence over the stored level.
+   * Lists the nodes that must be able to decode this log: connected followers, and members that are offline.
+   * For a connected member, the entry has the write level (format version) from its current request, not the
+   * level in the member list.
    */
   get readers(): readonly WriteReader[] {
     const live = this.#options.followers.all.filter(({ streamId }) => streamId !== null);
@@ -88,8 +91,10 @@ export class Membership {
 
   /**
    * Adds the stream's follower to the member list, if this node is the primary. Call this only once the
-   * follower has opened its confirmation request. A `GET /wal` alone must not create a member: nodes ask
-   * members who the primary is, and any web page can make a browser send a GET.
+   * follower has opened its `POST /peer/confirm` request.
+   *
+   * A `GET /wal` alone must not create a member, because any web page can make a browser send a GET. Nodes
+   * ask the members who the primary is, so a forged member could mislead them.
    */
   async enroll(stream: StreamRef): Promise<void> {
     const { members, followers, isPrimary } = this.#options;
@@ -111,15 +116,16 @@ export class Membership {
   }
 
   /**
-   * Marks all members as settled once every other member has confirmed that the current list is on its disk.
+   * Handles a follower's confirmation. Once every other member has confirmed that the current member list is
+   * on its disk, the primary marks all members as settled, so that their confirmations count.
    */
   noteConfirmation(): void {
     const { members, followers, isPrimary, logger } = this.#options;
     this.#hasConfirmation = true;
     if (!isPrimary() || members.all.every((member) => member.isSettled === true)) return;
     if (!this.others.every((member) => followers.get(member.nodeId)?.members === members.all)) return;
-    // A failed save is safe: the members are settled in fact, and after a restart the primary finds that out
-    // again.
+    // Only log a failure to save the `isSettled` flags. Every replica has the list regardless, and after a
+    // restart the primary sets the flags again from new confirmations.
     members
       .settle()
       .catch((error: unknown) =>
@@ -128,9 +134,11 @@ export class Membership {
   }
 
   /**
-   * Forgets disconnected followers that will not return, so that no log is retained for them. There are two
-   * cases. A wiped node has returned with the same name and URL but a new id. Or this node is a replica, and
-   * the follower is a member, which follows the primary. The primary's own members are removed by `Failover`.
+   * Forgets disconnected followers that will not return, so that no log is retained for them:
+   * - a non-member whose data was wiped, and which has reconnected with the same name and URL but a new id;
+   * - a member, if this node is a replica, because members follow the primary directly.
+   *
+   * On the primary, `Failover` removes departed members.
    */
   forgetDepartedFollowers(): void {
     const { followers, isPrimary } = this.#options;
@@ -146,7 +154,8 @@ export class Membership {
   }
 
   /**
-   * Warns once per term if no member follows this primary. A grace period covers nodes that start together.
+   * Logs a warning if this node is the primary and no other member follows it. It warns once after each start
+   * or promotion, and only after a grace period, because the other nodes may still be starting.
    */
   warnIfIsolated(): void {
     const { clock, logger, isPrimary } = this.#options;

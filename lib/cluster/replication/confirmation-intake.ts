@@ -1,5 +1,6 @@
 /**
- * Reads the confirmations of followers, and passes each one on to the follower table, membership and leases.
+ * Reads the confirmations in which followers report how much of the log they have stored and applied. Passes
+ * each confirmation on to the follower table, to `Membership` and to `LeaseGranter`.
  */
 import { unlessAborted } from '../../base/async/unless-aborted.ts';
 import { ShiplogError, isDiskFull, isShiplogError } from '../../base/errors.ts';
@@ -51,7 +52,8 @@ export class ConfirmationIntake {
     stream.hasConfirmationRequest = true;
     try {
       await this.#options.membership.enroll(stream);
-      // On a half-open link the request body never ends, so stop reading when the stream is dropped.
+      // Stop reading when the log stream is dropped. On a half-open connection the request body would never
+      // end.
       await unlessAborted(this.#readConfirmations(stream, request.body), stream.dropping.signal);
     } catch (error) {
       if (isDiskFull(error)) {
@@ -61,7 +63,8 @@ export class ConfirmationIntake {
           { cause: error },
         );
       }
-      // Most streams end with a broken connection, so a transport error is not reported.
+      // Rethrow only a `ShiplogError`. A transport error is ignored, because most streams end with a broken
+      // connection.
       if (isShiplogError(error)) throw error;
     } finally {
       // The log stream is useless without its confirmations, so both connections end together.
@@ -85,10 +88,12 @@ export class ConfirmationIntake {
     const follower = followers.ofStream(stream);
     if (follower === undefined) return;
     stream.pace.noteConfirmation(follower, clock.monotonicMs());
-    // LSNs from an epoch that is not in this log's history refer to different writes, so they count as 0.
+    // Accept the follower's LSNs only if its epoch is in this log's history. In any other epoch the same LSNs
+    // refer to different writes, so they count as 0.
     const isOurs = wal.history.find(confirmation.epochId) !== undefined || confirmation.durableLsn === 0;
-    // Member lists are matched by their sequence number, not their content. If a node is removed and rejoins,
-    // the same content occurs twice, and confirming the first list must not count as confirming the second.
+    // The follower has saved the last member list that was sent only if it confirms that list's sequence
+    // number. Comparing the content would not be enough: if a node is removed and rejoins, the same list is
+    // sent twice, and a confirmation of the first would pass for a confirmation of the second.
     const savedMembers = confirmation.listCount === stream.listCount ? stream.sentMembers : null;
     followers.confirm(
       follower,

@@ -21,13 +21,16 @@ export interface ConfirmationSenderOptions {
   readonly clock: Clock;
   readonly upstreamUrl: string;
   readonly sink: LogSink;
-  /** The list in which this node stores the upstream's members. It is absent if this node stores no list. */
+  /** This node's copy of the member list, which the upstream sends. Absent if this node keeps no copy. */
   readonly members?: Pick<MemberList, 'isSaved'>;
-  /** Returns the result of this node's last check of its own table. */
+  /** Returns the result of the last integrity check of this node's SQLite table. */
   readonly tableFinding?: () => TableFinding | undefined;
 }
 
-/** Sends a replica's confirmations for one stream, and holds the lease whose requests travel in them. */
+/**
+ * Tells the upstream how much of the log this replica has stored and applied, for the life of one log stream.
+ * The same messages request and renew the replica's lease for `ack=step` (see `step-lease.ts`).
+ */
 export class ConfirmationSender {
   readonly #options: ConfirmationSenderOptions;
   readonly #connection: AbortController;
@@ -36,7 +39,10 @@ export class ConfirmationSender {
   readonly #lease: HeldLease;
   /** True if the upstream is the primary and grants leases. */
   #canRequestLease = false;
-  /** The LSN that all lease holders have applied; -1 while unknown, and Infinity before the first grant. */
+  /**
+   * The LSN through which every replica with a lease has applied the log, as announced by the primary. It is
+   * Infinity until this replica is granted a lease, and then -1 until the first announcement.
+   */
   minAppliedLsn = Number.POSITIVE_INFINITY;
   /** Is called when the primary confirms that this node's lease is released. */
   #onReleased = (): void => {};
@@ -60,7 +66,8 @@ export class ConfirmationSender {
   noteGrant(grant: StepGrant): void {
     if (grant.ask === RELEASE_REQUEST) return this.#onReleased();
     const wasInStep = this.isInStep;
-    // The primary announces `minAppliedLsn` after the grant. Until then the value is unknown.
+    // Mark `minAppliedLsn` as unknown (-1) at the first lease grant. The primary sends the value only after
+    // the grant.
     if (this.minAppliedLsn === Number.POSITIVE_INFINITY) this.minAppliedLsn = -1;
     this.#lease.accept(grant, this.#options.sink.visibleLsn);
     if (!wasInStep) this.#notifier.notify();
@@ -136,7 +143,8 @@ export class ConfirmationSender {
         receivedGrant: this.#lease.nextReceipt(),
         table: this.#options.tableFinding?.(),
       });
-      // If the state advanced while the last line was being sent, confirm again without waiting.
+      // Confirm again without waiting if this node stored or applied more of the log, or saved a member list,
+      // while the last confirmation was being sent.
       if (
         sink.end.lsn > durableLsn ||
         Math.min(sink.visibleLsn, durableLsn) > appliedLsn ||

@@ -17,7 +17,10 @@ export interface Confirmation {
   readonly epochId: string;
   readonly durableLsn: number;
   readonly appliedLsn: number;
-  /** False while the replica has no consistent state. It then does not count toward acknowledgements. */
+  /**
+   * False while the replica is still downloading a snapshot. Its confirmations then do not count toward
+   * acknowledging a write.
+   */
   readonly isReady: boolean;
   /** The number of member lists received on this stream if the last list is on disk, and otherwise 0. */
   readonly listCount?: number | undefined;
@@ -25,7 +28,9 @@ export interface Confirmation {
   readonly leaseRequest?: number | undefined;
   /** The sequence number of the lease request whose grant the replica has just received. */
   readonly receivedGrant?: number | undefined;
-  /** The result of the replica's last check of its own table; undefined before the first check. */
+  /**
+   * The result of the last integrity check of the replica's SQLite table; undefined before the first check.
+   */
   readonly table?: TableFinding | undefined;
 }
 
@@ -51,7 +56,8 @@ export function encodeConfirmation(confirmation: Confirmation): Buffer {
     durable: confirmation.durableLsn,
     applied: confirmation.appliedLsn,
     ready: confirmation.isReady,
-    // Every supported release requires this field, but ignores its value because `lists` is present.
+    // Send `members` although it is empty. Every supported release refuses a confirmation without this field,
+    // but ignores its value when `lists` is present.
     members: '',
     lists: confirmation.listCount,
     ask: confirmation.leaseRequest,

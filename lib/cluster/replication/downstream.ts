@@ -30,8 +30,8 @@ export interface DownstreamOptions
     Pick<FollowerRetentionOptions, 'primaryNeededAfterLsn'> {
   readonly members: MemberList;
   /**
-   * Returns the highest write level among the operations that this node has applied: see
-   * `protocol/write-level`.
+   * Returns the highest write level among the operations that this node has applied. A write level is the
+   * version of the log's operation format: see `protocol/write-level`.
    */
   readonly visibleWriteLevel: () => number;
 }
@@ -44,8 +44,8 @@ export class Downstream {
   readonly sender: LogSender;
   readonly confirmations: ConfirmationIntake;
   /**
-   * Lists what retains log on behalf of followers: the open streams, and the positions that followers
-   * confirmed.
+   * The objects that keep old log segments from being deleted while followers need them. One covers the open
+   * streams, and the other covers the positions that followers have confirmed.
    */
   readonly logHolders: readonly LogHolder[];
   readonly #clock: Clock;

@@ -8,8 +8,8 @@ export interface FollowerRetentionOptions {
   readonly followers: Pick<FollowerTable, 'all' | 'get'>;
   readonly membership: Pick<Membership, 'others' | 'isMember'>;
   /**
-   * On a replica, returns the `neededAfterLsn` of the primary's last heartbeat. Returns undefined on the
-   * primary, and before the first heartbeat.
+   * On a replica, returns the LSN after which some member still needs the log, according to the primary's
+   * last heartbeat. Returns undefined on the primary, and before the first heartbeat.
    */
   readonly primaryNeededAfterLsn: () => number | undefined;
 }
@@ -26,13 +26,15 @@ export class FollowerRetention implements LogHolder {
     const { wal, followers, membership, primaryNeededAfterLsn } = this.#options;
     const primaryLsn = primaryNeededAfterLsn();
     if (primaryLsn === undefined) {
-      // A member that has not connected since this node started may need the whole log.
+      // Keep the whole log for a member that has not connected since this node started, because its position
+      // is unknown.
       return lowestLsn(
         membership.others.map(({ nodeId }) => followers.get(nodeId)?.durableLsn ?? wal.start.lsn),
       );
     }
-    // The primary reports what the members need, but it does not know this replica's own followers. A
-    // follower that is still bootstrapping counts too: it reconnects once it has built its table.
+    // Also keep the log for non-members that follow this replica. The primary does not know them, so
+    // `primaryLsn` covers only the members. A follower that is still loading a snapshot counts too, because
+    // it reconnects once it has built its table.
     const own = followers.all.filter(
       ({ nodeId, hasConfirmed }) => hasConfirmed && !membership.isMember(nodeId),
     );

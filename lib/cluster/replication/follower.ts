@@ -8,7 +8,10 @@ export interface FollowerIdentity {
   readonly nodeId: string;
   readonly name: string;
   readonly url: string;
-  /** The highest write level that the follower can decode: see `protocol/write-level`. */
+  /**
+   * The newest version of the log's operation format that the follower can decode: see
+   * `protocol/write-level`.
+   */
   readonly writeLevel: number;
 }
 
@@ -20,18 +23,22 @@ export interface Follower extends FollowerIdentity {
   readonly appliedLsn: number;
   readonly isReady: boolean;
   /**
-   * True once the follower has sent a confirmation. Any client can request the log, so a request proves
-   * little.
+   * True once the follower has confirmed a log position. This tells a real replica from an arbitrary HTTP
+   * client that has only requested the log.
    */
   readonly hasConfirmed: boolean;
   /**
-   * The member list that the follower has saved, or null unless it has confirmed the last list that was sent.
+   * The member list on the follower's disk. It is null until the follower confirms that it has saved the last
+   * list that this node sent.
    */
   readonly members: readonly Member[] | null;
   readonly table: TableFinding | undefined;
   /** The monotonic time of the follower's last request or confirmation. */
   readonly lastContactMs: number;
-  /** The LSN against which lag is measured. It was the end of this node's log at `awaitedSinceMs`. */
+  /**
+   * The end of this node's log at the time `awaitedSinceMs`. The follower's lag is how long it has been
+   * taking to apply the log through this LSN.
+   */
   readonly awaitedLsn: number;
   /** The monotonic time at which `awaitedLsn` was the end of this node's log. */
   readonly awaitedSinceMs: number;
@@ -74,8 +81,9 @@ export function confirmed(
   // A follower cannot have more than it was sent, so a higher claim is capped.
   const durableLsn = Math.min(Math.max(follower.durableLsn, confirmation.durableLsn), follower.sentLsn);
   const appliedLsn = Math.min(Math.max(follower.appliedLsn, confirmation.appliedLsn), durableLsn);
-  // Under steady writes a follower is never fully caught up. Lag is therefore the age of a sampled log end,
-  // and a new sample is taken once the follower has applied the previous one.
+  // To measure lag, this node samples the end of its log (`awaitedLsn`) and times how long the follower takes
+  // to apply it. Then it takes the next sample. Timing until the follower has caught up would not work,
+  // because under steady writes it never does.
   const hasReachedMark = appliedLsn >= follower.awaitedLsn;
   return {
     ...follower,

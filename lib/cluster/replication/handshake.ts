@@ -12,7 +12,10 @@ export interface FollowerClaim {
    * The epoch of `afterLsn`. It is undefined if the follower's log is empty, or an anonymous reader omits it.
    */
   readonly epochId: string | undefined;
-  /** The follower's chain checksum at `afterLsn`. The sender compares it once it has opened the log there. */
+  /**
+   * The follower's checksum over all frames through `afterLsn`. `LogSender` compares it with this node's
+   * checksum after it has opened the log at that LSN.
+   */
   readonly chain: number | undefined;
 }
 
@@ -28,7 +31,8 @@ export type HandshakePlan =
   | { readonly verdict: 'stream' }
   | { readonly verdict: 'other-cluster' }
   /**
-   * The logs have forked. `forkLsn` is only for messages: the follower computes the fork from both histories.
+   * The follower's log has forked from this node's log. `forkLsn` only appears in the error message. The
+   * follower finds the exact fork itself, by comparing the epoch histories of both nodes.
    */
   | { readonly verdict: 'history-diverged'; readonly forkLsn: number }
   /** The follower has operations of the current epoch that this node lacks. */

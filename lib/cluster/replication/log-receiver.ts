@@ -25,7 +25,7 @@ export interface LogReceiverOptions extends StreamSessionOptions {
   readonly nodeName: string;
   readonly advertiseUrl: string;
   readonly onMembers: (members: readonly Member[]) => void;
-  /** Is called when the primary announces a new `minAppliedLsn`. */
+  /** Is called when the primary announces a new LSN through which all lease holders have applied the log. */
   readonly onMinAppliedLsn?: () => void;
   readonly onHeartbeat?: (heartbeat: HeartbeatFrame) => void;
   /** Returns true if the upstream URL is known to have belonged to this cluster's primary. */
@@ -36,7 +36,7 @@ export interface LogReceiverOptions extends StreamSessionOptions {
    * lasted for seconds.
    */
   readonly onRefused: (error: ShiplogError) => void;
-  /** Is called after the receiver has stopped because the sink failed. */
+  /** Is called after the receiver has stopped because this node failed to store the received frames. */
   readonly onSinkFailed: (error: unknown) => void;
 }
 
@@ -60,18 +60,22 @@ const FINAL_REFUSALS = [
   'other-cluster',
 ] as const;
 /**
- * The upstream replaces a broken stream within this time. If it still reports `duplicate-node` afterwards,
- * another process is using this node's id.
+ * The receiver retries a `duplicate-node` refusal for this long. The upstream may still hold this node's
+ * previous, broken stream, but gives it up within this time. A refusal that lasts longer means that another
+ * process is using this node's id.
  */
 const DUPLICATE_MS_MAX = 3 * LIMITS.heartbeatIntervalMs;
 const BACKOFF_MS_MIN = 50;
 const BACKOFF_MS_MAX = 3_000;
 /**
- * This hint is logged if the stream was never steady, because a buffering proxy delivers it late or not at
- * all.
+ * This hint is added to the timeout error if the upstream's data has never arrived at regular intervals. A
+ * likely cause is a buffering proxy, which delivers the stream late or not at all.
  */
 const NEVER_STEADY_HINT = ': it is cut off, or a proxy in between buffers its answers';
-/** A primary that grants leases is presumed dead after this silence, which spans seven lease renewals. */
+/**
+ * A replica that receives leases presumes the primary dead after this long without a grant or a heartbeat.
+ * That is the time of seven lease renewals.
+ */
 const GRANTS_SILENT_MS = 1_100;
 
 export class LogReceiver {
@@ -82,7 +86,8 @@ export class LogReceiver {
   #heartbeat: HeartbeatFrame | undefined;
   #caughtUpMs: number | undefined;
   /**
-   * The monotonic time of the last fresh heartbeat. An intermediate replica also repeats stale heartbeats.
+   * The monotonic time at which the last new heartbeat of the primary arrived. Repeated heartbeats do not
+   * count, because a replica in between keeps relaying the last one after the primary has died.
    */
   #primaryContactMs = Number.NEGATIVE_INFINITY;
   /** The monotonic time at which the last lease grant arrived. */
@@ -134,7 +139,8 @@ export class LogReceiver {
    */
   isFollowingPrimary(): boolean {
     const nowMs = this.#options.clock.monotonicMs();
-    // Lease grants arrive several times a second, so with leases a shorter silence is already suspicious.
+    // Use a shorter timeout if the primary has recently granted a lease, because grants normally arrive
+    // several times a second.
     const silentMs =
       nowMs - this.#grantedMs < LIMITS.primarySilentMs ? GRANTS_SILENT_MS : LIMITS.primarySilentMs;
     return this.#isConnected && nowMs - Math.max(this.#primaryContactMs, this.#grantedMs) < silentMs;
@@ -165,7 +171,7 @@ export class LogReceiver {
     await this.#session?.confirmations.releaseLease();
   }
 
-  /** Stops following. Resolves once no more frames will be passed to the sink. */
+  /** Stops following the upstream. Resolves once this node will receive no more frames to store. */
   async stop(): Promise<void> {
     await this.leaveStep();
     this.#stopping.abort(new Error('the receiver was stopped'));
@@ -187,8 +193,8 @@ export class LogReceiver {
         if (!this.#isReplaced && isShiplogError(error) && this.#isFinal(error)) {
           return this.#options.onRefused(error);
         }
-        // A foreign node at the primary's URL does not invalidate this node's data, so treat the primary as
-        // unreachable.
+        // If a node of another cluster answers at the primary's URL, keep retrying as if the primary were
+        // unreachable. This replica's data is still valid.
         const reason = this.#isReplaced
           ? `a node of another cluster answers at ${upstreamUrl}, where the primary was: ` +
             'did it start without its disk?'
@@ -281,8 +287,9 @@ export class LogReceiver {
   }
 
   /**
-   * Replaces the upstream's advertised URL with the URL that this node follows, if the advertised URL would
-   * lead back to this node or its host. That happens behind a tunnel or a proxy.
+   * Returns the member list with a URL at which this node can reach its upstream. Behind a tunnel or a proxy,
+   * the URL that the upstream advertises can point to this node or to this node's host. Such a URL is
+   * replaced with the URL that this node follows.
    */
   #withReachableUpstream(members: readonly Member[]): readonly Member[] {
     const { upstreamUrl, advertiseUrl } = this.#options;
@@ -323,8 +330,9 @@ export class LogReceiver {
           throw new ShiplogError('peer-protocol', `${upstreamUrl} gets its log from this node: a circle`);
         }
         refuseOutOfReach(control.epoch, this.#options.sink);
-        // Only a fresh heartbeat proves that the primary is alive. A heartbeat with an empty path did not
-        // come from a primary, and a repeated heartbeat is stale.
+        // Count a heartbeat as a sign of life from the primary only if it started at a primary (its path is
+        // not empty) and differs from the previous one. A replica in between keeps repeating the last
+        // heartbeat.
         if (
           control.path.length > 0 &&
           (control.wallMs !== this.#heartbeat?.wallMs || control.lsn !== this.#heartbeat.lsn)

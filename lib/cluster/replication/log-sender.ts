@@ -97,7 +97,8 @@ export class LogSender implements LogHolder {
       this.#admit(query.node.nodeId);
     }
     const cursor = await WalCursor.open(wal, disk, query.afterLsn).catch((error: unknown) => {
-      // A request without a chain checksum was typed by hand, so a mismatch means a wrong LSN, not damage.
+      // Report a mismatch as a bad request if the client sent no chain checksum. Replicas send one, so this
+      // request was typed by hand, and the cause is a wrong LSN, not a damaged log.
       throw query.chain === undefined && isShiplogError(error, 'chain-mismatch')
         ? new ShiplogError('bad-request', error.message)
         : error;
@@ -141,7 +142,8 @@ export class LogSender implements LogHolder {
       this.#remove(stream);
     }
     for (const stream of this.#streams.values()) {
-      // An anonymous reader retains log but sends no confirmations, so reading is its only sign of life.
+      // Drop an anonymous reader that has stopped reading, because its stream keeps old log from being
+      // deleted. Such a reader sends no confirmations, so reading is its only sign of life.
       if (stream.nodeId === undefined && clock.monotonicMs() - stream.pulledMs > LIMITS.answerIdleMs) {
         stream.dropping.abort(new Error('the watcher reads nothing'));
       }
@@ -165,8 +167,9 @@ export class LogSender implements LogHolder {
   }
 
   /**
-   * Refuses a second live stream with the same node id: a cloned data directory must not count twice. If the
-   * existing stream has been silent for two heartbeats, the new stream replaces it.
+   * Refuses a second stream with the same node id. Otherwise two nodes that run on copies of one data
+   * directory could both confirm writes under that id. If the follower on the existing stream has been silent
+   * for two heartbeat intervals, the new stream replaces the existing one instead.
    */
   #admit(nodeId: string): void {
     const { followers, clock } = this.#options;
@@ -186,8 +189,8 @@ export class LogSender implements LogHolder {
   }
 
   /**
-   * Registers the stream. The checks of `serve` run again, because state may have changed while the cursor
-   * opened.
+   * Registers a new stream. It repeats the admission checks of `serve`, because this node may have begun to
+   * stop, or the follower may have connected again, while `serve` was opening the log cursor.
    */
   #begin({ node, afterLsn }: WalRequest, cursor: WalCursor): OutgoingStream {
     const { random, clock, knownWrites, followers, leases } = this.#options;
@@ -255,9 +258,9 @@ export class LogSender implements LogHolder {
             salt = chunk.salt;
             yield encodeControl({ kind: 'salt', salt: salt.toString('hex') });
           }
-          // A follower of an older release must never receive a kind of write that it cannot decode. A
-          // replica only learns a frame's write level by applying the frame, so wait for that before the
-          // check.
+          // Never send a follower of an older release a kind of write that it cannot decode. If this node is
+          // a replica, it learns which kinds a frame contains only by applying the frame. So wait until the
+          // chunk is applied, and then check the follower.
           if (stream.writeLevel < OWN_WRITE_LEVEL) {
             await this.#options.untilVisible(chunk.throughLsn, gone);
             knownWrites.refuseOutdated(stream.writeLevel);
@@ -273,7 +276,8 @@ export class LogSender implements LogHolder {
             members: this.#nextList(stream),
             listCount: stream.listCount,
           });
-          // Send a heartbeat at once: the follower drops removed members only after the next heartbeat.
+          // Send a heartbeat right after a new member list. The follower deletes removed members from its own
+          // list only when the next heartbeat arrives.
           heartbeatDueMs = 0;
         }
         if (clock.monotonicMs() >= heartbeatDueMs) {

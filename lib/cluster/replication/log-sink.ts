@@ -1,14 +1,17 @@
 import type { EpochHistory, LogPoint } from '../../protocol/epoch-history.ts';
 import type { FrameSource } from '../../storage/wal/wal.ts';
 
-/** Stores received frames. The sink is normally the committer, or the bare log while a snapshot downloads. */
+/**
+ * Stores the log frames that a replica receives. Normally they go to the committer, which also applies them
+ * to the table. While a snapshot downloads, they are only appended to the log.
+ */
 export interface LogSink {
   /** The durable end of the sink's log. A new stream continues from this point. */
   readonly end: LogPoint;
   readonly history: EpochHistory;
   /** The highest LSN that reads on this node can see. */
   readonly visibleLsn: number;
-  /** False while this node has no consistent state. */
+  /** False while this node is still downloading a snapshot, and so has no consistent data. */
   readonly isReady: boolean;
   /** The number of client reads that this node has served. */
   readonly readCount: number;

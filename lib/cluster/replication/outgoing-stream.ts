@@ -11,7 +11,9 @@ export class OutgoingStream implements LeaseStream {
   readonly streamId: string;
   /** The follower's node id. It is undefined for an anonymous reader, which sends no confirmations. */
   readonly nodeId: string | undefined;
-  /** The highest write level that the reader can decode: see `protocol/write-level`. */
+  /**
+   * The newest version of the log's operation format that the reader can decode: see `protocol/write-level`.
+   */
   readonly writeLevel: number;
   readonly cursor: WalCursor;
   /** Aborting this controller ends the stream gracefully, with an end frame. */

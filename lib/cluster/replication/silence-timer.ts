@@ -2,7 +2,10 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { IdleTimer } from '../../env/time/idle-timer.ts';
 
-/** A stream counts as steady as long as it never misses two heartbeats in a row. */
+/**
+ * A stream counts as steady if every gap in its data is shorter than this. That allows for one missed
+ * heartbeat, but not for two in a row.
+ */
 const STEADY_GAP_MS_MAX = 3 * LIMITS.heartbeatIntervalMs;
 
 /**

@@ -25,7 +25,8 @@ const CONTROL_HEADER_BYTES = 16;
 const CONTROL_KINDS = ['salt', 'hello', 'heartbeat', 'end', 'members', 'lease', 'everywhere'] as const;
 type ControlKind = (typeof CONTROL_KINDS)[number];
 /**
- * These limits keep a heartbeat's digests small, so that a replica can always relay them in a control frame.
+ * The decoder keeps at most this many of the table digests in a heartbeat, and drops overlong ones. A replica
+ * relays heartbeats, and a larger heartbeat might not fit in a control frame.
  */
 const DIGEST_COUNT_MAX = 256;
 const DIGEST_LENGTH_MAX = 128;
@@ -46,12 +47,16 @@ export interface HeartbeatFrame {
   readonly epoch: EpochRef;
   readonly wallMs: number;
   /**
-   * The current cluster time, which a replica adds when it relays a heartbeat. Releases up to 0.6 omit it.
+   * The current time on the primary's clock, as estimated by the replica that relays this heartbeat. Releases
+   * up to 0.6 omit this field.
    */
   readonly timeMs?: number;
   /** The ids of the nodes that the heartbeat has passed, from the primary to the sender. */
   readonly path: readonly string[];
-  /** The most recent digests of the primary's table. */
+  /**
+   * The most recent checksums of the primary's table, each with its LSN. A replica compares them with its own
+   * to detect a damaged table.
+   */
   readonly digests?: readonly DigestPoint[];
   /** True if clients of the primary have recently waited for confirmations from replicas. */
   readonly isAwaited?: boolean;
@@ -164,8 +169,8 @@ export class StreamDecoder {
   }
 
   /**
-   * Copies bytes into the partial record, up to the end of its header or, once its size is known, of its
-   * payload.
+   * Appends bytes from `chunk` to the incomplete record. It copies only up to the end of the header while the
+   * record's size is unknown, and up to the end of the record after that.
    * @returns the number of bytes consumed.
    */
   #buffer(chunk: Buffer): number {

@@ -18,22 +18,24 @@ export interface StreamSessionOptions extends ConfirmationSenderOptions {
   readonly metrics: Metrics;
 }
 
-/** The session stops reading the stream while more bytes than this wait for the sink. */
+/** The session stops reading the stream while more than this many received bytes wait to be committed. */
 const PENDING_BYTES_MAX = LIMITS.batchBytesMax;
-/** A node counts as busy if it serves this many reads within two turns of the event loop. */
+/**
+ * A replica that serves at least this many reads within two turns of the event loop counts as busy. A busy
+ * replica pauses the log stream briefly, so that it commits fewer and larger groups.
+ */
 const BUSY_READS = 8;
 const PAUSE_MS = 8;
 /**
- * A chunk of this size or more means that the replica is catching up, so the session does not pause after it.
+ * A busy replica pauses the log stream only after chunks smaller than this. A larger chunk means that the
+ * replica is catching up, and a pause would slow that down.
  */
 const SMALL_CHUNK_BYTES = 16 * KIB;
 
 /** Wraps an error of this node's own storage, which reconnecting cannot fix. */
 export class SinkFailure extends Error {}
 
-/**
- * Handles one connection to the upstream: decodes the stream, and commits its frames to the sink in groups.
- */
+/** Handles one connection to the upstream: decodes the log stream, and commits its frames in groups. */
 export class StreamSession {
   readonly confirmations: ConfirmationSender;
   readonly #options: StreamSessionOptions;
@@ -44,7 +46,10 @@ export class StreamSession {
   readonly #onProgress: () => void;
   #streamId: string | undefined;
   #pending: FrameSource[] = [];
-  /** The memory that the pending frames retain. A small frame retains the whole chunk in which it arrived. */
+  /**
+   * The bytes of memory that the uncommitted frames keep alive. A frame is a slice of the network chunk in
+   * which it arrived, so even a small frame keeps the whole chunk alive.
+   */
   #pendingBytes = 0;
   #lastChunk: ArrayBufferLike | undefined;
   /** True if clients of the primary wait for replicas to confirm their writes. */
@@ -125,8 +130,8 @@ export class StreamSession {
     if (control.kind === 'lease') this.confirmations.noteGrant(control);
     if (control.kind === 'everywhere') this.confirmations.minAppliedLsn = control.lsn;
     this.#onControl(control);
-    // Count a member list only after `onControl` has started to save it, so that it is never confirmed too
-    // early.
+    // Record the list's number only after `onControl` has started to save the list. Otherwise this node could
+    // confirm the new list to the primary before the list is on disk.
     if (control.kind === 'members') this.confirmations.listCount = control.listCount;
   }
 
@@ -156,8 +161,8 @@ export class StreamSession {
       this.#pendingBytes = 0;
       await this.#commit(group);
     }
-    // Clear the flag in the same turn as the last check, so that a frame that arrives later starts a new
-    // loop.
+    // No `await` may come between the loop's last check and this line. A frame that arrived in between would
+    // find the flag still set, and would not start a new commit loop.
     this.#isCommitting = false;
   }
 
@@ -168,7 +173,7 @@ export class StreamSession {
    */
   async #pauseIfBusy(): Promise<void> {
     const { clock, sink } = this.#options;
-    // The first chunk after a pause was already buffered before the pause, so do not pause again for it.
+    // Never pause twice in a row. The first chunk after a pause has already waited in the buffer.
     const hasPaused = this.#hasPaused;
     this.#hasPaused = false;
     if (hasPaused || this.#isAwaited || sink.isAwaited) return;
@@ -193,8 +198,8 @@ export class StreamSession {
         },
         onDiskFull: (error, isFirst) => {
           if (this.#connection.signal.aborted) throw error;
-          // Not reading the stream applies back-pressure: the primary retains the log that this node cannot
-          // store yet.
+          // While the disk is full, this node retries the commit and stops reading the stream. The primary
+          // keeps the log that this node cannot store yet.
           if (isFirst) {
             logger.warn('no disk space for the log; the stream waits', { retryMs: LIMITS.diskFullRetryMs });
           }

@@ -5,7 +5,7 @@ import type { FullDiskPolicy } from '../full-disk-policy.ts';
 import type { HeartbeatFrame } from './stream-protocol.ts';
 
 export interface UpstreamAddressOptions {
-  /** This is the option `follow`, as the configuration gives it. */
+  /** The configured value of the option `follow`: the URL of the node to replicate from. */
   readonly follow: string | undefined;
   readonly directory: DataDirectory;
   readonly fullDisk: FullDiskPolicy;
@@ -33,7 +33,8 @@ export class UpstreamAddress {
       configuredFollow: follow ?? null,
       followsPrimary,
     } as const;
-    // A replica follows only an upstream that is on its disk. If the save fails, the caller retries later.
+    // Save the upstream's URL before using it, so that a restart follows the same node. A full disk is
+    // ignored if these values are already saved. After any other failure, the caller retries later.
     await directory.setIdentity(change).catch((error: unknown) => {
       if (!isDiskFull(error) || !directory.hasSaved(change)) throw error;
     });
@@ -45,7 +46,10 @@ export class UpstreamAddress {
     this.#url = null;
   }
 
-  /** Learns from a heartbeat whether the upstream is the primary: the path then has only one node. */
+  /**
+   * Records that the upstream is the primary if the heartbeat shows it. A heartbeat's `path` lists the nodes
+   * that it has passed, so a path with one node comes directly from the primary.
+   */
   noteHeartbeat({ path }: HeartbeatFrame): void {
     if (path.length === 1) this.trackPrimary();
   }

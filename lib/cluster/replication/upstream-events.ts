@@ -36,11 +36,15 @@ export interface UpstreamEventsOptions {
 
 export class UpstreamEvents implements UpstreamListener {
   readonly #options: UpstreamEventsOptions;
-  /** Holds the latest member list until a heartbeat directly from the primary confirms it. */
+  /**
+   * The last member list received. It stays here until a heartbeat directly from the primary shows that the
+   * list is current. Only then does this node delete the members that the list omits.
+   */
   #unconfirmedList: readonly Member[] | undefined = [];
-  /** Names the primary according to the last heartbeat. */
+  /** The node id of the primary, according to the last heartbeat. */
   #primaryNodeId: string | undefined;
-  // Both kinds of save are retried with every heartbeat, so their failures are logged only once.
+  // Every heartbeat retries a failed save of the primary's position and a failed removal of a vote. Each
+  // failure is logged only once, so that the retries do not flood the log.
   readonly #positionSaveFailure: LogOnce;
   readonly #voteRemovalFailure: LogOnce;
 
@@ -54,17 +58,22 @@ export class UpstreamEvents implements UpstreamListener {
     );
   }
 
-  /** Saves the primary's position if this replica is behind it, so that a promotion can report the loss. */
+  /**
+   * Handles a heartbeat. If this replica is behind, it saves the primary's position, so that a later
+   * promotion of this replica can report how many operations would be lost.
+   */
   onHeartbeat(heartbeat: HeartbeatFrame): void {
     const { book, time, role, generation, upstreamAddress } = this.#options;
     const { epoch, lsn, path } = heartbeat;
     upstreamAddress.noteHeartbeat(heartbeat);
-    // An empty path means that the upstream has had no contact with a primary, so it lacks the cluster time.
+    // Adopt the heartbeat's time only if the heartbeat started at a primary. An empty path means that the
+    // upstream has had no contact with a primary, so it does not know the primary's time.
     if (path.length > 0) time.syncTo(heartbeat.timeMs ?? heartbeat.wallMs);
     this.#removeFulfilledVotes();
     const saved = book.announced;
     const primaryNodeId = path[0];
-    // Forwarded writes that the former primary refused may be waiting for a new primary.
+    // Signal a change of primary. Forwarded writes that the former primary refused wait for this signal
+    // before they are sent again.
     if (primaryNodeId !== this.#primaryNodeId) role.changes.fire();
     this.#primaryNodeId = primaryNodeId;
     const needsSaving =
@@ -88,8 +97,8 @@ export class UpstreamEvents implements UpstreamListener {
   async #savePrimaryPosition(position: AnnouncedPosition): Promise<boolean> {
     const { book, members } = this.#options;
     try {
-      // A promotion may skip the last primary. So the list of the members that a new primary knows must be
-      // durable here before this replica records that node as the primary.
+      // Save the member list before recording a new primary. A later promotion of this replica may go ahead
+      // without asking the recorded primary, so this replica must know every member that this primary knows.
       if (book.announced?.primaryNodeId !== position.primaryNodeId) await members.save();
       await book.saveAnnounced(position);
       this.#positionSaveFailure.end();
@@ -107,7 +116,8 @@ export class UpstreamEvents implements UpstreamListener {
 
   #removeFulfilledVotes(): void {
     const { book, generation } = this.#options;
-    // A failure is harmless: the vote stays, and the next heartbeat retries its removal.
+    // Delete this node's votes for promotions that have succeeded. A failure is harmless, because the next
+    // heartbeat retries the deletion.
     void fulfilVotes(book, generation.engine).then(
       () => this.#voteRemovalFailure.end(),
       (error: unknown) => this.#voteRemovalFailure.note(error),
@@ -115,17 +125,21 @@ export class UpstreamEvents implements UpstreamListener {
   }
 
   /**
-   * Adds new members at once, but removes none until the primary confirms the list.
+   * Handles a member list from the upstream. New members are added at once. Members that the list omits are
+   * removed only after a heartbeat directly from the primary has confirmed the list.
    *
-   * Before its promotion, a member must ask every node that may have confirmed a write. Removing a member
-   * early would break that rule: a list from a replica may be outdated, and the removed member may have
-   * confirmed operations that have not arrived here yet. A node that was not a member may already have
-   * dropped such entries, so it counts itself as a member only after the primary confirms the list.
+   * Before its promotion, a member must ask every node that may have confirmed a write. An early removal
+   * would break that rule for two reasons. A list that comes from a replica may be outdated. And the removed
+   * member may have confirmed operations that have not arrived here yet.
+   *
+   * A node that was not a member may already have removed members early. It therefore adds itself to its own
+   * list only after the primary has confirmed the list.
    */
   onMembers(list: readonly Member[]): void {
     const { node, directory, members, upstreamAddress } = this.#options;
     const { nodeId } = directory.identity;
-    // A wiped node has a new id, so it recognizes its old entry by name and URL.
+    // Match this node's entry by name and URL as well as by id. A node whose data directory was wiped has a
+    // new id, but the list may still contain its old one.
     const isOwn = (member: Member): boolean =>
       member.nodeId === nodeId || (member.name === node.name && member.url === node.advertiseUrl);
     const isMember = list.some(isOwn);
@@ -149,12 +163,14 @@ export class UpstreamEvents implements UpstreamListener {
   }
 
   async #replaceMembers(list: readonly Member[]): Promise<void> {
-    // A wiped upstream sends an empty list, which says nothing about the real membership.
+    // Ignore an empty list. It comes from an upstream whose data directory was wiped, and says nothing about
+    // the real membership.
     if (list.length === 0) return;
     const { members, role, upstream, fullDisk } = this.#options;
     try {
       const isSaved = await fullDisk.trySave('save the list of members', () => members.replace(list));
-      // The primary does not count a new member until this replica confirms that it has saved the list.
+      // Tell the primary at once that the list is saved. Until every replica has done so, a new member's
+      // confirmations do not count toward acknowledging writes.
       if (isSaved) upstream.confirm();
     } catch (error) {
       role.fail(error);
@@ -174,14 +190,15 @@ export class UpstreamEvents implements UpstreamListener {
       case 'history-diverged':
       case 'follower-ahead':
         upstream.noteRefused();
-        // Failover compares the histories of all members to decide whether this node or the upstream is
-        // wrong.
+        // Leave the conflict to `Failover`. It compares the epoch histories of all members to decide whether
+        // this node or the upstream has the wrong log.
         node.logger.warn('the upstream has another history', { code: error.code, reason: error.message });
         return failover.wake();
       case 'duplicate-node':
         upstream.noteRefused();
         return void this.#resolveDuplicateId(error).catch((cause: unknown) => {
-          // After a full disk the upstream refuses this node again, which repeats the attempt.
+          // A full disk is not fatal here. The upstream will refuse this node again, and that refusal starts
+          // another attempt to take a new id.
           if (!isDiskFull(cause)) role.fail(cause);
         });
       default:
@@ -196,11 +213,13 @@ export class UpstreamEvents implements UpstreamListener {
   async #resolveDuplicateId({ message }: ShiplogError): Promise<void> {
     const { directory, role, generation, upstream, upstreamAddress, idChange, failover } = this.#options;
     const url = upstreamAddress.url!;
-    // A node that follows its own address gets the same refusal, but needs another upstream, not another id.
+    // Check whether the upstream's URL leads back to this node. That also causes `duplicate-node`, but then
+    // this node needs another upstream, not another id.
     const isOwn = await failover.peers.isOwn(url);
     const mayChange = (): boolean =>
       role.state === 'following' && upstreamAddress.url === url && failover.changeUnderWay === undefined;
-    // Failover reconnects. If the id is still a duplicate then, the next refusal calls this method again.
+    // If the id is not to be changed now, let `Failover` reconnect. If the id is still a duplicate then, the
+    // upstream's next refusal calls this method again.
     if (isOwn || !mayChange()) return failover.wake();
     await failover.exclusively({ kind: 'other', activity: 'taking another id' }, async () => {
       const { followsPrimary } = directory.identity;

@@ -75,7 +75,10 @@ export class UpstreamLink {
     this.#receiver.start();
   }
 
-  /** Reopens the stream, but not within one heartbeat interval of a refusal, which would only be repeated. */
+  /**
+   * Reopens the stream, unless the upstream refused this node less than one heartbeat interval ago. So soon
+   * after a refusal, the upstream would only refuse again.
+   */
   restart(url: string, engine: Engine): void {
     if (this.#nowMs() - this.#refusedMs >= LIMITS.heartbeatIntervalMs) this.start(url, engine);
   }
@@ -147,8 +150,9 @@ export class UpstreamLink {
   }
 
   /**
-   * Returns the LSN through which all nodes in step have applied the log. With only two members it is
-   * Infinity, because the primary has already applied everything that it sends.
+   * Returns the LSN through which every node that holds an `ack=step` lease has applied the log. Returns
+   * Infinity (nothing to wait for) if the cluster has only two members: the other member is the primary,
+   * which has already applied everything that it sends.
    */
   get minAppliedLsn(): number {
     return this.#receiver === undefined || this.#options.members.all.length <= 2
@@ -183,7 +187,10 @@ export class UpstreamLink {
   }
 }
 
-/** Returns the result of the last table check without its `reason`, which is not sent to the upstream. */
+/**
+ * Returns the result of the last integrity check of the table, in the form that is sent to the upstream:
+ * without the `reason` text.
+ */
 function findingOf({ tableHealth }: Engine): TableFinding | undefined {
   const { finding } = tableHealth;
   return finding === undefined ? undefined : { isSound: finding.isSound, lsn: finding.lsn };

@@ -102,8 +102,9 @@ export function refuseOtherHistory(
 }
 
 /**
- * Acknowledged writes rest on a follower's confirmations. A follower must therefore be a different node than
- * this one, and must prove its position by naming the epoch and the chain checksum.
+ * Refuses a follower that has this node's own id, or that does not prove its position with an epoch and a
+ * chain checksum. The primary acknowledges writes on the strength of a follower's confirmations, so the
+ * follower must be a separate node with the same log.
  */
 export function refuseImposter(
   { afterLsn, epochId, chain }: FollowerClaim,

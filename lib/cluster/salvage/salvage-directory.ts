@@ -57,7 +57,8 @@ export async function markSalvageDone(disk: Disk, dataDirectory: string, name: s
   await disk.makeDirectory(done);
   await disk.syncDirectory(directory);
   await disk.rename(from, `${done}/${name}`);
-  // Sync the new name first, so that a crash can leave the file under both names but never under neither.
+  // Sync the target directory before the source directory. A crash in between can then leave the file in both
+  // directories, but cannot lose it.
   await disk.syncDirectory(done);
   await disk.syncDirectory(directory);
   return `${done}/${name}`;

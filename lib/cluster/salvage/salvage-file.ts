@@ -33,23 +33,32 @@ export interface SalvageHeader {
   readonly clusterId: string;
   /** The node that held the operations. */
   readonly nodeId: string;
-  /** The position of the last operation that the abandoned and the surviving history share. */
+  /** The position of the last operation that this node's discarded log shares with the cluster's log. */
   readonly forkPosition: string;
-  /** The position of the last operation of the abandoned history. */
+  /** The position of the last operation in the log that the node discarded. */
   readonly throughPosition: string;
-  /** All epochs of the abandoned history. They show whether a given position lies before the fork. */
+  /**
+   * All epochs of the log that the node discarded. A reader needs them to tell whether a given position lies
+   * before the point at which that log forked from the cluster's log.
+   */
   readonly epochs: readonly Epoch[];
-  /** The surviving epoch that began at the fork, or null if it is unknown. */
+  /** The epoch with which the cluster's log continues after `forkPosition`, or null if it is unknown. */
   readonly openedEpoch: EpochRef | null;
   /** The number of operation lines, or null if it was unknown when the header was written. */
   readonly operations: number | null;
-  /** False if table rows replace a part of the log that was no longer readable. */
+  /**
+   * False if a part of the log was no longer readable. For that part the file holds the table's rows instead,
+   * so it lacks deletes and overwritten values.
+   */
   readonly isComplete: boolean;
   /** The file contains every operation after this position exactly as it was logged. */
   readonly completeAfterPosition: string;
   /** A human-readable reason why the operations were salvaged. */
   readonly reason: string | null;
-  /** The name of the generation directory in which the node keeps its data from before the rejoin. */
+  /**
+   * The name of the generation directory in which the node keeps its old database and log, after it has
+   * replaced them with a snapshot.
+   */
   readonly generation: string;
   readonly writtenAtMs: number;
 }
@@ -69,7 +78,7 @@ export type SalvagedOperation =
       readonly wallMs: number | null;
     };
 
-/** A salvaged put or delete, as opposed to a control record. */
+/** A put or a delete in a salvage file, as opposed to an idempotency record or an epoch record. */
 export type SalvagedWrite = Extract<SalvagedOperation, { readonly key: string }>;
 
 export interface SalvageFooter {
@@ -93,7 +102,8 @@ const DEADLINE = v.pipe(
   v.check((text) => !Number.isNaN(Date.parse(text))),
 );
 
-// These schemas only check a line. The parsers return it as it was written, including any other fields.
+// The schemas below only validate a line of the file. The parsers return the original JSON object, not the
+// schema's output, so fields that a schema does not list are kept.
 const HEADER = v.object({
   format: v.literal(SALVAGE_FORMAT),
   clusterId: v.string(),
@@ -180,7 +190,7 @@ export function parseSalvageHeader(path: string, line: string): SalvageHeader {
 }
 
 /**
- * Returns the abandoned epoch history in a header.
+ * Returns the epoch history of the discarded log, from a salvage file's header.
  * @throws ShiplogError `data-directory-invalid` if the epochs do not form a valid history.
  */
 export function salvageHistoryOf(path: string, header: SalvageHeader): EpochHistory {

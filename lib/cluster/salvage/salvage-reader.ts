@@ -20,7 +20,8 @@ import {
 
 const CHUNK_BYTES = 256 * KIB;
 /**
- * The longest valid line. JSON escapes one byte as up to six, and a header needs about 150 bytes per epoch.
+ * The reader treats a longer line as damage. The limit fits the largest key and value, with each byte escaped
+ * as six in JSON. The extra 16 MiB are for the header line, which needs about 150 bytes per epoch.
  */
 const LINE_BYTES_MAX = 6 * (LIMITS.valueBytesMax + LIMITS.keyBytesMax) + 16 * MIB;
 
@@ -40,7 +41,7 @@ export interface SalvageReaderOptions {
 export class SalvageReader {
   readonly path: string;
   readonly header: SalvageHeader;
-  /** The abandoned epoch history that the operations belong to. */
+  /** The epoch history of the discarded log that the file's operations come from. */
   readonly history: EpochHistory;
   readonly sizeBytes: number;
   readonly operationCount: number;

@@ -1,10 +1,11 @@
 /**
- * Saves the operations that are in no surviving history to a salvage file (see salvage-file.ts), before the
- * node replaces its data. The file is created atomically, and a repeat after a crash replaces it under the
- * same name. Memory use is bounded by one batch.
+ * Saves the operations that this node has but the cluster's log lacks, before the node replaces its data with
+ * a snapshot. They go into a salvage file (see salvage-file.ts). The file is created atomically, and a second
+ * attempt after a crash replaces it under the same name. Memory use is bounded by one batch.
  *
- * The operations come from the log. If missing or damaged segments keep the log from reaching back to the
- * fork, table rows replace the earlier operations, and the header marks the file as incomplete.
+ * The operations come from the log. If segments are missing or damaged, the log may not reach back to the
+ * point at which it forked from the cluster's log. The table's rows then stand in for the earlier operations,
+ * and the header marks the file as incomplete.
  */
 import { crc32 } from 'node:zlib';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
@@ -37,9 +38,9 @@ export interface SalvageInput {
   readonly store: Store;
   readonly clusterId: string;
   readonly nodeId: string;
-  /** The last LSN that the abandoned and the surviving history share. */
+  /** The last LSN that this node's log shares with the cluster's log. The later operations are salvaged. */
   readonly forkLsn: number;
-  /** The surviving epoch that began at the fork, if it is known. */
+  /** The epoch with which the cluster's log continues after `forkLsn`, if it is known. */
   readonly openedEpoch?: EpochRef;
   /** A human-readable reason why the operations are salvaged. */
   readonly reason?: string;
@@ -68,7 +69,8 @@ export async function writeSalvage(input: SalvageInput): Promise<string> {
     for (;;) {
       const readableAfterLsn = await writeTemporary(input, temporary, logAfterLsn);
       if (readableAfterLsn === undefined) break;
-      // Each retry starts at a higher LSN, so the loop ends.
+      // A log segment was damaged, so write the file again and read the log only after that segment. Each
+      // retry starts at a higher LSN, so the loop ends.
       logAfterLsn = readableAfterLsn;
     }
   } catch (error) {
@@ -121,7 +123,7 @@ async function addRows(
   throughLsn: number,
 ): Promise<void> {
   for await (const row of store.rowsAfter(forkLsn)) {
-    // Skip newer rows, because their operations are copied from the log.
+    // Skip rows written after `throughLsn`. The log still has those operations, and `addLog` copies them.
     if (row.lsn > throughLsn) continue;
     await lines.addOperation({
       position: formatPosition(wal.history.positionOf(row.lsn)),

@@ -17,7 +17,7 @@ export interface LeaseStream {
   readonly pace: StepPace;
   /** A lease grant that the sender has yet to write to this stream. */
   pendingGrant: StepGrant | undefined;
-  /** The last `minAppliedLsn` that was sent on this stream. */
+  /** The last value of `minAppliedLsn` (the LSN that all lease holders have applied) sent on this stream. */
   readonly announcedLsn: number;
   /** Wakes the stream's send loop, because there is something new to send. */
   wake(): void;
@@ -43,8 +43,8 @@ export class LeaseGranter {
   readonly #leases: GrantedLeases;
   #minAppliedLsn = Number.POSITIVE_INFINITY;
   /**
-   * True if no replica holds a lease, and this node has since asked the members whether it is still the
-   * primary.
+   * True if the last lease has ended, and this node has since asked the other members whether one of them has
+   * replaced it as the primary.
    */
   #hasCheckedRole = false;
   #isCheckingRole = false;
@@ -64,7 +64,10 @@ export class LeaseGranter {
     return this.#minAppliedLsn;
   }
 
-  /** False if another node may have become the primary and acknowledged writes. */
+  /**
+   * True if this node is certainly still the primary: it is the only member, or a replica has recently
+   * confirmed a lease from it. Otherwise another node may have become the primary and acknowledged writes.
+   */
   get isFollowed(): boolean {
     return this.#options.members.all.length <= 1 || this.#leases.isFollowed;
   }
@@ -74,8 +77,9 @@ export class LeaseGranter {
   }
 
   /**
-   * Returns true if the stream's replica holds a lease and has not been sent the current `minAppliedLsn`. A
-   * sole replica does not need the value, because the primary has applied everything that this replica has.
+   * Returns true if the stream's replica holds a lease and has not been sent the current `minAppliedLsn`, the
+   * LSN that all lease holders have applied. In a cluster of two the value is never sent. The replica would
+   * only wait for the primary, which has already applied everything that it sends.
    */
   mustAnnounce({ nodeId, announcedLsn }: LeaseStream): boolean {
     return (
@@ -121,7 +125,8 @@ export class LeaseGranter {
     const { wal, clock, membership, followers, keepsStep } = this.#options;
     if (request === RELEASE_REQUEST) {
       this.revoke(nodeId);
-      // The replica waits for this reply before it disconnects, because closing could discard its request.
+      // Acknowledge the release of the lease. The replica stays connected until it gets this reply, because
+      // closing the connection earlier could discard its release request.
       stream.pendingGrant = { ask: request, lsn: 0 };
       return stream.wake();
     }
@@ -150,9 +155,11 @@ export class LeaseGranter {
   }
 
   /**
-   * If the last lease has ended, this node itself may have been frozen or cut off, and replaced as the
-   * primary. `minAppliedLsn` then stays at -1, which blocks step writes, until this node has asked the other
-   * members.
+   * Recomputes the LSN that all lease holders have applied.
+   *
+   * If no replica holds a lease, the cause may be that this node was frozen or cut off, and that another node
+   * is now the primary. The LSN is then set to -1, which blocks writes at `ack=step`, until this node has
+   * asked the other members who the primary is.
    */
   #updateMinAppliedLsn(): void {
     const { followers, membership, keepsStep } = this.#options;

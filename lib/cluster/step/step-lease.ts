@@ -23,7 +23,10 @@ import { SharedTimer, type TimedWaiter } from '../../env/time/shared-timer.ts';
 /** The duration of a lease, and therefore the longest time that writes wait for a dead or frozen replica. */
 export const LEASE_MS = 600;
 export const LEASE_RENEWAL_MS = 150;
-/** Two clocks may differ in rate by this fraction, which is a hundred times the drift of a quartz clock. */
+/**
+ * The primary honours a lease longer than the replica by this fraction, in case their clocks run at different
+ * rates. The margin is a hundred times the drift of a quartz clock.
+ */
 const DRIFT_MAX = 0.01;
 /** A replica sends this value instead of a request number to release its lease. */
 export const RELEASE_REQUEST = 0;
@@ -36,9 +39,9 @@ export interface StepGrant {
 }
 
 /**
- * Records the start of a lease on both clocks. The monotonic clock stops while a machine is suspended, so the
- * wall clock can also end a lease. The wall clock never extends a lease; setting it forward costs one
- * renewal.
+ * The start of a lease on the monotonic clock and on the wall clock. The lease ends as soon as either clock
+ * says so, because the monotonic clock stops while a machine is suspended. Setting the wall clock back cannot
+ * extend a lease. Setting it forward only ends the lease early, until the next renewal.
  */
 interface LeaseStart {
   readonly monotonicMs: number;
@@ -59,7 +62,10 @@ function isRunning(start: LeaseStart | undefined, clock: Clock): boolean {
 
 interface GrantedLease extends TimedWaiter {
   readonly nodeId: string;
-  /** The replica uses the lease only after it has applied this LSN. The value is -1 for a presumed lease. */
+  /**
+   * The replica uses the lease only after it has applied this LSN. The value is -1 if this node did not grant
+   * the lease, but only assumes after a restart or a promotion that the replica holds one.
+   */
   readonly joinLsn: number;
   /** Maps each recent request number to the time at which the primary granted the request. */
   readonly grants: Map<number, LeaseStart>;
@@ -67,7 +73,10 @@ interface GrantedLease extends TimedWaiter {
   received: LeaseStart | undefined;
 }
 
-/** Tracks the leases that a primary has granted. Step writes wait for the holders of these leases. */
+/**
+ * Tracks the leases that a primary has granted. A write at `ack=step` is acknowledged only after every lease
+ * holder has applied it.
+ */
 export class GrantedLeases {
   readonly #clock: Clock;
   readonly #leases = new Map<string, GrantedLease>();
@@ -114,8 +123,8 @@ export class GrantedLeases {
   }
 
   /**
-   * Records a lease. Call this before sending the grant, so that writes already wait when the replica gets
-   * it.
+   * Records a lease. Call this before sending the grant. By the time the replica relies on the lease, the
+   * primary must already make writes wait for that replica.
    */
   grant(nodeId: string, { ask, lsn }: StepGrant): void {
     const nowMs = this.#clock.monotonicMs();
@@ -174,7 +183,10 @@ export class HeldLease {
   #pending: { readonly start: LeaseStart; readonly lsn: number } | undefined;
   #start: LeaseStart | undefined;
   #isReleased = false;
-  /** These are the numbers of the last granted request, and of the last grant reported to the primary. */
+  /**
+   * The number of the last lease request that the primary granted. `#reportedRequest` is the number of the
+   * last grant whose receipt this replica has reported back.
+   */
   #grantedRequest = 0;
   #reportedRequest = 0;
 

@@ -6,18 +6,21 @@
 import type { Follower } from '../replication/follower.ts';
 import { LEASE_MS } from './step-lease.ts';
 
-/** A follower is late if it takes longer than this to apply an operation. */
+/**
+ * A follower is late if it takes longer than this to apply an operation. A late follower gets no lease,
+ * because writes at `ack=step` would have to wait for it.
+ */
 export const STEP_LAG_MS_MAX = 200;
 const STRIKES_MAX = 3;
-/** A follower's strikes are cleared once it has not been late for this long. */
+/** The count of a follower's late confirmations is reset once it has been on time for this long. */
 const STRIKE_RESET_MS = 5_000;
 
 export class StepPace {
   #strikeCount = 0;
   #lateMs = Number.NEGATIVE_INFINITY;
   /**
-   * The LSN for which the follower was last late. Each LSN counts as one strike, however long the delay
-   * lasts.
+   * The last LSN that the follower applied late. It is remembered so that one long delay raises
+   * `#strikeCount` only once.
    */
   #lateLsn = -1;
   #leasedUntilMs = Number.NEGATIVE_INFINITY;
@@ -30,11 +33,15 @@ export class StepPace {
     this.#leasedUntilMs = nowMs + LEASE_MS;
   }
 
-  /** Counts a strike if the follower is late. Pass the follower's record from before the confirmation. */
+  /**
+   * Counts a strike against the follower if it was late in applying the log. Too many strikes cost it its
+   * lease. Pass the follower's record as it was before the confirmation.
+   */
   noteConfirmation({ appliedLsn, awaitedLsn, awaitedSinceMs }: Follower, nowMs: number): void {
     if (nowMs - this.#lateMs > STRIKE_RESET_MS) this.#strikeCount = 0;
     if (appliedLsn >= awaitedLsn || nowMs - awaitedSinceMs <= STEP_LAG_MS_MAX) return;
-    // A follower without a lease delays no write, so its lateness is not a strike.
+    // Count the delay only once per LSN, and only if the follower held a lease at the time. Without a lease
+    // it delayed no write.
     if (awaitedLsn !== this.#lateLsn && awaitedSinceMs < this.#leasedUntilMs) this.#strikeCount += 1;
     this.#lateLsn = awaitedLsn;
     this.#lateMs = nowMs;

@@ -9,20 +9,22 @@ import type { StepDoubt } from '../../protocol/status-document.ts';
  */
 export interface StepReadsApi {
   /**
-   * Says why reads may be stale. It is undefined if they can't be, or if the cluster does not use `ack=step`.
+   * The reason why reads on this node may miss an acknowledged write. It is undefined if they cannot miss
+   * one, or if the cluster does not use `ack=step`.
    */
   readonly doubt: StepDoubt | undefined;
   /** This is true if reads on this node show every write that any node has acknowledged. */
   readonly isSure: boolean;
   /**
-   * Resolves once `isSure` is true.
+   * Resolves once reads on this node show every acknowledged write.
    * @throws ShiplogError `not-in-step` after `waitMs`, or `bad-request` if the cluster does not use
    * `ack=step`.
    */
   untilSure(waitMs: number, signal?: AbortSignal): Promise<void>;
   notSure(): ShiplogError;
   /**
-   * Waits until every node in step shows what a read has found. Returns undefined if they do already.
+   * Waits until the primary and every replica with a lease have applied the write that a read has found. A
+   * later read on another node then cannot return an older value. Returns undefined if no wait is needed.
    * @param lsn is the LSN of the row, or undefined if the key does not exist.
    * @param key is the key that was read.
    */

@@ -1,6 +1,7 @@
 /**
- * Makes reads agree on all nodes that are in step (see step-lease.ts). Every read is served locally. A read
- * waits only if its result depends on a write that another node in step may not have applied yet.
+ * Makes reads agree on all nodes that are "in step": the primary and the replicas that hold a lease (see
+ * step-lease.ts). Every read is served locally. A read waits only if its result depends on a write that
+ * another of these nodes may not have applied yet.
  */
 import type { Broadcast } from '../../base/async/broadcast.ts';
 import { ShiplogError, expectedError } from '../../base/errors.ts';
@@ -14,7 +15,10 @@ import type { Role } from '../role.ts';
 import { LEASE_MS } from './step-lease.ts';
 import type { StepReadsApi } from './step-reads-api.ts';
 
-/** A read waits at most this long for other nodes. By then, the lease of a silent replica has expired. */
+/**
+ * A read waits at most this long for the other lease holders to apply the write that it found. A replica that
+ * has not answered by then has lost its lease, so the read no longer needs to wait for it.
+ */
 const APPLY_TIMEOUT_MS = 1.1 * LEASE_MS;
 const POLL_INTERVAL_MS = 10;
 
@@ -29,7 +33,7 @@ export interface StepReadsOptions {
 }
 
 export class StepReads implements StepReadsApi {
-  /** Fires when `minAppliedLsn` may have risen. */
+  /** Fires when the LSN that all lease holders have applied may have risen. */
   readonly minAppliedChanges: Broadcast;
   readonly #options: StepReadsOptions;
 
@@ -47,8 +51,8 @@ export class StepReads implements StepReadsApi {
   }
 
   /**
-   * Returns the LSN through which all nodes in step have applied the log. It is -1 while that is unknown, and
-   * Infinity if there is no other node to wait for.
+   * Returns the LSN through which the primary and all lease holders have applied the log. It is -1 while that
+   * is unknown, and Infinity if there is no other node to wait for.
    */
   get minAppliedLsn(): number {
     const { role, generation, upstream } = this.#options;
