@@ -7,11 +7,14 @@ import type { AckLevel } from '../protocol/ack-level.ts';
 
 export interface AckPolicy {
   /**
-   * Returns the level that a write gets. The caller asks before it stores anything.
+   * Returns the ack level that applies to a write. Call this before the write is stored.
    * @throws ShiplogError if the cluster can't reach that level at the moment.
    */
   admit(requested: AckLevel | undefined, settings: AckSettings): AckLevel;
-  /** Calls the waiter back once its write, which is synced on this node, has reached `level`. */
+  /**
+   * Registers a write that is synced on this node. Calls the waiter back once enough replicas for `level`
+   * have confirmed it.
+   */
   add(level: ReplicaLevel, waiter: AcknowledgementWaiter): void;
   /**
    * Wraps `add` in a promise, which resolves with the number of replicas that have the log through `lsn`.
@@ -26,13 +29,13 @@ export interface AckPolicy {
 }
 
 export interface AckSettings {
-  /** A write that names no level gets this level. */
+  /** The ack level of a write that does not ask for one. */
   readonly ackDefault: AckLevel;
-  /** A write that asks for a weaker level gets this level. */
+  /** The weakest ack level allowed. A write that asks for a weaker one gets this level. */
   readonly ackMinimum: AckLevel;
 }
 
-/** These levels need confirmations from replicas. */
+/** The ack levels that need confirmations from replicas. */
 export type ReplicaLevel = Exclude<AckLevel, 'memory' | 'local'>;
 
 /**

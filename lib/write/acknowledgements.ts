@@ -1,9 +1,9 @@
 /**
- * Holds writes that are synced on this node until enough replicas have them too.
+ * Holds the responses to writes that are synced on this node until enough replicas have the writes too.
  *
- * Nothing is polled: each confirmation, and each change of the members, completes the writes that have now
- * reached their level. The waiters of a level are sorted by LSN, so a confirmation looks only at the waiters
- * that it completes, and at one more. All waiters share one timer.
+ * Nothing is polled. Each confirmation from a replica, and each change of membership, completes the writes
+ * that now satisfy their ack level. The waiting writes of each level are sorted by LSN, so the search stops
+ * at the first one that must still wait. All waiting writes share one timer.
  */
 import { type AckLevel, strongerAck } from '../protocol/ack-level.ts';
 import { counted } from '../base/counted.ts';
@@ -16,8 +16,8 @@ import type { AckPolicy, AckSettings, AcknowledgementWaiter, ReplicaLevel } from
 export interface ConfirmedMember {
   readonly nodeId: string;
   /**
-   * This is null while the member doesn't count: it is disconnected, has no consistent state, or is not yet
-   * known to all other members.
+   * The last LSN that the member has confirmed. It is null while the member's confirmations don't count: it
+   * is disconnected, has no consistent state, or is not yet known to all other members.
    */
   readonly durableLsn: number | null;
 }
@@ -26,7 +26,10 @@ export interface AcknowledgementsOptions {
   readonly clock: Clock;
   /** Returns all members except this node. */
   readonly others: () => readonly ConfirmedMember[];
-  /** Returns the highest LSN that all replicas in step show, or Infinity if no replica is in step. */
+  /**
+   * Returns the highest LSN that is readable on every replica that is "in step", or Infinity if there is
+   * none. A replica is in step while it holds a lease under which writes wait until it can serve them.
+   */
   readonly minAppliedLsn: () => number;
 }
 
@@ -38,8 +41,8 @@ export class Acknowledgements implements AckPolicy {
   readonly #waiting = new Map<ReplicaLevel, AcknowledgementWaiter[]>();
   #lastWaitMs = Number.NEGATIVE_INFINITY;
   /**
-   * This is the highest LSN that any other member has confirmed. `add` need not count replicas for a later
-   * write.
+   * The highest LSN that any other member has confirmed. No replica has a write above it, so `add` skips
+   * counting replicas for such a write.
    */
   #heldLsn = Number.POSITIVE_INFINITY;
   readonly #timer: SharedTimer<AcknowledgementWaiter>;
@@ -63,8 +66,8 @@ export class Acknowledgements implements AckPolicy {
   }
 
   /**
-   * Returns the level that a write gets. It refuses the write if `ackMinimum` can't be reached now, so that a
-   * primary that is cut off from its replicas collects no writes that they lack.
+   * Returns the ack level that applies to a write. It refuses the write if too few replicas are available for
+   * `ackMinimum`. A primary that is cut off from its replicas thus does not pile up writes that only it has.
    * @throws ShiplogError `too-few-members` if the write asks for more replicas than exist, or
    * `too-few-replicas`.
    */
@@ -159,8 +162,8 @@ export class Acknowledgements implements AckPolicy {
   }
 
   /**
-   * Completes the waiters that have reached their level. Call this when a replica confirms more, or starts or
-   * stops counting.
+   * Completes the waiting writes that now satisfy their ack level. Call this when a replica confirms a higher
+   * LSN, or when the set of replicas whose confirmations count changes.
    */
   noteChange(): void {
     const confirmedLsns = this.#confirmedLsns();
@@ -176,17 +179,19 @@ export class Acknowledgements implements AckPolicy {
   }
 
   /**
-   * Ends all waiting, because this node gets no more confirmations. A waiter succeeds if its level needs at
-   * most `heldBy` replicas, and fails otherwise.
-   * @param heldBy is the number of other nodes known to have the whole log, such as the target of a handover.
+   * Ends the wait of all writes, because this node will get no more confirmations. A write succeeds if its
+   * ack level needs at most `heldBy` replicas, and fails otherwise.
+   * @param heldBy the number of other nodes known to have the whole log, such as the new primary after a
+   * handover.
    */
   release(errorOf: (lsn: number) => ShiplogError, heldBy = 0): void {
     this.#timer.cancel();
     const others = this.#waiting.size === 0 ? 0 : this.#options.others().length;
     for (const [level, waiters] of this.#waiting) {
       for (const waiter of waiters.splice(0)) {
-        // Zero holders never satisfy `all`, even if every other member was forgotten meanwhile. `step` is
-        // treated as `all`, because every replica may be in step and may not show the write yet.
+        // With `heldBy` 0 every write fails, even at `ack=all` in a cluster whose other members were all
+        // removed. `ack=step` is treated as `all`: it may have to wait for any replica, and that replica may
+        // not serve the write yet.
         if (heldBy > 0 && replicasOf(level === 'step' ? 'all' : level, others) <= heldBy) {
           waiter.onReached(heldBy);
         } else {
@@ -196,7 +201,10 @@ export class Acknowledgements implements AckPolicy {
     }
   }
 
-  /** Returns the confirmed LSNs of the other members, highest first. A member that doesn't count has -1. */
+  /**
+   * Returns the confirmed LSNs of the other members, highest first. A member whose confirmations don't count
+   * at the moment, for example a disconnected one, has -1.
+   */
   #confirmedLsns(): readonly number[] {
     return this.#options
       .others()
@@ -205,7 +213,8 @@ export class Acknowledgements implements AckPolicy {
   }
 
   /**
-   * Returns the highest LSN that has reached `level`. In a cluster of one node, `all` needs no confirmation.
+   * Returns the highest LSN that satisfies the ack level `level`. In a cluster of one node, `all` needs no
+   * confirmation.
    */
   #reachedLsn(level: ReplicaLevel, confirmedLsns: readonly number[]): number {
     const held =
@@ -216,7 +225,10 @@ export class Acknowledgements implements AckPolicy {
   }
 }
 
-/** Returns whether the primary grants step leases to replicas, and lets writes wait for their holders. */
+/**
+ * Returns whether `ack=step` is enabled. The primary then grants leases to replicas, and a write waits until
+ * every lease holder can serve it to readers.
+ */
 export function keepsStep({ ackDefault, ackMinimum }: AckSettings): boolean {
   return ackDefault === 'step' || ackMinimum === 'step';
 }

@@ -1,6 +1,6 @@
 /**
- * Decides the operations of a batch in order, each against the state that the earlier ones leave. These
- * functions are pure.
+ * Works out what each operation of a batch writes. The operations are evaluated in order, so each sees the
+ * effects of the earlier ones. These functions are pure.
  */
 import type { RequestOutcome } from '../protocol/idempotency-record.ts';
 import type { CountRefusal } from '../protocol/increment.ts';
@@ -11,13 +11,21 @@ import type { BatchedOperation, Counts } from './commit-request.ts';
 
 export interface DecidedOperations {
   readonly operations: readonly { readonly operation: DataOperation }[];
-  /** An entry is false if its operation deletes a key that does not exist. */
+  /**
+   * One flag per operation. It is false if the operation writes nothing, because it deletes a key that does
+   * not exist.
+   */
   readonly isWritten: readonly boolean[];
-  /** This is undefined if the batch has no increment. */
+  /**
+   * The new value after each increment, by index in the batch. It is undefined if the batch has no increment.
+   */
   readonly counts: Counts | undefined;
 }
 
-/** The current row of a key. It has no LSN if it was written in the group that is being closed. */
+/**
+ * The current row of a key. It has no LSN if it comes from an earlier write of the same commit group, which
+ * is not in the log yet.
+ */
 export type PresentRow = RowContent & { readonly lsn?: number };
 
 /**
@@ -29,7 +37,7 @@ export function decideBatch(
   present: (key: string) => PresentRow | undefined,
   nowMs: number,
 ): DecidedOperations | { readonly index: number; readonly refusal: CountRefusal } {
-  // Plain puts don't depend on the current rows, and most large batches have nothing else.
+  // Fast path: a batch of only puts needs no lookup of the current rows. Most large batches are of this kind.
   if (isOfPuts(batch)) return { operations: batch, isWritten: batch.map(() => true), counts: undefined };
   const last = new Map<string, PresentRow | undefined>();
   const counts = new Map<number, string>();
@@ -38,7 +46,8 @@ export function decideBatch(
   for (const [index, { operation: requested }] of batch.entries()) {
     const { key } = requested;
     const before = (): PresentRow | undefined => (last.has(key) ? last.get(key) : present(key));
-    // A touch of a missing key writes nothing, so it is treated as a delete of that key.
+    // Turn an increment, a touch (a change of expiry) or a put with a TTL into a plain put. A touch of a
+    // missing key becomes a delete of that key, which writes nothing.
     const operation = isDerived(requested)
       ? (derive(requested, before, nowMs) ?? ({ kind: 'delete', key } as const))
       : requested;

@@ -7,8 +7,9 @@ import type { AliasedRequest, RequestedOperation } from '../protocol/requested-o
 export type CommitRequest = PlainSetCommit | SingleCommit | BatchCommit | PlainBatchCommit | DeletesCommit;
 
 /**
- * Stores one value without a condition or an idempotency key. Most writes are of this kind, so it needs no
- * string, closure or promise. Key and value are UTF-8; the queue copies them before `execute` returns.
+ * Stores one value without a condition or an idempotency key. Most writes are of this kind, so this form
+ * avoids allocating a string, closure or promise. Key and value are UTF-8 bytes; the queue copies them before
+ * `execute` returns.
  */
 export interface PlainSetCommit {
   readonly kind: 'plain-set';
@@ -20,7 +21,10 @@ export interface PlainSetCommit {
 }
 
 export interface SyncListener {
-  /** Reports that the write is on this node's disk, and visible, as `lsn` of `history`. */
+  /**
+   * Reports that the write is synced on this node and visible to reads. `lsn` is its LSN, and `history` gives
+   * the epoch of that LSN.
+   */
   onSynced(lsn: number, history: EpochHistory): void;
   /** Reports one of the errors that `GroupCommit.execute` lists. */
   onFailed(error: unknown): void;
@@ -34,8 +38,9 @@ export interface ResultCallbacks<Result> {
 
 export interface CommitOptions {
   /**
-   * If false, the queue reports `accepted` as soon as only the disk can still fail the write. It calls back
-   * again after the sync, so the callbacks must ignore later calls, as those of a promise do.
+   * If false, the result `accepted` is reported before the sync, as soon as the write has passed all checks.
+   * A second callback follows after the sync. The callbacks must ignore it, as a promise's `resolve` and
+   * `reject` do.
    */
   readonly awaitsSync: boolean;
   /** Identifies a request with an idempotency key. A retry gets the outcome of the first attempt. */
@@ -62,13 +67,16 @@ export interface PlainBatchCommit extends CommitOptions, ResultCallbacks<BatchOu
   readonly puts: EncodedPuts;
 }
 
-/** Deletes keys that a scan of the table found, for expiry or for a range delete. */
+/** Deletes a list of keys that the caller found in the table: expired keys, or the keys of a range delete. */
 export interface DeletesCommit extends ResultCallbacks<Deletion> {
   readonly kind: 'deletes';
   readonly keys: readonly string[];
-  /** The queue calls this just before the delete, because a key may have changed since the scan. */
+  /**
+   * Returns whether a key should still be deleted. The queue asks right before it logs the delete, because
+   * the key may have been written since the caller found it.
+   */
   readonly shouldDelete: (key: string) => boolean;
-  /** The log records the cause, and the change feed shows it. */
+  /** Why the keys are deleted. The log records this, and the change feed shows it. */
   readonly cause: 'request' | 'expired';
 }
 
@@ -87,11 +95,14 @@ export interface BatchedOperation {
  */
 export type CommitOutcome =
   | { readonly outcome: 'written'; readonly lsn: number; readonly count?: string; readonly isReplayed?: true }
-  /** The write has no LSN yet, and its sync may still fail. */
+  /** The write has passed all checks, but is not synced: it has no LSN yet, and may still be lost. */
   | { readonly outcome: 'accepted'; readonly count?: string }
   | NotWritten;
 
-/** Explains why nothing was written. The decision depends on no operation after `restsOnLsn`. */
+/**
+ * Explains why nothing was written. The decision was based on the data as of `restsOnLsn`, and on no later
+ * write.
+ */
 export type NotWritten =
   | { readonly outcome: 'absent'; readonly restsOnLsn: number; readonly isReplayed?: true }
   | {
@@ -104,8 +115,8 @@ export type NotWritten =
 
 export type BatchOutcome =
   /**
-   * `lsns` has the LSN of each operation, or null for a delete of a missing key. The outcome depends on no
-   * operation after `endLsn`.
+   * `lsns` has the LSN of each operation, or null for a delete of a missing key. The outcome reflects the
+   * data as of `endLsn`, and no later write.
    */
   | {
       readonly outcome: 'written';
@@ -114,7 +125,7 @@ export type BatchOutcome =
       readonly counts?: Counts;
       readonly isReplayed?: true;
     }
-  /** The batch has no LSNs yet, and its sync may still fail. */
+  /** The batch has passed all checks, but is not synced: it has no LSNs yet, and may still be lost. */
   | { readonly outcome: 'accepted'; readonly isWritten: readonly boolean[]; readonly counts?: Counts }
   /** Nothing was written, because the condition of the operation at `index` does not hold. */
   | {

@@ -21,13 +21,19 @@ export interface ExpirerOptions {
   readonly expired: Counter;
   /** Returns whether this node accepts writes now. */
   readonly isWritable: () => boolean;
-  /** The expirer calls this once a second, on replicas too, once the table has had a key with a deadline. */
+  /**
+   * Is called once a second, on replicas too. The calls begin when the table first holds a key with an expiry
+   * time.
+   */
   readonly onSecond: () => void;
 }
 
 const INTERVAL_MS = 1_000;
 const KEYS_PER_BATCH = 512;
-/** This limit keeps the search of one round, which blocks the event loop, to a few milliseconds. */
+/**
+ * One round deletes at most this many batches of expired keys. The query that finds the keys blocks the event
+ * loop, and this limit keeps it to a few milliseconds.
+ */
 const BATCHES_PER_ROUND_MAX = 16;
 
 export class Expirer {
@@ -44,8 +50,8 @@ export class Expirer {
   }
 
   /**
-   * Schedules the next pass, unless the table has never had a row with a deadline. Call this after SQLite has
-   * applied writes.
+   * Schedules the next search for expired keys, unless the table has never held a key with an expiry time.
+   * Call this after SQLite has applied writes.
    */
   noteApplied(): void {
     if (
@@ -72,7 +78,8 @@ export class Expirer {
       await this.#deleteExpired();
       this.#warning.end();
     } catch (error) {
-      // The next pass finds the keys again. A node that has ceased to be the primary has nothing to report.
+      // Only warn, because the next pass finds the same keys again. Do not warn if this node is stopping or
+      // is no longer the primary: the failure is expected then.
       if (!this.#stopping.signal.aborted && this.#options.isWritable()) this.#warning.note(error);
     }
     this.#isRunning = false;
@@ -94,7 +101,8 @@ export class Expirer {
       const deletedCount = await this.#delete(due, foundAtLsn);
       // Pause as long as the round took, which leaves half of the time to clients.
       await sleep(clock, clock.monotonicMs() - begunMs, signal);
-      // Each write of a client may expire in turn. To catch up, the next round deletes twice as many keys.
+      // Size the next round to delete about twice as many keys as clients wrote during this one. Every key
+      // that clients write may expire later, so deleting must outpace writing to clear a backlog.
       const clientWrites = table.visible.lsn - begunLsn - deletedCount;
       batchCount = Math.min(1 + Math.floor((2 * clientWrites) / KEYS_PER_BATCH), BATCHES_PER_ROUND_MAX);
     }
@@ -104,7 +112,8 @@ export class Expirer {
   async #delete(due: readonly DueKey[], foundAtLsn: number): Promise<number> {
     const { table, groupCommit, expired } = this.#options;
     const shouldDelete = (key: string): boolean => !table.hasChanged(key, foundAtLsn);
-    // The store still lists keys whose deletes it has not applied yet.
+    // Skip keys that have changed since SQLite's state. SQLite lags behind the log, so it still lists keys
+    // that are already deleted.
     const keys = due.map(({ key }) => key).filter(shouldDelete);
     const batches = [];
     for (let start = 0; start < keys.length; start += KEYS_PER_BATCH) {

@@ -1,9 +1,10 @@
 /**
- * The primary's write queue. While one group of writes syncs, the next group gathers.
+ * The primary's write queue. While one group of writes is being synced, new writes collect for the next
+ * group.
  *
- * The queue checks conditions when it closes a group, against the visible table plus the earlier operations
- * of that group. A result that depends on such an operation waits for the group's sync, like the operation
- * itself.
+ * Conditions such as `If-Match` are checked when a group is formed. They see the visible table plus the
+ * earlier writes of that group. If a result depends on such an earlier write, it is reported only after the
+ * group's sync.
  *
  * Single writes of several clients share log frames. A batch gets a frame of its own, which makes it atomic.
  */
@@ -71,23 +72,26 @@ export interface GroupCommitOptions {
 }
 
 /**
- * A group gathers writes for at most this many turns of the event loop: under load, less than a millisecond.
+ * The queue waits at most this many turns of the event loop for more writes to join a group. Under load that
+ * is less than a millisecond.
  */
 const GATHER_TURNS_MAX = 8;
 /**
- * A group stops gathering at this size. Larger disk writes take time in proportion to their bytes, so waiting
- * for more would only leave the disk idle.
+ * The queue stops waiting for more writes once it holds this many bytes. Beyond this size the time of a disk
+ * write grows with its length, so a larger group saves nothing, and waiting would leave the disk idle.
  */
 const GATHER_BYTES_MAX = 256 * KIB;
 const WARNING_INTERVAL_MS = 60_000;
 /**
- * A touch that rewrites a longer value starts a new group, because the queue has not counted the value's
- * size.
+ * A touch (a change of a key's expiry) logs the key's whole value again, but the queue's size accounting does
+ * not include that value. If the value is longer than this, the touch starts a new group, so that it can not
+ * overflow a frame.
  */
 const TOUCHED_LENGTH_MAX = 16 * KIB;
 
 /**
- * A request that writes nothing, but whose result depends on a write of the group, and so waits for the sync.
+ * A request that writes nothing, but whose result depends on an unsynced write in the same group. An example
+ * is a second delete of the same key. The result is held back until the group is synced.
  */
 interface Dependent {
   /** Reports the result after the sync. `restsOnLsn` is the last LSN of the group. */
@@ -98,7 +102,10 @@ interface Dependent {
 interface Group {
   readonly epoch: EpochRef;
   readonly frames: Frame[];
-  /** These requests write nothing because of an earlier operation in this group. */
+  /**
+   * Requests that write nothing, but whose results depend on a write in this group. They are answered after
+   * the sync.
+   */
   readonly dependents: Dependent[];
   readonly earlier: EarlierWrites;
   /** This set has the ids of the group's requests that carry an idempotency key. */
@@ -106,8 +113,8 @@ interface Group {
 }
 
 /**
- * Tracks the writes of a group by key. It decodes them only when asked, so a group of plain puts never pays
- * for that.
+ * Finds the last write of a key within the group that is being formed. The writes are decoded only at the
+ * first lookup, so a group of unconditional puts is never decoded.
  */
 class EarlierWrites {
   readonly #noted: Encoded[] = [];
@@ -143,9 +150,9 @@ class EarlierWrites {
   }
 
   /**
-   * Notes the put that an increment, a touch or a timed put has produced. The put goes straight into the map
-   * if no earlier write waits to be decoded. That is the usual case for a busy counter, which may have
-   * thousands of increments in one group.
+   * Records the put that was computed for an increment, a touch or a put with a TTL. If no earlier write is
+   * still undecoded, the put goes straight into the map by key, which saves decoding it later. That matters
+   * for a busy counter, which may have thousands of increments in one group.
    */
   noteResult(write: Encoded, put: PutOperation): void {
     if (this.#noted.length > 0) this.#noted.push(write);
@@ -155,14 +162,20 @@ class EarlierWrites {
 
 export class GroupCommit {
   readonly #options: GroupCommitOptions;
-  /** This pool recycles the buffers of the group that syncs and of the group that gathers. */
+  /**
+   * A pool of reusable buffers for encoded writes. It is sized for the group being synced plus the group
+   * being collected.
+   */
   readonly #spare = new SpareMemory(3 * LIMITS.batchBytesMax);
   #queue: QueueEntry[] = [];
   #queueBytes = 0;
   #queueOperations = 0;
   #isRunning = false;
   #isClosed = false;
-  /** This is the result of `refusalOfPuts` when the last group was closed. */
+  /**
+   * The error with which all writes but deletes are refused, if any. It is refreshed before each group is
+   * formed.
+   */
   #refusalOfPuts: ShiplogError | undefined;
   #nextWarningMs = Number.NEGATIVE_INFINITY;
   readonly #becameIdle = new Broadcast();
@@ -207,7 +220,9 @@ export class GroupCommit {
     }
   }
 
-  /** Appends the set to the buffer of the plain sets just before it in the queue, if it fits there. */
+  /**
+   * Queues an unconditional set. Consecutive sets share one queue entry and its buffer, as long as they fit.
+   */
   #queuePlainSet({ key, value, ttlMs, listener }: PlainSetCommit): void {
     const expiresAtMs = ttlMs === undefined ? undefined : this.#options.table.nowMs() + ttlMs;
     const bytes = encodedPutSize(key, value, expiresAtMs);
@@ -278,7 +293,7 @@ export class GroupCommit {
     this.#queue.push(entry);
     if (this.#isRunning) return;
     this.#isRunning = true;
-    // Requests that arrived in the same turn of the event loop join this group.
+    // Defer the commit, so that all requests that arrive in this turn of the event loop share one sync.
     this.#options.clock.defer(() => void this.#run());
   }
 
@@ -311,7 +326,8 @@ export class GroupCommit {
     ) {
       const before = this.#queueOperations;
       await nextTurn(this.#options.clock);
-      // The first turn only sends the responses, so no new writes are expected in it.
+      // Stop waiting when a turn of the event loop brings no new write. The first turn is exempt: it only
+      // sends the previous group's responses, so those clients can not have written again yet.
       if (turn > 0 && this.#queueOperations === before) return;
     }
   }
@@ -333,7 +349,8 @@ export class GroupCommit {
       const bytes = entry.kind === 'write' ? entry.queuedBytes : entry.payload.length;
       if (groupBytes > 0 && groupBytes + bytes > LIMITS.batchBytesMax) break;
       const framed = this.#decide(entry, group);
-      // The entry depends on a write of this group that has no LSN yet, so it waits for the next group.
+      // End the group here. This entry can not be decided until the earlier writes of the group are in the
+      // log, so it starts the next group.
       if (framed === 'depends') break;
       taken += 1;
       this.#queueBytes -= bytes;
@@ -369,7 +386,8 @@ export class GroupCommit {
     group: Group,
   ): SharedWrites | BatchFrame | QueuedPutBatch | 'answered' | 'depends' {
     if ('request' in entry && entry.request !== undefined) {
-      // This is a retry, and the idempotency record of the first attempt is not on the disk yet.
+      // If this group already has a request with the same idempotency key, this entry is a retry. It waits
+      // for the next group, when the outcome of the first attempt is on the disk.
       if (isAmong(group.requestIds, entry.request)) return 'depends';
       if (this.#replay(entry, entry.request)) return 'answered';
     }
@@ -402,7 +420,7 @@ export class GroupCommit {
           return unreachable(entry);
       }
     } catch (error) {
-      // The store can't be read. Only this entry fails, and it has written nothing.
+      // Reading the current row from SQLite failed. Reject only this entry, which has written nothing.
       entry.reject(error);
       return 'answered';
     }
@@ -464,8 +482,8 @@ export class GroupCommit {
   }
 
   /**
-   * Computes the put for an increment, a touch or a timed put. Returns undefined on success, and otherwise
-   * the reason why there is no put.
+   * Computes the plain put that the log stores for an increment, a touch (a change of expiry) or a put with a
+   * TTL. Returns undefined on success, and otherwise the reason why there is no put.
    */
   #derive(
     write: QueuedWrite,
@@ -481,8 +499,8 @@ export class GroupCommit {
     );
     if (put === undefined) return { outcome: 'absent', restsOnLsn: table.visible.lsn };
     if ('code' in put) return { outcome: 'not-counted', refusal: put, restsOnLsn: table.visible.lsn };
-    // The queue has not counted this value's size. A long value could overflow the frame, so it starts a new
-    // group.
+    // Move a touch of a long value to the next group. A touch logs the whole value again, which the queue's
+    // size accounting does not include, so it could overflow the frame.
     if (requested.kind === 'touch' && !isFirst && put.value.length > TOUCHED_LENGTH_MAX) return 'depends';
     write.become(put);
     earlier.noteResult(write, put);
@@ -500,8 +518,8 @@ export class GroupCommit {
   }
 
   /**
-   * Decides a batch. Either nothing of it goes into the log, or all operations except deletes of missing
-   * keys.
+   * Checks a batch's conditions and increments. If one fails, none of its operations is logged. Otherwise all
+   * are logged, except deletes of missing keys.
    */
   #decideBatchEntry(batch: QueuedBatch, group: Group): SharedWrites | BatchFrame | 'answered' | 'depends' {
     const { table } = this.#options;
@@ -542,7 +560,8 @@ export class GroupCommit {
     );
     if ('refusal' in decided) {
       const refusal = { outcome: 'not-counted', ...decided, restsOnLsn } as const;
-      // The refusal may depend on any earlier write of this group, so it waits for the group's sync.
+      // Report the refused increment only after the group's sync. The refusal may be caused by an earlier
+      // write of this group, and that write could still fail.
       if (batch.awaitsSync && group.frames.length > 0) {
         group.dependents.push({
           resolve: (endLsn) => batch.resolve({ ...refusal, restsOnLsn: endLsn }),
@@ -665,7 +684,7 @@ function onlyDeletes(entry: QueueEntry): boolean {
     : entry.operations.every(({ operation }) => operation.kind === 'delete');
 }
 
-/** Returns true for a put that only the disk can fail. */
+/** Returns true for a put without a condition. It needs no check against the current data. */
 function isUnconditional({ operation, condition }: BatchedOperation): boolean {
   return condition === undefined && operation.kind === 'put';
 }
@@ -687,7 +706,8 @@ function checkBatchSize(count: number, bytes: number): void {
 }
 
 /**
- * Returns the waiter for a batch that writes nothing, because all keys that it deletes are missing by then.
+ * Returns the callbacks that report the result of a batch that writes nothing, because it only deletes
+ * missing keys.
  */
 function emptyBatchWaiter({ operations, resolve, reject }: QueuedBatch): Dependent {
   return {
@@ -702,7 +722,10 @@ function unknownOutcome(cause: unknown): ShiplogError {
   });
 }
 
-/** Returns whether the set has the request's id, in either spelling of its idempotency key. */
+/**
+ * Returns whether the set has the request's id. An idempotency key can have a second spelling, whose id
+ * `aliasId` counts too.
+ */
 function isAmong(requestIds: ReadonlySet<string>, { requestId, aliasId }: AliasedRequest): boolean {
   return requestIds.has(requestId) || (aliasId !== undefined && requestIds.has(aliasId));
 }

@@ -36,7 +36,8 @@ export function replayedBatch(request: IdempotentRequest, first: IdempotencyReco
     counts === undefined
       ? {}
       : { counts: new Map(Object.entries(counts).map(([at, count]) => [Number(at), count])) };
-  // If the batch wrote nothing, the outcome depends on the LSN of the record itself.
+  // `endLsn` is the LSN of the batch's last write. If the batch wrote nothing, it is the LSN of the
+  // idempotency record.
   return {
     outcome: 'written',
     lsns,

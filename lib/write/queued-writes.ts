@@ -49,10 +49,14 @@ export class QueuedWrite implements SharedWrites {
   readonly kind = 'write';
   readonly operationCount: number;
   /**
-   * The write counts this many bytes against the queue's limit. For a derived operation this is an estimate.
+   * The bytes that this write counts against the queue's size limit. For an increment, a touch or a put with
+   * a TTL this is an estimate, because the put to log is computed later.
    */
   readonly queuedBytes: number;
-  /** The payload of an increment, a touch or a timed put is empty until `become` is called. */
+  /**
+   * The encoded write. For an increment, a touch or a put with a TTL, it is empty until `become` supplies the
+   * computed put.
+   */
   payload: Buffer;
   readonly operation: RequestedOperation;
   readonly condition: CommitCondition | undefined;
@@ -82,7 +86,7 @@ export class QueuedWrite implements SharedWrites {
     this.reject = write.onFailed;
   }
 
-  /** Encodes the put that was computed for an increment, a touch or a timed put. */
+  /** Sets the payload to the plain put that was computed for an increment, a touch or a put with a TTL. */
   become(put: PutOperation): void {
     if (this.operation.kind === 'increment') this.#count = put.value;
     this.payload = encodeOperations(withIdempotencyRecord([put], this.request, countOf(this.#count)));
@@ -108,8 +112,8 @@ function countOf(count: string | undefined): { readonly count?: string } {
 }
 
 /**
- * Encodes operations for the queue. An operation whose put is not computed yet gets a placeholder, which
- * estimates its size.
+ * Encodes operations for the queue. An operation whose put is computed later, such as an increment, is
+ * encoded as a placeholder of the estimated size.
  */
 export function encodeRequested(
   requested: readonly Pick<BatchedOperation, 'operation'>[],
@@ -138,7 +142,10 @@ function withIdempotencyRecord(
   return request === undefined ? operations : [...operations, idempotencyOperationOf(request, outcome)];
 }
 
-/** The idempotency record of a request that wrote nothing else. It shares a frame with other writes. */
+/**
+ * The stored outcome of a request that has an idempotency key but changed no data, for example because its
+ * condition failed. The record shares a log frame with other writes.
+ */
 export class LoneIdempotencyRecord implements SharedWrites {
   readonly operationCount = 1;
   readonly payload: Buffer;
@@ -157,8 +164,8 @@ export class LoneIdempotencyRecord implements SharedWrites {
 }
 
 /**
- * Consecutive plain sets of any clients, encoded into one buffer. There may be a hundred thousand a second,
- * so they get no queue entry each.
+ * Consecutive unconditional sets from any clients, encoded into one buffer. They share one queue entry,
+ * because an entry per set would be too costly at a hundred thousand sets a second.
  */
 export class QueuedPuts implements SharedWrites {
   readonly kind = 'puts';
@@ -223,10 +230,16 @@ export class QueuedPuts implements SharedWrites {
 
 const PUTS_BYTES_INITIAL = 4 * KIB;
 
-/** Deletes of keys that a scan found. A key is skipped if it has changed by the time its group is closed. */
+/**
+ * Deletes a list of keys, for expiry or a range delete. A key is skipped if it was written after the caller
+ * listed it.
+ */
 export class QueuedDeletes implements SharedWrites {
   readonly kind = 'deletes';
-  /** Decides for each key, when the group is closed, whether it is still to be deleted. */
+  /**
+   * Returns whether a key should still be deleted. It is called when the deletes are taken into a commit
+   * group.
+   */
   readonly shouldDelete: (key: string) => boolean;
   readonly reject: (error: unknown) => void;
   readonly #resolve: (deletion: Deletion) => void;
@@ -244,8 +257,8 @@ export class QueuedDeletes implements SharedWrites {
   }
 
   /**
-   * Drops the keys that this group has written, or that `shouldDelete` rejects. Returns whether any key is
-   * left.
+   * Drops from the list the keys that an earlier write of the same commit group has changed, and those that
+   * `shouldDelete` rejects. Returns whether any key is left.
    */
   keepUnless(isWritten: (key: string) => boolean): boolean {
     const left = this.deletes.filter(({ key }) => !isWritten(key) && this.shouldDelete(key));
@@ -279,9 +292,9 @@ export interface QueuedBatch extends Encoded {
 }
 
 /**
- * A batch of unconditional puts. It needs no checks, so it waits as bytes. As objects, its thousands of
- * operations would outlive the young generation during the sync, and garbage collection would dominate the
- * cost.
+ * A batch of unconditional puts. It needs no checks, so it stays encoded while it is queued. Decoded, its
+ * thousands of objects would survive V8's young generation during the sync, and collecting them would be the
+ * main cost of the write.
  */
 export class QueuedPutBatch implements Encoded {
   readonly kind = 'put-batch';
@@ -301,7 +314,10 @@ export class QueuedPutBatch implements Encoded {
     this.#awaitsSync = awaitsSync;
   }
 
-  /** Returns the batch's frame when its group is closed. A batch that awaits no sync gets its result now. */
+  /**
+   * Returns the batch's log frame, when the batch is taken into a commit group. If the client does not wait
+   * for the sync, this also reports `accepted`.
+   */
   take(): Frame {
     const { payload, operationCount, request, reject } = this;
     if (!this.#awaitsSync) {
@@ -372,7 +388,8 @@ export class BatchFrame implements Frame, Encoded {
 
   constructor(batch: QueuedBatch, decided: DecidedOperations) {
     const { request, payload } = batch;
-    // A batch of only puts keeps its queued encoding; only its idempotency record is encoded again.
+    // A batch of only puts is logged as it was encoded for the queue. Only its idempotency record is encoded
+    // again, because the record now holds the outcome.
     const isAsQueued = decided.operations === batch.operations;
     const changed = isAsQueued
       ? []

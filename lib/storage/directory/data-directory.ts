@@ -31,51 +31,58 @@ export interface Identity {
   readonly nodeId: string;
   /** The node's role, or null until the first start has decided it. */
   readonly role: NodeRole | null;
-  /** The URL of the upstream that this replica last followed. */
+  /** The URL of the node that this replica last followed (its upstream). */
   readonly upstreamUrl: string | null;
   /**
-   * The configured `follow` value at the time the upstream was chosen. The configuration overrides the stored
-   * upstream only if `follow` has changed since.
+   * The value of the `follow` setting when `upstreamUrl` was chosen. At a start, the setting overrides
+   * `upstreamUrl` only if it differs from this value.
    */
   readonly configuredFollow: string | null;
   /**
-   * True if the upstream was the primary while this node followed it. The node is then a cluster member, and
-   * leaves that upstream once it is no longer the primary. False if the node was told to follow a replica.
+   * True if the followed node was the primary. This node is then a cluster member, and stops following that
+   * node when it loses the primary role. False if this node was told to follow a replica.
    */
   readonly followsPrimary: boolean;
   /**
-   * The id of the last epoch in which this node was the primary. The node may salvage that epoch's
-   * operations.
+   * The id of the last epoch in which this node was the primary. If a later primary lacks operations of that
+   * epoch, this node may move them to a salvage file and rejoin.
    */
   readonly reignEpochId: string | null;
   /**
-   * The id of the first epoch of this node's term as primary, if it has opened further epochs since without
-   * following another node in between.
+   * If this node was the primary for several epochs in a row, without following another node in between, this
+   * is the id of the first of them.
    */
   readonly reignBeganIn?: string | undefined;
-  /** The reason why this node is fenced, or null. It is stored so that the fence survives a restart. */
+  /**
+   * The reason why this node is fenced (taken out of service), or null. It is stored so that a restart does
+   * not lift the fence.
+   */
   readonly fence: Fence | null;
   /**
-   * The id of the epoch that this node had voted for when it installed its current snapshot. Operations that
-   * it holds beyond the start of that epoch may be salvaged.
+   * The id of the epoch that this node had voted for when it installed its current snapshot. If the node
+   * holds operations beyond the start of that epoch, it may move them to a salvage file and rejoin.
    */
   readonly installedUnder?: string | undefined;
   /**
-   * The fingerprint of this directory's lock file. If the actual lock file has another one, the directory is
-   * a copy. Files of older releases lack this field.
+   * The fingerprint of this directory's lock file, which changes when the file is copied. If the actual lock
+   * file has a different fingerprint, the directory is a copy. A node.json of an older release lacks this
+   * field.
    */
   readonly lockMark?: string | undefined;
-  /** The wall-clock time at which this node became the primary on a copied directory, if it did. */
+  /**
+   * If this directory is a copy of a primary's directory, the wall-clock time at which this node adopted it.
+   */
   readonly copiedMs?: number | undefined;
   /**
-   * How far this machine's clock is ahead of the cluster time. It is absent if no correction was ever needed.
+   * How far this machine's clock is ahead of the cluster's shared time, by which keys expire. It is absent if
+   * no correction was ever needed.
    */
   readonly clockAheadMs?: number | undefined;
-  /** The fingerprint of the database file after a clean stop (see `StoreProvider.markOf`). */
+  /** The fingerprint of the database file, recorded at a clean stop (see `StoreProvider.markOf`). */
   readonly closedTable?: string | undefined;
   /**
-   * The fingerprint that identifies the database file. If the actual file has another one, it came from a
-   * backup. Files of older releases lack this field.
+   * A fingerprint of the database file that changes when the file is copied. If the actual file has a
+   * different one, it was restored from a backup. A node.json of an older release lacks this field.
    */
   readonly tableFile?: string | undefined;
 }
@@ -97,11 +104,14 @@ const BLANK = {
 export interface Fence {
   readonly kind: 'superseded' | 'conflict' | 'lost-data' | 'diverged';
   readonly reason: string;
-  /** True if the data differs although the histories agree. The upstream would refuse this node again. */
+  /**
+   * True if this node's log has a different checksum from the followed node's, although their epoch histories
+   * agree. The followed node would refuse every new attempt to connect.
+   */
   readonly isDamage?: boolean;
   /**
-   * True if the upstream belongs to another cluster. That says nothing about the state of this node's
-   * cluster.
+   * True if this node was fenced because the node that it followed belongs to another cluster. Such a fence
+   * says nothing about the state of this node's own cluster.
    */
   readonly isForeign?: boolean;
 }
@@ -116,18 +126,21 @@ export interface Generation {
 export interface Current {
   readonly generation: Generation;
   readonly clusterId: string;
-  /** The point at which the generation's log began, which is the position of its initial database. */
+  /** The position of the generation's initial database. The log continues from there. */
   readonly base: LogPoint;
   readonly history: EpochHistory;
-  /** The names of old generations that a rejoin has kept. They stay until an operator removes them. */
+  /**
+   * The names of old generation directories that were kept when a rejoin replaced this node's data. They stay
+   * until an operator removes them.
+   */
   readonly kept: readonly string[];
 }
 
 export class DataDirectory {
   readonly path: string;
   /**
-   * The value of `Identity.closedTable` as the last stop left it. Opening the directory clears the stored
-   * one.
+   * The fingerprint of the database file that the last clean stop recorded, if any. It is kept here because
+   * opening the directory clears it in node.json.
    */
   readonly closedTable: string | undefined;
   readonly #disk: Disk;
@@ -187,7 +200,8 @@ export class DataDirectory {
         lockMark: stored?.lockMark ?? lock.fileMark,
       };
       const directory = new DataDirectory(disk, options.logger, path, lock, identity, current);
-      // This write also proves that the directory is writable, before anything depends on that.
+      // Rewrite node.json to clear the record of a clean stop (a copied directory keeps it for now). The
+      // write also proves early that the directory is writable.
       if (identity.role !== null) {
         await directory
           .setIdentity(directory.isCopy ? {} : { closedTable: undefined })
@@ -223,8 +237,8 @@ export class DataDirectory {
   }
 
   /**
-   * Gives a copied directory a new identity, because the original node runs elsewhere. This node becomes a
-   * new replica that already has the data.
+   * Gives a copied directory a new node id, because the original node still runs under the old one. This node
+   * becomes a new replica that already has the data.
    */
   async beginAs(nodeId: string): Promise<void> {
     await this.setIdentity({ ...BLANK, role: 'replica', nodeId });
@@ -257,7 +271,8 @@ export class DataDirectory {
   /** Changes the identity and writes it durably. A stored role overrides the configuration. */
   async setIdentity(change: Partial<Identity>): Promise<void> {
     this.#identity = { ...this.#identity, ...change };
-    // The file serializes writes, because fencing can call this while a role change is still being written.
+    // `#nodeFile` runs its writes one at a time. That is needed because the node can be fenced while a role
+    // change is still being written.
     await this.#nodeFile.write(
       () => this.#identity,
       (identity) => {
@@ -268,9 +283,10 @@ export class DataDirectory {
 
   /** Creates an empty generation with an unused name, after removing the remains of interrupted attempts. */
   async newGeneration(): Promise<Generation> {
-    // Log at debug level, because a bootstrap that gets no snapshot calls this every second.
+    // Log the removals only at debug level: a joining node that can not get a snapshot calls this every
+    // second.
     await this.#removeOtherGenerations('debug');
-    // Number the new generation above all existing ones, including the kept generations.
+    // Give the new generation a higher number than any that exists, including old ones kept for the operator.
     const names = [
       ...(await this.#generationNames()),
       ...(this.#current === undefined ? [] : [this.#current.generation.name]),
@@ -304,8 +320,9 @@ export class DataDirectory {
   }
 
   /**
-   * Leaves the directory without data; `newGeneration` removes the files. The role must be `replica` on the
-   * disk already, because a start refuses any other directory that lacks CURRENT.
+   * Removes the CURRENT file, so that the node has no data. A later `newGeneration` deletes the data files.
+   * The caller must first store the role `replica`: with any other role, a node refuses to start without
+   * CURRENT.
    */
   async dropCurrent(): Promise<void> {
     this.#current = undefined;
@@ -334,7 +351,8 @@ export class DataDirectory {
     if (!(await this.#lock.isInPlace())) return this.path;
     const current = this.#current;
     if (current === undefined || (await this.#disk.exists(current.generation.walDirectory))) return undefined;
-    // The generation is not lost if a reseed has replaced it during this check.
+    // The log directory is missing. That is no loss if the node switched to a new generation during this
+    // check, because the switch deletes the old one.
     return this.#current === current ? current.generation.directory : undefined;
   }
 
@@ -345,8 +363,8 @@ export class DataDirectory {
 }
 
 /**
- * Creates a directory and its missing parents, and syncs their names: acknowledged writes are stored below
- * them.
+ * Creates a directory and its missing parents, and syncs the parent of each. Otherwise a power cut could lose
+ * a new directory together with the acknowledged writes in it.
  */
 async function makeDurableDirectory(disk: Disk, path: string): Promise<void> {
   const parents: string[] = [];
@@ -401,10 +419,11 @@ async function refuseForeignContent(disk: Disk, path: string): Promise<void> {
 }
 
 /**
- * Refuses a directory that has data but lacks CURRENT or node.json. Without CURRENT the node would found a
- * cluster and wipe the data. Without node.json it would take its role from the configuration. Two cases are
- * safe: an interrupted founding or restore, which leaves no role and no segment, and a replica without
- * CURRENT, which can fetch its data again.
+ * Refuses a directory that has data but lacks CURRENT or node.json. Without CURRENT the node would create a
+ * new cluster and wipe the data. Without node.json it would take its role from the configuration.
+ *
+ * Two cases are allowed. An interrupted first start or restore leaves no role and no log segment. A replica
+ * without CURRENT can fetch its data again.
  */
 async function refuseLostFile(
   disk: Disk,
@@ -448,7 +467,8 @@ const STORED_IDENTITY = v.object({
   tableFile: OPTIONAL_TEXT,
   reignEpochId: TEXT_OR_NULL,
   reignBeganIn: OPTIONAL_TEXT,
-  // Any stored value is kept: dropping a fence of an unknown shape would let a fenced node serve again.
+  // Accept any stored value as a fence. If a fence of an unknown shape were dropped, a node that was taken
+  // out of service would serve again.
   fence: v.nullish(
     v.custom<Fence>(() => true),
     null,

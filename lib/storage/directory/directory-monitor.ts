@@ -53,7 +53,9 @@ export class DirectoryMonitor {
   }
 
   /**
-   * Checks whether a lost directory caused `failure`: the log or SQLite may report a missing file first.
+   * Finds out whether `failure` happened because the data directory is gone. The log or SQLite may fail on a
+   * missing file before the periodic check notices. If the directory is gone, this also leaves the marker
+   * file.
    * @returns the error that describes the lost directory, or `failure` if the directory is in place.
    */
   async reasonFor(failure: Error): Promise<Error> {

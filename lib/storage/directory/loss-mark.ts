@@ -1,7 +1,7 @@
 /**
- * A marker file that a running node leaves beside its data directory when that directory disappears. The next
- * start finds no data, and the marker keeps it from founding a new cluster: the data may only have been
- * renamed or unmounted.
+ * A marker file that a running node leaves beside its data directory when that directory disappears. The
+ * marker keeps the next start, which finds no data, from creating a new empty cluster. The data may only have
+ * been renamed or unmounted.
  */
 import { basename, dirname, join, relative } from 'node:path';
 import { ShiplogError } from '../../base/errors.ts';
@@ -20,7 +20,8 @@ export class LossMark {
   async leave(): Promise<void> {
     for (const place of this.#places()) {
       const directory = dirname(place);
-      // Do not recreate a missing parent: the operator may want to move or mount it back to that path.
+      // Skip a parent directory that is missing too. Recreating it would get in the way of an operator who
+      // wants to move or mount the original back.
       if (!(await this.#disk.exists(directory))) continue;
       return writeDurableJson(this.#disk, directory, basename(place), { lostDataDirectory: this.#path });
     }

@@ -47,10 +47,11 @@ export async function restoreDirectory(
       databasePath: generation.databasePath,
       clusterId,
     });
-    // Write CURRENT before the role. After a crash in between, data without a role starts as a primary,
-    // whereas a role without data would be refused.
+    // Write CURRENT before storing the role. A crash in between leaves data without a role, which starts as a
+    // primary. The other order could leave a role without data, which a node refuses to start on.
     await directory.setCurrent({ generation, clusterId, base: { lsn, chain }, history, kept: [] });
-    // Record the table as cleanly closed, because the directory may be copied elsewhere before its first use.
+    // Record the database as cleanly closed. If the directory is copied before its first start, the node then
+    // knows that the copy was not taken from a running node.
     await directory.setIdentity({ role: 'primary', closedTable: markOfClosedTable(generation.databasePath) });
     return { clusterId, lsn };
   } finally {

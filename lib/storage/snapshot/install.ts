@@ -19,17 +19,17 @@ export interface ExpectedSnapshot extends LogPoint {
 }
 
 /**
- * Verifies snapshots in a worker thread. The thread starts with the constructor, so a caller can create the
- * verifier during the download to hide the start-up time.
+ * Verifies snapshots in a worker thread. The constructor starts the thread. Create the verifier during the
+ * download, so that the thread is ready when the file is complete.
  */
 export class SnapshotVerifier {
   readonly #thread = new StoreThread('install');
 
   /**
-   * Checks every page of a snapshot. If `expected` is given, the download has already compared the SHA-256,
-   * so the file is exactly what the sender's VACUUM wrote and SQLite's quick_check is enough. A file of
-   * unknown origin gets integrity_check, which also compares the index with the rows.
-   * @returns the applied state that the file holds.
+   * Checks every page of a snapshot. Pass `expected` for a download whose SHA-256 has been compared. Such a
+   * file is exactly what the sender's VACUUM wrote, so it gets only SQLite's quick_check. Any other file gets
+   * integrity_check, which also compares the index with the rows.
+   * @returns the log position and epoch history stored in the file.
    * @throws ShiplogError `data-directory-invalid` if the file is not a Shiplog database, is damaged, or
    * differs from `expected`.
    */
@@ -100,7 +100,8 @@ export async function restoreSnapshot(options: RestoreSnapshotOptions): Promise<
   // Remove the files of an earlier attempt: SQLite would replay a left-over journal into the new copy.
   for (const suffix of ['', '-journal', '-wal', '-shm']) await disk.remove(temporary + suffix);
   await copyFile(disk, snapshotPath, temporary);
-  // If the backup is the database of a killed node, its last transactions are in the -wal file.
+  // Copy SQLite's -wal file too. If the backup is the database of a killed node, that file holds the last
+  // transactions.
   if (await disk.exists(`${snapshotPath}-wal`)) {
     await copyFile(disk, `${snapshotPath}-wal`, `${temporary}-wal`);
   }

@@ -35,7 +35,8 @@ export class ProgressMeter {
     const atMs = this.#clock.monotonicMs();
     if (atMs - this.#samples.at(-1)!.atMs < SAMPLE_INTERVAL_MS) return;
     this.#samples.push({ atMs, doneBytes: this.#doneBytes });
-    // Keep the newest sample from before the window, because the rate is measured from that sample.
+    // Drop samples older than the averaging window, except the newest of them: the rate is measured from that
+    // one.
     while (this.#samples.length > 2 && this.#samples[1]!.atMs < atMs - WINDOW_MS) this.#samples.shift();
   }
 

@@ -90,7 +90,8 @@ export class SnapshotBody implements AsyncIterableIterator<Uint8Array> {
     if (this.#released) return;
     this.#released = true;
     this.#options.signal?.removeEventListener('abort', this.#onAbort);
-    // Let the read finish first: once closed, the descriptor could be reused for another file.
+    // Wait for the read in progress before closing the file. A closed descriptor could be reused for another
+    // file.
     await this.#reading;
     this.#options.onReleased(this.#offset === this.#options.endByte);
     await this.#options.file.close();

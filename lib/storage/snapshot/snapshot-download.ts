@@ -25,13 +25,17 @@ import {
   type SnapshotDescription,
 } from './snapshot-headers.ts';
 
-/** The peer may delay its response this long during an export. This is well below `LIMITS.peerSilentMs`. */
+/**
+ * Asks the peer to answer within this time, even if it is still creating the snapshot. The time is well below
+ * `LIMITS.peerSilentMs`, after which the download treats the connection as broken.
+ */
 const PREFERRED_WAIT_S = 5;
 const ATTEMPTS_WITHOUT_PROGRESS_MAX = 10;
 const BACKOFF_MS = 100;
 const BACKOFF_MS_MAX = 5_000;
 /**
- * A sync starts after this many bytes. As many can arrive during the sync, so at most 64 MiB are unsynced.
+ * The download starts a background sync each time it has stored this many bytes. The same amount can arrive
+ * while that sync runs, so at most 64 MiB are unsynced.
  */
 const SYNC_BYTES = 32 * MIB;
 
@@ -43,8 +47,8 @@ export interface SnapshotDownloadOptions {
   readonly logger: Logger;
   readonly baseUrl: string;
   /**
-   * A position that the snapshot must contain. Omit it if the caller continues with the log, so that any
-   * recent snapshot is enough.
+   * A log position that the snapshot must include. Omit it if any recent snapshot will do, because the caller
+   * fetches the later operations from the log.
    */
   readonly min?: string;
   /** Extra headers for every request, with lower-case names. */
@@ -78,7 +82,7 @@ export interface DownloadedSnapshot extends SnapshotDescription {
 /** The state of a partly downloaded snapshot. */
 interface PartialFile {
   readonly description: SnapshotDescription;
-  /** The file's ETag. It is an interim one until the peer has reported the SHA-256. */
+  /** The file's ETag. It is a temporary id until the peer has computed and reported the file's SHA-256. */
   etag: string;
   readonly file: DiskFile;
   /** The running SHA-256 of the bytes stored so far. */
@@ -199,8 +203,9 @@ export class SnapshotDownload {
   }
 
   /**
-   * Asks the peer for the file's SHA-256, which it computes while it already sends the file. The download
-   * needs the digest to verify the file, and to name it in a range request.
+   * Asks the peer for the file's SHA-256. The peer may begin to send a file before it has computed the hash.
+   * The download needs the hash to verify the file, and as the ETag with which to resume an interrupted
+   * transfer.
    */
   async #fetchDigest(partial: PartialFile, signal: AbortSignal): Promise<AttemptOutcome> {
     const response = await this.#request(
@@ -337,14 +342,16 @@ export class SnapshotDownload {
   }
 
   /**
-   * Starts a background sync after awaiting the previous one. The wait lets a slow disk throttle the peer. It
-   * also surfaces a failed sync, whose lost bytes a later sync would not report.
+   * Waits for the previous background sync, and starts the next one. Waiting slows the download to the speed
+   * of the disk. It also throws if the previous sync failed: a later sync could succeed although those bytes
+   * are lost.
    */
   async #beginSync(partial: PartialFile): Promise<void> {
     await partial.syncing;
     partial.syncedBytes = partial.heldBytes;
     partial.syncing = partial.file.sync();
-    // The failure is thrown when the sync is awaited. Until then it must not be an unhandled rejection.
+    // Prevent an unhandled rejection. A failed sync is still thrown later, where `partial.syncing` is
+    // awaited.
     partial.syncing.catch(() => {});
   }
 
@@ -375,7 +382,8 @@ export class SnapshotDownload {
       await this.#partial?.file.close();
       await this.#options.disk.remove(this.#partPath);
     } catch (error) {
-      // Only log this, so that the original error is thrown. The next download removes the file.
+      // Only log the failed cleanup, so that the caller gets the error that ended the download. The next
+      // download removes the file.
       this.#options.logger.warn('a partial snapshot could not be removed', { error: messageOf(error) });
     }
   }

@@ -17,9 +17,9 @@ export interface SnapshotDescription extends LogPoint {
 export const SNAPSHOT_CONTENT_TYPE = 'application/vnd.sqlite3';
 
 /**
- * The `Prefer` token with which a node accepts a file before its SHA-256 is computed. The file then has an
- * interim ETag, and `HEAD /snapshot` with that ETag in `If-Match` returns the digest. For all other clients
- * the ETag is always the SHA-256.
+ * A client sends this token in the `Prefer` header to get a snapshot before the server has computed its
+ * SHA-256. The response then has a temporary ETag. `HEAD /snapshot` with that ETag in `If-Match` returns the
+ * SHA-256. Without the token, the ETag is always the SHA-256.
  */
 export const UNDIGESTED = 'undigested';
 
@@ -27,14 +27,16 @@ export function etagOf(sha256: string): string {
   return `"sha256-${sha256}"`;
 }
 
-/** Returns the hex SHA-256 in an ETag, or undefined for an interim ETag. */
+/**
+ * Returns the hex SHA-256 in an ETag, or undefined for the temporary ETag of a file that is not hashed yet.
+ */
 export function sha256Of(etag: string): string | undefined {
   return /^"sha256-([0-9a-f]{64})"$/.exec(etag)?.[1];
 }
 
 /**
- * Returns true if `If-None-Match` shows that the client already has this file. The match is loose, because a
- * proxy may mark the ETag as weak or append the name of a compression.
+ * Returns true if `If-None-Match` shows that the client already has this file. Only the SHA-256 in the ETag
+ * is compared, because a proxy may mark the ETag as weak or append a suffix such as `-gzip`.
  */
 export function isHeldBy(headers: Readonly<Record<string, string>>, etag: string): boolean {
   const held = headers['if-none-match'];

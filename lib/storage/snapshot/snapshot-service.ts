@@ -27,23 +27,33 @@ import {
   unchangedHeaders,
 } from './snapshot-headers.ts';
 
-/** The service normally keeps two files: one that a slow reader is still fetching, and a new one. */
+/**
+ * The service normally keeps at most two snapshot files: an old one that a slow client is still fetching, and
+ * a new one.
+ */
 const FILES_KEPT = 2;
-/** A third file is allowed if both kept files are in use and too old for a new request. */
+/**
+ * A third snapshot file may be created if both existing files are being downloaded and are too old for a new
+ * request.
+ */
 const FILES_MAX = 3;
-/** Only a joining node may cause a fourth file, so that running backups can not make it wait. */
+/**
+ * A node that joins the cluster may have a fourth snapshot file created. Backup clients are limited to three,
+ * so their downloads can not block a join.
+ */
 const FILES_MAX_FOR_NODES = 4;
 /** A file up to this age is reused for a request that needs no particular position. */
 const FRESH_MS = 5_000;
 /** An unused file is kept this long, so that a client can resume an interrupted transfer. */
 const IDLE_MS_MAX = 10 * 60_000;
 /**
- * A node resumes an interrupted transfer within this time. A file unused for longer may be removed for space.
+ * When disk space is short, a snapshot file may be removed once it has been unused for this long. A node
+ * whose download was interrupted resumes it sooner than that.
  */
 const RESUMED_MS_MAX = 10_000;
 /** A reader that has read nothing for this long counts as stalled, and its file may be removed. */
 const STALLED_MS = 60_000;
-/** An export must leave this much disk space free for the log. */
+/** A snapshot is created only if this much disk space will remain free for the write-ahead log. */
 const FREE_BYTES_MARGIN = 64 * MIB;
 const WAIT_S_MAX = 60;
 
@@ -68,13 +78,14 @@ export interface SnapshotTask extends Progress {
 
 interface ServedFile {
   readonly snapshot: SnapshotFile;
-  /** The file's ETag: the interim one at first, and the SHA-256 once that is computed. */
+  /** The file's ETag: a temporary id at first, and the SHA-256 once that is computed. */
   etag: string;
   readonly interimEtag: string;
   /** Resolves to this file once its SHA-256 is computed. */
   readonly digested: Promise<ServedFile>;
   /**
-   * The store that was exported. After a reseed the node has another store, possibly with another history.
+   * The store from which the file was made. If the node has replaced its store since, the file must not be
+   * served: the new store may have a different history.
    */
   readonly store: Store;
   readonly madeAtMs: number;
@@ -108,11 +119,11 @@ export class SnapshotService {
   }
 
   /**
-   * Handles GET and HEAD. Waits for the export and for its SHA-256, unless the request has `Prefer:
-   * undigested`. With `Prefer: wait=<seconds>` it responds with 202 after that time, so that a node can
-   * distinguish a long export from a dead peer.
-   * @param throughLsn the LSN that the file must contain. Undefined means that the client continues with the
-   * log, so any recent file is enough.
+   * Handles GET and HEAD. It waits until the snapshot file exists and its SHA-256 is known. With
+   * `Prefer: undigested` it does not wait for the SHA-256. With `Prefer: wait=<seconds>` it responds with 202
+   * after that time, so that the client can tell a long export from a dead server.
+   * @param throughLsn the LSN that the file must contain. If undefined, any recent file will do, because the
+   * client fetches the later operations from the log.
    * @throws ShiplogError `not-ready`, `disk-full`, `overloaded`, `position-not-reached`,
    * `precondition-failed`, `stopping`, `store-failed`.
    */
@@ -183,14 +194,16 @@ export class SnapshotService {
         return await this.#exporting!.file;
       }
       const file = await this.#exporting.file;
-      // An export that another request started may be older than this request needs.
+      // Another request started this export, so the file may end before `throughLsn`. In that case, try
+      // again.
       if (throughLsn === undefined || file.snapshot.lsn >= throughLsn) return file;
     }
   }
 
   #isRecentEnough({ snapshot, store, madeAtMs }: ServedFile, throughLsn: number | undefined): boolean {
     const { clock, logStartLsn } = this.#options;
-    // A file from before the start of the log is never enough, because a node must continue it with the log.
+    // Never reuse a snapshot that is older than the start of the log. A node that installed it could not
+    // fetch the operations in between.
     if (snapshot.lsn < logStartLsn()) return false;
     if (throughLsn !== undefined) return snapshot.lsn >= throughLsn;
     return clock.monotonicMs() - madeAtMs <= FRESH_MS || isCurrent(snapshot, store);
@@ -257,9 +270,10 @@ export class SnapshotService {
   }
 
   /**
-   * Removes surplus files before an export. If all files are in use, a joining node must share the newest
-   * one, provided that the log continues it.
-   * @returns that shared file, or undefined if the export may go ahead.
+   * Removes unused snapshot files before an export, until fewer than `FILES_KEPT` remain. If too many are in
+   * use, a request without `throughLsn` gets the newest existing file, provided that the log still has all
+   * operations after it.
+   * @returns that existing file, or undefined if the export may go ahead.
    * @throws ShiplogError `overloaded` if no further file is allowed.
    */
   async #evictFiles(store: Store, throughLsn: number | undefined): Promise<ServedFile | undefined> {
@@ -297,7 +311,8 @@ export class SnapshotService {
   }
 
   /**
-   * A file also counts as in use while its SHA-256 is computed: a node that has read it still waits for that.
+   * Returns true while a client opens or actively reads the file, and while its SHA-256 is being computed. A
+   * client that has downloaded the file may still be waiting for that hash.
    */
   #isInUse({ etag, interimEtag, opening, readers }: ServedFile): boolean {
     const stalledBeforeMs = this.#options.clock.monotonicMs() - STALLED_MS;
@@ -347,9 +362,9 @@ export class SnapshotService {
         body: bodyOf(),
       };
     }
-    // Ignore a range that does not name the file by ETag, and send the whole file. `curl -C -` sends such
-    // ranges, and would append the end of a new snapshot to the start of an old one. This way it fails
-    // instead.
+    // Honor a Range header only if the request names this file's ETag, and otherwise send the whole file.
+    // `curl -C -` resumes without an ETag, and could append the end of a new snapshot to the start of an old
+    // one. When it gets the whole file, it reports an error instead.
     const isNamed = headers['if-range'] === file.etag || (headers['if-match'] ?? '').includes(file.etag);
     const range = parseByteRange(isNamed ? headers['range'] : undefined, snapshot.sizeBytes);
     if (range.kind === 'unsatisfiable') return unsatisfiable(snapshot.sizeBytes);
@@ -386,7 +401,7 @@ export class SnapshotService {
         if (complete) metrics.snapshotsServed.increment();
       },
     });
-    // The peer may have left while the file was being opened.
+    // Register the reader only if the client did not disconnect while the file was being opened.
     if (signal?.aborted !== true) file.readers.add(body);
     return body;
   }
@@ -429,8 +444,9 @@ function prefersUndigested({ headers }: TransportRequest): boolean {
 }
 
 /**
- * Returns true if a recent file is enough for this request. Joining nodes continue with the log anyway. A
- * client that polls with `Prefer: wait` would never get a file if each poll required the newest position.
+ * Returns true if the request may get a recent snapshot that lacks the latest writes. That holds for a
+ * joining node, which fetches those writes from the log. It also holds for a client that polls with
+ * `Prefer: wait`: if each poll required the latest write, the client would never get a file.
  */
 export function takesRecentFile(request: TransportRequest): boolean {
   return prefersUndigested(request) || preferredWaitS(request) !== undefined;

@@ -17,12 +17,12 @@ import { type Finding, FindingList } from './finding.ts';
 import { type AppliedInLog, type LogVerification, verifyLog } from './log-verification.ts';
 import { type TableVerification, verifyTable } from './table-verification.ts';
 
-/** The generation to verify, as described by the CURRENT file. */
+/** The database and log to verify, as the CURRENT file describes them. */
 export interface VerifiedGeneration {
   readonly databasePath: string;
   readonly walDirectory: string;
   readonly clusterId: string;
-  /** The point at which the generation's log began. */
+  /** The position of the generation's initial database. The log continues from there. */
   readonly base: LogPoint;
 }
 
@@ -47,7 +47,9 @@ export interface DirectoryVerificationOptions extends VerificationOptions {
 export interface DirectoryVerification {
   readonly isSound: boolean;
   readonly log: LogVerification;
-  /** The applied state stored in the database, or undefined if the database is unreadable. */
+  /**
+   * The log position and epoch history stored in the database, or undefined if the database is unreadable.
+   */
   readonly applied: AppliedState | undefined;
   /** The result of comparing rows with the log, or undefined if log or database is too damaged for that. */
   readonly table: TableVerification | undefined;
@@ -122,8 +124,9 @@ export async function verifyGeneration(
 }
 
 /**
- * Returns the files that opening a cleanly closed database creates, so that they can be removed afterwards.
- * The directory is locked, so these files can not belong to another process.
+ * Returns the -wal and -shm files that SQLite will create when the verification opens a cleanly closed
+ * database. The caller removes them afterwards. That is safe, because the directory lock keeps other
+ * processes out.
  */
 async function filesOfReader(disk: Disk, databasePath: string): Promise<string[]> {
   if (await disk.exists(`${databasePath}-wal`)) return [];
@@ -178,7 +181,7 @@ function unreadableDatabase(error: unknown, path: string): Finding {
   throw new ShiplogError('store-failed', `can't read ${path}: ${messageOf(error)}${hint}`, { cause: error });
 }
 
-/** Position, chain and history in the database must be those that the log has there. */
+/** Checks that the LSN, chain checksum and epoch history stored in the database match the log at that LSN. */
 function checkApplied(
   applied: AppliedState,
   { clusterId, base }: VerifiedGeneration,
@@ -194,7 +197,8 @@ function checkApplied(
   }
   const { atApplied, endState } = log;
   if (atApplied === undefined) {
-    // In a damaged log the applied frame may just be unreadable, and that damage is already reported.
+    // No frame in the log ends at the database's LSN. Report that only for an undamaged log: in a damaged one
+    // the frame may be unreadable, and the damage is already reported.
     if (endState.state !== 'damaged') {
       report(`the database has applied LSN ${applied.lsn}, which is not the end of a batch in the log`);
     }
@@ -225,7 +229,8 @@ function historyDifference(
   }
   for (const [index, epoch] of logged.entries()) {
     const own = stored.epochs[stored.epochs.length - logged.length + index];
-    // If the log begins in the middle of an epoch, it does not show that epoch's first LSN.
+    // Compare an epoch's first LSN exactly only if the log contains it. The log may begin in the middle of
+    // its oldest epoch.
     const isBegunInLog = startLsn === 0 || index > 0;
     const isSame =
       own !== undefined &&
@@ -257,7 +262,8 @@ async function compareTable(
   found: FoundParts,
 ): Promise<TableVerification | undefined> {
   const { databasePath, database, applied, log, findings } = found;
-  // Skip the comparison if the log is damaged, because a gap would make correct rows look wrong.
+  // Skip the comparison of rows if the database is unreadable or the log is damaged. Missing log records
+  // would make correct rows look wrong.
   if (
     database === undefined ||
     applied === undefined ||

@@ -62,7 +62,10 @@ export async function readSegment(disk: Disk, path: string): Promise<Segment> {
   }
 }
 
-/** Finds the first valid mark at or after `offset`, at any alignment, whose durable LSN is above `lsn`. */
+/**
+ * Searches a segment byte by byte from `offset` for the first valid mark record that declares an LSN above
+ * `lsn` durable.
+ */
 export async function findMarkAbove(
   file: DiskFile,
   segment: Segment,
@@ -85,8 +88,8 @@ function unreadable(path: string, offset: number, reason: string): FoundSegment 
 }
 
 /**
- * Strips the path and the remedy from a message. The finding has its own path, and the remedy depends on all
- * findings together.
+ * Strips the file path and the repair advice from an error message. The report shows the path separately, and
+ * gives its advice once, based on all findings.
  */
 function withoutPathAndHint(message: string, path: string): string {
   return message.replace(`${path}: `, '').replace(`; ${DAMAGE_REMEDY}`, '');

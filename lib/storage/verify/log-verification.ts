@@ -23,20 +23,23 @@ export interface LogVerificationOptions {
   readonly directory: string;
   /** The cluster that the log must belong to. If omitted, all segments must name the same cluster. */
   readonly clusterId?: string;
-  /** The point at which this generation's log began. */
+  /** The position of the database with which this data generation began. The log continues from there. */
   readonly base?: LogPoint;
-  /** The table's applied position. If omitted, the log is not checked against a table. */
+  /**
+   * The position up to which SQLite has applied the log. If omitted, the log is not checked against a
+   * database.
+   */
   readonly applied?: LogPoint & { readonly history: EpochHistory };
   readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
 }
 
 export interface LogVerification {
   readonly clusterId: string | undefined;
-  /** The readable segments, oldest first, without the left-over ones. */
+  /** The readable segments, oldest first, except those counted in `leftOverCount`. */
   readonly segments: readonly Segment[];
   /**
-   * The number of left-over segments: those before a gap that the table no longer needs. A start removes
-   * them.
+   * The number of obsolete segments: they lie before a gap in the log, and SQLite has applied everything up
+   * to the end of that gap. The node removes them at its next start.
    */
   readonly leftOverCount: number;
   readonly sizeBytes: number;
@@ -67,8 +70,8 @@ export type LogEndState =
 export interface AppliedInLog {
   readonly chain: number;
   /**
-   * The epoch history derived from the log, or undefined if no frame reveals it. If the log does not begin at
-   * LSN 1, the `firstLsn` of the first epoch is a placeholder.
+   * The epoch history derived from the log, or undefined if the log's frames do not identify their epoch. If
+   * the log does not begin at LSN 1, the `firstLsn` of the first epoch is a placeholder.
    */
   readonly history: EpochHistory | undefined;
 }
@@ -98,7 +101,7 @@ class LogVerifier {
    * The point that the next frame must continue. It is undefined before the first segment and after damage.
    */
   #point: LogPoint | undefined;
-  /** The epoch history at `#point`, or undefined until a frame reveals it. */
+  /** The epoch history at `#point`. It is undefined until the epoch of a frame has been identified. */
   #history: EpochHistory | undefined;
   #atApplied: AppliedInLog | undefined;
 
@@ -142,7 +145,8 @@ class LogVerifier {
   }
 
   /**
-   * Skips the segments that recovery would remove: those before a gap that the table has applied completely.
+   * Skips the segments before a gap in the log if SQLite has applied everything up to the end of the gap.
+   * Recovery would remove those segments, so they are not damage.
    */
   async #withoutLeftOvers(files: readonly FoundSegment[]): Promise<readonly FoundSegment[]> {
     const { applied, disk } = this.#options;
@@ -175,7 +179,8 @@ class LogVerifier {
   }
 
   /**
-   * Checks that a segment continues the previous one. After damage, the segment's header is trusted instead.
+   * Checks that a segment begins where the previous one ended. If the previous one was damaged, its end is
+   * unknown, and verification resumes from the position in this segment's header.
    */
   #checkHeader(segment: Segment): void {
     const { clusterId, before } = segment.header;
@@ -271,8 +276,8 @@ class LogVerifier {
     const { lsn } = reader.point;
     const reason = reader.badReason!;
     const mark = isLast ? await findMarkAbove(file, segment, offset, lsn) : undefined;
-    // A running node may have written these bytes since they were read, so read them again. A later mark
-    // declares them durable, so by now they are either complete or damaged.
+    // Read the invalid bytes again before reporting damage: a running node may have been writing them during
+    // the first read. A later mark shows that the write has finished, so the second read is final.
     if (
       mark !== undefined &&
       (await new SegmentReader(file, segment, reader, sizeBytes).next()) !== undefined
@@ -354,9 +359,10 @@ class LogVerifier {
   }
 
   /**
-   * Builds an initial history for a log that begins in the middle of an epoch, whose epoch-begin record is
-   * gone. The epoch's id comes from the segment header if the epoch numbers match, and otherwise from the
-   * table. They differ if the group for which the segment was created was never written.
+   * Builds the initial epoch history for a log that begins in the middle of an epoch, and so lacks the
+   * epoch-begin record with the epoch's id. The id is taken from the segment header if the header names the
+   * frame's epoch number, and otherwise from the database. The header names another epoch if the write for
+   * which the segment was created never happened.
    */
   #seededHistory(
     segment: Segment,

@@ -23,9 +23,15 @@ import { SegmentReader } from '../wal/segment-reader.ts';
 import type { Segment } from '../wal/segment.ts';
 import type { FindingList } from './finding.ts';
 
-/** A pass over this many operations needs about 300 MiB of memory if all keys are distinct. */
+/**
+ * One pass over log and table handles about this many operations, to bound memory. That takes about 300 MiB
+ * if all keys are distinct.
+ */
 const OPERATIONS_PER_PASS_MAX = 1_000_000;
-/** Values are compared by this many bytes of their SHA-256, which fit a number and rarely collide. */
+/**
+ * Values are compared by the first six bytes of their SHA-256. Six bytes fit into a JavaScript number, and
+ * rarely collide.
+ */
 const VALUE_HASH_BYTES = 6;
 
 export interface TableVerificationOptions {
@@ -39,8 +45,8 @@ export interface TableVerificationOptions {
   readonly operationCount: number;
   readonly findings: FindingList;
   /**
-   * If false, values are not compared. That is enough to check a copied directory, because copying can leave
-   * rows of the wrong age but does not alter values as a faulty disk can.
+   * If false, only the LSNs and expiry times of rows are compared, not their values. That is enough for a
+   * copied directory: a copy can hold rows from the wrong point in time, but copying does not corrupt values.
    */
   readonly comparesValues: boolean;
   readonly operationsPerPassMax?: number;

@@ -22,7 +22,10 @@ export interface FrameHeader {
   readonly chain: number;
 }
 
-/** Returns the checksum seed for a salt. Callers compute it once per segment or stream. */
+/**
+ * Returns the CRC-32 of a segment's salt, which is the initial value for the segment's header checksums.
+ * Callers compute it once per segment or stream.
+ */
 export function saltSeed(salt: Uint8Array): number {
   return crc32(salt);
 }
@@ -41,8 +44,8 @@ export interface FrameContent {
 }
 
 /**
- * Writes a frame at `offset`.
- * @returns the offset after it and the chain at its end.
+ * Writes a frame into `target` at `offset`.
+ * @returns the offset after the frame, and the log's chain checksum including the frame.
  */
 export function encodeFrame(
   frame: FrameContent,
@@ -71,8 +74,8 @@ export function encodeFrame(
 }
 
 /**
- * Sets the header checksum. It depends on the segment's salt, and is the only field that differs between
- * nodes.
+ * Writes the checksum of a frame header. The checksum depends on the segment's random salt, so it is the only
+ * field of a frame that differs between nodes.
  */
 export function sealFrameHeader(target: Buffer, offset: number, seed: number): void {
   target.writeUInt32LE(crc32(target.subarray(offset, offset + CHECKED_BYTES), seed), offset + CHECKED_BYTES);
@@ -91,7 +94,8 @@ export function decodeFrameHeader(source: Buffer, offset: number, seed: number):
     wallMs: readU64(source, offset + 32),
     chain: source.readUInt32LE(offset + 40),
   };
-  // Bounds are checked even under a good checksum: a hostile peer can compute checksums too.
+  // Check the bounds of the fields even though the checksum matches: a hostile peer can compute checksums
+  // too.
   const isWithinBounds =
     header.payloadBytes >= 8 &&
     header.payloadBytes <= LIMITS.framePayloadBytesMax &&
@@ -111,7 +115,10 @@ export function chainOfFrame(frame: Buffer, chainBefore: number): number {
   return crc32(frame.subarray(FRAME_HEADER_BYTES), chainOverHeader(frame, 0, chainBefore));
 }
 
-/** Returns the chain checksum after a frame's header. Continue it with `crc32(payload, …)`. */
+/**
+ * Extends the log's chain checksum over a frame's header. The caller extends the result over the payload with
+ * `crc32(payload, …)`.
+ */
 export function chainOverHeader(source: Buffer, offset: number, chainBefore: number): number {
   return crc32(source.subarray(offset, offset + CHAINED_BYTES), chainBefore);
 }

@@ -4,9 +4,9 @@ import { ShiplogError } from '../../base/errors.ts';
 import type { ControlOperation, EpochEndOperation } from '../../protocol/operation.ts';
 
 /**
- * Returns the epoch history after a frame. An epoch-begin record must name the actual end of its parent
- * epoch: the preceding LSN and, if the caller knows it, the chain checksum there.
- * @param control the control record in the frame, if any.
+ * Returns the epoch history after a frame. If the frame begins an epoch, its epoch-begin record must state
+ * correctly where the previous epoch ended: at the preceding LSN, and with `chainBefore` if that is given.
+ * @param control the epoch-begin or epoch-end record in the frame, if any.
  * @throws ShiplogError `history-diverged` if the frame's epoch does not continue the history.
  */
 export function historyAfter(
@@ -44,9 +44,11 @@ export function historyAfter(
 }
 
 /**
- * Returns the epoch-end record that the log ends with after this frame, if any. After such a record the log
- * accepts only an epoch-begin record, whether from a restarted primary or from a peer. A switchover epoch
- * must follow an epoch-end record; that check is skipped if the previous record is unknown.
+ * Checks a frame against two rules, and returns the frame's epoch-end record if it has one.
+ * - Only an epoch-begin record may follow an epoch-end record, whether a restarted primary or a peer wrote
+ *   it.
+ * - An epoch that begins by switchover must directly follow an epoch-end record. This rule is skipped if the
+ *   previous record is unknown.
  * @throws ShiplogError `history-diverged` if the frame breaks one of these rules.
  */
 export function endAfter(

@@ -1,6 +1,6 @@
 /**
- * A mark is a local log record that states which LSN was durable when it was written. FORMAT.md shows the
- * layout.
+ * A mark is a record between the frames of the log. It states which LSN was durable when the mark was
+ * written. Marks are not replicated. FORMAT.md shows the layout.
  */
 import { crc32 } from 'node:zlib';
 import type { LogPoint } from '../../protocol/epoch-history.ts';

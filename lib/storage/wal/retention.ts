@@ -7,7 +7,7 @@ export interface RetainedSegment {
   /** The LSN of the segment's last operation. */
   readonly lastLsn: number;
   readonly sizeBytes: number;
-  /** The time at which the next segment was created, on the same clock as `nowMs`. */
+  /** The time at which this segment was closed and the next one created, on the same clock as `nowMs`. */
   readonly endedMs: number;
 }
 
@@ -18,12 +18,13 @@ export interface RetentionRules {
   readonly msMax: number;
 }
 
-/** The positions after which followers and readers still need the log. */
+/** The LSNs after which followers and open readers still need the log. */
 export interface LogNeeds {
   /** The lowest LSN that a known follower has confirmed or a reader has reached; null if there is neither. */
   readonly neededAfterLsn: number | null;
   /**
-   * The lowest LSN of an active reader, or null. A reader that loses its log must restart from a snapshot.
+   * The lowest LSN that an open reader of the log has reached, or null if there is no reader. If the segments
+   * after this LSN are removed, that reader must restart from a snapshot.
    */
   readonly readAfterLsn: number | null;
 }

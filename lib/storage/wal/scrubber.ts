@@ -1,6 +1,6 @@
 /**
- * Periodically rereads and verifies the whole log at a low rate. Damage in a part that is never read is thus
- * found while there are still replicas to reseed from.
+ * Periodically rereads and verifies the whole log at a low rate. This finds damage in rarely read segments
+ * early, while other nodes still have an intact copy of the data.
  */
 import { messageOf } from '../../base/errors.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
@@ -22,7 +22,10 @@ export interface ScrubberOptions {
   readonly onFailed: (error: unknown) => void;
 }
 
-/** These pauses limit scrubbing to about 10 MiB a second, so a log of 4 GiB takes seven minutes. */
+/**
+ * The scrubber pauses for `PAUSE_MS` after every `PAUSE_BYTES`. That limits it to about 10 MiB a second, so a
+ * log of 4 GiB takes seven minutes.
+ */
 const PAUSE_BYTES = 1024 * 1024;
 const PAUSE_MS = 100;
 
@@ -67,7 +70,7 @@ export class Scrubber {
       return reader.badReason === undefined;
     } catch (error) {
       if (this.#stopping.signal.aborted) throw error;
-      // Retention has removed the segment meanwhile, so the error does not mean damage.
+      // If the segment was removed as too old while it was being read, the error does not mean damage.
       if (!wal.segments.includes(segment)) return true;
       if (isUnreadable(error)) {
         wal.noteDamage(segment, damaged(segment.path, reader?.offset ?? 0, messageOf(error)));

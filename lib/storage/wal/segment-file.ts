@@ -11,11 +11,15 @@ import { KIB, MIB } from '../../base/limits.ts';
 import { type DiskFile, writeFully } from '../../env/disk/disk.ts';
 
 const ZEROS = Buffer.alloc(1 * MIB);
-/** At most this share of a segment is preallocated at a time, so small segments get fewer zeros. */
+/**
+ * One preallocation of zeros covers at most this fraction of the segment size, so small segments get fewer
+ * zeros.
+ */
 const ZEROS_SHARE = 1 / 16;
 /**
- * Preallocation does not pay for groups above this size: writing them twice is slower than the journal. They
- * get only `FEW_ZEROS_BYTES`, which leaves space for deletes when the disk is full.
+ * A write of more than this size preallocates only `FEW_ZEROS_BYTES` of zeros. For large writes, writing
+ * every byte twice (zeros, then data) is slower than extending the file. The few zeros remain so that deletes
+ * can still be logged when the disk is full.
  */
 const SMALL_GROUP_BYTES_MAX = 128 * KIB;
 const FEW_ZEROS_BYTES = 64 * KIB;

@@ -13,15 +13,22 @@ const CHECKED_BYTES = 124;
 
 export interface SegmentHeader {
   readonly clusterId: string;
-  /** The epoch of the frame that was about to be written when the segment was created. */
+  /**
+   * The epoch of the frame for which the segment was created. A crash may have kept that frame from being
+   * written.
+   */
   readonly epoch: EpochRef;
   /** The end of the log before this segment, whose first LSN is therefore `before.lsn + 1`. */
   readonly before: LogPoint;
   readonly createdMs: number;
-  /** The salt of the frame header checksums. The replication stream sends it to followers. */
+  /**
+   * The salt for the checksums of the frame headers. It is sent to followers, which need it to verify the
+   * headers.
+   */
   readonly frameSalt: Buffer;
   /**
-   * The salt of the mark checksums. It never leaves the node, so a client can not forge a mark in a value.
+   * The salt for the checksums of marks, the log records that state which LSN was durable. It never leaves
+   * the node, so a client can not store a value that recovery would mistake for a mark.
    */
   readonly markSalt: Buffer;
 }

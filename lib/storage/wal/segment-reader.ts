@@ -66,8 +66,8 @@ export class SegmentReader {
   }
 
   /**
-   * The offset of the next record. After the last valid record, it is the offset of the first byte that
-   * follows.
+   * The file offset of the next record to read. Once reading has stopped, it is the offset at which the valid
+   * records end.
    */
   get offset(): number {
     return this.#offset;

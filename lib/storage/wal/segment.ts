@@ -20,7 +20,10 @@ export class Segment {
   readonly markSeed: number;
   /** The durable size of the segment, including its header and marks. */
   sizeBytes: number;
-  /** The segment's creation time, on a clock that does not jump while the log is open (see `Wal`). */
+  /**
+   * The segment's creation time, from which retention computes ages. Setting the system clock does not affect
+   * it while the log is open (see `Wal`).
+   */
   begunMs: number;
   #boundaries: SegmentBoundary[];
 

@@ -22,7 +22,7 @@ export interface WalChunk {
   readonly bytes: Buffer;
   /** The frame salt of the segment that the bytes come from. */
   readonly salt: Buffer;
-  /** True if the chunk ends at a frame boundary, so that the sender may put a control frame after it. */
+  /** True if the chunk ends at a frame boundary, which is where the sender may insert a control message. */
   readonly endsFrame: boolean;
   /** The last LSN of the last complete frame in this chunk or before it. */
   readonly throughLsn: number;
@@ -125,8 +125,8 @@ export class WalCursor {
   }
 
   /**
-   * Returns the next chunk, or undefined at the durable end. The caller then waits for `wal.durable` to pass
-   * `point.lsn`.
+   * Returns the next chunk, or undefined if the cursor is at the durable end of the log. In that case the
+   * caller should wait until `wal.durable` exceeds `point.lsn`.
    * @throws ShiplogError `position-gone` if retention has removed the next segment, `log-damaged` if a frame
    * fails verification.
    */
@@ -146,12 +146,14 @@ export class WalCursor {
       const available = cached ?? (await this.#readFile(this.#segment));
       const offsetBefore = this.#offset;
       size += this.#take(available, this.#chunkBytes - size, this.#segment, parts);
-      // The next header doesn't fit into what is left of the chunk.
+      // Nothing was read, because the next frame header does not fit into the rest of the chunk. End the
+      // chunk here.
       if (this.#offset === offsetBefore) break;
     }
     if (size === 0) return undefined;
     return {
-      // Copy bytes borrowed from the in-memory tail, which a later append may overwrite.
+      // Bytes from the cache of recent writes must be copied, because a later append may overwrite that
+      // cache.
       bytes: isBorrowed ? Buffer.concat(parts) : joined(parts, this.#chunkBytes),
       salt: this.#segment!.header.frameSalt,
       endsFrame: this.#frame === undefined,
@@ -180,7 +182,8 @@ export class WalCursor {
 
   async #readFile(segment: Segment): Promise<Buffer> {
     this.#file ??= await this.#openFile(segment);
-    // Allocate a new buffer for each read, because the sender holds it until the socket has taken it.
+    // Allocate a new buffer for each read: the caller keeps the previous one until it is written to the
+    // socket.
     const bytes = Buffer.allocUnsafeSlow(Math.min(this.#chunkBytes, segment.sizeBytes - this.#offset));
     const count = await this.#file
       .readAt(this.#offset, bytes)
@@ -233,8 +236,8 @@ export class WalCursor {
         partStart = at;
         continue;
       }
-      // Never split a frame header. If it does not fit the read window or the chunk, leave it for the next
-      // one.
+      // Never split a frame header. If the header is cut off in `available`, or does not fit into the chunk,
+      // stop here. A later call reads it whole.
       if (
         (left < FRAME_HEADER_BYTES && this.#offset + available.length < segment.sizeBytes) ||
         bytesMax - added < FRAME_HEADER_BYTES

@@ -29,9 +29,12 @@ export interface RecoveryOptions {
   readonly disk: Disk;
   readonly directory: string;
   readonly clusterId: string;
-  /** The point at which this generation's log began. It is also the log's end if there is no segment. */
+  /**
+   * The position of the database with which this data generation began. The log continues from there, so this
+   * is also the log's end if there is no segment.
+   */
   readonly base: LogPoint;
-  /** The point up to which the store has durably applied the log. Earlier frames are not replayed. */
+  /** The point up to which SQLite has durably applied the log. Earlier frames are not replayed. */
   readonly applied: LogPoint;
   /** The epoch history at the `applied` point. */
   readonly history: EpochHistory;
@@ -113,8 +116,8 @@ async function openSegments(options: RecoveryOptions): Promise<Segment[]> {
 }
 
 /**
- * Returns the gapless run of segments that ends with the newest. Removes the segments before a gap if the
- * store has applied everything before that run, and reports any other gap as damage.
+ * Returns the newest segments that follow each other without a gap. Segments before a gap are deleted if
+ * SQLite has applied everything up to the end of the gap. Any other gap is reported as damage.
  */
 async function joinedSegments(options: RecoveryOptions, segments: readonly Segment[]): Promise<Segment[]> {
   const { disk, directory, applied, logger } = options;
@@ -175,7 +178,8 @@ async function readToEnd(options: RecoveryOptions, segments: Segment[]): Promise
         }
         checkApplied(segment.path, record.offset, record.end, applied, record.header.firstLsn);
         const { firstLsn, operationCount } = record.header;
-        // A control record is alone in its frame, so applied frames with several operations need no decoding.
+        // Decode a frame only if SQLite has not applied it, or if it may be an epoch-begin or epoch-end
+        // record. Such a record is always the only operation of its frame.
         if (firstLsn > applied.lsn || operationCount === 1) {
           const control = controlOf(segment, record);
           const endedBefore = ended;
@@ -209,7 +213,8 @@ async function readToEnd(options: RecoveryOptions, segments: Segment[]): Promise
     );
   }
   await disk.syncDirectory(options.directory);
-  // After a crash during rotation the last segment has no frames, so the last record is in the previous one.
+  // Look for a final epoch-end record in the previous segment if the last segment has no frames. That happens
+  // after a crash right after the last segment was created.
   if (!hasFrames && start > 0) ended = await endOfSegment(disk, segments[start - 1]!);
   return { segments, end, history, isSealed, ended };
 }
@@ -285,8 +290,9 @@ interface BadBytes {
 }
 
 /**
- * Throws `log-damaged` unless the bytes from the reader's offset on can be dropped safely. That is so if no
- * later segment, no later mark and no applied position shows that they were durable.
+ * Throws `log-damaged` unless the invalid bytes at the reader's offset are a torn write that is safe to drop.
+ * They are not safe to drop if they were once durable. Three things prove that: a later segment, a later mark
+ * with a higher durable LSN, or a higher LSN applied in SQLite.
  */
 async function refuseUnlessTorn(options: RecoveryOptions, bad: BadBytes): Promise<void> {
   const { segment, reader } = bad;

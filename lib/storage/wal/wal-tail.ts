@@ -13,8 +13,8 @@ interface TailGroup {
   readonly offset: number;
   readonly sizeBytes: number;
   /**
-   * The group's start as a byte count that never wraps. Its ring index is `at` modulo the ring's maximum
-   * size.
+   * The start of the group in the ring buffer, as a count that only grows. The index in the buffer is
+   * `at % #bytesMax`.
    */
   readonly at: number;
 }
@@ -25,7 +25,10 @@ export class WalTail {
   readonly #bytesMax: number;
   /** The ring buffer, which grows on demand up to `#bytesMax`. */
   #ring: Buffer = Buffer.alloc(0);
-  /** The start of the next group, as a byte count that never wraps. */
+  /**
+   * Where the next group starts in the ring buffer, as a count that only grows. The index is
+   * `#head % #bytesMax`.
+   */
   #head = 0;
   /** A queue of the cached groups in log order. Entries before index `#first` have been evicted. */
   #groups: TailGroup[] = [];
@@ -54,9 +57,13 @@ export class WalTail {
     return this.#ring.subarray(start, start + sizeBytes);
   }
 
-  /** Makes the bytes from the last `allocate` visible to `at`. Call it once those bytes are durable. */
+  /**
+   * Adds the bytes from the last `allocate` to the cache, so that readers find them. Call it once they are
+   * durable.
+   */
   add(segment: Segment, offset: number, sizeBytes: number): void {
-    // This group is too large to cache. Evict the older ones too: their readers must go to the file anyway.
+    // Do not cache a group that is larger than the whole cache. Evict the older groups too: a reader of those
+    // would have to go to the file for this group anyway.
     if (sizeBytes > this.#bytesMax) return this.#dropBefore(Infinity);
     this.#groups.push({ segment, offset, sizeBytes, at: this.#head });
     this.#head += sizeBytes;

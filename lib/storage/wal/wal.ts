@@ -40,7 +40,10 @@ import { type RecoveredLog, recoverLog } from './wal-recovery.ts';
 
 const SPARE_NAME = 'next.spare';
 const RESERVE_NAME = 'reserve.spare';
-/** The log reserves this much disk space, so that it can write a control record when the disk is full. */
+/**
+ * A placeholder file reserves this much disk space. When the disk is full, the log deletes the file so that
+ * it can still write an epoch-begin or epoch-end record.
+ */
 const RESERVE_BYTES = 64 * KIB;
 
 /** The input for one frame: the operations of a primary's batch, or a frame that a peer sent. */
@@ -62,7 +65,8 @@ export type FrameSource =
       /** The frame's header and payload. The log recomputes the header checksum with its own salt. */
       readonly bytes: Buffer;
       /**
-       * The control record in the frame, if any. The receiver has already validated the frame's operations.
+       * The epoch-begin or epoch-end record in the frame, if any. The code that received the frame has
+       * already validated its operations.
        */
       readonly control: ControlOperation | undefined;
     };
@@ -91,13 +95,16 @@ export interface WalOptions {
   readonly metrics: Metrics;
   readonly directory: string;
   readonly clusterId: string;
-  /** The point at which this generation's log began, as recorded in the CURRENT file. */
+  /**
+   * The position of the database with which this data generation began, as recorded in the CURRENT file. The
+   * log continues from there.
+   */
   readonly base: LogPoint;
   /** The point up to which the store has applied the log, and the epoch history at that point. */
   readonly applied: LogPoint & { readonly history: EpochHistory };
   /**
-   * The LSN up to which the store survives a crash; the default is `applied.lsn`. The log keeps everything
-   * above this LSN.
+   * The LSN up to which SQLite's data survives a crash; the default is `applied.lsn`. The log keeps
+   * everything above this LSN.
    */
   readonly checkpointedLsn?: number;
   /** The log starts a new segment once the active one has reached this size. It never splits a group. */
@@ -111,8 +118,8 @@ export class Wal {
   readonly #options: WalOptions;
   readonly #tail: WalTail;
   /**
-   * The wall clock minus the monotonic clock when the log was opened. Segment ages use this fixed offset, so
-   * setting the system clock does not change them until the next start.
+   * The wall clock minus the monotonic clock when the log was opened. Segment ages are measured with the
+   * monotonic clock plus this offset, so setting the system clock does not change them until the next start.
    */
   readonly #wallOffsetMs: number;
   #segments: Segment[];
@@ -122,7 +129,10 @@ export class Wal {
   #history: EpochHistory;
   #ended: EpochEndOperation | undefined;
   #checkpointedLsn: number;
-  /** The number of segments from the oldest through the newest damaged one; 0 if none is damaged. */
+  /**
+   * How many of the oldest segments are unusable: the newest damaged segment and all before it. It is 0
+   * without damage.
+   */
   #damagedCount = 0;
   #isActiveDamaged = false;
   #isAppending = false;
@@ -247,7 +257,8 @@ export class Wal {
     try {
       return await this.#appendWithinSpace(sources);
     } catch (error) {
-      // If the disk is too full for a control record, release the reserved space and try once more.
+      // If the disk is too full for an epoch-begin or epoch-end record, delete the file that reserves space
+      // for such records, and try once more.
       if (
         !isDiskFull(error) ||
         !sources.some(({ control }) => control !== undefined) ||
@@ -265,7 +276,8 @@ export class Wal {
     if (!this.#needsRotation()) return this.#appendGroup(sources);
     await this.#rotate(sources[0]!);
     const batches = await this.#appendGroup(sources);
-    // Restore the reserve only after the group is written, because the group may need that space.
+    // Recreate the file that reserves disk space only after the group is written: the group may need that
+    // space.
     await this.#keepReserve();
     return batches;
   }
@@ -317,7 +329,8 @@ export class Wal {
         source.bytes.copy(bytes, offset);
         sealFrameHeader(bytes, offset, segment.frameSeed);
       }
-      // A log that begins at a snapshot can not know whether the snapshot's last record ended an epoch.
+      // The last argument says whether the previous record is known. It is unknown for the first frame after
+      // a snapshot, so `endAfter` can not require that record to be an epoch-end.
       ended = endAfter(ended, firstLsn, source.control, end.lsn > this.start.lsn);
       history = historyAfter(history, { firstLsn, epochNumber, chainBefore: end.chain }, source.control);
       end = { lsn: firstLsn + operationCount - 1, chain: frame.chain };
@@ -346,10 +359,12 @@ export class Wal {
       await file.cut(offset).catch((cause: unknown) => {
         throw this.#poisoned('cutting back after a full disk', cause);
       });
-      // A refused group must never reappear. Part of it may have reached the disk, and a power cut could undo
-      // an unsynced truncation, so sync now. If the write failed in its own O_DSYNC flush, the kernel has
-      // dropped only this group's pages. The truncation rewrites the block that this group shared with the
-      // previous one, and this sync either makes that block durable or poisons the log.
+      // Sync the truncation. Part of the refused group may be on the disk, and a power cut could otherwise
+      // undo the truncation and bring the group back.
+      //
+      // Earlier groups stay safe even if the write failed in its O_DSYNC flush. The kernel has then dropped
+      // only this group's pages, of which the first is shared with the previous group. The truncation
+      // rewrites that page, and this sync either makes it durable or stops all further appends.
       await this.#sync(file);
       throw new ShiplogError('disk-full', `the log can not grow: ${messageOf(error)}`, {
         cause: error,
@@ -391,8 +406,9 @@ export class Wal {
   }
 
   /**
-   * Seals the active segment and creates the next one. The header is synced before the file gets its name,
-   * and the directory is synced before any frame is written.
+   * Ends the active segment with a seal mark and creates the next one. The new header is synced under a
+   * temporary name, so a crash leaves no segment without a header. The directory is synced before any frame
+   * is written, so a crash can not lose the file.
    */
   async #rotate(next: FrameSource): Promise<void> {
     const { disk, random, clock } = this.#options;
@@ -412,7 +428,8 @@ export class Wal {
       await disk.remove(sparePath);
       file = await disk.open(sparePath, { mode: 'create', dataSync: true });
       await writeFully(file, 0, encodeSegmentHeader(header));
-      // The rename can also find the disk full, if the directory has to grow. Nothing has changed then.
+      // The rename can fail with a full disk too, if the directory has to grow. It then changes nothing, so
+      // the append can be retried.
       await disk.rename(sparePath, path);
     } catch (error) {
       await file?.close();
@@ -444,8 +461,8 @@ export class Wal {
   }
 
   /**
-   * Writes a seal or clean-stop mark, and truncates the preallocated zeros so that the file ends with the
-   * mark.
+   * Writes the mark that ends a file: `seal` for a finished segment, or `clean-stop` at shutdown. The
+   * preallocated zeros are truncated, so that the mark is the last thing in the file.
    */
   async #writeLastMark(kind: Exclude<MarkKind, 'sync'>): Promise<void> {
     const segment = this.#segments.at(-1)!;
@@ -458,8 +475,8 @@ export class Wal {
   }
 
   /**
-   * Reserves disk space for control records. A failure is only logged: no acknowledged write depends on the
-   * reserve.
+   * Creates the file that reserves disk space for epoch-begin and epoch-end records. A failure is only
+   * logged, because no acknowledged write depends on that file.
    */
   async #keepReserve(): Promise<void> {
     if (this.#isReserveHeld) return;
@@ -531,15 +548,20 @@ export class Wal {
   }
 
   /**
-   * Records that a frame of `segment` is damaged. The node keeps running: SQLite either has the frame's
-   * operations or gets them with the next checkpoint, and stopping now could lose them. Followers that need
-   * the segment get a 410 and take a snapshot. If the damage is in the last segment and no write follows, the
-   * next start refuses the log, because only that segment shows whether the last epoch was ended.
+   * Records that a frame of `segment` is damaged. Followers that need the segment then get HTTP 410 and take
+   * a snapshot.
+   *
+   * The node keeps running, because stopping could lose the frame's operations: they may not be durable in
+   * SQLite until the next checkpoint.
+   *
+   * If the last segment is damaged, the next write starts a new one. Without such a write the next start
+   * refuses the log, because it must read the last segment to learn whether the last epoch was ended.
    */
   noteDamage(segment: Segment, error: Error): void {
     const index = this.#segments.indexOf(segment);
     if (index === -1) return;
-    // Recovery reads the whole last segment, so the next group must go into a new, undamaged one.
+    // Make the next append start a new segment. Recovery reads the whole last segment, and would fail on the
+    // damage.
     if (index === this.#segments.length - 1) this.#isActiveDamaged = true;
     this.#damagedCount = Math.max(this.#damagedCount, index + 1);
     this.#options.logger.error(
@@ -602,13 +624,15 @@ export class Wal {
 
   /** Closes the log with a clean-stop mark, which proves to recovery that the last group was durable. */
   async close(): Promise<void> {
-    // Wait for the append in progress: the mark would otherwise be written at the same offset as its group.
+    // Wait for the append in progress. Otherwise the clean-stop mark and that append would write to the same
+    // offset.
     await this.#appending;
     if (this.#activeFile === undefined) return;
     try {
       if (this.#poison === undefined && !this.#isActiveSealed) await this.#writeLastMark('clean-stop');
     } catch (error) {
-      // Without the mark, the next start recovers as after a crash, which loses nothing.
+      // Ignore a full disk. Without the clean-stop mark the next start recovers as after a crash, which loses
+      // nothing.
       if (!isDiskFull(error)) throw error;
     } finally {
       await this.#activeFile.close();
@@ -634,7 +658,8 @@ function checkedChain(header: FrameHeader, bytes: Buffer, before: LogPoint): num
   }
   const chain = chainOfFrame(bytes, before.chain);
   if (chain !== header.chain) {
-    // Not reported as divergence: a bit flip in transit looks the same, and reconnecting repairs it.
+    // Report a checksum mismatch as a protocol error, not as diverged logs. A bit flip in transit causes the
+    // same mismatch, and reconnecting repairs that.
     throw new ShiplogError(
       'peer-protocol',
       `the frame at LSN ${header.firstLsn} has chain ${header.chain}, ` +
