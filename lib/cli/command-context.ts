@@ -20,13 +20,19 @@ export interface CommandContext {
    * @throws ShiplogError `bad-config` if one of their files is invalid.
    */
   readonly tls: () => TlsCredentials;
-  /** Overrides the TLS credentials from the command line for new connections of `environment.transport`. */
+  /**
+   * Makes new connections of `environment.transport` use these TLS credentials, instead of those that the
+   * command line named.
+   */
   readonly useTls: (credentials: TlsCredentials) => void;
   readonly stdin: Readable;
   readonly stderr: Writable;
   /** The environment variables of the process. */
   readonly variables: Readonly<Record<string, string | undefined>>;
-  /** A command calls this when it falls back to the default URL because the user named no node. */
+  /**
+   * A command calls this when the user named no node and the default URL is used. If the connection then
+   * fails, the error message explains how to start or name a node.
+   */
   readonly onDefaultUrl: () => void;
   readonly version: string;
   readonly pid: number;
@@ -37,8 +43,8 @@ export interface CommandContext {
   /** Installs handlers for SIGINT and SIGTERM, after which these signals no longer end the process. */
   readonly takeSignals: () => StopSignals;
   /**
-   * Installs the signal handlers of a node, which cover more signals than `takeSignals`. SIGHUP calls
-   * `onReload`.
+   * Installs the signal handlers for a process that runs a Shiplog server. They cover more signals than
+   * SIGINT and SIGTERM. SIGHUP calls `onReload`.
    */
   readonly takeNodeSignals: (onReload: () => void) => NodeSignals;
 }

@@ -51,7 +51,8 @@ const REASON_OF_ERROR: Partial<Record<ErrorCode, ExitReason>> = {
   'log-poisoned': 'diskFailed',
   'data-directory-in-use': 'dataDirectoryInUse',
   'port-in-use': 'portInUse',
-  // During boot, the machine may not have been assigned the address yet.
+  // A node that can't bind its listen address should be retried: during boot, the machine may not have been
+  // assigned that address yet.
   'no-such-address': 'retryLater',
   'data-directory-invalid': 'dataDirectoryInvalid',
   'store-failed': 'storeFailed',
@@ -82,7 +83,8 @@ const REASON_OF_SYSTEM_ERROR: Readonly<Record<string, ExitReason>> = {
   EIO: 'diskFailed',
   ENOSPC: 'diskFull',
   EDQUOT: 'diskFull',
-  // These SQLite errors also come from the lock file, which is opened with SQLite.
+  // These SQLite errors count as missing permissions. They can also come from the data directory's lock file,
+  // which is opened with SQLite.
   SQLITE_CANTOPEN: 'noPermission',
   SQLITE_READONLY: 'noPermission',
 };

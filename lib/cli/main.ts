@@ -28,7 +28,8 @@ const clientToken = new ClientToken(process.env);
 const clientTls = new ClientTls(process.env);
 let isNodeNamed = true;
 const context = createContext();
-// Keep the process alive while a command runs, because the timers of `Clock` don't.
+// This idle interval keeps the process alive while a command runs. The timers of `Clock` are unreferenced, so
+// Node.js would exit while a command waits only for one of them.
 const keepOpen = setInterval(() => {}, 60_000);
 void run();
 
@@ -45,17 +46,18 @@ async function run(): Promise<void> {
           clientTls.useCaFile(caFile);
         },
         start: async (input) => {
-          // This import is lazy because the server is half of the program, and would dominate the start-up of
-          // other commands.
+          // Import the server only when a node is started. It is half of the program's code, and loading it
+          // would dominate the start-up time of other commands.
           const { startServedNode } = await import('../server/start-served-node.ts');
-          // SQLite creates its files with the process's umask, and other users must not read the data.
+          // Make new files private to this user, because other users must not read the data. SQLite creates
+          // its files with the process's umask.
           process.umask(0o077);
           return startServedNode(input);
         },
         cluster: {
           self: [process.execPath, ...process.execArgv, import.meta.filename],
-          // An installed package keeps its data elsewhere, because an upgrade deletes the package's
-          // directory.
+          // A git checkout keeps cluster data in its own `data` directory. An installed package uses the
+          // user's data directory, because an upgrade deletes the package's directory.
           defaultDataDirectory: IS_CHECKOUT
             ? resolve(PROJECT_DIRECTORY, 'data')
             : userDataDirectory(process.env),
@@ -128,13 +130,14 @@ function endSoon(): void {
 }
 
 /**
- * Exits at once by replacing the process with a shell that exits with `code`. `process.exit()` waits for
- * system calls in libuv's threads, which never return if a disk hangs. `execve` waits for no thread, and
- * keeps the pid that a service manager monitors. `/bin/sh` exists, because it ran our launcher.
+ * Exits at once, by using `execve` to replace the process with a shell that exits with `code`.
+ * `process.exit()` could hang: it waits for system calls in libuv's threads, which never return if a disk
+ * hangs. `execve` waits for no thread, and keeps the pid that a service manager monitors. `/bin/sh` is known
+ * to exist, because the `shiplog` launcher is a shell script.
  */
 function endNow(code: number): never {
-  // Restore blocking mode, as Node.js does on a normal exit. The next process that writes to these pipes
-  // expects it.
+  // Put stdout and stderr back into blocking mode, as Node.js does on a normal exit. Other processes may
+  // share these pipes, and expect writes to block.
   for (const stream of [process.stdout, process.stderr]) {
     (stream as { _handle?: { setBlocking?: (isBlocking: boolean) => void } })._handle?.setBlocking?.(true);
   }
@@ -167,7 +170,8 @@ function report(error: unknown): void {
     return;
   }
   context.terminal.fail(messageOf(error));
-  // If TLS is involved, the error message already explains the failure, and this hint would mislead.
+  // After a connection error, suggest checking that a node runs at the URL. Skip the hint if TLS is involved:
+  // the error message then explains the failure, and the hint would mislead.
   if (error instanceof TransportError && !error.involvesTls) {
     context.terminal.note(
       'Is a node running there? ' +

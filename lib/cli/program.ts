@@ -78,7 +78,8 @@ export async function createProgram(
       bench: async () => (await import('./commands/bench.ts')).addBenchCommand(program, context),
     },
   };
-  // `completion` describes all other commands, so it needs them all loaded.
+  // If the user typed a known command, load only that one. `completion` is the exception: it describes all
+  // other commands, so it needs them all loaded.
   const isKnown =
     wanted !== undefined &&
     wanted !== 'completion' &&

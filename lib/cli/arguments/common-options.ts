@@ -40,7 +40,7 @@ export function parseMin(text: string): string {
   return text;
 }
 
-/** Validates a time to live by the same rules as the HTTP parameter `ttl`. */
+/** Validates a key's time to live, such as `30m`, by the same rules as the HTTP parameter `ttl`. */
 export function parseLifetime(text: string): string {
   try {
     parseTtl('it', text);

@@ -37,8 +37,8 @@ const PLACEHOLDERS: Partial<Record<OptionName, string>> = {
 };
 
 /**
- * Adds a flag for each option. The values stay strings here; `loadConfig` validates them together with the
- * file and the environment.
+ * Adds a command-line flag for each configuration option. The flags' values stay strings here. `loadConfig`
+ * validates them later, together with the configuration file and the environment variables.
  */
 export function addConfigFlags(command: Command): Command {
   command.option('--config <file>', 'configuration file, JSON (default: SHIPLOG_CONFIG)');

@@ -10,7 +10,10 @@ export interface BenchDocument {
   readonly valueBytes: number;
   readonly keys: number;
   readonly readPercent: number;
-  /** The fixed request rate per second, or null for a closed loop. */
+  /**
+   * The fixed request rate per second. It is null if each connection sent its next request as soon as it got
+   * a response (a closed loop).
+   */
   readonly rate: number | null;
   /** The measured figures, or null if no load was run. */
   readonly load: LoadFigures | null;
@@ -26,7 +29,7 @@ export interface WroteKeys {
   /** The first key of the written range, or null if the benchmark only read. */
   readonly firstKey: string | null;
   readonly lastKey: string | null;
-  /** The keys that the lag probes wrote. */
+  /** The keys that the benchmark wrote to measure replication lag, one for each replica. */
   readonly markers: readonly string[];
 }
 
@@ -117,7 +120,10 @@ export function remarksOnBench(
 }
 
 const CPU_SHARE_MAX = 0.9;
-/** CPU use is not judged for a run shorter than this, because program start-up dominates it. */
+/**
+ * The report warns of the benchmark's own CPU use only if the run lasted at least this long. In a shorter
+ * run, program start-up dominates the CPU use.
+ */
 const CPU_MEASURED_MS = 1_000;
 
 export function wholeNumber(value: number): string {

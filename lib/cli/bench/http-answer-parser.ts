@@ -17,12 +17,13 @@ const LETTER_C = 0x63;
 
 export class HttpAnswerParser implements AnswerParser {
   readonly #onAnswer: OnAnswer;
-  /** Holds an incomplete response head until the rest arrives. */
+  /** Holds the incomplete status line and headers of a response until the rest arrives. */
   #head: Buffer | undefined;
   #status = 0;
   #bodyBytesLeft = 0;
   /**
-   * The offset of the Content-Length line in the previous head. The next head usually has the same layout.
+   * The offset of the Content-Length line in the previous response's headers. The parser looks there first,
+   * because consecutive responses usually have the same layout.
    */
   #lengthOffset = 0;
 

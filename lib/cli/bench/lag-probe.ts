@@ -1,6 +1,7 @@
 /**
- * Measures replication lag as a client sees it. The probe writes a marker key, then measures the time from
- * the 200 response until the replica serves that position. The result includes one round trip to the replica.
+ * Measures replication lag as a client sees it. The probe writes a key of its own, the marker key. It then
+ * measures the time from the write's 200 response until the replica can serve that write. The result includes
+ * one round trip to the replica.
  */
 import { messageOf } from '../../base/errors.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
@@ -15,7 +16,10 @@ export interface LagProbeOptions {
   /** The URL of the node to which the probe writes its marker key. */
   readonly url: string;
   readonly replicaUrl: string;
-  /** The probe's number, which gives each probe of a run its own marker key. */
+  /**
+   * The number of this probe within the benchmark run. It is part of the key that the probe writes, so no two
+   * probes share a key.
+   */
   readonly index: number;
   readonly accessToken?: string | undefined;
   /** The probe calls this with each measured lag. */
@@ -32,7 +36,10 @@ export interface LagFigures {
 }
 
 const PROBE_INTERVAL_MS = 10;
-/** One read waits at most this long for the position, so that the probe notices an abort in time. */
+/**
+ * Each read asks the replica to wait at most this long for the probe's write. The probe checks for an abort
+ * between reads, so a longer wait would delay the end of the benchmark.
+ */
 const WAIT_MS = 1_000;
 const GIVE_UP_MS = 30_000;
 
@@ -98,7 +105,8 @@ export class LagProbe {
             `ms: ${body}`,
         );
       }
-      // Record the time waited so far: the real lag is at least this long, and must show in the figures.
+      // If the benchmark ends while the replica is still behind, stop waiting and record the time so far. The
+      // real lag is at least this long, and dropping the sample would hide it.
       if (signal.aborted) break;
     }
     const lagMs = clock.monotonicMs() - writtenMs;

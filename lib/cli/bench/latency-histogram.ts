@@ -14,7 +14,7 @@ const NS_MAX = 3_600 * 1_000 * NS_PER_MS;
 
 export class LatencyHistogram {
   readonly #histogram: RecordableHistogram = createHistogram({ lowest: 1, highest: NS_MAX, figures: 3 });
-  /** The exact maximum latency. The histogram would round it to three digits. */
+  /** The maximum latency is tracked separately, because the histogram would round it to three digits. */
   #maxNs = 0;
 
   get count(): number {

@@ -6,7 +6,10 @@ import { wholeNumber } from './bench-report.ts';
 import { newBar } from '../terminal/drawing.ts';
 
 const INTERVAL_MS = 200;
-/** The bar has this many steps, whether the load is limited by time or by requests. */
+/**
+ * The progress bar divides a benchmark run into this many steps, whether the run is limited by time or by a
+ * request count.
+ */
 const STEPS = 1_000;
 
 export class LoadBar {

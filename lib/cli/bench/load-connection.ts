@@ -1,7 +1,7 @@
 /**
- * One pipelined connection of a load. Responses arrive in request order, so a ring of slots is enough to
- * match them to requests. Each slot has its own request buffers, which it reuses once the response has
- * arrived.
+ * One pipelined connection of the benchmark. Each request in flight occupies a slot in a ring buffer.
+ * Responses arrive in request order, so each response belongs to the oldest slot. A slot owns its request
+ * buffers, and reuses them once the response has arrived.
  */
 import type { RawConnect, RawConnection } from '../../env/network/raw-connection.ts';
 import {
@@ -18,7 +18,10 @@ export interface LoadConnectionOptions {
   readonly protocol: Protocol;
   readonly templates: ReadonlyMap<RequestKind, RequestTemplate>;
   readonly pipeline: number;
-  /** The connection calls this for each response, with the arguments that `start` received. */
+  /**
+   * The connection calls this for each response. `kind` and `sinceMs` are the values that were passed to
+   * `start` for the matching request.
+   */
   readonly onAnswer: (connection: LoadConnection, kind: RequestKind, sinceMs: number, status: number) => void;
   /** The connection calls this once per socket read, after `onAnswer` for all responses in that read. */
   readonly onRead: (connection: LoadConnection) => void;

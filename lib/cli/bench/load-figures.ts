@@ -63,7 +63,8 @@ export class LoadRecord {
   }
 
   /**
-   * Counts a failed request. Its latency is not recorded, because quick refusals would improve the figures.
+   * Counts a failed request, but does not record its latency. Errors often come back quickly, and would make
+   * the node look faster than it is.
    */
   fail(reason: string): void {
     this.#failed += 1;
@@ -71,8 +72,8 @@ export class LoadRecord {
   }
 
   /**
-   * Counts a request that is still unanswered at the end. Its wait is recorded as a lower bound of its
-   * latency.
+   * Counts a request that is still unanswered when the benchmark ends as failed. The time that it has waited
+   * is recorded as its latency, although the real latency is higher.
    */
   abandon(kind: RequestKind, waitedMs: number): void {
     this.fail('no answer');

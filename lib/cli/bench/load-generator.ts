@@ -22,7 +22,10 @@ export interface LoadPlan {
    */
   readonly requestsMax?: number;
   readonly durationMs?: number;
-  /** The fixed rate for all connections together. Without it, the load is a closed loop. */
+  /**
+   * The fixed request rate of all connections together. Without it, each connection sends its next request as
+   * soon as it gets a response (a closed loop).
+   */
   readonly requestsPerS?: number;
 }
 
@@ -34,8 +37,9 @@ export interface LoadGeneratorOptions {
   readonly workload: Workload;
   readonly plan: LoadPlan;
   /**
-   * The generator polls the clock for this last part of each wait. Timers fire up to 2 ms late, which a
-   * fixed-rate load would measure as latency. With 0, the generator uses only timers.
+   * The generator stops using a timer this long before a request is due, and polls the clock instead. Timers
+   * fire up to 2 ms late, and that delay would count as the node's latency. With 0, the generator uses only
+   * timers.
    */
   readonly spinMs?: number;
 }
@@ -69,8 +73,8 @@ export class LoadGenerator {
   readonly #record = new LoadRecord();
   readonly #open = new Set<LoadConnection>();
   /**
-   * The free pipeline slots of a fixed-rate load, longest idle first. A connection appears once per free
-   * slot.
+   * The connections that can take another request in a fixed-rate load, longest idle first. A connection
+   * appears once for each further request that its pipeline has room for.
    */
   #idle: LoadConnection[] = [];
   readonly #timers = new Set<Timer>();
@@ -132,7 +136,7 @@ export class LoadGenerator {
 
   async #openAll(): Promise<void> {
     const connections = Array.from({ length: this.#options.plan.connections }, () => this.#makeConnection());
-    // All workers share this iterator, so each connection is opened once.
+    // The concurrent calls of `openSome` below share this iterator, so each connection is opened only once.
     const waiting = connections.values();
     const openSome = async (): Promise<void> => {
       for (const connection of waiting) await connection.open();
@@ -153,7 +157,8 @@ export class LoadGenerator {
       for (let slot = 0; slot < this.#options.plan.pipeline; slot += 1) this.#idle.push(...this.#open);
     }
     if (durationMs !== undefined) {
-      // A fixed-rate load ends by its request count, so late requests get `DRAIN_MS` of extra time.
+      // Set the timer that ends the load. A fixed-rate load normally ends earlier, when all its requests are
+      // answered. Its timer is only a deadline, and allows `DRAIN_MS` extra for late requests.
       this.#after(this.#schedule === undefined ? durationMs : durationMs + DRAIN_MS, () =>
         this.#schedule === undefined ? this.#drain() : this.#done.resolve(),
       );
@@ -161,15 +166,15 @@ export class LoadGenerator {
     if (this.#schedule === undefined) for (const connection of this.#open) this.#fill(connection);
     else this.#sendDue();
     if (this.#open.size === 0) this.#disconnectedSinceMs = this.#startMs;
-    // Replace connections that were lost while others were still opening. A node closes a connection that
-    // sends no request for some seconds.
+    // Replace the connections that were lost before the load began. Opening many connections takes time, and
+    // a node closes a connection that sends no request for some seconds.
     for (let lost = this.#options.plan.connections - this.#open.size; lost > 0; lost -= 1) {
       void this.#reconnect();
     }
     this.#endIfComplete();
   }
 
-  /** Sends a request on every free pipeline slot of the connection, for a closed loop. */
+  /** Sends requests until the connection's pipeline is full. Only a load without a fixed rate uses this. */
   #fill(connection: LoadConnection): void {
     const { workload } = this.#options;
     const nowMs = this.#nowMs();
@@ -180,7 +185,10 @@ export class LoadGenerator {
     connection.flush();
   }
 
-  /** Sends the due requests of a fixed-rate load while slots are free, and schedules the next wake-up. */
+  /**
+   * Sends the requests of a fixed-rate load that are due, as far as the connections have room for them. Then
+   * schedules a wake-up for the next request.
+   */
   #sendDue(nowMs = this.#nowMs()): void {
     const schedule = this.#schedule!;
     const { workload } = this.#options;
@@ -193,7 +201,8 @@ export class LoadGenerator {
       used.push(connection);
     }
     for (const connection of used) connection.flush();
-    // If all slots are busy, no timer is needed: the next response calls this method again.
+    // Schedule a wake-up only if all due requests were sent. Otherwise all connections are busy, and the next
+    // response calls this method again.
     if (this.#started === dueCount && this.#started < this.#requestsMax) {
       this.#wakeAt(schedule.dueMs(this.#started));
     }
@@ -209,7 +218,8 @@ export class LoadGenerator {
     const spinMs = this.#options.spinMs ?? SPIN_MS;
     const waitMs = dueMs - this.#nowMs() - spinMs;
     if (waitMs <= 0 && spinMs > 0) this.#options.clock.defer(wake);
-    // The minimum delay ensures that the clock advances, even if rounding leaves a tiny wait.
+    // Wait at least `TIMER_MS_MIN`. A tiny delay left by rounding might not advance the clock, and the
+    // request would then never become due.
     else this.#after(Math.max(waitMs, TIMER_MS_MIN), wake);
   }
 
@@ -286,8 +296,8 @@ export class LoadGenerator {
   /** Stops sending and waits for the requests in flight. */
   #drain(): void {
     if (this.#state !== 'running') return;
-    // Send the requests that have become due by now, so that they don't count as unsent. Later ones are
-    // dropped.
+    // Before stopping, send the requests that have become due by now, so that the report does not count them
+    // as unsent. Requests that are due later are never sent.
     const nowMs = this.#nowMs();
     if (this.#schedule !== undefined) this.#sendDue(nowMs);
     this.#state = 'draining';

@@ -21,7 +21,10 @@ export interface RequestTemplate {
   readonly bytes: Buffer;
   /** The offset of the key's digits in `bytes`. */
   readonly digitsAt: number;
-  /** A large value that is sent after `bytes`. All requests share this buffer instead of copying it. */
+  /**
+   * The request body, if it is too large to copy into `bytes`. It is sent after `bytes`, and all requests
+   * share this one buffer.
+   */
   readonly tail?: Buffer;
 }
 
@@ -60,7 +63,7 @@ export function templateOf(text: string, tail: Buffer): RequestTemplate {
 const COPIED_BYTES_MAX = 16 * 1024;
 const DIGIT_ZERO = 0x30;
 
-/** Writes the number of the key into a copy of the template. */
+/** Overwrites the key's digits in `request`, a copy of a request template, with the number `index`. */
 export function setKey(request: Buffer, digitsAt: number, index: number): void {
   let rest = index;
   for (let at = digitsAt + KEY_DIGITS - 1; at >= digitsAt; at -= 1) {

@@ -21,7 +21,8 @@ export class RateSchedule {
   dueCount(nowMs: number): number {
     if (nowMs < this.#startMs) return 0;
     const count = Math.floor((nowMs - this.#startMs) / this.#intervalMs) + 1;
-    // Correct for rounding: a request that is counted before its due time would get a negative latency.
+    // Floating-point rounding can count one request too many, so check that the last one is really due. A
+    // request that is sent before its due time could get a negative latency.
     return this.dueMs(count - 1) > nowMs ? count - 1 : count;
   }
 }

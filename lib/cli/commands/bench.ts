@@ -55,8 +55,8 @@ interface BenchOptions {
 
 const SECONDS_DEFAULT = 10;
 /**
- * Filling keys before the load and deleting them afterwards uses at most this many connections. Neither phase
- * is measured.
+ * The benchmark writes its keys before the load, and may delete them afterwards. These two phases are not
+ * measured, and use at most this many connections.
  */
 const SIDE_CONNECTIONS_MAX = 64;
 
@@ -118,8 +118,8 @@ Ctrl-C ends it with the figures so far. Exit code 1: some requests failed; 4: th
 }
 
 /**
- * Returns the URL from the command line, or else the local default. SHIPLOG_URL is refused, so that no load
- * hits a production node by accident.
+ * Returns the URL of the node to benchmark: the one on the command line, or else the local default. It throws
+ * if only SHIPLOG_URL names a node, so that nobody benchmarks a production node by accident.
  */
 function targetOf({ variables }: CommandContext, url: string | undefined): string {
   if (url !== undefined) return url;
@@ -230,7 +230,7 @@ class BenchRun {
   }
 
   async #clean(): Promise<NonNullable<BenchDocument['cleaned']>> {
-    // The clean-up also runs after Ctrl-C. A second Ctrl-C ends the process at once.
+    // The benchmark deletes its keys even after Ctrl-C. A second Ctrl-C ends the process at once.
     const { keys, replica } = this.#options;
     let deleted = 0;
     let absent = 0;

@@ -42,20 +42,20 @@ export interface ClusterCommandOptions {
 }
 
 /**
- * This timeout exceeds a node's own stop timeout, so that the node can report what delayed it before it is
- * killed.
+ * A node that has not exited this long after it was asked to stop is killed. The time exceeds the node's own
+ * shutdown timeout, so that the node can first report what delayed it.
  */
 const KILL_AFTER_MS = LIMITS.cleanStopMs + 2_000;
 const PORT_CHECK_TIMEOUT_MS = 1_000;
 const SLOW_START_NOTICE_MS = 3_000;
 /**
- * The start waits this long for a primary, which is enough to finish a promotion that the last stop
- * interrupted.
+ * At start-up, the command waits at most this long for one of the nodes to accept writes. That is enough for
+ * the nodes to finish a promotion that the previous shutdown interrupted.
  */
 const PRIMARY_TIMEOUT_MS = 3_000;
 /**
- * The start waits this long for new replicas to get in step with the primary, which is enough on a busy
- * machine.
+ * At start-up, the command waits at most this long for the replicas to connect to the primary and catch up.
+ * That is enough even on a busy machine.
  */
 const STEP_TIMEOUT_MS = 10_000;
 const PRIMARY_INTERVAL_MS = 100;
@@ -190,12 +190,14 @@ class LocalCluster {
       command: [...this.#options.self, 'serve', ...serveFlags(plan)],
       variables: serveVariables(this.#context.variables),
       onWarning: (line) => {
-        // Hide warnings during the stop, when every node reports the loss of the others.
+        // Hide a node's warnings while the cluster shuts down, because every node then warns that it has lost
+        // its peers.
         if (!this.#isStopping()) terminal.note(`${terminal.colors.yellow(plan.name)}  ${printable(line)}`);
       },
     });
     this.#nodes.push(node);
-    // If the stop began while the log file was opening, it missed this node.
+    // The cluster's shutdown may have begun while this node was being spawned. It could not see this node
+    // then, so stop the node here.
     if (this.#isStopping()) node.stop();
     void node.exited.then((exit) => this.#onExit(node, exit));
     if (!(await node.ready())) throw new NodeEndedError(plan, await node.exited);
@@ -206,8 +208,8 @@ class LocalCluster {
   }
 
   /**
-   * Handles the exit of a node. A failure during the start ends the cluster. After that the other nodes keep
-   * running, so that users can try a failover.
+   * Handles the exit of a node's process. An exit during start-up ends the whole cluster. After start-up, the
+   * other nodes keep running, so that users can try a failover.
    */
   #onExit(node: ClusterNode, exit: NodeExit): void {
     if (this.#phase === 'stopping') return;
@@ -225,8 +227,8 @@ class LocalCluster {
   }
 
   /**
-   * Waits a limited time for a primary with replicas in step, then returns the statuses in the order of the
-   * plan.
+   * Waits a limited time until there is a primary and its replicas have caught up. Returns the status of each
+   * node, in the order of `#plans`.
    */
   async #statuses(): Promise<readonly (StatusDocument | undefined)[]> {
     const { clock } = this.#environment;
@@ -297,7 +299,8 @@ class LocalCluster {
       }
     });
     for (const node of this.#nodes) node.stop();
-    // Yield once, so that nodes that are just being spawned get into `#nodes`.
+    // Yield to the event loop once, so that nodes that are still being spawned are added to `#nodes` before
+    // the wait below.
     await sleep(clock, 0);
     await Promise.all(this.#nodes.map((node) => node.exited));
     kill.cancel();
@@ -358,13 +361,15 @@ async function findData({ disk }: Environment, directory: string): Promise<Found
   const { numberMax: votedEpochMax } = await VoteBook.load(disk, directory, identity?.nodeId ?? '');
   if (current === undefined) return { role: 'none', votedEpochMax };
   if (identity?.role === 'replica') return { role: 'replica', votedEpochMax };
-  // Data without a stored role is a restored snapshot. The first node that starts on it becomes the primary.
+  // The directory has data and is not a replica's, so it is a primary's unless it is fenced (barred from
+  // taking writes). This includes a restored snapshot, which has no stored role: the node that starts on it
+  // becomes the primary.
   return { role: (identity?.fence ?? null) === null ? 'primary' : 'fenced', votedEpochMax };
 }
 
 /**
- * Throws if the primary's data belongs to a replica of an earlier run that the current `--replicas` leaves
- * out.
+ * Throws if the current primary would not be started. That happens if an earlier run promoted a replica, say
+ * replica-3, and `--replicas` is now too low to include it.
  */
 async function refuseAbsentPrimary(
   environment: Environment,
@@ -382,7 +387,10 @@ async function refuseAbsentPrimary(
   }
 }
 
-/** Returns true while the primary reports that it is alone only because its replicas have just started. */
+/**
+ * Returns true if the primary reports no contact with other members, although a working replica is running.
+ * Right after start-up, this means that the replicas are still connecting.
+ */
 function isFallingIntoStep(statuses: readonly (StatusDocument | undefined)[]): boolean {
   const answers = statuses.filter((status) => status !== undefined);
   const primary = answers.find(takesWrites);
@@ -391,7 +399,7 @@ function isFallingIntoStep(statuses: readonly (StatusDocument | undefined)[]): b
   );
 }
 
-/** Returns the node's current role, which after a promotion may differ from its name. */
+/** Returns the node's current role. After a promotion, the node named `primary` may be a replica. */
 function roleOf(status: StatusDocument | undefined): string {
   if (status === undefined) return '-';
   return status.fence === null ? status.role : status.state;

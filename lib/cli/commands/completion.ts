@@ -120,8 +120,8 @@ function fishScript(completions: readonly Completion[]): string {
 }
 
 /**
- * Quotes text for a shell. Apostrophes are replaced rather than escaped, because fish escapes them
- * differently.
+ * Puts text in single quotes for a shell. An apostrophe in the text is replaced by a typographic one, because
+ * fish escapes apostrophes differently from bash and zsh.
  */
 function quoted(text: string): string {
   return `'${text.replaceAll("'", '’')}'`;

@@ -82,7 +82,8 @@ function extensionOf(key: string): string {
 
 async function openEditor({ variables, takeSignals }: CommandContext, file: string): Promise<void> {
   const editor = variables['VISUAL'] || variables['EDITOR'] || DEFAULT_EDITOR;
-  // Ignore Ctrl-C here: it is meant for the editor, which controls the terminal.
+  // Install signal handlers that do nothing, so that Ctrl-C does not end this process. Ctrl-C is meant for
+  // the editor, which controls the terminal.
   takeSignals();
   // Run the editor through a shell, because the variable may include arguments, as in `code --wait`.
   const child = spawn('/bin/sh', ['-c', `${editor} "$1"`, 'sh', file], { stdio: 'inherit' });

@@ -129,7 +129,7 @@ async function writeToFile(
       onProgress();
     }
   } catch (error) {
-    // Remove the partial file. It can't be resumed, because the next export will be at another position.
+    // Remove the partial file. A later export can't resume it, because the data may have changed by then.
     await opened.close().catch(() => {});
     await disk.remove(partPath).catch(() => {});
     throw error;

@@ -130,7 +130,8 @@ Exit code 75: the import broke off, and the message says where. 6: later lines m
         else terminal.success(`${subject} in the cluster, at ${position ?? 'an unknown position'}`);
         return;
       }
-      // If the file has fewer lines than `--skip` claims were imported, the line counts mean nothing.
+      // The failure lies before the line that `--skip` names, so the file is too short to be the one that was
+      // imported earlier. The count of imported lines is then meaningless, and is not printed.
       const isOtherFile = account.line !== undefined && account.line < account.lines;
       const { unit } = source;
       const message = messageOf(error).replace(/^line(?= \d+: )/, unit);
@@ -152,15 +153,16 @@ Exit code 75: the import broke off, and the message says where. 6: later lines m
 }
 
 /**
- * Chooses the exit code of a failed import. The node's exact line count is trusted even if the connection
- * broke.
+ * Chooses the exit code of a failed import. If the node reported exactly how many lines it stored, the
+ * outcome counts as known, even if the connection broke.
  */
 function exitOf(
   error: Error,
   { isExact, uncertainThroughLine }: ImportAccount,
 ): number | 'outcomeUnknown' | 'retryLater' {
   if (!isExact || uncertainThroughLine !== undefined) return 'outcomeUnknown';
-  // A ShiplogError as the cause means that the input could not be read.
+  // If the error's cause is a ShiplogError, the input file could not be read. Use the exit code of that
+  // cause.
   if (isShiplogError(error.cause)) return exitCodeOf(error.cause);
   return isShiplogError(error) && error.code !== 'peer-protocol' ? exitCodeOf(error) : 'retryLater';
 }
@@ -198,12 +200,14 @@ function nextStep(failure: ImportFailure, file: string, options: ImportOptions):
   if (isShiplogError(error, 'export-incomplete')) {
     return 'keys may be missing: make the export again, and import that one';
   }
-  // Check the node's error first: it may have refused a line before the one at which reading stopped.
+  // If the node refused a line, tell the user to correct that line first. It may come before the line at
+  // which this command failed to read the file.
   if (line !== undefined && line > lines) {
     return `correct ${unit} ${line}, then go on with: ${commandFor(file, options, lines)}`;
   }
   if (error instanceof ChoiceNeededError) {
-    // A different quote style also changes the rows that are already imported, so those are imported again.
+    // The suggested command normally skips the rows that are already imported. If it changes `--quotes`, it
+    // imports them again, because the new quote style may change their values.
     const skip = error.suggestion.quotes === undefined ? lines : options.skip;
     return `go on with: ${commandFor(file, { ...options, ...error.suggestion }, skip)}`;
   }

@@ -134,7 +134,8 @@ async function* linesOf(
       ...page.keys,
       ...(page.prefixes ?? []).map((folded) => ({ key: folded, isFolded: true })),
     ];
-    // The node returns keys and common prefixes in separate lists; merge them in byte order.
+    // With `--delimiter`, the node returns keys and common prefixes in separate lists. Merge them in byte
+    // order.
     if (page.prefixes !== undefined) {
       entries.sort(
         (one, other) => (reverse ? -1 : 1) * Buffer.compare(Buffer.from(one.key), Buffer.from(other.key)),

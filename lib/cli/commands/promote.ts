@@ -1,7 +1,7 @@
 /**
- * `shiplog promote` (also bin/promote) fetches the plan, asks for confirmation and prints the progress. The
- * target node runs the promotion itself, so this command may die at any moment: a second run finishes the
- * promotion or finds it done.
+ * `shiplog promote` (also bin/promote) fetches the promotion plan from the replica to be promoted, asks the
+ * user for confirmation and prints the progress. That replica runs the promotion itself, so this command may
+ * safely die at any moment. A second run finishes the promotion or finds it done.
  */
 import { type Command, InvalidArgumentError } from 'commander';
 import { counted } from '../../base/counted.ts';
@@ -35,8 +35,8 @@ interface PromoteFlags extends ClientFiles {
 }
 
 /**
- * While it chooses a replica, the command waits this long for each member, unless `--yes` skips the user's
- * review.
+ * If the user names no replica, the command asks all members for their status to find one. It waits this long
+ * for each answer. With `--yes` it uses the longer default timeout, because nobody reviews the choice.
  */
 const MEMBER_TIMEOUT_MS = 1_500;
 
@@ -95,7 +95,8 @@ Exit code 6: the node did not say how the promotion ended; run the command again
       const choice: Choice =
         url === undefined ? await onlyReplica(context, flags) : { url, isSwitchover: false };
       if ('reason' in choice) promote.error(`error: ${choice.reason}`);
-      // Refuse an unattended switchover without a URL: running the same command again would switch back.
+      // With `--yes`, a switchover (a promotion while the primary is alive) requires an explicit URL. Without
+      // one the command picks the only replica, so a script that ran it twice would swap the roles back.
       if (url === undefined && choice.isSwitchover && flags.yes === true) {
         promote.error(`error: with --yes, name the node: ${commandFor(choice.url)} --yes`);
       }
@@ -113,11 +114,14 @@ function parseAcceptLoss(text: string): number | 'unknown' {
 /** The node to promote, or the reason why no node could be chosen. */
 type Choice = { readonly url: string; readonly isSwitchover: boolean } | { readonly reason: string };
 
-/** Chooses the target if the user named none. This succeeds only if the cluster has exactly one replica. */
+/**
+ * Chooses the node to promote if the user named none. This succeeds only if the cluster has exactly one
+ * replica.
+ */
 async function onlyReplica(context: CommandContext, flags: PromoteFlags): Promise<Choice> {
   const url = defaultUrl(context);
-  // With --yes the user does not review the choice, so wait longer: a slow primary must not be taken for
-  // dead.
+  // With `--yes`, use the client's default timeout, which is longer. A short one could mistake a slow primary
+  // for a dead one, and no user would review the resulting choice.
   const memberTimeoutMs = flags.yes === true ? undefined : MEMBER_TIMEOUT_MS;
   const found = await findPrimaryWithProgress(context, { url, memberTimeoutMs }).catch((error: unknown) => {
     if (error instanceof TransportError) {
@@ -126,7 +130,8 @@ async function onlyReplica(context: CommandContext, flags: PromoteFlags): Promis
     throw error;
   });
   const { primary, answers } = found;
-  // If no primary answered, a silent member may be the primary, so only nodes that answered are candidates.
+  // If the primary answered, all other members are candidates for promotion. Otherwise only replicas that
+  // answered are candidates, because a silent member may be the primary.
   const replicas =
     primary === undefined
       ? answers.filter((status) => status.role === 'replica')
@@ -173,8 +178,8 @@ class PromotionRun {
   }
 
   /**
-   * Fetches the plan with a dry run. If the node refuses to plan, this prints the refusal and returns
-   * undefined.
+   * Asks the node for its promotion plan, by requesting a dry run. If the node refuses, this method prints
+   * the refusal and returns undefined.
    */
   async #askPlan(): Promise<PromotionPlan | undefined> {
     let plan: PromotionPlan | undefined;
@@ -203,7 +208,10 @@ class PromotionRun {
     }
   }
 
-  /** Builds the request. Without a confirmed plan, the node may choose any kind of promotion. */
+  /**
+   * Builds the promotion request. If the user confirmed a plan, the request demands the same kind of
+   * promotion, such as a switchover or a failover. Otherwise the node chooses the kind.
+   */
   #request(isDryRun: boolean, agreed: PromotionPlan | undefined): PromoteOptions {
     return {
       force: this.#flags.force === true,
@@ -228,7 +236,7 @@ interface PromotionView {
   end(): void;
 }
 
-/** Prints each event of the node unchanged, as one line of JSON. */
+/** Prints each progress event that the node sends during a promotion, unchanged, as one line of JSON. */
 class JsonView implements PromotionView {
   readonly #context: CommandContext;
 
@@ -296,7 +304,8 @@ class TableView implements PromotionView {
     const { terminal } = this.#context;
     terminal.fail(`refused: ${message}`);
     if (betterUrl !== null) terminal.note(`The better node: ${printable(betterUrl)}`);
-    // Add this run's token and CA flags to the suggested command, because the node does not know them.
+    // The node suggests a command to run next. Append the user's `--token-file` and `--ca-file` flags to it,
+    // because the node does not know them.
     if (command !== null) {
       terminal.note(
         'To go on, run: ' +
@@ -336,7 +345,7 @@ class TableView implements PromotionView {
 
   #showStep(step: string, message: string): void {
     const steps = STEPS[this.#plan?.kind ?? 'none'];
-    // The node reports a step again if the step has to wait. Don't count it twice.
+    // Count a step only when its name changes. The node reports the same step again if that step has to wait.
     if (step !== this.#step) this.#stepCount += 1;
     this.#step = step;
     // A second run of an interrupted promotion skips steps, so the step number may jump ahead.

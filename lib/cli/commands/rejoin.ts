@@ -11,8 +11,8 @@ import { clientOf } from '../connection/node-client.ts';
 import { canAsk, isConfirmed } from '../terminal/question.ts';
 
 /**
- * The command waits this long for the salvage file. If the node needs longer, `shiplog status` shows the file
- * later.
+ * A node that rejoins saves the operations that the primary lacks in a salvage file. The command waits at
+ * most this long to print that file's path. If the node needs longer, `shiplog status` shows the file later.
  */
 const SALVAGE_TIMEOUT_MS = 10_000;
 const POLL_INTERVAL_MS = 200;
@@ -84,8 +84,8 @@ Examples:
 }
 
 /**
- * Waits for the node to write its salvage file, and returns the path on the node's machine. Returns undefined
- * after the timeout, or if no operation had to be saved.
+ * Waits until the node has saved the operations that the primary lacks in a salvage file. Returns the file's
+ * path on the node's machine. Returns undefined after the timeout, or if no operation had to be saved.
  */
 async function waitForSalvageFile(
   { environment: { clock } }: CommandContext,

@@ -1,4 +1,7 @@
-/** `shiplog salvage` lists, shows, writes back and archives the operations that a failover left behind. */
+/**
+ * `shiplog salvage` lists, shows, writes back and archives salvage files. A salvage file holds operations
+ * that a node had stored, but that the new primary lacked after a failover.
+ */
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
 import { SYNCED_ACK_EXPECTED, type SyncedAck } from '../../protocol/ack-level.ts';
@@ -344,7 +347,8 @@ async function applyFile(
     plan.chosen.size === 0
       ? untouched(comparison, plan, rules)
       : await executeApply(context, comparison, plan, rules);
-  // An incomplete file stays open, because the operations that it lacks still need a decision.
+  // Archive the salvage file only if every key in it is dealt with and the file is complete. An incomplete
+  // file lacks some of the lost operations, and the operator must still look for those.
   const isDone = isDecided(account) && comparison.reader.header.isComplete;
   const donePath = isDone ? await archiveFile(environment.disk, file) : undefined;
   report(context, file, comparison, account, donePath, options);
@@ -482,7 +486,10 @@ function archiveFile(disk: Disk, { dataDirectory, name, path }: LocatedSalvage):
   return withDirectoryOwner(dirname(path), () => markSalvageDone(disk, dataDirectory, name));
 }
 
-/** Warns if the file is incomplete, or if it was compared with a node other than the primary. */
+/**
+ * Warns if the salvage file lacks some of the lost operations. Also warns if the file is compared with a node
+ * other than the primary, because that node's data may be stale.
+ */
 function remarkOn(
   { terminal }: CommandContext,
   { reader, client, nodeName, isPrimary }: SalvageComparison,

@@ -114,7 +114,8 @@ Examples:
       if (!(await environment.disk.exists(file))) {
         throw new ShiplogError('bad-request', `there is no file ${file}`);
       }
-      // Open the file ourselves first: SQLite reports a directory or missing permission like a disk failure.
+      // Open and check the file before SQLite does. If the path is a directory or is not readable, SQLite's
+      // error would look like a disk failure.
       const snapshotFile = await environment.disk.open(file, { mode: 'read' });
       try {
         const head = Buffer.alloc(16);

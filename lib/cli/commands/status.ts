@@ -9,7 +9,10 @@ import { type NodeAnswer, StatusSurvey, lacksAccess } from '../status/status-sur
 import { LiveStatus } from '../status/live-status.ts';
 
 const WATCH_INTERVAL_MS = 1_000;
-/** With `--watch`, requests time out early, because one silent node freezes the whole display. */
+/**
+ * With `--watch`, a status request times out after this short time. The display waits for all nodes, so one
+ * silent node would otherwise freeze it.
+ */
 const WATCH_TIMEOUT_MS = 2_000;
 
 export function addStatusCommand(program: Command, context: CommandContext): void {
@@ -74,7 +77,8 @@ async function survey(
   urls: readonly string[],
   nodes: SlowNodes,
 ): Promise<readonly NodeAnswer[]> {
-  // If the user named no node and the default node is down, fail with the same hint as other commands.
+  // If the user named no node, ask the default node first. If it is down, this call throws, and the user gets
+  // the usual hint on how to start or name a node.
   if (urls.length === 0) await nodes.clientAt(defaultUrl(context)).status();
   return new StatusSurvey({ clientAt: (url) => nodes.clientAt(url), ...scopeOf(context, urls) }).ask();
 }

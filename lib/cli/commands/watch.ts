@@ -117,7 +117,8 @@ async function runFor(change: Change, command: string, { variables }: CommandCon
     stdio: ['pipe', 'inherit', 'inherit'],
     env: { ...variables, KEY: key, CHANGE: verbOf(change), POSITION: position },
   });
-  // Ignore write errors, because the command may exit without reading its input.
+  // Ignore errors on the child's standard input, because the `--exec` command may exit without reading the
+  // value.
   child.stdin.on('error', () => {}).end(value);
   const [code] = (await once(child, 'exit')) as [number | null];
   if (code !== 0) {

@@ -23,13 +23,17 @@ export class ClientTls {
     this.#files = { ...this.#files, caFile: caFile ?? this.#files.caFile };
   }
 
-  /** Overrides the files with the credentials from a node's configuration. */
+  /**
+   * Uses the credentials from a node's configuration, instead of the files that flags or environment
+   * variables name.
+   */
   use(credentials: TlsCredentials): void {
     this.#credentials = credentials;
   }
 
   /**
-   * Reads the files on first use, so that commands without HTTPS never need them.
+   * Returns the TLS credentials. The CA, certificate and key files are read on the first call, so a command
+   * that uses no HTTPS never reads them.
    * @throws ShiplogError `bad-config` if a file is invalid.
    */
   read(): TlsCredentials {

@@ -20,8 +20,8 @@ export class ClientToken {
   }
 
   /**
-   * Reads the file on every call, because the token may be rotated while a command runs. A pipe is read only
-   * once.
+   * Returns the access token. The token file is read on every call, because the token may be rotated while a
+   * command runs. If the file is a pipe, it is read only once.
    * @throws ShiplogError `bad-config` if the file is invalid.
    */
   read(): string | undefined {

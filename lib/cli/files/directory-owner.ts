@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { isMissing } from '../../env/system-error.ts';
 
 /**
- * Runs `work`, then gives all new entries in `directory` to the directory's owner. Otherwise a command run as
- * root would leave files that the node's user can't use.
+ * Runs `work`, then changes the owner of all new entries in `directory` to the directory's owner. Otherwise a
+ * command run as root would leave files that the server's user account can't use.
  */
 export async function withDirectoryOwner<Result>(
   directory: string,
@@ -31,7 +31,7 @@ async function giveTo(owner: Owner, entry: Dirent): Promise<void> {
   try {
     await lchown(path, owner.uid, owner.gid);
   } catch (error) {
-    // Ignore EPERM: only root may change an owner, and only root's files need the change.
+    // Ignore EPERM, which means that this process is not root. Only files that root created need a new owner.
     if ((error as NodeJS.ErrnoException).code !== 'EPERM') throw error;
   }
   if (entry.isDirectory()) for (const inner of await entriesIn(path)) await giveTo(owner, inner);

@@ -4,19 +4,21 @@ import { basename, dirname, join } from 'node:path';
 import type { CommandContext } from '../command-context.ts';
 
 /**
- * A part file counts as abandoned only after this long without a write. Its process may run on another
- * machine or in another container, so a missing pid is not enough.
+ * A temporary `FILE.PID.part` file is removed as abandoned only if its process is gone and it has not been
+ * written for this long. The pid alone is not enough, because the writer may run on another machine or in
+ * another container.
  */
 const UNTOUCHED_MS = 60_000;
 
 /**
- * Returns the temporary path `FILE.PID.part`, to which a command writes until `file` is complete. A stop
- * signal removes the part file. This function also removes the part files of killed processes.
+ * Returns the temporary path `FILE.PID.part`, to which a command writes until `file` is complete. SIGINT or
+ * SIGTERM removes the temporary file. This function also removes such files that killed processes left
+ * behind.
  */
 export async function beginPartFile(context: CommandContext, file: string): Promise<string> {
   const { disk } = context.environment;
-  // Ignore errors: a user may be allowed to write here, but not to list the directory or remove others'
-  // files.
+  // Remove the temporary files that killed processes left behind, and ignore errors. The user may be allowed
+  // to write here, but not to list the directory or to remove other users' files.
   for (const path of await abandonedPartsOf(context, file).catch(() => [])) {
     await disk.remove(path).catch(() => {});
   }
@@ -50,7 +52,7 @@ function isAlive(pid: number): boolean {
   }
 }
 
-/** Makes a stop signal remove the partial file at `path`, and then exit with the signal's usual code. */
+/** Makes SIGINT and SIGTERM remove the partial file at `path`, and then exit with the signal's usual code. */
 function removeOnSignal({ environment, exitNow, takeSignals }: CommandContext, path: string): void {
   const { stop, stopNow } = takeSignals();
   const end = (signal: NodeJS.Signals): never => exitNow(128 + constants.signals[signal]);

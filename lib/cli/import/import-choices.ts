@@ -19,7 +19,7 @@ export interface ImportChoices {
 
 /** The import can't go on until the user adds a flag. */
 export class ChoiceNeededError extends ShiplogError {
-  /** The flag that the suggested command adds. */
+  /** The missing flag. The error message suggests an import command that includes it. */
   readonly suggestion: ImportChoices;
 
   constructor(message: string, suggestion: ImportChoices) {
@@ -65,6 +65,9 @@ export class ImportNotices {
 export interface ReadContext {
   readonly choices: ImportChoices;
   readonly notices: ImportNotices;
-  /** The node ignores this many records at the start, so they need no choice. */
+  /**
+   * The value of `--skip`: the node ignores this many records at the start of the file. Unsupported data in
+   * those records does not stop the import.
+   */
   readonly skip: number;
 }

@@ -7,14 +7,14 @@ const ENTRY =
   /[^\S\n]*(?:(?:export[^\S\n]+)?([\w.-]+)[^\S\n]*=([^\S\n]*(?:"[^"]*"|'[^']*'|`[^`]*`|(?!["'`])[^\n]*))[^\S\n]*(?:#[^\n]*)?|#[^\n]*|)(?:\n|$)/y;
 
 /**
- * Matches a # with no space before it. Node.js reads that as a comment, but a shell reads it as part of the
- * value.
+ * Matches a value that has a # with no space before it, as in `a#b`. The import refuses such a value, because
+ * Node.js reads the # as the start of a comment, but a shell reads it as part of the value.
  */
 const AMBIGUOUS = /^(?:\s*(?:"[^"]*"|'[^']*'|`[^`]*`)|(?!\s*["'`])[^#]*(?<!\s))#/;
 
 /**
- * Parses a dotenv file. Node.js decodes each value, but this function checks the lines, because Node.js
- * silently skips invalid ones.
+ * Parses a dotenv file. This function checks the syntax of each line itself, because `parseEnv` of Node.js
+ * silently skips invalid lines. It uses `parseEnv` only to decode the values.
  * @throws ShiplogError `bad-request` with the number of the invalid line.
  */
 export function dotenvEntries(text: string): readonly KeyValue[] {

@@ -1,4 +1,7 @@
-/** Reads the exports of Consul and etcd. These stores hold bytes, leases and flags, which Shiplog lacks. */
+/**
+ * Reads the exports of Consul and etcd. These stores have binary values, leases and per-key flags, which
+ * Shiplog does not support.
+ */
 import { isUtf8 } from 'node:buffer';
 import { ShiplogError } from '../../base/errors.ts';
 import { ChoiceNeededError, type ReadContext } from './import-choices.ts';
@@ -8,7 +11,10 @@ import { jsonPieces } from './import-json.ts';
 export interface ForeignEntry {
   readonly key: Buffer;
   readonly value: Buffer;
-  /** Names what ties the key's lifetime to a client. It is undefined for a permanent key. */
+  /**
+   * Says whether an etcd lease or a Consul session limits the key's lifetime. It is undefined for a permanent
+   * key.
+   */
   readonly heldBy: 'lease' | 'session' | undefined;
   readonly hasFlags: boolean;
 }
@@ -51,7 +57,8 @@ export function etcdEntryOf(piece: string): ForeignEntry {
 }
 
 /**
- * Converts an entry as the user has chosen. Returns undefined for an entry that is left out.
+ * Converts a Consul or etcd entry to an import record, as the flags `--leased`, `--binary` and `--flags` say.
+ * Returns undefined for an entry that is left out.
  * @throws ChoiceNeededError if the entry needs a choice that the user has not made.
  */
 export function recordOf(entry: ForeignEntry, { choices, notices }: ReadContext): ImportRecord | undefined {
@@ -108,7 +115,8 @@ export function recordOf(entry: ForeignEntry, { choices, notices }: ReadContext)
  * @throws ShiplogError `export-incomplete`, after the last entry, if etcd says that it has more keys.
  */
 export async function* etcdPieces(text: AsyncIterable<string>): AsyncGenerator<readonly string[], void> {
-  // The envelope is the export without its entries.
+  // `envelope` collects the export's JSON with an empty `kvs` array. It is parsed at the end, to check that
+  // the export is complete.
   let envelope = '';
 
   async function* fromArrayOn(): AsyncGenerator<string, void> {

@@ -121,8 +121,8 @@ export function foreignFormatOf(record: object): ForeignFormat | undefined {
 
 function formatOfObjects(text: string, isAll: boolean): ImportFormat | undefined {
   if (/^\{\s*"(?:header|kvs)"\s*:\s*[{[]/.test(text)) return ETCD;
-  // If the second line opens an object too, the file has one record per line, even if the first line is
-  // malformed. The node then reports the error.
+  // If the second line also begins with `{`, assume one record per line, even if the first line is malformed.
+  // The node that receives the import then reports the malformed line.
   const isFirstLineWhole = /^[^\n]*\n\s*\{/.test(text);
   const end = endOfDocument(text);
   if (end === undefined) {
@@ -138,8 +138,9 @@ function formatOfObjects(text: string, isAll: boolean): ImportFormat | undefined
   if (first === undefined) return records;
   const foreign = foreignFormatOf(first);
   if (foreign !== undefined) return foreign;
-  // An object with a record's field counts as a record. If it has other fields too, it is ambiguous, and the
-  // node refuses it.
+  // If the first object has a field such as `key`, `value` or `del`, treat the file as a series of records,
+  // not as one map of keys to values. An object that has other fields too is ambiguous, and the node refuses
+  // it.
   if (
     ['key', 'value', 'del'].some((name) => name in first) ||
     ('type' in first && ['header', 'footer', 'failed'].includes(String(first.type)))

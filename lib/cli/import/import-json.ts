@@ -11,7 +11,8 @@ import { KIB, LIMITS } from '../../base/limits.ts';
 export type JsonContainer = 'members' | 'documents' | 'one-array';
 
 /**
- * Yields, for each chunk of text, the pieces that end in that chunk.
+ * Splits streamed JSON into pieces (array elements, object members or whole objects). For each chunk of text,
+ * it yields the pieces that end in that chunk.
  * @throws ShiplogError `bad-json` if the JSON is truncated or has stray text.
  */
 export async function* jsonPieces(
@@ -31,12 +32,15 @@ const TAIL_LENGTH_MAX = 64 * KIB;
 
 class JsonSplitter {
   /**
-   * Has 1 for the kind of top-level bracket whose content is split, and 0 for the kind that is itself a
-   * piece.
+   * Says how a top-level array or object is treated: 1 splits it into its elements or members, and 0 yields
+   * it whole.
    */
   readonly #containerDepth: { readonly '[': 0 | 1; readonly '{': 0 | 1 };
   #depth = 0;
-  /** The nesting depth of the pieces: 1 inside a container that is being split, else 0. */
+  /**
+   * The nesting depth at which the JSON is cut into pieces: 1 inside a top-level array or object that is
+   * being split, else 0.
+   */
   #pieceDepth: 0 | 1 = 0;
   #isInString = false;
   /** True if the previous chunk ended with the backslash of an escape sequence. */
@@ -46,7 +50,7 @@ class JsonSplitter {
   #isDone = false;
   /** In `one-array` mode, this holds the start of the text after the array. */
   #tail = '';
-  /** True after a comma, when another piece must follow. */
+  /** True after a comma, when another array element or object member must follow. */
   #isPieceDue = false;
 
   constructor(container: JsonContainer) {

@@ -1,7 +1,8 @@
 /**
- * Tables with tabs or bars come in two dialects. Spreadsheets quote cells as in CSV. To psql, mysql and jq, a
- * quotation mark is an ordinary character. This module detects the dialect from a sample that begins at the
- * first quotation mark, and rewrites the second dialect as the first, line for line.
+ * Tables that are delimited by tabs or `|` come in two dialects. Spreadsheets quote cells as in CSV. In the
+ * output of psql, mysql and jq, a quotation mark is an ordinary character. This module detects the dialect
+ * from a sample that begins at the first quotation mark. It adds CSV quoting to the second dialect, line for
+ * line, so that a CSV parser can read both.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
@@ -9,8 +10,8 @@ import { ChoiceNeededError, type QuoteStyle, type ReadContext } from './import-c
 import type { TableFormat } from './import-format.ts';
 
 /**
- * `unsure` means that quotation marks only enclose plain text, as in `"dark"`. The import keeps them and
- * prints a notice.
+ * Says whether a table's quotation marks are CSV quoting or literal text. `unsure` means that they only
+ * enclose plain text, as in `"dark"`, which fits both. The import then keeps them and prints a notice.
  */
 type Dialect = QuoteStyle | 'unsure';
 
@@ -88,7 +89,10 @@ interface SamplePlace {
   readonly isWhole: boolean;
 }
 
-/** Reads the sample as CSV, and looks for cells that only one of the dialects would have. */
+/**
+ * Decides whether a table's quotation marks are CSV quoting or literal text. It reads the sample as CSV, and
+ * looks for cells that make sense in only one of the two ways.
+ */
 function detectDialect(sample: string, delimiter: string, { line, isWhole }: SamplePlace): Dialect {
   const cell = new RegExp(`(?: *"([^"]*(?:""[^"]*)*)" *|[^"${delimiter}\r\n]*)([${delimiter}\r\n]|$)`, 'y');
   let isCsv = false;
@@ -97,10 +101,11 @@ function detectDialect(sample: string, delimiter: string, { line, isWhole }: Sam
   for (let index = 0; index < sample.length; index = cell.lastIndex) {
     const match = cell.exec(sample);
     if (match === null) {
-      // The sample may end within a cell that has several lines.
+      // A failed match need not mean invalid CSV: the sample may be cut off inside a quoted cell that spans
+      // several lines.
       const isCutOff = !isWhole && /^ *"[^"]*(?:""[^"]*)*$/.test(sample.slice(index));
-      // The sample is not valid CSV here. If earlier cells used CSV quoting, the file is damaged, and the
-      // parser will report it.
+      // Unless it was cut off, the sample is invalid CSV, so its quotation marks are literal text. But if
+      // earlier cells used CSV quoting, the file is damaged CSV, and the CSV parser will report that.
       if (!isCutOff) return isCsv ? 'csv' : 'literal';
       if (!spansRows(sample.slice(index).trimEnd(), delimiter)) isCsv = true;
       else ambiguousIndex ??= index;
@@ -110,7 +115,8 @@ function detectDialect(sample: string, delimiter: string, { line, isWhole }: Sam
     if (quoted !== undefined) {
       const needsQuotes = /["\r\n]/.test(quoted) || quoted.includes(delimiter);
       if (spansRows(quoted, delimiter)) ambiguousIndex ??= index;
-      // Two quoted cells in a row indicate CSV from a program that quotes every cell.
+      // The table is CSV if this cell's content needs quoting. It is also CSV if two adjacent cells are
+      // quoted, because some programs quote every cell.
       else if (needsQuotes || isAfterQuotedCell) isCsv = true;
     }
     isAfterQuotedCell = quoted !== undefined && end === delimiter;

@@ -34,7 +34,8 @@ export async function* recordLines(
     let failure: ShiplogError | undefined;
     try {
       for (const record of batch) {
-        // A record that is left out becomes an empty line, so that the node still counts it.
+        // Send an empty line for a record that is left out. The node counts empty lines too, so its line
+        // numbers still match the file's record numbers.
         lines += record === undefined ? '\n' : `${JSON.stringify(record)}\n`;
         count += 1;
       }

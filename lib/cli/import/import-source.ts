@@ -12,12 +12,13 @@ export interface ImportSourceOptions {
   /** The value of `--format`, or undefined to detect the format from the content. */
   readonly format: NamedFormat | undefined;
   readonly choices?: ImportChoices;
-  /** The number of records at the start that the node ignores. */
+  /** The value of `--skip`: the node ignores this many records at the start of the file. */
   readonly skip?: number;
 }
 
 /**
- * The word that messages use for one imported item. The node counts lines, but a converted file has records.
+ * The word that messages use for one imported item: `line` for a file of JSON lines, and `record` for a file
+ * that is converted from another format.
  */
 export type ImportUnit = 'line' | 'record';
 
@@ -30,7 +31,10 @@ export class ImportSource {
     this.#options = options;
   }
 
-  /** Returns the unit for messages. It is final once `lines` has yielded for the first time. */
+  /**
+   * Returns the word that messages use for one imported item. It depends on the file's format, so it is final
+   * only after `lines` has yielded for the first time.
+   */
   get unit(): ImportUnit {
     return this.#unit;
   }

@@ -7,7 +7,10 @@ import { firstLsnOfFileName } from '../../storage/wal/segment-header.ts';
 
 export interface LogLocation {
   readonly directory: string;
-  /** The cluster id and the base are known only if the user named a data directory. */
+  /**
+   * `clusterId` and `base` (the point after which the log begins) are known only if the user named a data
+   * directory, not a bare directory of log segments.
+   */
   readonly clusterId?: string;
   readonly base?: LogPoint;
 }

@@ -22,8 +22,8 @@ export class LogPrinter {
   readonly #terminal: Terminal;
   readonly #options: LogPrinterOptions;
   /**
-   * Maps epoch numbers to ids. A frame has only the number; the id comes from segment headers, epoch-begin
-   * records and heartbeats.
+   * Maps epoch numbers to epoch ids, because printing a position needs both. A frame holds only the number.
+   * The ids come from segment headers, epoch-begin records and heartbeats.
    */
   readonly #epochIds = new Map<number, string>();
 

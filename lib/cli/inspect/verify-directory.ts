@@ -24,7 +24,8 @@ export async function verifyDataDirectory(
 ): Promise<void> {
   const { terminal, environment } = context;
   const { disk } = environment;
-  // Check the directory before locking it, because the lock would create its file in any directory.
+  // Check that this is a data directory before locking it. Otherwise a mistyped path would leave a lock file
+  // in an unrelated directory.
   const { identity, current } = await readDataDirectory(disk, path);
   if (current === undefined) {
     throw new ShiplogError(
@@ -33,7 +34,8 @@ export async function verifyDataDirectory(
         'there is no CURRENT file in it (for a wal directory: shiplog wal verify)',
     );
   }
-  // Load the member list and the votes too, because a node refuses to start if they are damaged.
+  // Load the member list and the node's promotion votes only to check them. A node refuses to start if either
+  // file is damaged.
   await MemberList.load(disk, path);
   await VoteBook.load(disk, path, identity?.nodeId ?? '');
   const bars = { log: terminal.progress('log'), table: terminal.progress('table') };
@@ -126,8 +128,9 @@ function conclude(
 ): void {
   if (isSound) {
     const olderCount = table?.olderCount ?? 0;
-    // The check is complete only if the log starts at LSN 1, which opens the first epoch. Otherwise older
-    // rows could be missing from the table unnoticed.
+    // Report the directory as sound only if the log still holds every write, so that all rows were checked
+    // against it. LSN 1 may be missing, because it only opens the first epoch. With a shorter log, older rows
+    // could be missing from the table unnoticed.
     if (olderCount === 0 && log.start.lsn <= 1) return terminal.success(`${path} is sound`);
     const unchecked = olderCount === 0 ? 'whether older rows are missing' : `${olderCount} older rows`;
     terminal.fail(

@@ -134,8 +134,8 @@ async function dumpFile(disk: Disk, path: string, printer: LogPrinter, results: 
 }
 
 /**
- * Returns true if the file is a saved response of `GET /wal`: a stream, which begins with a control frame, or
- * a JSON error.
+ * Returns true if the file is a saved response of `GET /wal` rather than a log segment. Such a response is
+ * either a replication stream, which begins with `CTRL`, or a JSON error.
  */
 async function isAnswerOfNode(file: DiskFile): Promise<boolean> {
   const first = Buffer.alloc(4);

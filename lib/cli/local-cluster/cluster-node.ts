@@ -1,7 +1,7 @@
 /**
- * One node of a local cluster, which is a `shiplog serve` child process. The node stops when its standard
- * input closes. The parent closes that pipe to stop the node, and the kernel closes it if the parent dies.
- * Unlike a second signal, a second close does not force an exit.
+ * One node of a local cluster, which is a `shiplog serve` child process. The node shuts down when its
+ * standard input closes. The parent closes that pipe to stop the node, and the kernel closes it if the parent
+ * dies. Closing the pipe twice is harmless, whereas a second signal would force the node to exit at once.
  */
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
@@ -68,13 +68,15 @@ export class ClusterNode {
   }
 
   /**
-   * Resolves with true once the node is healthy or waits for an operator, and with false if it exits first.
+   * Resolves with true once the node has started: it is healthy, or it is out of service until an operator
+   * acts. Resolves with false if its process exits first.
    */
   async ready(): Promise<boolean> {
     while (!this.#hasExited) {
       const isHealthy = await this.#options.client.isHealthy().catch(() => undefined);
       const isUp = isHealthy === true || (isHealthy === false && (await this.#waitsForOperator()));
-      // If our process has exited, the response came from another program on the same port.
+      // Check again that the child process is alive. If it has exited, the response came from another program
+      // on the same port.
       if (isUp) return !this.#hasExited;
       await sleep(this.#options.environment.clock, HEALTH_INTERVAL_MS);
     }
@@ -86,7 +88,10 @@ export class ClusterNode {
     return this.#hasExited ? undefined : this.#options.client.status().catch(() => undefined);
   }
 
-  /** Returns true if the node is fenced until an operator acts. A superseded primary rejoins by itself. */
+  /**
+   * Returns true if the node is fenced (out of service) until an operator acts. A primary that a newer
+   * primary has superseded is fenced too, but does not count, because it rejoins by itself.
+   */
   async #waitsForOperator(): Promise<boolean> {
     const fence = (await this.status())?.fence;
     return fence != null && fence.kind !== 'superseded';
@@ -120,8 +125,8 @@ export class ClusterNode {
 
   async #readLines(stderr: Readable, log: LogFile): Promise<void> {
     for await (const line of createInterface({ input: stderr })) {
-      // Keep reading the node's output even if the log file's disk is full. The node reports a full disk
-      // itself.
+      // Ignore a failed write to the log file, so that the node's output is still read when the disk is full.
+      // The node reports a full disk itself.
       await log.append(`${line}\n`).catch(() => {});
       const { level, text } = readLogLine(line);
       if (level === 'error') this.#lastError = text;

@@ -22,7 +22,10 @@ export interface FoundData {
    * the node was the primary until another node was promoted.
    */
   readonly role: 'none' | 'primary' | 'fenced' | 'replica';
-  /** The highest epoch number for which the node has voted. */
+  /**
+   * The highest epoch number for which the node has voted in a promotion. If two directories claim to be the
+   * primary, the one with the higher number is the more recent primary.
+   */
   readonly votedEpochMax: number;
 }
 
@@ -83,9 +86,10 @@ export function replicaName(number: number): string {
 /**
  * Decides which node starts first, and which node the others follow.
  *
- * Two directories claim the primary role if one node was down while the other was promoted. The promoted node
- * has voted for the higher epoch, so it starts first, and the old primary learns of it before accepting a
- * write. Safety does not depend on this order, because the nodes fence themselves.
+ * Two data directories claim the primary role if the old primary was down while a replica was promoted. The
+ * promoted node has voted for the higher epoch, and it starts first. The old primary then learns of it before
+ * accepting a write. Safety does not depend on this order, because a primary stops taking writes by itself
+ * when it learns of a later epoch.
  * @throws ShiplogError `data-directory-invalid` if the start would found a second cluster.
  */
 export function orderStart(
@@ -135,8 +139,8 @@ export function serveFlags(node: PlannedNode): readonly string[] {
 }
 
 /**
- * The nodes don't inherit these variables, which would give them all the same identity or point them to
- * another cluster.
+ * The child processes of a local cluster don't inherit these environment variables. They would give all nodes
+ * the same name, port or directory, or point them to another cluster.
  */
 const OWN_VARIABLES: ReadonlySet<string> = new Set([
   'SHIPLOG_CONFIG',
@@ -148,7 +152,7 @@ const OWN_VARIABLES: ReadonlySet<string> = new Set([
   'SHIPLOG_FOLLOW',
   'SHIPLOG_PEERS',
   'SHIPLOG_NEW_CLUSTER',
-  // These credential variables are usually set for a client of some other cluster.
+  // The nodes don't inherit credentials either: users usually set these variables to reach another cluster.
   'SHIPLOG_TOKEN_FILE',
   'SHIPLOG_CERT_FILE',
   'SHIPLOG_KEY_FILE',
@@ -157,8 +161,9 @@ const OWN_VARIABLES: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Returns the environment for each node. Shared settings, such as log level and limits, are inherited. The
- * default ack level is `step`, so that a write is at once visible on all nodes.
+ * Returns the environment variables for each node's process. Shared settings, such as log level and limits,
+ * are inherited. The default ack level is `step`, which makes a write wait until the up-to-date replicas
+ * serve it too. So a user can read a write from any node at once.
  */
 export function serveVariables(
   variables: Readonly<Record<string, string | undefined>>,

@@ -1,7 +1,8 @@
 /**
- * Writes the operations of a salvage file back to the cluster. The command classifies every key, asks the
- * user, and then writes. Each write is conditional on the key being unchanged since it was classified, so a
- * concurrent write always wins. After an interruption, a second run finds the finished writes in place.
+ * Writes the operations of a salvage file, which a failover left behind, back to the cluster. The command
+ * compares every key with the cluster, asks the user, and then writes. Each write is conditional on the key
+ * being unchanged since the comparison, so a concurrent write always wins. After an interruption, a second
+ * run skips the keys that are already written.
  */
 import type { SyncedAck } from '../../protocol/ack-level.ts';
 import { ERROR_KINDS, type ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
@@ -24,13 +25,19 @@ export interface ApplyRules {
 /** Counts the keys of a salvage file by outcome. The counts add up to the number of keys in the file. */
 export interface ApplyAccount {
   readonly applied: number;
-  /** The number of keys that already had the salvaged state in the cluster. */
+  /** The number of keys that needed no write, because the cluster already matched the salvage file. */
   readonly inPlace: number;
-  /** The numbers of keys that were skipped because the rules exclude their class. */
+  /**
+   * The numbers of keys that were skipped because the user did not pass `--absent` (for keys that the cluster
+   * lacks) or `--overwrite` (for keys with a newer write).
+   */
   readonly skipped: Readonly<Record<Exclude<OperationClass, 'in-place'>, number>>;
   /** The number of keys that `--key` did not select. */
   readonly leftOut: number;
-  /** The keys that another client wrote after they were classified. They were left unchanged. */
+  /**
+   * The keys that another client wrote after this command had compared them with the salvage file. The
+   * command left them unchanged.
+   */
   readonly supersededMeanwhile: readonly string[];
   /** The keys whose write may or may not have happened. */
   readonly unknown: readonly string[];
@@ -44,13 +51,16 @@ export interface ApplyPlan {
   readonly chosenPuts: number;
   readonly chosenDeletes: number;
   /**
-   * Maps each key to be written to the position that it had when it was classified, or to null if it was
-   * absent.
+   * Maps each key to be written to the position of its last write in the cluster, or to null if the cluster
+   * lacks the key. The key is written only if that position is still the same.
    */
   readonly chosen: ReadonlyMap<string, string | null>;
 }
 
-/** Classifies every key and selects the keys to write. This function writes nothing. */
+/**
+ * Compares every key of the salvage file with the cluster, and selects the keys to write back. This function
+ * writes nothing.
+ */
 export async function planApply(comparison: SalvageComparison, rules: ApplyRules): Promise<ApplyPlan> {
   const counts = noCounts();
   const chosen = new Map<string, string | null>();
@@ -80,8 +90,8 @@ function isChosen(classified: ClassifiedWrite, { absent, overwrite }: ApplyRules
 }
 
 /**
- * Writes the planned keys. It stops early at a signal, or at a failure that later writes would hit too, and
- * still accounts for every key.
+ * Writes the planned keys back to the cluster. It stops early at a signal, or at a failure that later writes
+ * would hit too. Even then, the result counts every key of the salvage file.
  */
 export async function executeApply(
   context: CommandContext,
@@ -162,7 +172,10 @@ export function untouched(
   };
 }
 
-/** Returns true if no key of the file still needs a decision. */
+/**
+ * Returns true if every key of the salvage file was written back or already matched the cluster, so that the
+ * operator has nothing left to decide.
+ */
 export function isDecided({
   skipped,
   leftOut,
@@ -195,17 +208,21 @@ async function writeBack(
       });
       return { kind: 'applied' };
     }
-    // If the key is already gone, the delete counts as in place.
+    // If the key is already gone, report `in-place`: the cluster has the wanted state without this delete.
     return { kind: (await client.del(write.key, options)) === undefined ? 'in-place' : 'applied' };
   } catch (error) {
     if (isShiplogError(error, 'precondition-failed')) return { kind: 'superseded' };
-    // The write succeeded; only the forwarding replica has not applied it yet.
+    // This error still means success. The primary stored the write, and only the replica that forwarded it
+    // has not applied it yet.
     if (isShiplogError(error, 'not-shown-yet')) return { kind: 'applied' };
     return { kind: isShiplogError(error) && mayBeWritten(error) ? 'unknown' : 'refused', error };
   }
 }
 
-/** Returns true unless the error proves that nothing was written, as a refusal or a failed connect does. */
+/**
+ * Returns true if the write may have been stored despite the error. A refused request or a failed connection
+ * attempt proves that nothing was written.
+ */
 function mayBeWritten(error: ShiplogError): boolean {
   const { status, retryable } = ERROR_KINDS[error.code];
   return error.code === 'peer-protocol' || (status >= 500 && status !== 503 && !retryable);

@@ -26,13 +26,19 @@ export interface ClassifiedWrite {
   readonly current: string | null;
 }
 
-/** The history that a failover abandoned, and the LSN at which it forked from the surviving history. */
+/**
+ * Describes the log whose last operations a failover discarded: its epochs, and the last LSN that it shares
+ * with the new primary's log.
+ */
 export interface AbandonedHistory {
   readonly history: EpochHistory;
   readonly forkLsn: number;
 }
 
-/** Classifies a salvaged write. `current` is the key's present value in the cluster, if it has one. */
+/**
+ * Compares a write from a salvage file with the key's state in the cluster. `current` is the key's present
+ * value there, or undefined if the key is missing.
+ */
 export function classifyWrite(
   write: SalvagedWrite,
   current: ReadValue | undefined,
@@ -46,9 +52,9 @@ export function classifyWrite(
 }
 
 /**
- * Returns true if the position is in the part that both histories share. Comparing LSNs is not enough: a
- * later failover may have forked below `forkLsn` and reused its LSNs. So the abandoned history must also
- * contain the position's epoch.
+ * Returns true if the position is in the part of the log that the old and the new primary share, which ends
+ * at `forkLsn`. Comparing LSNs is not enough, because a later failover may have discarded more of the log and
+ * reused LSNs below `forkLsn`. So the position must also belong to an epoch of the old primary's log.
  */
 function isBeforeFork(text: string, { history, forkLsn }: AbandonedHistory): boolean {
   const position = parsePosition(text);
@@ -64,8 +70,8 @@ export class LastWrites {
   }
 
   /**
-   * Records an operation if it has its key's highest LSN so far. File order can't decide this, because the
-   * table rows at the start of the file are unordered.
+   * Remembers an operation if it has the highest LSN so far for its key. The order in the file does not show
+   * which write is the last, because a salvage file may begin with unordered rows copied from the table.
    */
   note(operation: SalvagedOperation): void {
     if (!isWrite(operation)) return;
@@ -109,7 +115,7 @@ export class LastWrites {
 }
 
 const BATCH_COUNT_MAX = 16;
-/** A batch ends once its values reach this total length. A single value may exceed it. */
+/** A batch of salvaged writes ends once its values reach this total length. A single value may exceed it. */
 const BATCH_LENGTH_MAX = 4 * 1024 * 1024;
 
 /**

@@ -94,7 +94,10 @@ export class SalvageComparison {
     return this.#keys === undefined ? 0 : this.keyCount - this.#keys.size;
   }
 
-  /** Yields the classification of each key, in batches and in file order. */
+  /**
+   * Compares each key of the salvage file with the cluster, and yields the results in batches and in file
+   * order.
+   */
   async *classified(): AsyncGenerator<readonly ClassifiedWrite[], void> {
     const abandoned = {
       history: this.reader.history,

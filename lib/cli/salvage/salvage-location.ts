@@ -33,7 +33,8 @@ export function collect(value: string, previous: readonly string[] | undefined):
 }
 
 /**
- * Lists all open salvage files. It takes no lock, so the node may be running.
+ * Lists the salvage files that have not been archived yet. It does not lock the data directory, so the node
+ * may be running.
  * @throws ShiplogError `bad-config`, or `bad-request` if a directory is missing: a wrong path must not look
  * like an empty list.
  */

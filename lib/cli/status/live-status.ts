@@ -20,7 +20,10 @@ export interface LiveStatusOptions {
 
 /** The chart keeps this many lag samples for each node. */
 const SAMPLES_MAX = 20;
-/** The chart's scale reaches at least this lag, which is the interval between heartbeats. */
+/**
+ * The top of the lag chart stands for at least this lag, so that small lags look small. The value is the
+ * interval between replication heartbeats.
+ */
 const LAG_CEILING_MS = 1_000;
 const LAG_COLUMN = STATUS_HEADING.indexOf('lag');
 
@@ -85,7 +88,7 @@ export class LiveStatus {
   #lagOverTime({ url, status }: NodeAnswer): string {
     const lagsMs = this.#lagsMs.get(url) ?? [];
     const known = lagsMs.filter((lag) => lag !== null);
-    // A primary has no lag, so it gets a chart only while samples from its time as a replica remain.
+    // Draw no lag chart for a primary, unless the chart still holds samples from its time as a replica.
     if (known.length === 0 && status !== null && status.upstream === null) return '';
     const worst = known.length === 0 ? '' : ` max ${readableDuration(Math.max(...known))}`;
     return `${sparkline(lagsMs, LAG_CEILING_MS)}${worst}`;

@@ -1,6 +1,7 @@
 /**
- * A frozen node accepts a connection and never answers, so a request waits for its whole timeout. A shorter
- * timeout would fail on slow links. Instead, commands show their partial results after a second.
+ * If a node has not answered after this time, the command prints what the other nodes have said, and keeps
+ * waiting. A frozen node accepts connections but never answers, so the user would otherwise see nothing until
+ * the request times out. A shorter request timeout would fail on slow links.
  */
 import { type FoundPrimary, findPrimary } from '../../client/admin/find-primary.ts';
 import { ShiplogClient, type ShiplogClientOptions } from '../../client/admin/shiplog-client.ts';
@@ -83,8 +84,8 @@ interface FindOptions {
 }
 
 /**
- * Runs `findPrimary`. If a node is slow, this function names it and prints what the other nodes have
- * answered.
+ * Finds the cluster's primary. If a node is slow to answer, this function warns of it and prints what the
+ * other nodes have answered.
  */
 export function findPrimaryWithProgress(
   context: CommandContext,

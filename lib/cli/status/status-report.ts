@@ -6,7 +6,10 @@ import type { Terminal } from '../terminal/terminal.ts';
 /** Prints the status table and its remarks, in several parts if some nodes answer late. */
 export class StatusReport {
   readonly #terminal: Terminal;
-  /** Maps each URL that has a printed row to whether that row shows a status. */
+  /**
+   * The URLs of the nodes whose table row has been printed. The value is true if the row showed a status, and
+   * false if the node had not answered.
+   */
   readonly #rows = new Map<string, boolean>();
   readonly #remarks = new Set<string>();
 
@@ -15,8 +18,8 @@ export class StatusReport {
   }
 
   /**
-   * Shows the responses so far. A terminal gets placeholder rows for slow nodes; a pipe doesn't, because it
-   * must get exactly one row per node.
+   * Prints the status of the nodes that have answered so far. On a terminal, slow nodes get placeholder rows.
+   * Piped output gets no placeholders, because scripts expect exactly one row per node.
    */
   showKnown(answers: readonly NodeAnswer[], slowUrls: readonly string[]): void {
     const placeholders = this.#terminal.isInteractive ? slowUrls.map((url) => ({ url, status: null })) : [];

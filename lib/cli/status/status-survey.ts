@@ -37,7 +37,10 @@ const NODES_MAX = 1_000;
 
 export class StatusSurvey {
   readonly #options: StatusSurveyOptions;
-  /** The URLs of the members that `urls` does not cover, from the last round in which a node answered. */
+  /**
+   * The URLs of the members that the nodes have reported, apart from the nodes that the user named. They come
+   * from the last round in which any node answered.
+   */
   #memberUrls: readonly string[] = [];
 
   constructor(options: StatusSurveyOptions) {
@@ -58,14 +61,15 @@ export class StatusSurvey {
   }
 
   /**
-   * Returns the URLs of the reported members that `urls` does not already cover, or undefined if no node
-   * answered.
+   * Returns the URLs of the members that the answers list, apart from the nodes that the user named. Returns
+   * undefined if no node answered.
    */
   #membersOf(answers: readonly NodeAnswer[]): readonly string[] | undefined {
     const { urls } = this.#options;
     const said = answers.flatMap(({ status }) => (status === null ? [] : [status]));
     if (said.length === 0) return undefined;
-    // A node that was reached at one of `urls` may advertise a different URL, so match by node id too.
+    // Collect the statuses of the nodes that the user named. Such a node may advertise another URL than the
+    // user typed, so it is also recognized by its node id. Otherwise it would be listed twice.
     const named = answers.flatMap(({ url, status }) =>
       status === null || !urls.includes(url) ? [] : [status],
     );
@@ -87,7 +91,8 @@ export class StatusSurvey {
         try {
           return { url, status: await this.#options.clientAt(url).status() };
         } catch (error) {
-          // `bad-config` is an error in this command's own credentials, not a failure of the node.
+          // Rethrow `bad-config`, rather than show it as the node's failure. It means that this command's own
+          // token or certificate file is invalid.
           if (isShiplogError(error, 'bad-config')) throw error;
           return failedAnswer(url, error);
         }

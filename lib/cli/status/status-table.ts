@@ -96,8 +96,9 @@ function remarksOf(url: string, status: StatusDocument): string[] {
 }
 
 /**
- * Warns of members that don't count for acks yet. Only the primary knows them. No member becomes settled
- * while another is disconnected.
+ * Warns of members whose confirmations don't count toward write acknowledgements yet. A member counts only
+ * once every replica knows of it, so one disconnected replica holds up all new members. Only the primary's
+ * status has this information.
  */
 function remarksOnMembers(url: string, { nodeId, members, followers }: StatusDocument): string[] {
   const others = members.filter((member) => member.nodeId !== nodeId);
@@ -120,9 +121,9 @@ function remarksOnMembers(url: string, { nodeId, members, followers }: StatusDoc
 }
 
 /**
- * Warns if several members advertise the same URL, as happens behind tunnels: a member that is unreachable
- * there misses a change of primary. Members with the same name count as one, because a wiped node keeps its
- * name.
+ * Warns if several members advertise the same URL, as happens behind tunnels. A member that can't be reached
+ * at its URL is not told when the primary changes. Members with the same name count as one, because a wiped
+ * node rejoins as a new member under its old name.
  */
 function remarksOnAddresses({ members }: StatusDocument): string[] {
   return [...Map.groupBy(members, ({ url }) => url)].flatMap(([url, sharing]) => {
@@ -137,8 +138,9 @@ function remarksOnAddresses({ members }: StatusDocument): string[] {
 }
 
 /**
- * Warns of nodes that follow a replica, typically a former primary that their configuration still names.
- * Otherwise this would go unnoticed until a promotion.
+ * Warns of nodes that follow a replica instead of the primary. Typically their configuration still names a
+ * former primary. Such a node is not a member and can't be promoted, which the operator would otherwise
+ * notice only during a promotion.
  */
 function remarksOnOutsiders(answers: readonly NodeAnswer[]): string[] {
   const statuses = answers.flatMap(({ status }) => (status === null ? [] : [status]));
@@ -168,7 +170,8 @@ function remarksOnPrimaries(answers: readonly NodeAnswer[], isWhole: boolean): s
         'the later epoch is the valid one, and the other node steps down as soon as the two can connect',
     ];
   }
-  // A bootstrapping node knows no members, so its status can't show that there is no primary.
+  // Warn that there is no primary only if all members were asked. A node that is still bootstrapping knows no
+  // members, so at least one node past that state must have answered.
   const isKnown = isWhole && statuses.some(({ state }) => state !== 'bootstrapping');
   if (!isKnown || primaries.length > 0) return [];
   return [
@@ -200,7 +203,8 @@ function silentRow(answer: NodeAnswer, answers: readonly NodeAnswer[]): readonly
 }
 
 /**
- * Returns the role to display. A fenced node still has the stored role `primary`, but no longer acts as one.
+ * Returns the role to display. A primary that is fenced (barred from taking writes) still reports the role
+ * `primary`, and is shown as `former primary`.
  */
 function roleOf({ role, fence }: StatusDocument): string {
   return role === 'primary' && fence !== null ? 'former primary' : role;
@@ -231,8 +235,9 @@ function lagOf({ upstream, inStep }: StatusDocument): string {
 }
 
 /**
- * Returns the connected and total follower counts. A replica with none connected shows `-`, because a former
- * primary still lists its old followers.
+ * Formats how many of a node's followers are connected, such as `1 of 2`. A replica without connected
+ * followers shows `-`. It may be a former primary that still lists its old followers, and `0 of 2` would look
+ * like a fault.
  */
 function followersOf({ role, followers }: StatusDocument): string {
   const connected = followers.filter((follower) => follower.connected).length;

@@ -1,6 +1,6 @@
 /**
- * Loads the libraries for progress bars and tables on first use. Most commands draw nothing, and these
- * libraries would be a quarter of what they load.
+ * Loads the libraries for progress bars and tables on first use, to speed up start-up. Most commands draw
+ * nothing, and these libraries would be a quarter of the code that they load.
  */
 import { createRequire } from 'node:module';
 import type { Writable } from 'node:stream';

@@ -30,7 +30,8 @@ export function fittedTable(
     return table.toString();
   };
   const whole = draw([...heading.keys()]);
-  // Measure the columns on the top border, which is accurate even if cells have wide characters.
+  // Read each column's width from the table's top border. Unlike the length of a cell's text, the border is
+  // accurate even if cells have double-width characters.
   const widths = new Map(
     whole
       .split('\n', 1)[0]!

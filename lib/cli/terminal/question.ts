@@ -17,7 +17,7 @@ export async function isConfirmed({ stdin, stderr }: CommandContext, question: s
     lines.once('close', () => resolve(undefined));
   });
   lines.close();
-  // At the end of input the user typed no newline, so finish the question's line.
+  // If the input ended without a reply (Ctrl-D), the cursor is still on the question's line. Print a newline.
   if (answer === undefined) stderr.write('\n');
   return /^\s*y(es)?\s*$/i.test(answer ?? '');
 }

@@ -88,7 +88,10 @@ export class Terminal {
     return `${fittedTable(heading, plainRows, { width: this.#width, spare, emphasize: this.#resultColors.bold })}\n`;
   }
 
-  /** Cuts a line that would wrap on a terminal. Characters from U+1100 on may take two columns. */
+  /**
+   * Truncates a line to the terminal's width. Characters from U+1100 on are counted as two columns, because
+   * many of them are double-width.
+   */
   fitted(line: string): string {
     if (!this.isInteractive) return line;
     let shown = '';
@@ -136,8 +139,8 @@ export class Terminal {
   }
 
   /**
-   * Returns a progress bar whose total `sizeOf` formats, by default as bytes. The bar appears only on a
-   * terminal, and only if the work takes a while.
+   * Returns a progress bar. `sizeOf` formats the total amount of work, by default as bytes. The bar appears
+   * only on a terminal, and only if the work takes a while.
    */
   progress(label: string, sizeOf: (total: number) => string = readableBytes): ProgressBar {
     return new ProgressBar(label, sizeOf, this.#options.stderr, this.#options.clock);

@@ -1,7 +1,9 @@
 /** Wraps prose between words. A command stays on one line, so that the user can copy and run it. */
 import { stripVTControlCharacters } from 'node:util';
 
-/** The programs whose command lines appear in messages. */
+/**
+ * Matches the programs that begin a suggested shell command in a message. Such a command is never wrapped.
+ */
 const PROGRAM = /(?:(?:bin\/)?shiplog|bin\/promote|npm|curl|[jy]q|iconv|etcdctl|[a-z]*cat) /;
 /**
  * Matches a suggested command, which begins a line or follows a colon or "with". It may be coloured, and it
