@@ -3,7 +3,10 @@
  * ignores the signal once the request has been garbage-collected.
  */
 
-/** A value may begin with a byte order mark, which `Response.text` drops. */
+/**
+ * Decodes response bodies and keeps a leading byte order mark, which may be part of a stored value.
+ * `Response.text` would drop the mark.
+ */
 const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** Returns a function that reads the body's next chunk, or undefined at the end. */

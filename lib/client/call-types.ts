@@ -70,8 +70,9 @@ export interface IncrementOptions extends WriteOptions {
   /** The key's time to live, such as `1m`. It applies only if this call creates the key. */
   readonly ttl?: string | undefined;
   /**
-   * A rate limit's window. It works like `ttl`, but an existing key without an expiry also restarts from 0
-   * and gets one.
+   * The time window of a rate limit, such as `1m`. Like `ttl`, it sets the expiry of a key that this call
+   * creates. Unlike `ttl`, it also resets an existing key that has no expiry: the key restarts from 0 and
+   * gets this expiry.
    */
   readonly window?: string | undefined;
 }
@@ -124,7 +125,10 @@ export interface Change<Value = string> {
   readonly value?: Value;
   readonly expires?: string;
   readonly deleted?: 'request' | 'expired';
-  /** Only the last change of a batch has a position. Pass it as `after` to resume the watch from here. */
+  /**
+   * The log position of the change. Only the last change of an atomic batch has one. Pass it as `after` to
+   * resume a watch from here.
+   */
   readonly position?: string;
 }
 

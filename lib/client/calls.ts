@@ -59,7 +59,7 @@ export function getMany(keys: readonly string[]): Call<readonly (ReadValue | und
 
 export function set(key: string, value: string, options: SetOptions): Call<Written> {
   const { ttl, expires, ack } = options;
-  // Only `/batch` accepts an absolute expiry time.
+  // Send a set with `expires` as a batch of one, because only `/batch` accepts an absolute expiry time.
   if (expires !== undefined) {
     return { ...batch([{ set: key, value, expires, ...batchCondition(options) }], options), read: writtenIn };
   }
@@ -194,8 +194,8 @@ function valueOf({
 
 function writtenIn(_text: string, headers: AnswerHeaders): Written {
   const level = headers.get('shiplog-ack') ?? 'local';
-  // At `ack=memory` the write has no position yet. The one in the headers is only the node's current
-  // position.
+  // At `ack=memory` the node responds before the write has a log position, so return null. The position in
+  // the headers is only the node's current one.
   if (level === 'memory') return { position: null, ack: level };
   return {
     position: positionIn(headers),
@@ -208,7 +208,10 @@ function writtenIn(_text: string, headers: AnswerHeaders): Written {
   };
 }
 
-/** The ETag is the position of the key's last write, in quotes. */
+/**
+ * Returns the position in the ETag, which is that of the key's last write. Without an ETag, it returns the
+ * `Shiplog-Position` header.
+ */
 function positionIn(headers: AnswerHeaders): string {
   const etag = headers.get('etag') ?? '';
   return (

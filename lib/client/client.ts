@@ -1,7 +1,9 @@
 /**
- * The client that programs use. A call passes through these layers:
+ * The client that programs use. A call passes through these layers before it reaches `fetch`:
  *
- *   Client ─▶ gatherer: the calls of one turn ─▶ session: positions ─▶ nodes: attempts ─▶ fetch
+ * 1. `Gatherer` combines the calls of one event loop turn into one request.
+ * 2. `Session` tracks the latest log position, so that reads never go back in time.
+ * 3. `Nodes` chooses a node, and retries on the others.
  */
 import type {
   BatchOperation,
@@ -270,7 +272,10 @@ export class Client {
   }
 }
 
-/** Returns whether a call can share a request with others: it has no option that would affect them too. */
+/**
+ * Returns whether a call may be combined with other calls into one request. A call with its own signal,
+ * timeout, ack level or condition may not, because that option would affect the other calls too.
+ */
 function mayShare(options: (WriteOptions & CallOptions) | undefined): boolean {
   return (
     options === undefined ||
@@ -284,8 +289,9 @@ function fitsUrl(key: string): boolean {
 }
 
 /**
- * Returns whether this is a well-formed string. `fetch` would silently alter any other value, so the client
- * sends those as JSON, and the node reports the error.
+ * Returns whether `text` is a string without lone surrogates. `fetch` would silently alter anything else in a
+ * URL or a text body. The client sends such input as JSON instead, so that the node sees it and reports the
+ * error.
  */
 function isText(text: unknown): boolean {
   return typeof text === 'string' && text.isWellFormed();

@@ -5,13 +5,13 @@ import { CodedError } from '../base/coded-error.ts';
 import type { ErrorCode } from '../base/errors.ts';
 
 /**
- * A failover lost this position. For a watch, `extra.fork` is the last position that survived, if the node
- * knows it.
+ * A failover discarded the write at the requested log position. For a watch, `extra.fork` is the last
+ * position that survived the failover, if the node knows it.
  */
 export class PositionLost extends CodedError {}
 /**
- * The log no longer has the changes after this position. `extra.oldest` is the earliest position that a watch
- * can pass as `after`.
+ * A watch asked for changes that the node has already removed from its log. `extra.oldest` is the earliest
+ * position that a watch can pass as `after`.
  */
 export class PositionCompacted extends CodedError {}
 export class PreconditionFailed extends CodedError {}
@@ -26,7 +26,10 @@ const CLASSES: Partial<Record<ErrorCode, typeof CodedError>> = {
   'limit-reached': LimitReached,
 };
 
-/** Converts a node's problem document to an error. Any other body gives the error `peer-protocol`. */
+/**
+ * Converts a node's error response (a JSON problem document) to an error. Any other body gives the error
+ * `peer-protocol`.
+ */
 export function refusalOf(status: number, body: string, retryAfter?: string | null): CodedError {
   try {
     const {

@@ -7,9 +7,15 @@ interface Waiting<Item, Result> {
   readonly reject: (error: unknown) => void;
 }
 
-/** Larger bursts are split into several requests, so that the program and the node work in parallel. */
+/**
+ * One request carries at most this many calls. A larger burst is split into several requests, so that the
+ * node can work on the first while the program prepares the next.
+ */
 const ITEMS_MAX = 1_000;
-/** The most characters in one request. Even at three bytes each, they fit a node's limit for a batch. */
+/**
+ * One request carries at most this many characters of keys and values. Even at three UTF-8 bytes per
+ * character, that stays within a node's size limit for a batch.
+ */
 const LENGTH_MAX = 1 << 20;
 
 export class Gatherer<Item, Result> {
@@ -39,8 +45,8 @@ export class Gatherer<Item, Result> {
       const results = await this.#send(calls.map(({ item }) => item));
       calls.forEach(({ resolve }, index) => resolve(results[index]!));
     } catch (error) {
-      // One invalid key or an oversized response must not fail the other calls, so retry each half
-      // separately.
+      // After a 400 or 413, split the calls in half and retry each half. Otherwise one invalid key, or a
+      // combined response that is too large, would fail all the calls in the request.
       const maySplit =
         calls.length > 1 && error instanceof CodedError && (error.status === 400 || error.status === 413);
       if (!maySplit) return calls.forEach(({ reject }) => reject(error));

@@ -1,6 +1,6 @@
 /**
- * A lock is a key that expires. The holder renews the key regularly, each time on the condition that its own
- * last write is still the current one.
+ * A distributed lock, stored as a key with a TTL. The holder renews the key regularly. Each renewal is a
+ * conditional write, which succeeds only if no other client has written the key since the holder did.
  */
 import { CodedError } from '../base/coded-error.ts';
 import type { CallOptions, Change, SetOptions, WriteOptions, Written } from './call-types.ts';
@@ -18,8 +18,8 @@ export interface Lock extends AsyncDisposable {
   /** This signal aborts before another client can get the lock, and when the lock is released. */
   readonly signal: AbortSignal;
   /**
-   * A fencing token: each holder gets a later position, so a resource can refuse earlier holders with
-   * `comparePositions`.
+   * The log position at which the lock was acquired, for use as a fencing token. Each new holder gets a later
+   * position, so a resource can refuse earlier holders with `comparePositions`.
    */
   readonly position: string;
   release(): Promise<void>;
@@ -36,7 +36,8 @@ interface LockClient {
 }
 
 /**
- * The holder relies on only this share of the TTL, because the cluster's clock may run faster than its own.
+ * The holder treats its lock as lost after this fraction of the TTL without a renewal. The margin is needed
+ * because the cluster's clock may run faster than the holder's, and expire the key early.
  */
 const SAFE_TTL_SHARE = 0.95;
 
@@ -62,8 +63,9 @@ export async function takeLock(
     for (;;) {
       const taken = await write(null, waitSignal).catch(unlessRefused);
       if (taken !== undefined && taken[1] > 0) return taken;
-      // Use a separate session: other calls on `db` could move its position past the delete, and the watch
-      // would then miss the release.
+      // The lock is taken: read its key, then watch for its deletion from the position of that read. Use a
+      // separate client for both. Concurrent calls on `db` could advance `db.position` past the deletion, and
+      // the watch would then miss it.
       const own = db.at(db.position);
       if ((await own.get(key, { signal: waitSignal })) === undefined) continue;
       for await (const { deleted } of own.watch({ key, after: own.position, signal: waitSignal })) {
@@ -80,7 +82,8 @@ export async function takeLock(
   const renew = async (leftMs: number): Promise<never> => {
     for (;;) {
       await sleep(leftMs / 3, holding.signal);
-      // `release` does not abort this write but waits for it, because the delete needs the last position.
+      // Renew the lock. `release` waits for this write instead of aborting it, because its conditional delete
+      // needs the position of the last renewal.
       [ifPosition, leftMs] = await write(ifPosition, lease.signal);
       lease.set(leftMs);
     }

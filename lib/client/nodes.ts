@@ -11,7 +11,7 @@ import { OutcomeUnknown, refusalOf } from './errors.ts';
 import { Deadline, msOf, sleep } from './time.ts';
 
 export interface NodesOptions {
-  /** An access token, without its scope. */
+  /** The secret of an access token, without the scope name that precedes it in a token file. */
   readonly token?: string | undefined;
   /**
    * The path of a file with one token, as `shiplog token` writes it. The client rereads the file when a node
@@ -101,7 +101,8 @@ export class Nodes {
                 status: 504,
                 cause,
               });
-        // A write that a failover lost is safe to retry: both the write and its idempotency record are gone.
+        // Retry after server errors other than a full disk, and after timeouts. Also retry a write that a
+        // failover lost: it cannot happen twice, because both the write and its idempotency record are gone.
         const isTransient =
           (error.status >= 500 && error.code !== 'disk-full') ||
           error.status === 408 ||
@@ -163,8 +164,9 @@ export class Nodes {
     signal: AbortSignal,
     attempt: number,
   ): Promise<Response> {
-    // `fetch` drops the token when it follows a redirect, so the client follows redirects itself. The first
-    // attempt uses `redirect: 'error'`, which saves `fetch` a copy of the body.
+    // Do not let `fetch` follow redirects, because it would drop the access token. The client follows them
+    // itself, which needs `redirect: 'manual'`. The first attempt uses `'error'` instead, because `fetch`
+    // then need not copy the body.
     const response = await (this.#options.fetch ?? fetch)(url + target, {
       method,
       headers,

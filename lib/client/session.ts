@@ -27,8 +27,8 @@ export class Session {
   readonly nodes: Nodes;
   position: string | undefined;
   /**
-   * The last position seen in an earlier epoch. The next read checks that this position survived the
-   * failover; writes do not check.
+   * The last position that this session saw before the primary changed. The next read first asks for this
+   * position, and fails with PositionLost if the failover discarded it. Writes skip that check.
    */
   #former: string | undefined;
 
@@ -39,7 +39,8 @@ export class Session {
   note(position: string | null | undefined): void {
     const known = this.position;
     if (position == null || position === known || comparePositions(position, known ?? position) < 0) return;
-    // A new epoch may have a new primary.
+    // A position starts with its epoch number. If that number has changed, another node may be the primary
+    // now, so search for it.
     if (known && parseInt(known, 10) !== parseInt(position, 10)) {
       this.nodes.findPrimary();
       this.#former ??= known;
@@ -102,8 +103,8 @@ export class Session {
   }
 
   /**
-   * Rethrows an error. If it reports a lost position, the session forgets that position, so later calls
-   * succeed.
+   * Rethrows an error. If the error says that a failover lost a position that this session remembers, the
+   * session forgets that position. Otherwise every later read would ask for it and fail too.
    */
   readonly #fail = (error: unknown): never => {
     const lost = error instanceof PositionLost && error.extra['position'];

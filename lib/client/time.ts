@@ -1,7 +1,7 @@
 import { parseDuration } from '../base/duration.ts';
 import { CodedError } from '../base/coded-error.ts';
 
-/** `setTimeout` fires immediately if its delay exceeds this limit. */
+/** Durations are capped at this value, because `setTimeout` fires immediately if its delay is any longer. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /**
@@ -33,7 +33,8 @@ export class Deadline {
 
   /** Restarts the timer. Without `ms`, stops the timer, so that only the outer signal can still abort. */
   set(ms?: number): void {
-    // With `unref` first, Node.js keeps its timer list for this duration. That saves 5% of a `get`.
+    // Call `unref` before `clearTimeout`, as an optimization. Node.js then keeps its internal list of timers
+    // with this duration, instead of rebuilding it for the next call. That saves 5% of the time of a `get`.
     (this.#timer as { unref?: () => void } | undefined)?.unref?.();
     clearTimeout(this.#timer);
     if (ms !== undefined) {

@@ -17,8 +17,9 @@ export interface WatchOptions extends CallOptions {
   readonly initial?: boolean | undefined;
   readonly values?: boolean | undefined;
   /**
-   * Called with the watch's position at the start, and regularly while no watched key changes. Save these
-   * positions too, because an older one may drop out of the log.
+   * Called with the watch's log position at the start, and regularly while no watched key changes. A program
+   * that resumes watches should save these positions too: the position of the last change may become so old
+   * that the log no longer has it.
    */
   readonly onPosition?: ((position: string) => unknown) | undefined;
 }
@@ -26,10 +27,16 @@ export interface WatchOptions extends CallOptions {
 /** A line of the stream: a change, a bare position, or the error that ends the stream. */
 type Line = Partial<Change> & { readonly step?: string; readonly status?: number };
 
-/** The watch leaves a node after this much silence, which means two missed heartbeats. */
+/**
+ * The watch switches to another node if the current one sends nothing for this long, which is two missed
+ * heartbeats.
+ */
 const SILENT_MS = 11_000;
 const RETRY_MS = 100;
-/** The watch gives up after this many internal errors at one position. By then it has tried every node. */
+/**
+ * The watch gives up after this many internal server errors (500) without any progress. Each error makes it
+ * switch nodes, so by then it has tried every node.
+ */
 const FAILURES_MAX = 16;
 
 export async function* watch(session: Session, options: WatchOptions): AsyncGenerator<Change, void> {
@@ -37,8 +44,8 @@ export async function* watch(session: Session, options: WatchOptions): AsyncGene
   if ((prefix ?? key) && !queryOf({ prefix, key })) throw new CodedError('bad-request', 'no key to watch');
   for (let { after } = options, failures = 0; ; await sleep(RETRY_MS, signal)) {
     const target = `/watch${queryOf({ prefix, key, values, after, initial: after === undefined ? options.initial : undefined })}`;
-    // Hold changes back until their batch is complete: after a reconnect, the next node resends the whole
-    // batch.
+    // Buffer changes until the line that ends their batch, which has a position. After a reconnect the next
+    // node resends the whole batch, so changes that were yielded earlier would be yielded twice.
     const changes: Change[] = [];
     let isFirst = true;
     for await (const line of untilBroken(
@@ -64,7 +71,8 @@ export async function* watch(session: Session, options: WatchOptions): AsyncGene
         signal?.throwIfAborted();
         yield change;
       }
-      // A node that is out of step and has no changes to send may be cut off from the others.
+      // Switch to another node if a heartbeat has `step` set. With that field, the node says that it may not
+      // be up to date. As it also has no changes to send, it may be cut off from the cluster.
       if (step !== undefined && line.key === undefined && !isFirst) break;
       isFirst = false;
     }

@@ -11,15 +11,18 @@ import { judgePosition } from './judge-position.ts';
 import type { EngineSource } from './engine-source.ts';
 
 /**
- * Every wait is aborted with this one error, because creating an Error would cost more than the rest of the
- * loop.
+ * `#untilChanged` cancels its leftover waits with this shared error as the abort reason. Creating a new Error
+ * each time would cost more than the rest of the loop.
  */
 const CHANGED = new Error('something has changed');
 
 export interface PositionWaiter {
   readonly awaited: Position;
   onShown(): void;
-  /** Reports `position-lost`, or `not-ready` if this node no longer serves reads. */
+  /**
+   * Called if the position will not become visible here. The error is `position-lost`, or `not-ready` if this
+   * node no longer serves reads.
+   */
   onNeverShown(error: Error): void;
 }
 
@@ -32,7 +35,10 @@ export class AwaitedPositions {
   readonly #host: PositionsHost;
   readonly #waiters = new Set<PositionWaiter>();
   #isRunning = false;
-  /** All waiters were last checked against this history. */
+  /**
+   * The epoch history at the last check of the waiters. If the history changes, all waiters are checked
+   * again.
+   */
   #history: EpochHistory | undefined;
 
   constructor(host: PositionsHost) {
@@ -88,8 +94,8 @@ export class AwaitedPositions {
   }
 
   /**
-   * Checks the waiters whose LSN is visible now. The others, which may be hundreds, need a check only if the
-   * history or the role has changed.
+   * Checks the waiters whose LSN has become visible. The other waiters, which may be hundreds, are checked
+   * only if the epoch history has changed or the node has stopped serving reads.
    */
   #checkWaiters(): void {
     const engine = servesReads(this.#host.state()) ? this.#host.engine() : undefined;

@@ -7,7 +7,10 @@ import { type WatchHost, Watches } from './watch/watches.ts';
 import { type RoutingHost, WriteRouter } from './write-router.ts';
 import { type WriteHost, WriteService } from './write-service.ts';
 
-/** The node supplies this object. Each service declares, and sees, only the part that it needs. */
+/**
+ * Everything that the data services need from the node. Each service declares its own part of this type, and
+ * sees only that part.
+ */
 export type DataHost = PositionsHost & ReadHost & RoutingHost & WriteHost & WatchHost;
 
 export interface DataServices {

@@ -1,13 +1,19 @@
-/** Decides whether a position from a client is in this node's history. The function is pure. */
+/**
+ * Decides whether a log position from a client is visible on this node, may still arrive, or is lost. The
+ * function is pure.
+ */
 import type { EpochHistory } from '../protocol/epoch-history.ts';
 import type { Position } from '../protocol/position.ts';
 
 export type PositionVerdict =
   /** Reads on this node show the position. */
   | 'reached'
-  /** The position may still arrive, later in this history or in an epoch that this node doesn't know yet. */
+  /**
+   * The position is not visible yet, but may still arrive: later in this node's log, or in an epoch that this
+   * node doesn't know yet.
+   */
   | 'possible'
-  /** The position can never arrive, because this history continued without it. */
+  /** The position can never arrive, because this node's log continued without it, as after a failover. */
   | 'lost';
 
 export function judgePosition(
@@ -18,7 +24,8 @@ export function judgePosition(
   if (position.lsn === 0) return 'reached';
   const own = history.epochs.find((epoch) => epoch.number === position.epochNumber);
   if (own === undefined) return position.epochNumber > (history.current?.number ?? 0) ? 'possible' : 'lost';
-  // Two open epochs have the same number. Either may survive, until a promotion decides between them.
+  // The position is from another epoch that has the same number as one of this node's epochs. If this node's
+  // epoch has not ended, a later promotion may still pick either one. If it has ended, the position is lost.
   if (!own.id.startsWith(position.epochTag)) return own.lastLsn === null ? 'possible' : 'lost';
   if (position.lsn < own.firstLsn) return 'lost';
   if (own.lastLsn !== null && position.lsn > own.lastLsn) return 'lost';

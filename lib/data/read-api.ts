@@ -59,7 +59,9 @@ export interface ReadResult {
   readonly value: string;
   /** This is the position of the key's last write. */
   readonly position: Position;
-  /** The key expires at this time, in ms since 1970. If null or absent, the key never expires. */
+  /**
+   * The key expires at this time, in ms since 1970. If the field is null or absent, the key never expires.
+   */
   readonly expiresAtMs?: number | null;
 }
 
@@ -84,7 +86,7 @@ export interface ListedEntry {
   readonly key: string;
   /** This is the position of the key's last write. */
   readonly position?: Position;
-  /** If null, the key never expires. */
+  /** When the key expires, in ms since 1970, or null if it never expires. */
   readonly expiresAtMs?: number | null;
   readonly value?: string;
   /** If set, `key` is not a key but a common prefix that ends with the delimiter. */

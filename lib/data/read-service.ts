@@ -1,4 +1,7 @@
-/** Serves reads of keys, lists and exports, and waits until this node shows a position. */
+/**
+ * Serves reads of keys, key listings and exports. It also lets a request wait until a given log position is
+ * visible on this node.
+ */
 import { ShiplogError, isShiplogError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { KeyRange } from '../protocol/key-range.ts';
@@ -41,7 +44,10 @@ export class ReadService implements Reads {
       : { value: row.value, position: engine.history.positionOf(row.lsn), expiresAtMs: row.expiresAtMs };
   }
 
-  /** Stops the node if its database can't be read, so that clients move to another node. */
+  /**
+   * Reads one row. If the database can't be read, this also stops the node, so that clients move to another
+   * node.
+   */
   #readRow(engine: Engine, key: string): StoredRow | undefined {
     try {
       return engine.table.get(key);
@@ -76,8 +82,9 @@ export class ReadService implements Reads {
   }
 
   /**
-   * Returns the engine once SQLite has applied all that is visible now. Under heavy writes SQLite lags by
-   * hundreds of thousands of rows, so this method allows the longest wait.
+   * Returns the storage engine once SQLite has applied every write that is visible to reads now. It waits up
+   * to the maximum that any request may wait, because under heavy writes SQLite lags by hundreds of thousands
+   * of rows.
    */
   async appliedEngine(): Promise<Engine> {
     const engine = this.#host.readableEngine();
@@ -89,7 +96,8 @@ export class ReadService implements Reads {
     const engine = await this.appliedEngine();
     const opened = await this.#exports.open(engine.store);
     const { clusterId, rowCount } = opened;
-    // A key that expires during the export stays in it, because the key existed at this position.
+    // Judge expiry by one fixed time, the start of the export. A key that expires during the download is
+    // still exported, because it existed at the export's position.
     const nowMs = engine.table.nowMs();
     const rows = (prefix: string): AsyncIterable<RowContent> =>
       engine.table.writeLevel < WRITE_KINDS.expiry.level

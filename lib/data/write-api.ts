@@ -11,8 +11,8 @@ import type { PlainSetCommit, ResultCallbacks, SyncListener } from '../write/com
 /** Executes writes on this node, which has to be the primary. */
 export interface Writes {
   /**
-   * Commits a write, and reports its result once the write is as durable as requested. A refusal waits too,
-   * until the state that caused it is equally durable.
+   * Commits a write, and reports its result once the write is as durable as requested. A refusal, such as a
+   * failed condition, is delayed too: until the earlier writes that caused it are equally durable.
    *
    * This method does not throw. It passes a ShiplogError to `onFailed`:
    * - `not-primary`, `overloaded`, `disk-full`, `stopping`, `too-few-members`, `too-few-replicas`,
@@ -43,9 +43,9 @@ export interface WriteRouting {
   writeRoute(): WriteRoute | Promise<WriteRoute>;
 
   /**
-   * Forwards a client's write to the primary, and calls the listener once this node shows the write too. If
-   * the primary changes meanwhile, the write waits for the next primary. It is sent again only if it can't be
-   * executed twice. The caller must not change the body until the listener is called.
+   * Forwards a client's write to the primary, and calls the listener once the write is visible on this node
+   * too. If the primary changes meanwhile, the write waits for the next primary. It is resent only when there
+   * is no risk of executing it twice. The caller must not change the body until the listener is called.
    * @param durability extends the timeout by the time that replicas may take to confirm the write.
    */
   forward(
@@ -59,16 +59,22 @@ export interface WriteRouting {
 export type WriteRequest = PlainSet | SingleWrite | Batch;
 
 /**
- * Stores one value without a condition or an idempotency key. The group commit takes this object as it is.
+ * A write of one value without a condition or an idempotency key. This is the fast path: the object is passed
+ * to the group commit without conversion.
  */
 export interface PlainSet extends PlainSetCommit {
   readonly durability: WriteDurability;
   readonly listener: PlainSetListener;
 }
 
-/** Receives the result of a plain set in exactly one call, which must not throw and must return quickly. */
+/**
+ * Receives the result of a `PlainSet`. Exactly one of its methods is called, once. That method must not
+ * throw, and must return quickly.
+ */
 export interface PlainSetListener extends SyncListener {
-  /** Reports any success other than the usual one at `ack=local`, which goes to `onSynced`. */
+  /**
+   * Called when the write succeeds, except in the common case of `ack=local`, which calls `onSynced` instead.
+   */
   onResult(result: WriteResult): void;
 }
 
@@ -83,7 +89,10 @@ export interface SingleWrite extends BatchWrite, WriteOptions, ResultCallbacks<W
  */
 export interface Batch extends WriteOptions, ResultCallbacks<BatchResult> {
   readonly kind: 'batch';
-  /** A batch that has only unconditional puts may come as encoded bytes. */
+  /**
+   * The operations of the batch. If all are unconditional puts, they may be given as bytes that are already
+   * encoded for the log.
+   */
   readonly writes: readonly BatchWrite[] | EncodedPuts;
   /** If true, the batch gets at least `ack=local`, even if the node's default is `memory`. */
   readonly awaitsSync?: boolean | undefined;
@@ -111,15 +120,18 @@ export interface WriteCondition {
 
 /** Says how durable a write has to be before the client gets its response. */
 export interface WriteDurability {
-  /** The node's `ackDefault` applies if this is absent, and its `ackMinimum` applies in any case. */
+  /**
+   * The ack level that the client asked for. Default: the node's `ackDefault`. A level below the node's
+   * `ackMinimum` is raised to that minimum.
+   */
   readonly ack?: AckLevel;
   /** Replicas have this long to confirm the write, counted from the local sync. */
   readonly timeoutMs?: number;
 }
 
 /**
- * The result of a write of one key. `count` is the new value after an increment. `isReplayed` marks the
- * stored result that a retry with an idempotency key gets.
+ * The result of a write of one key. `count` is the new value after an increment. `isReplayed` means that the
+ * request was a retry with a known idempotency key, and got the stored result of the first attempt.
  */
 export type WriteResult =
   /** `position` is null at `ack=memory`, because the write has no LSN yet. */
@@ -137,8 +149,8 @@ export type WriteResult =
 
 export type BatchResult =
   /**
-   * `position` is that of the last operation, or of the state that was checked if nothing was written. It is
-   * null at `ack=memory`.
+   * The batch succeeded. `position` is that of its last operation. If the batch changed nothing, it is the
+   * log position at which the batch was evaluated. At `ack=memory` it is null.
    */
   | {
       readonly outcome: 'written';
@@ -161,12 +173,13 @@ export type BatchWriteOutcome =
   | { readonly outcome: 'absent' };
 
 /**
- * A refusal waits until the state that caused it is acknowledged. Later writes may become visible meanwhile.
+ * Details of a write that was refused, for example by its condition. The response waits until the earlier
+ * writes that caused the refusal are acknowledged, so newer writes may be visible by then.
  */
 export interface Refused {
   /**
-   * This is the position of the state that caused the refusal. It is absent if that is still the visible
-   * position.
+   * The log position at which the write was evaluated and refused. It is absent if no newer write has become
+   * visible since.
    */
   readonly decidedAt?: Position;
   readonly isReplayed?: true;

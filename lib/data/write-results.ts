@@ -1,4 +1,7 @@
-/** Translates between the group commit, which knows LSNs, and clients, which know positions. */
+/**
+ * Converts between the group commit, which identifies a write by its LSN, and clients, which use positions
+ * (epoch and LSN).
+ */
 import { ShiplogError, expectedError, unreachable } from '../base/errors.ts';
 import type { AckLevel, ReachedAck } from '../protocol/ack-level.ts';
 import type { CountRefusal } from '../protocol/increment.ts';
@@ -104,8 +107,9 @@ function writtenAt(position: Position | null, count: string | undefined): BatchW
 }
 
 /**
- * Adds the position at which a write was refused. A client that failed to take a lock watches from there;
- * from a later position it could miss the lock's release.
+ * Returns the details of a refused write. They include the position at which it was refused, if newer writes
+ * are visible by now. A client that failed to take a lock watches the lock's key from that position. From a
+ * later position it could miss the lock's release.
  */
 function refusalOf(
   result: { readonly restsOnLsn: number; readonly isReplayed?: true },
@@ -135,7 +139,8 @@ export function notCounted(
     extra === undefined
       ? ''
       : `nothing is written: operation ${extra.operation} (the first is 0) can't be carried out, `;
-  // Rate limiters hit their limits all the time, so this error skips the costly stack trace.
+  // Create the error without a stack trace, which is costly. Rate limiters get refused increments all the
+  // time.
   return expectedError(code, where + message, {
     ...(retryAfterS !== undefined && { retryAfterS }),
     ...(extra !== undefined && { extra }),
@@ -147,7 +152,10 @@ export interface AwaitedAck {
   readonly lsn: number;
   readonly level: AckLevel;
   readonly timeoutMs: number;
-  /** This is false for a refusal, which waits for the earlier writes that caused it. */
+  /**
+   * False if the write was refused. The response then waits for replicas to confirm the earlier writes that
+   * caused the refusal.
+   */
   readonly isWritten: boolean;
 }
 

@@ -30,10 +30,14 @@ export interface RoutingHost extends Pick<EngineSource, 'state' | 'engine'> {
   readonly clock: Clock;
   readonly logger: Logger;
   /**
-   * Carries a write that is forwarded as a request of its own, with the client's token and never this node's.
+   * The transport for writes that are forwarded as separate HTTP requests. Such a request carries the
+   * client's access token. This transport never adds the node's own token.
    */
   readonly clientTransport: Transport;
-  /** Carries the lasting connection to the primary, with this node's token. */
+  /**
+   * The transport for the persistent connection on which this node forwards writes to the primary. It sends
+   * this node's own access token.
+   */
   readonly peerTransport: Transport;
   readonly ownUrl: string;
   readonly replicaWrites: 'forward' | 'redirect' | 'reject';
@@ -79,8 +83,8 @@ export class WriteRouter implements WriteRouting {
   }
 
   /**
-   * This is true during a failover, including the moment when this replica has left its upstream to be
-   * promoted.
+   * Returns true while the primary is changing. That includes the time when this replica follows no node,
+   * because it is about to be promoted.
    */
   get isPrimaryChanging(): boolean {
     const state = this.#host.state();
@@ -126,8 +130,9 @@ export class WriteRouter implements WriteRouting {
     }
     switch (replicaWrites) {
       case 'forward':
-        // If this replica follows the primary directly, that URL is known to work; the advertised URL may
-        // not.
+        // A path of length 1 means that this replica follows the primary directly. In that case forward to
+        // the URL that it follows, which is known to work. The primary's advertised URL may be unreachable
+        // from here.
         return { kind: 'forward', primaryUrl: path.length === 1 ? upstreamUrl! : primaryUrl };
       case 'redirect':
         return { kind: 'redirect', primaryUrl };
@@ -228,7 +233,7 @@ export class WriteRouter implements WriteRouting {
   }
 
   /**
-   * Serves `POST /peer/writes`, the lasting connection on which a replica forwards writes.
+   * Serves `POST /peer/writes`, the persistent connection on which a replica forwards writes.
    * @throws ShiplogError `other-cluster`.
    */
   serveWrites(request: TransportRequest, execute: ExecuteWrite): TransportResponse {

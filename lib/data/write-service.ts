@@ -3,7 +3,8 @@
  *
  *   admit (role, members, ack level) ─▶ GroupCommit.execute (log, sync) ─▶ AckPolicy (wait for replicas)
  *
- * Plain sets, and other single writes at `ack=local`, take these steps without a promise.
+ * For speed, two common kinds of write use callbacks instead of promises: unconditional sets (`PlainSet`),
+ * and other writes of one key at `ack=local`.
  */
 import { ShiplogError, unreachable } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
@@ -52,10 +53,11 @@ export interface WriteHost extends Pick<EngineSource, 'state' | 'engine'> {
   readonly ackPolicy: AckPolicy;
   /** Returns the current settings, which may change while the node runs. */
   readonly settings: () => AckSettings;
-  /** Returns the open engine with its queue, or undefined while the node has no data. */
+  /** Returns the open storage engine and its group commit queue, or undefined while the node has no data. */
   readonly target: () => WriteTarget | undefined;
   /**
-   * Checks that all members can read writes with a deadline (`expiry`) or an idempotency record (`answers`).
+   * Checks that every member's version can read a kind of log record: `expiry` for keys that expire, or
+   * `answers` for idempotency records.
    * @throws ShiplogError `outdated-member` otherwise.
    */
   readonly requireSupport: (kind: 'expiry' | 'answers') => void;
@@ -160,7 +162,8 @@ export class WriteService implements Writes {
   }
 
   async #executeBatch({ writes: batch, durability, awaitsSync, request }: Batch): Promise<BatchResult> {
-    // An import waits for the throttle here. In the queue it would hold up the clients' other writes.
+    // Imports set `awaitsSync`. They wait for the write throttle here, before they enter the commit queue.
+    // Waiting inside the queue would hold up other clients' writes.
     const throttled = awaitsSync ? this.#host.engine()?.throttle.waitForBulk() : undefined;
     if (throttled !== undefined) await throttled;
     if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
@@ -234,7 +237,7 @@ export class WriteService implements Writes {
   }
 
   /**
-   * Returns the queue for these operations.
+   * Checks that this node may write these operations, and returns its storage engine and group commit queue.
    * @throws ShiplogError `not-primary`, or `outdated-member` if a member is too old to read the operations.
    */
   #writable(operations: readonly RequestedOperation[], request: IdempotentRequest | undefined): WriteTarget {
@@ -248,14 +251,18 @@ export class WriteService implements Writes {
   }
 
   /**
-   * Admits a write at `ack=local` or higher. Imports and range deletes report only progress that is synced.
+   * Checks and returns a write's ack level, after raising `memory` to `local`. Imports and range deletes use
+   * this, because the progress that they report must be synced to disk.
    */
   #admitSynced({ ack }: WriteDurability): AckLevel {
     const settings = this.#host.settings();
     return this.#host.ackPolicy.admit((ack ?? settings.ackDefault) === 'memory' ? 'local' : ack, settings);
   }
 
-  /** Waits until the log through `lsn`, which is synced on this node, has reached `level`. */
+  /**
+   * Waits until enough replicas have confirmed the log through `lsn` to satisfy the ack level. The log must
+   * already be synced on this node.
+   */
   #acknowledged(
     lsn: number,
     level: AckLevel,
@@ -271,7 +278,8 @@ export class WriteService implements Writes {
 }
 
 /**
- * Decodes a plain set that can't take the byte path: it has `ack=memory`, or this node is not the primary.
+ * Converts a `PlainSet`, whose key and value are bytes, into a general write with strings. This is needed
+ * when the fast path does not apply: at `ack=memory`, or when this node is not the primary.
  */
 function singleWriteOf({ key, value, ttlMs, durability, listener }: PlainSet): SingleWrite {
   const text = { key: textOf(key), value: textOf(value) };
@@ -287,8 +295,9 @@ function singleWriteOf({ key, value, ttlMs, durability, listener }: PlainSet): S
 }
 
 /**
- * A plain set that waits for replicas after its sync. To save allocations, this one object is the request to
- * the group commit, the listener of that request, and the waiter for confirmations.
+ * An unconditional set that waits for replicas after its local sync. To save allocations, this one object has
+ * three roles: the request to the group commit, the listener for the sync, and the waiter for the replicas'
+ * confirmations.
  */
 class ReplicatedSet implements PlainSetCommit, SyncListener, AcknowledgementWaiter {
   readonly kind = 'plain-set';

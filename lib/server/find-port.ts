@@ -14,9 +14,9 @@ export interface WantedPort {
 }
 
 /**
- * Returns the port on which the node will listen after recovery. The check never binds the configured port: a
- * client could connect and be cut off, and could not know whether its write happened. A refused connection
- * leaves no such doubt.
+ * Returns the port on which the node will listen after recovery, and checks that it is free. The check
+ * connects to the configured port instead of binding it. If it bound the port briefly, a client could
+ * connect, be cut off, and not know whether its write happened.
  * @throws ShiplogError `port-in-use`, or `no-such-address` if the host is not an address of this machine.
  */
 export async function findPort({ host, port, clock, logger }: WantedPort): Promise<number> {

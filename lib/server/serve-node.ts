@@ -120,12 +120,13 @@ export async function serveNode(context: ServeContext, options: ServeOptions): P
   }
   if (isStoppedAtStart) {
     await nodeLogger.close();
-    // Recovery only replays the log, so it is safe to exit at any point in it.
+    // Exit without waiting for the start-up to finish. That is safe at any point, because recovery only
+    // replays the log.
     context.exitNow('ok');
   }
 
-  // This timer limits the shutdown. It is never cancelled, so it also ends a process that stays alive after a
-  // clean stop.
+  // Force an exit if the shutdown takes too long. The timer is never cancelled, so it also ends a process
+  // that stays alive after a clean stop.
   environment.clock.setTimer(LIMITS.cleanStopMs, () => {
     terminal.fail(
       `did not stop within ${LIMITS.cleanStopMs} ms and was ended; the log keeps all that was acknowledged`,
@@ -156,8 +157,8 @@ function waitForStopRequest(
       ? []
       : [
           new Promise<string>((resolve) => {
-            // The parent holds the pipe's other end. Either the parent closes it, or the kernel does when the
-            // parent dies.
+            // Treat any end of the pipe as a request to stop. The parent process holds the other end, which
+            // closes when the parent closes it or dies.
             parentPipe.once('error', () => resolve('the parent process is gone'));
             parentPipe.once('close', () => resolve('the parent process closed the line'));
             parentPipe.once('end', () => resolve('the parent process closed the line'));
@@ -288,7 +289,8 @@ async function stopAll(
 ): Promise<void> {
   const { logger } = nodeLogger;
   void systemd.stopping();
-  // Don't await the reloaders: their files may be on another disk that hangs.
+  // Close the reloaders without awaiting them. The files that they read may be on another disk, and a hang
+  // there must not block the shutdown.
   for (const reloader of reloaders) void reloader.close();
   try {
     await node?.stop();

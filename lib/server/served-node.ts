@@ -21,7 +21,10 @@ export interface ServedNode {
   stop(): Promise<void>;
   /** Resolves with the error if the node fails and can't continue. */
   readonly failed: Promise<Error>;
-  /** Resolves once the node has shown that it still works. It stays pending while the node hangs. */
+  /**
+   * A liveness check for systemd's watchdog. Resolves once the node has shown that it still works, and stays
+   * pending while the node hangs.
+   */
   proveAlive(): Promise<void>;
 }
 

@@ -29,8 +29,8 @@ export async function startServedNode({
   logger,
 }: ServeInput): Promise<ServedNode & { readonly node: Node }> {
   const { clock } = environment;
-  // Choose the port before recovery. A taken port is then noticed before a cluster is founded, and with port
-  // 0 the node knows its URL from the start.
+  // Choose the port before the node opens its data. If the port is taken, the start then fails before it
+  // creates a new cluster. With port 0, the node also learns its URL before it needs it.
   const port = await findPort({ host: config.host, port: config.port, clock, logger });
   const metrics = createMetrics({ clock });
   const localUrl = urlOf({ ...config, port });
@@ -46,7 +46,8 @@ export async function startServedNode({
     stores: sqliteStores({ keptMs: config.idempotencyMs, countMax: config.idempotencyKeysMax }),
     version,
     name,
-    // The path must be absolute, because users copy it from the status into `shiplog salvage --data-dir`.
+    // Make the path absolute. The node's status shows it, and users copy it from there into
+    // `shiplog salvage --data-dir`.
     dataDirectory: resolve(config.dataDir),
     advertiseUrl,
     follow: config.follow,
@@ -88,7 +89,8 @@ export async function startServedNode({
       streams,
       bodyIdleMs: changed.bodyIdleMs,
     }).callback();
-  // A configuration change builds a new handler, which is cheap. Requests in flight keep the old one.
+  // The current request handler. `applyConfig` replaces it with a new one, which is cheap to build. Requests
+  // in flight keep the old one.
   let handler = handlerFor(config);
   let guard = new WriteGuard(ownHosts(config));
   const listener = new HttpListener({
@@ -143,7 +145,8 @@ export async function startServedNode({
       listener.replaceCredentials(changed);
     },
     stop: async () => {
-      // Finish the requests in flight first, because they may be writes that wait for their sync.
+      // Let the requests in flight finish before stopping the node, because they may be writes that still
+      // wait for the log to be synced.
       await listener.close({ graceMs: LIMITS.cleanStopMs / 2, endStreams: () => node.beginStop() });
       await stopNode();
     },

@@ -1,12 +1,14 @@
 import { Client, type ConnectOptions, connect } from '../client.ts';
 
-/** The URLs of nodes, or a client that the program has already, such as an embedded replica. */
+/**
+ * The cluster that an adapter uses: the URLs of its nodes, or an existing client such as an embedded replica.
+ */
 export type Cluster = string | readonly string[] | Client;
 
 export interface AdapterOptions extends ConnectOptions {
   /**
-   * The prefix of all the adapter's keys. Each adapter has a default, so that its `clear` leaves other keys
-   * alone.
+   * The adapter puts this prefix before all its keys. Each adapter has a default prefix, so that its `clear`
+   * does not delete other keys in the cluster.
    */
   readonly prefix?: string;
 }

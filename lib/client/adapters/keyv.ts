@@ -6,8 +6,8 @@ export class KeyvShiplog {
   /** Keyv assigns the namespace to this field. */
   namespace: string | undefined = undefined;
   /**
-   * Keyv 5 offers `iterator()` only for stores whose dialect is on its list. It uses the name for nothing
-   * else.
+   * The dialect claims to be `etcd`, because Keyv 5 offers `iterator()` only for stores with a dialect that
+   * it knows. Keyv uses the dialect for nothing else.
    */
   readonly opts = { dialect: 'etcd', url: '' };
   readonly client: Client;
@@ -49,7 +49,10 @@ export class KeyvShiplog {
     return Promise.all(entries.map(({ key, value, ttl }) => this.set(key, value, ttl)));
   }
 
-  /** There is no `deleteMany`: Keyv 5 wants one boolean from it, Keyv 6 one for each key. */
+  /**
+   * Deletes one key. This store has no `deleteMany`, because no result suits both versions of Keyv: Keyv 5
+   * expects a single boolean, and Keyv 6 expects one for each key.
+   */
   async delete(key: string): Promise<boolean> {
     return this.client.del(this.#prefix + key);
   }

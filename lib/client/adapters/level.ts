@@ -1,6 +1,7 @@
 /**
- * An abstract-level database. Level stores bytes and Shiplog text, so each byte of a key becomes one
- * character, which keeps their order. A value that is UTF-8 is stored as it is; any other as a zero byte and
+ * An abstract-level database on top of Shiplog. Level stores bytes, but Shiplog stores text. Each byte of a
+ * key therefore becomes one character, which preserves the order of keys. A value that is valid UTF-8 is
+ * stored as it is. Any other value, or one that starts with a zero byte, is stored as a zero byte followed by
  * base64.
  */
 import { Buffer, isUtf8 } from 'node:buffer';
@@ -20,7 +21,10 @@ type Operation =
   | { readonly type: 'del'; readonly key: Buffer };
 
 const MANIFEST = { encodings: { buffer: true }, has: true, implicitSnapshots: false };
-/** This character marks a value as base64. Appended to a key, it gives the next key in sort order. */
+/**
+ * The zero character has two uses. At the start of a value, it marks the rest as base64. Appended to a key,
+ * it gives the next possible key in sort order.
+ */
 const ZERO = '\0';
 
 export class ShiplogLevel<Key = string, Value = string> extends AbstractLevel<Buffer, Key, Value> {

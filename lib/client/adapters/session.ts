@@ -1,4 +1,6 @@
-/** A store for express-session. A session is a key that lives as long as its cookie. */
+/**
+ * A store for express-session. Each session is stored under one key, which expires with the session's cookie.
+ */
 import session, { type SessionData } from 'express-session';
 import type { Client } from '../client.ts';
 import type { JsonView } from '../json-view.ts';
@@ -30,7 +32,8 @@ export class ShiplogStore extends session.Store {
       const found = await this.client.entry(this.#prefix + id);
       if (found === undefined) return null;
       const data = JSON.parse(found.value) as Partial<SessionData>;
-      // `touch` extends the key's expiry but not the cookie stored in the value, so use the key's expiry.
+      // Report the key's expiry as the cookie's expiry. The date in the stored cookie may be stale, because
+      // `touch` extends only the key's expiry.
       if (data.cookie?.expires && found.expires !== undefined) data.cookie.expires = new Date(found.expires);
       return data as SessionData;
     });
@@ -43,8 +46,8 @@ export class ShiplogStore extends session.Store {
   }
 
   /**
-   * Extends the key's expiry without writing its value, because another request may have changed or destroyed
-   * the session meanwhile.
+   * Extends the key's expiry without rewriting the session data. A rewrite could undo the work of another
+   * request that has changed or destroyed the session meanwhile.
    */
   override touch(id: string, data: SessionData, callback?: Callback): void {
     const ttl = this.#ttlOf(data);

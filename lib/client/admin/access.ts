@@ -6,7 +6,7 @@ import { RealTransport } from '../../env/network/real-transport.ts';
 import type { Transport } from '../../env/network/transport.ts';
 
 export interface AccessOptions {
-  /** An access token, without its scope. */
+  /** The secret of an access token, without the scope name that precedes it in a token file. */
   readonly token?: string;
   /** The CAs, in PEM, that sign the nodes' certificates. The system's CAs are trusted too. */
   readonly ca?: string;

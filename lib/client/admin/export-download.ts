@@ -18,7 +18,10 @@ export interface ExportDownloadOptions {
   readonly min?: string;
 }
 
-/** The wait for the response head is long, because a node copies its table before it responds. */
+/**
+ * The download waits this long for the response headers. The limit is high, because a node copies its whole
+ * table before it responds.
+ */
 const HEAD_MS_MAX = 30 * 60_000;
 const IDLE_MS_MAX = 60_000;
 /** An upper bound on the size of the export's header line, footer line and failure line. */
@@ -42,7 +45,8 @@ export class ExportDownload {
     readonly totalKeys: number | undefined;
     readonly sizeBytes: number;
   } {
-    // The header counts all keys in the table, so the total is unknown for an export of a prefix.
+    // Report no total for an export of one prefix: the key count in the export's header covers the whole
+    // table.
     return {
       keys: Math.max(0, this.#lines - 1),
       totalKeys: this.#header?.prefix === undefined ? this.#header?.keys : undefined,

@@ -12,8 +12,9 @@ export interface FoundPrimary {
 }
 
 /**
- * Asks the node of `client`, its members and its upstream for their status. If several claim to be primary,
- * the latest epoch wins: an isolated former primary may not know that it was replaced.
+ * Finds the primary. It asks the node of `client` for its status, and then the members that this node lists
+ * and the node that it follows. If several claim to be primary, the one with the latest epoch wins, because
+ * an isolated former primary may not know that it was replaced.
  * @throws the client's error if the first node does not respond. Other nodes that fail are ignored.
  */
 export async function findPrimary(
@@ -41,7 +42,10 @@ export async function findPrimary(
   return { start, answers: answers.map(({ status }) => status), primary: primaries[0] };
 }
 
-/** Returns whether the node is an active primary. A fenced primary keeps its role but takes no writes. */
+/**
+ * Returns whether the node is a primary that takes writes. The role alone does not tell: a primary that is
+ * fenced (taken out of service) keeps its role.
+ */
 export function takesWrites(status: StatusDocument): boolean {
   return status.role === 'primary' && (status.state === 'primary' || status.state === 'handing-over');
 }

@@ -29,11 +29,14 @@ export interface ImportAccount {
   /** The position of the last stored line, or null if the node has reported none. */
   readonly position: string | null;
   /**
-   * False if the node's final count is unavailable. The cluster may then have more than `lines`, but not
-   * fewer.
+   * Whether `lines` is exact. It is false if the client could not get the node's final count. The cluster may
+   * then have stored more than `lines` lines, but not fewer.
    */
   readonly isExact: boolean;
-  /** Lines up to this number may be stored too: they were submitted, but not confirmed. */
+  /**
+   * The lines after `lines`, through this line number, may also be stored: the node submitted them for
+   * commit, but got no confirmation.
+   */
   readonly uncertainThroughLine?: number;
   /** The number of the line that caused the failure. */
   readonly line?: number;
@@ -55,7 +58,7 @@ export class ImportUpload {
   readonly #options: ImportUploadOptions;
   #url: string;
   #account: ImportAccount;
-  /** The error that ended the input early. */
+  /** The error that reading the input threw, if any. It ends the upload early. */
   #sourceError: Error | undefined;
 
   constructor(options: ImportUploadOptions) {
@@ -69,13 +72,17 @@ export class ImportUpload {
     return this.#account;
   }
 
-  /** The error that reading the lines raised, if any. Sending the same lines again raises it again. */
+  /**
+   * Returns the error that reading the input threw, if any. A retry with the same input would fail the same
+   * way.
+   */
   get sourceError(): Error | undefined {
     return this.#sourceError;
   }
 
   /**
-   * Runs the import. A failure after the first line is sent is returned in the result.
+   * Runs the import. Once the first line is sent, this method does not throw, but returns any failure in its
+   * result.
    * @throws only before the first line is sent: the node's ShiplogError, TransportError, or the input's
    * error.
    */
@@ -93,14 +100,14 @@ export class ImportUpload {
       return await this.#sendOrAsk(this.#lines(source, first, idle), idle);
     } finally {
       idle.cancel();
-      // Do not await this: the input may be blocked in a read that never ends.
+      // Close the input, but do not await that: the input may be blocked in a read that never ends.
       source.return?.().catch(() => {});
     }
   }
 
   /**
-   * Finds the node that accepts imports by sending an empty one. This comes first, because input from a pipe
-   * cannot be read again after a redirect.
+   * Finds the primary by sending an empty import and following its redirects. The real upload must not be
+   * redirected, because input from a pipe cannot be read a second time.
    */
   async #findPrimary(): Promise<void> {
     const { transport } = this.#options;
@@ -135,8 +142,9 @@ export class ImportUpload {
   }
 
   /**
-   * Waits for the first line before the request starts. The input may take minutes to begin (an export first
-   * copies its table), and a node times out a request body that stays silent.
+   * Waits for the first line of input, so that the request starts only when there is data to send. A node
+   * times out a request body that stays silent, and the input may take minutes to begin: a piped export first
+   * copies its table.
    * @returns false if the import was aborted.
    * @throws the input's error. Nothing has been sent at that point.
    */
@@ -184,7 +192,8 @@ export class ImportUpload {
     });
     if (response.status !== 200) {
       const error = await refusalIn(response);
-      // This error comes from a proxy. The node's response, with the line count, did not arrive.
+      // A 502 or 504 that is not in a node's format comes from a proxy, so it lacks the count of stored
+      // lines. Throw, so that the caller asks the node for that count.
       if (isShiplogError(error, 'peer-protocol') && (response.status === 502 || response.status === 504)) {
         throw error;
       }
@@ -202,7 +211,8 @@ export class ImportUpload {
   }
 
   /**
-   * Yields the input. A read error ends the body normally, so the node stores and reports the earlier lines.
+   * Yields the input as the request body. If reading the input fails, this saves the error and ends the body
+   * normally, so that the node still stores and reports the earlier lines.
    */
   async *#lines(
     source: AsyncIterator<Uint8Array>,

@@ -1,6 +1,6 @@
 /**
- * A client for a single node, without retries. It has the data calls of `client/calls` and the operator
- * calls.
+ * A client for a single node, without retries. It offers the reads and writes of `client/calls`, and the
+ * calls for operators, such as status and promote.
  */
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
@@ -40,7 +40,7 @@ export interface ShiplogClientOptions {
   readonly timeoutMs?: number;
 }
 
-/** The content of a node's table at one position. */
+/** A hash of the content of a node's table at one position, for comparing nodes. */
 export interface DigestDocument {
   readonly position: string;
   readonly lsn: number;
@@ -49,27 +49,38 @@ export interface DigestDocument {
   /** SHA-256, hex, over all rows in the order of their keys. */
   readonly sha256: string;
   /**
-   * Whether the rows are as the node wrote them. Null if the node could not check; absent from nodes of 0.2.
+   * False if the node found damaged rows, which differ from what it wrote. Null if the node could not check.
+   * Nodes of version 0.2 omit this field.
    */
   readonly isSound?: boolean | null;
 }
 
 /**
- * The default timeout exceeds a node's own limit for forwarding and confirming a write, so that the node's
- * more precise error arrives first.
+ * The default timeout of a request. It is longer than a node's own limit for forwarding and confirming a
+ * write, so that the caller gets the node's more precise error instead of a client timeout.
  */
 const TIMEOUT_MS = 15_000;
 /** The timeout for a digest is long, because the node reads its whole table. */
 const DIGEST_TIMEOUT_MS = 30 * 60_000;
-/** This timeout exceeds the longest gap between two progress events of a promotion. */
+/**
+ * The client stops waiting for a promotion after this long without a progress event. A working promotion
+ * sends its events more often.
+ */
 const PROMOTION_IDLE_MS = 60_000;
 /**
- * The timeout for a rejoin is long, because the node reads all diverged operations and syncs a salvage file.
+ * The timeout for `rejoin`. It is long, because the node must first read all operations that the primary
+ * lacks, save them in a salvage file, and sync that file.
  */
 const REJOIN_TIMEOUT_MS = 5 * 60_000;
-/** The timeout for a page of keys, for a count, and between two progress lines of a deletion. */
+/**
+ * The timeout for listing one page of keys and for counting keys. A range delete also fails after this long
+ * without a progress line.
+ */
 const KEYS_TIMEOUT_MS = 60_000;
-/** This response limit fits a page of keys with the largest values, even after JSON escaping. */
+/**
+ * The client reads at most this many bytes of a response. That is enough for a page of keys with the largest
+ * values, even after JSON escaping.
+ */
 const DOCUMENT_BYTES_MAX = 128 * 1024 * 1024;
 const REDIRECTS_MAX = 3;
 
@@ -277,7 +288,8 @@ export class ShiplogClient {
   }
 
   /**
-   * Makes a diverged node move its extra operations to a salvage file and follow the primary again.
+   * Makes a node whose log has diverged follow the primary again. The node first sets aside the operations
+   * that the primary lacks in a salvage file.
    * @throws the same errors as `set`.
    */
   async rejoin(): Promise<void> {
@@ -377,7 +389,10 @@ const PROMOTE_EVENTS: ReadonlySet<unknown> = new Set<PromoteEvent['type']>([
   'promoted',
 ]);
 
-/** Returns undefined for an unknown event type, because a later release may add progress events. */
+/**
+ * Returns the document as a promotion event, or undefined if its type is unknown. An unknown type is no
+ * error, because a later release may add progress events.
+ */
 function readPromoteEvent(document: unknown): PromoteEvent | undefined {
   return PROMOTE_EVENTS.has((document as { readonly type?: unknown } | null)?.type)
     ? (document as PromoteEvent)
@@ -388,15 +403,16 @@ function readPromoteEvent(document: unknown): PromoteEvent | undefined {
 function mayHaveExecuted(error: unknown): boolean {
   if (error instanceof TransportError) return error.mayHaveArrived;
   if (!isShiplogError(error, 'peer-protocol')) return false;
-  // A proxy sends 503 if it reached no node, and 502 or 504 if the node's response did not arrive. An error
-  // without a status stands for a 200 response that did not have a node's format.
+  // A proxy's 502 or 504 means that a node may have got the write, but its response did not arrive. A proxy's
+  // 503 means that no node got it. An error without a status stands for a 200 response in an unexpected
+  // format, so that write may have been executed too.
   const status = error.extra['status'];
   return status === undefined || status === 502 || status === 504;
 }
 
 const PROBLEM_BYTES_MAX = 64 * 1024;
 
-/** Turns a node's refusal back into the error that the node raised. */
+/** Reads a node's error response, and rebuilds the ShiplogError that the node raised. */
 export async function refusalIn(response: TransportResponse): Promise<ShiplogError> {
   return errorFromProblem(
     response.status,

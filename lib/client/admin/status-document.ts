@@ -1,4 +1,7 @@
-/** The part of a node's `GET /status` that a client shows or decides on. Positions are in their text form. */
+/**
+ * The fields of a node's `GET /status` response that clients use. Log positions are strings such as
+ * `1.c04d-42`.
+ */
 export interface StatusDocument {
   readonly name: string;
   readonly nodeId: string;
@@ -14,7 +17,10 @@ export interface StatusDocument {
     readonly visible: string;
     readonly applied: string;
   };
-  /** Nodes up to 0.7 report neither `inStep` nor `doubt`. */
+  /**
+   * Whether writes at `ack=step` wait for this node, so that its reads are fresh. Nodes up to version 0.7
+   * report neither `inStep` nor `doubt`.
+   */
   readonly inStep?: boolean;
   readonly doubt?: 'behind' | 'alone' | null;
   readonly uptimeMs: number;
@@ -26,8 +32,8 @@ export interface StatusDocument {
     readonly lastError: string | null;
   } | null;
   /**
-   * The cluster's members. A member is settled once every replica knows it; it then counts for
-   * acknowledgements. Nodes of 0.1 omit `isSettled`.
+   * The cluster's members. `isSettled` is true once every replica knows of the member; from then on, its
+   * confirmations count towards the ack level of a write. Nodes of version 0.1 omit `isSettled`.
    */
   readonly members: readonly {
     readonly nodeId: string;
@@ -52,7 +58,8 @@ export interface StatusDocument {
     readonly targetUrl: string;
   } | null;
   /**
-   * Why the node is fenced, or null. `isForeign` means that it was told to follow a node of another cluster.
+   * Why the node is fenced (taken out of service), or null if it is not. `isForeign` means that the node was
+   * told to follow a node of another cluster.
    */
   readonly fence: { readonly kind: string; readonly reason: string; readonly isForeign?: boolean } | null;
   readonly table: {
@@ -60,7 +67,9 @@ export interface StatusDocument {
     readonly position: string | null;
     readonly reason: string | null;
   };
-  /** The names of the node's salvage files. */
+  /**
+   * The names of the node's salvage files, which hold writes that a failover left out of the cluster's log.
+   */
   readonly salvage: readonly string[];
 }
 

@@ -1,7 +1,8 @@
 /**
- * Compares the tables of nodes that keep taking writes, which requires digests at the same LSN. A node can
- * compute the digest only for an LSN that it has not passed yet. So the comparison first asks for the LSN of
- * the most advanced node, and asks further ahead if writes overtake that target.
+ * Compares the tables of several nodes while writes continue. The nodes must all hash their tables at the
+ * same LSN, and a node can do that only for an LSN that it has not passed yet. The first attempt therefore
+ * uses the LSN of the most advanced node. If a node has passed that LSN meanwhile, the next attempt picks an
+ * LSN further ahead.
  */
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { parsePosition } from '../../protocol/position.ts';
@@ -47,7 +48,8 @@ export async function compareTables(
       const grownLsns = furthestLsn - (lastFurthestLsn ?? furthestLsn);
       aheadLsns = Math.max(100, aheadLsns * 2, grownLsns);
     } else {
-      // A node did not reach the target in time: the writes have stopped, or that node is far behind.
+      // A node did not reach the target LSN in time, because writes have stopped or the node is far behind.
+      // So the next attempt does not aim ahead of the most advanced node.
       aheadLsns = 0;
       obstacle = failures[0]!.message;
     }
@@ -74,14 +76,14 @@ function comparisonOf(digests: TableComparison['digests']): TableComparison {
 
 async function furthestVisibleLsn(clients: readonly ShiplogClient[]): Promise<number> {
   const statuses = await Promise.all(clients.map((client) => client.status()));
-  // A node compared with itself would always be equal.
+  // Refuse two URLs of the same node: comparing a node with itself would always report equal tables.
   if (new Set(statuses.map((status) => status.nodeId)).size < statuses.length) {
     throw new ShiplogError(
       'bad-request',
       `two of these URLs lead to the same node: ${clients.map((client) => client.url).join(', ')}`,
     );
   }
-  // A node without data has no cluster yet.
+  // Ignore null cluster ids: a node without data belongs to no cluster yet.
   const clusterIds = new Set(statuses.map((status) => status.clusterId).filter((id) => id !== null));
   if (clusterIds.size > 1) {
     throw new ShiplogError(

@@ -17,7 +17,8 @@ export class Access {
     byId('button', 'change-token').hidden = this.#token === undefined;
     byId('button', 'change-token').addEventListener('click', () => this.#askForToken());
     byId('form', 'token-form').addEventListener('submit', () => {
-      // The user may paste a whole line of a token file, which starts with the scope.
+      // Keep only the last word: the user may paste a whole line of a token file, which has the form
+      // `SCOPE TOKEN`.
       sessionStorage.setItem(STORED_AS, input.value.trim().split(' ').at(-1)!);
       input.value = '';
       this.db = this.#connect();

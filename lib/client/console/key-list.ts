@@ -5,7 +5,10 @@ const PAGE_ENTRIES = 100;
 
 /** Shows one page of keys, and groups keys into folders at each `/`. */
 export class KeyList {
-  /** The current prefix. It is kept here because the input element drops line breaks. */
+  /**
+   * The prefix whose keys are listed. It is not read back from the input element, because that element drops
+   * line breaks, which a key may contain.
+   */
   prefix = '';
   readonly #access: Access;
   readonly #open: (key: string) => void;

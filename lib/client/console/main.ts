@@ -1,4 +1,7 @@
-/** The console, which runs in a browser. It uses `/status` and the client, as any program could. */
+/**
+ * The entry point of the web console, which runs in a browser. It uses only public interfaces: `GET /status`
+ * and the client library.
+ */
 import { Access } from './access.ts';
 import { ChangeList } from './change-list.ts';
 import { ClusterView } from './cluster-view.ts';

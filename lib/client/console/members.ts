@@ -53,8 +53,9 @@ function standingOf({ nodeId, url }: MemberStatus, status: NodeStatus): Lag & Pi
   if (role === 'primary') {
     return { role: 'replica', ...lagOf(followers.find((follower) => follower.nodeId === nodeId)) };
   }
-  // Guess which member is the primary. A non-member follows a replica, so it cannot tell. A member may know
-  // its primary by a different URL, so a single other member counts as the primary.
+  // This node is a replica, so it has to infer which member is the primary: the one at the URL that it
+  // follows. If there is only one other member, that is the primary even if the URLs differ. A node that is
+  // not a member itself follows a replica, so it cannot tell.
   const others = members.filter((member) => member.nodeId !== status.nodeId);
   const primary =
     others.length === members.length

@@ -2,7 +2,10 @@ import { type Entry, PreconditionFailed } from '../index.ts';
 import type { Access } from './access.ts';
 import { ask, byId, element, say, visible } from './page.ts';
 
-/** The editor truncates longer values, because browsers take seconds to lay out megabytes of text. */
+/**
+ * The editor shows at most this many characters of a value, because browsers take seconds to lay out
+ * megabytes of text.
+ */
 const SHOWN_LENGTH_MAX = 50_000;
 
 /** Edits one value. Every write is conditional on the key being unchanged since the editor loaded it. */
@@ -85,8 +88,8 @@ export class ValueEditor {
       ifPosition: this.#entry?.position ?? null,
       ttl: 'keep',
     });
-    // With `ackDefault: "memory"` the response has no position for the next write's condition, so close the
-    // form.
+    // Close the form if the response has no position, as happens with `ackDefault: "memory"`. The next save
+    // would need that position for its `ifPosition` condition.
     if (position === null) this.#form.hidden = true;
     else this.#showFacts(key, { ...this.#entry, key, value, position });
     if (!this.#isChanged) say(this.#note, 'Saved.', 'good');

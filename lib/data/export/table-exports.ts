@@ -1,7 +1,7 @@
 /**
- * Opens exports of the table at one position. Each export reads from its own temporary copy. A read
- * transaction on the live table would last as long as the client takes, and would block checkpoints, and so
- * writers, all that time.
+ * Opens exports of the table. Each export reads from its own temporary copy, made at one log position.
+ * Reading the live table instead would hold a read transaction open for as long as the client downloads. That
+ * would block SQLite's checkpoints, and eventually the writers.
  */
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import { ShiplogError, isDiskFull } from '../../base/errors.ts';
@@ -10,14 +10,17 @@ import type { KeyedRow } from '../../protocol/row.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import type { Store, TableCopy } from '../../storage/table/store.ts';
 
-/** A copy must leave this much disk space free for the log. */
+/**
+ * An export is refused unless this much disk space stays free after the table is copied. The write-ahead log
+ * needs that space.
+ */
 const FREE_BYTES_MARGIN = 64 * MIB;
 
 export interface TableExportsOptions {
   readonly disk: Disk;
   /**
-   * The copies go into this directory. Its owner must empty it at start, because a crash may leave copies
-   * behind.
+   * The directory for the temporary copies of the table. The caller must empty it at start-up, because a
+   * crash may leave copies behind.
    */
   readonly directory: string;
 }
@@ -29,7 +32,7 @@ export interface OpenedExport {
   readonly lsn: number;
   readonly rowCount: number;
   rows(prefix: string): AsyncIterable<KeyedRow>;
-  /** Removes the copy. Further calls do nothing more. */
+  /** Removes the temporary copy of the table. It is safe to call this more than once. */
   close(): Promise<void>;
 }
 
@@ -43,7 +46,8 @@ export class TableExports {
   }
 
   /**
-   * Copies the table, with at least all that `store` has applied by now.
+   * Opens an export by copying the table. The copy has at least all operations that `store` has applied by
+   * now.
    * @throws ShiplogError `overloaded`, `disk-full`, `store-failed`.
    */
   async open(store: Store): Promise<OpenedExport> {
@@ -87,7 +91,8 @@ export class TableExports {
     try {
       return await store.copyTable(path);
     } catch (error) {
-      // The file may exist, for example if the copy was written but could not be opened.
+      // Remove the file that the failed copy may have left, for example if it was written but could not be
+      // opened.
       await disk.remove(path).catch(() => {});
       if (isDiskFull(error)) {
         throw new ShiplogError('disk-full', `no space for an export: ${error.message}`, { cause: error });

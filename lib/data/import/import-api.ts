@@ -20,16 +20,26 @@ export interface ImportOptions {
 }
 
 export interface RunningImport {
-  /** This many lines from the start of the body, skipped lines included, are as durable as requested. */
+  /**
+   * The number of lines, from the start of the body, that have reached the requested ack level. Skipped lines
+   * count too.
+   */
   readonly durableLines: number;
-  /** This is the position of the last stored operation, even if too few replicas have confirmed it. */
+  /**
+   * The log position of the last operation that the import has stored on this node, even if too few replicas
+   * have confirmed it.
+   */
   readonly position: Position;
   /**
-   * Resolves when no batch is in flight any more: with undefined if the whole body is durable, and otherwise
-   * with an error that says how many lines are. It never rejects.
+   * Resolves when the import has ended and none of its batches is still being committed. The result is
+   * undefined if the whole body is durable. Otherwise it is an error that says how many lines are durable.
+   * The promise never rejects.
    */
   readonly ended: Promise<ShiplogError | undefined>;
-  /** Stops the import. The batch in flight is completed, and the pending batch is dropped. */
+  /**
+   * Stops the import. A batch that is already being committed completes. Lines that were read after it are
+   * dropped.
+   */
   stop(reason: Error): void;
 }
 
@@ -37,12 +47,16 @@ export interface ImportAccount {
   readonly state: 'running' | 'done' | 'failed';
   readonly lines: number;
   readonly position: string;
-  /** Further lines, through this one, may also be stored. */
+  /**
+   * The lines after `lines`, through this line number, may also be stored: their commit was not confirmed.
+   */
   readonly uncertainThroughLine?: number;
 }
 
 export interface NodeImports {
-  /** Starts an import. An earlier import with the same id must have ended; see `supersede`. */
+  /**
+   * Starts an import. If an earlier import has the same id, the caller must first end it with `supersede`.
+   */
   begin(options: ImportOptions): RunningImport;
   /**
    * Stops the import with this id, and resolves when none of its batches is in flight any more.

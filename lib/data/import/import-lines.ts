@@ -1,6 +1,6 @@
 /**
- * Parses the lines of an import in order. They are either operations, or an export from its header to its
- * footer.
+ * Parses the lines of an import in order. The input is either plain operations, one on each line, or the
+ * output of an export, which adds a header line and a footer line.
  */
 import { counted } from '../../base/counted.ts';
 import { ShiplogError } from '../../base/errors.ts';
@@ -18,10 +18,14 @@ import { EXPIRY_FIELDS, type RequestedOperation, putIn } from '../../protocol/re
 
 const EXPECTED = '{"key":"…","value":"…"} or {"del":"…"}';
 /**
- * The limit allows more fields than any valid line has. Without it, a line of 100 MB could have ten million.
+ * Limits the nesting and the number of fields in one JSON line, well above the fields of any valid line.
+ * Without the limit, a line of 100 MB could make the parser build ten million fields.
  */
 const LINE_SHAPE: DocumentShape = { depthMax: 1, entriesMax: 32 };
-/** A longer line of white space does not count as empty, and goes to the JSON parser with its limits. */
+/**
+ * A line of only white space is skipped as empty if it has at most this many bytes. A longer one goes to the
+ * JSON parser, which enforces its own limits.
+ */
 const EMPTY_LINE_BYTES_MAX = 1 * KIB;
 const SPACE = 0x20;
 const TAB = 0x09;
@@ -36,14 +40,14 @@ export class ImportLines {
   #hasFooter = false;
 
   /**
-   * The first `skip` lines were imported earlier. They are only counted, except for the header and footer of
-   * an export.
+   * `skip` is the number of leading lines that an earlier attempt has imported. These lines yield no
+   * operations. They are only counted, and checked for the header and footer of an export.
    */
   constructor(skip: number) {
     this.#skip = skip;
   }
 
-  /** This is the number of the last line taken, counted from 1. */
+  /** Returns the number of the last line that was passed to `take`, counted from 1. */
   get line(): number {
     return this.#line;
   }
@@ -166,7 +170,7 @@ function typeOf(bytes: Buffer): unknown {
   try {
     return parseJsonObject(bytes, 'the line', LINE_SHAPE)['type'];
   } catch {
-    // Skipped lines are not validated, because an earlier import has accepted them.
+    // Ignore the parse error. Only skipped lines get here, and an earlier import has already validated them.
     return undefined;
   }
 }

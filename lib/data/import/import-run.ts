@@ -21,7 +21,10 @@ import { LineSplitter } from '../../base/line-splitter.ts';
 
 interface PendingBatch {
   writes: BatchWrite[];
-  /** This counts the bytes of the input lines, which is never less than the operations take in the log. */
+  /**
+   * The size of the batch, measured as the bytes of its input lines. The operations never take more than that
+   * in the log.
+   */
   bytes: number;
   throughLine: number;
 }
@@ -32,15 +35,15 @@ interface ImportFailure {
   /** This is the number of the invalid line, if a line caused the failure. */
   readonly line?: number;
   /**
-   * Lines after the durable ones, through this line, may also be stored: their batch was sent but not
-   * confirmed.
+   * The lines after the durable ones, through this line number, may also be stored: their batch was
+   * submitted, but its commit was not confirmed.
    */
   readonly uncertainThroughLine?: number;
 }
 
 /**
- * A delete counts as this many bytes in a batch. It has to look up its key, and thousands of lookups in one
- * batch would block all reads.
+ * Each delete counts as at least this many bytes towards a batch's size limit, which keeps batches of deletes
+ * short. A delete has to look up its key, and thousands of lookups in one batch would block all reads.
  */
 const DELETE_BYTES = 8 * KIB;
 
@@ -65,7 +68,7 @@ export class ImportRun implements RunningImport {
   #failure: ImportFailure | undefined;
   #durableLines: number;
   #position: Position;
-  /** Wakes the reader, which waits while the pending batch is full. */
+  /** Wakes the loop that reads the request body. That loop waits while the pending batch is full. */
   readonly #hasSpace = new Broadcast();
   /** Wakes the commit loop, which waits while the pending batch is empty. */
   readonly #hasWork = new Broadcast();
@@ -149,7 +152,10 @@ export class ImportRun implements RunningImport {
     this.#hasWork.fire();
   }
 
-  /** Adds a line to the pending batch. Returns a promise only if the batch is full, which is rare. */
+  /**
+   * Adds a line to the pending batch. If the batch is full, which is rare, it returns a promise that resolves
+   * once the line is added.
+   */
   #takeLine(line: Buffer): Promise<void> | undefined {
     this.#throwIfFailed();
     const operation = this.#lines.take(line);
@@ -213,7 +219,8 @@ export class ImportRun implements RunningImport {
           isShiplogError(error, 'outcome-unknown') ||
           !isShiplogError(error);
         if (isUncertain) this.#position = positionIn(error) ?? this.#position;
-        // This failure overrides any failure of the reader, because it concerns earlier lines.
+        // Overwrite any failure that reading the body has recorded. The failed commit concerns earlier lines,
+        // so it is the one that the client must see.
         this.#failure = { error, ...(isUncertain && { uncertainThroughLine: batch.throughLine }) };
         this.stop(error as Error);
         return;
@@ -251,8 +258,8 @@ export class ImportRun implements RunningImport {
   }
 
   /**
-   * Reserves memory for both batches, and for `lineBytes` of an incomplete line.
-   * @throws ShiplogError `overloaded` if the budget is used up.
+   * Reserves memory for the pending batch, the batch being committed, and `lineBytes` of an incomplete line.
+   * @throws ShiplogError `overloaded` if the memory budget for request bodies is used up.
    */
   #reserve(lineBytes: number): void {
     const bytes = lineBytes + this.#pending.bytes + this.#inFlightBytes;

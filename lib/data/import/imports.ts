@@ -13,11 +13,11 @@ import type { ImportAccount, ImportOptions, NodeImports, RunningImport } from '.
 export class Imports implements NodeImports {
   readonly #node: ImportingNode;
   readonly #clock: Clock;
-  /** This map has the imports by id, oldest first. */
+  /** The imports that have an id, keyed by that id, oldest first. */
   readonly #named = new Map<string, NamedImport>();
   /**
-   * For each id, this identifies the latest caller of `supersede` that is waiting, by the error that the
-   * caller created.
+   * For each import id, the error object that the latest waiting call of `supersede` created. A call that
+   * finds another object here knows that a newer call has replaced it.
    */
   readonly #latest = new Map<string, Error>();
 
@@ -37,8 +37,8 @@ export class Imports implements NodeImports {
   }
 
   /**
-   * Stops the running import with this id. The client has abandoned it, and its late lines must not overwrite
-   * those of the new import.
+   * Stops the running import with this id, so that a retry can reuse the id. The client has abandoned the old
+   * import, whose remaining lines must not overwrite those of the new one.
    */
   async supersede(id: string): Promise<void> {
     const reason = new ShiplogError('stopping', 'another import with this id has begun');
@@ -64,8 +64,8 @@ export class Imports implements NodeImports {
 class NamedImport {
   readonly ended: Promise<void>;
   /**
-   * The run is dropped when it ends: the outcome is kept for a long time, and the run would keep its last
-   * line in memory.
+   * The running import, or undefined once it has ended. This object lives on for a long time to report the
+   * outcome, and a reference to the run would keep the run's last line in memory.
    */
   run: ImportRun | undefined;
   #account: ImportAccount | undefined;

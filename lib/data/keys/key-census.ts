@@ -3,14 +3,14 @@ import type { Engine } from '../../storage/engine.ts';
 import { countKeys, listedOf } from './key-listing.ts';
 
 /**
- * A count scans all keys and blocks key listings meanwhile, so the next count waits this many times its
- * duration.
+ * The next count of the keys starts only after this many times the duration of the last count. Counts must be
+ * rare, because each one scans all keys and blocks key listings meanwhile.
  */
 const PAUSE_FACTOR = 200;
 
 /** Counts the keys from time to time, for the metrics. */
 export class KeyCensus {
-  /** This is null before the first count, and after a failed count. */
+  /** The number of keys at the last count. It is null before the first count, and after a failed count. */
   count: number | null = null;
   readonly #clock: Clock;
   #dueMs = 0;
@@ -19,7 +19,10 @@ export class KeyCensus {
     this.#clock = clock;
   }
 
-  /** Counts the keys again if the pause has passed. Expired keys count until they are deleted. */
+  /**
+   * Counts the keys again, unless the last count was too recent. The count includes expired keys that have
+   * not been deleted yet.
+   */
   async refresh(engine: Engine | undefined): Promise<void> {
     const beganMs = this.#clock.monotonicMs();
     if (engine === undefined || beganMs < this.#dueMs) return;

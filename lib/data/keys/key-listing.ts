@@ -1,4 +1,7 @@
-/** Lists and counts keys in SQLite. The caller first waits until SQLite has applied all that reads show. */
+/**
+ * Lists and counts keys in SQLite. SQLite lags behind the log, so the caller must first wait until it has
+ * applied every write that is visible to reads.
+ */
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import { type KeyRange, boundsOf } from '../../protocol/key-range.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -7,11 +10,11 @@ import type { Store } from '../../storage/table/store.ts';
 import type { Engine } from '../../storage/engine.ts';
 import type { KeyCount, KeyList, KeyListRequest } from '../read-api.ts';
 
-/** A table that has applied all writes that the listing must show. */
+/** The source of a key listing. Its store must have applied all writes that the listing has to show. */
 export interface Listed {
   readonly store: Store;
   readonly history: EpochHistory;
-  /** Rows that have expired by this time are left out. If undefined, deadlines are not checked. */
+  /** Rows that have expired by this time are left out. If it is undefined, expiry is not checked. */
   readonly nowMs: number | undefined;
 }
 

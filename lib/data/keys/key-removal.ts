@@ -1,9 +1,10 @@
 /**
- * Deletes all keys in a range while other traffic continues. The store's thread reads the next page of keys
+ * Deletes all keys in a range while other traffic continues. SQLite's thread reads the next page of keys
  * while the previous page is deleted in small batches. The cursor only moves forward, so the deletion ends
- * whatever clients write meanwhile.
+ * even if clients keep writing keys in the range.
  *
- * Writing the log and applying it to SQLite take turns. Together they would occupy two cores and delay reads.
+ * The deletion pauses regularly while SQLite applies the deletes from the log. Writing the log and applying
+ * it at the same time would occupy two cores and delay reads.
  */
 import { type KeyRange, boundsOf } from '../../protocol/key-range.ts';
 import { type Clock, deadlineAfter } from '../../env/time/clock.ts';
@@ -14,11 +15,17 @@ import type { Listed } from './key-listing.ts';
 import type { KeyRemoval } from '../write-api.ts';
 
 export interface RemovalParts {
-  /** The store must have applied all writes whose keys are to be deleted. */
+  /**
+   * The store in which the keys to delete are looked up. It must already have applied the writes of these
+   * keys.
+   */
   readonly listed: Pick<Listed, 'store' | 'nowMs'>;
   readonly table: VisibleTable;
   readonly clock: Clock;
-  /** Deletes the keys for which `shouldDelete` still returns true when their group is committed. */
+  /**
+   * Deletes a batch of keys. It calls `shouldDelete` for each key at commit time, and keeps the key if the
+   * result is false.
+   */
   readonly deleteFound: (
     keys: readonly string[],
     shouldDelete: (key: string) => boolean,
@@ -31,14 +38,23 @@ interface FoundBatch {
   readonly foundAtLsn: number;
 }
 
-/** A batch has this many keys. Reads are blocked while the keys of one batch are checked. */
+/**
+ * One batch deletes at most this many keys. Batches are small, because reads are blocked while the commit
+ * checks the keys of a batch.
+ */
 const BATCH_KEYS = 128;
 const PAGE_KEYS = 8 * BATCH_KEYS;
-/** This many batches are in flight at once, so that they share syncs. */
+/** This many batches of deletes are submitted at once, so that one sync of the log can cover several. */
 const BATCHES_IN_FLIGHT = 2;
-/** After this many pages the deletion waits for SQLite, which then has enough for a large transaction. */
+/**
+ * After this many pages of keys, the deletion pauses until SQLite has applied the deletes so far. That many
+ * pages give SQLite enough work for one large transaction.
+ */
 const PAGES_PER_TURN = 32;
-/** The deletion waits at most this long for SQLite, which may be stuck, for example on a full disk. */
+/**
+ * The deletion pauses at most this long to let SQLite catch up. The limit is needed because SQLite may be
+ * stuck, for example on a full disk.
+ */
 const STORE_TURN_MS_MAX = 1_000;
 
 export async function* deleteKeys(parts: RemovalParts, range: KeyRange): AsyncGenerator<KeyRemoval, void> {
@@ -50,7 +66,7 @@ export async function* deleteKeys(parts: RemovalParts, range: KeyRange): AsyncGe
     const deletion = whileOverloaded(clock, () =>
       deleteFound(keys, (key) => !table.hasChanged(key, foundAtLsn)),
     );
-    // If an earlier batch fails, this promise is never awaited, and must not become an unhandled rejection.
+    // Prevent an unhandled rejection: if an earlier batch fails, this promise is never awaited.
     deletion.catch(() => {});
     inFlight.push(deletion);
     if (inFlight.length === BATCHES_IN_FLIGHT) yield await endFirst();
@@ -81,7 +97,8 @@ async function* batchesOf(parts: RemovalParts, range: KeyRange): AsyncGenerator<
     const { entries, lsn, isLast } = page;
     const readNext = (): Promise<KeyPage> => pageAfter(entries.at(-1)!.key, throughLsn);
     const next = isLast || pageCount % PAGES_PER_TURN === 0 ? undefined : readNext();
-    // If a delete fails first, this promise is never awaited, and must not become an unhandled rejection.
+    // Prevent an unhandled rejection: if a delete fails before the next page is needed, this promise is never
+    // awaited.
     next?.catch(() => {});
     for (let at = 0; at < entries.length; at += BATCH_KEYS) {
       yield { keys: entries.slice(at, at + BATCH_KEYS).map(({ key }) => key), foundAtLsn: lsn };
@@ -97,7 +114,8 @@ async function untilStoreApplied({ table, clock }: RemovalParts): Promise<void> 
 }
 
 function sumOf(before: KeyRemoval, { deleted, position }: KeyRemoval): KeyRemoval {
-  // Batches can commit out of order, because a batch that meets a full queue is retried later.
+  // Keep the highest position, which need not be that of the last batch. Batches can commit out of order,
+  // because a batch that finds the write queue full is retried later.
   const isLater = position !== null && position.lsn > (before.position?.lsn ?? 0);
   return { deleted: before.deleted + deleted, position: isLater ? position : before.position };
 }

@@ -8,7 +8,10 @@ import type { Wal } from '../../storage/wal/wal.ts';
 const RECENT_BYTES_MAX = 8 * MIB;
 /** A cached batch takes about this much memory in addition to its payload. */
 const BATCH_EXTRA_BYTES = 1024;
-/** A read of the log's files stops after this many bytes, so that the next watcher gets its turn. */
+/**
+ * One read from the log's files stops after this many bytes. Watchers read the files one at a time, so a
+ * longer read would keep the others waiting.
+ */
 const READ_BYTES_MAX = MIB;
 
 /** Processes one batch, and returns false to stop the read. */
@@ -16,7 +19,10 @@ export type BatchVisitor = (batch: Batch) => boolean;
 
 export class BatchReader {
   readonly #wal: Wal;
-  /** These batches are consecutive, and end with the last visible batch. */
+  /**
+   * A cache of the newest batches of the log. They are consecutive, and end with the last batch that is
+   * visible to reads.
+   */
   readonly #recent: Batch[] = [];
   #recentBytes = 0;
   #lastTurn: Promise<unknown> = Promise.resolve();

@@ -1,6 +1,7 @@
 /**
- * Scans new operations once for all watchers of a node. The feed delivers no events. It only notifies each
- * matching watcher of an LSN, and the watcher reads the log when its client can take more.
+ * Scans each new operation of the log once, on behalf of all watchers of a node. The feed delivers no events.
+ * It only tells a watcher the LSN of an operation that changes one of its keys. The watcher then reads the
+ * log itself, when its client can take more.
  *
  *   committer ─▶ batch-reader ─▶ change-feed ── "LSN 42 matches" ─▶ watcher ─▶ GET /watch
  *                     └────────────────── the operations ──────────────▲
@@ -16,8 +17,8 @@ import { type KeySelection, SelectionIndex } from './key-selection.ts';
 export interface FeedMember {
   readonly selection: KeySelection;
   /**
-   * Reports that the operation at `lsn` changes a selected key. All matches of a batch are reported in one
-   * turn of the event loop.
+   * The feed calls this when the operation at `lsn` changes a key that this watcher selects. It reports all
+   * matches of a batch in one turn of the event loop.
    */
   noteMatch(lsn: number): void;
   fail(error: Error): void;
@@ -27,8 +28,8 @@ export interface ChangeFeedOptions {
   readonly batches: BatchReader;
   readonly clock: Clock;
   /**
-   * Returns the last LSN of the last batch that watchers may see. Throws if the node can no longer serve
-   * watchers.
+   * Returns the highest LSN that may be sent to watchers, which is always the end of a batch. Throws if the
+   * node can no longer serve watchers.
    */
   readonly shownLsn: () => number;
 }
@@ -49,8 +50,8 @@ export class ChangeFeed {
   }
 
   /**
-   * The feed has scanned the log through this LSN. A member that is added now is notified of all later
-   * matches.
+   * Returns the LSN through which the feed has scanned the log. A watcher that is added now is notified of
+   * all matches after it.
    */
   get lsn(): number {
     return this.#lsn;
@@ -68,7 +69,10 @@ export class ChangeFeed {
     if (this.#members.size === 0) this.wake();
   }
 
-  /** Wakes the scan, because the result of `shownLsn` may have changed. */
+  /**
+   * Wakes the loop that scans the log for changes. Call this when the highest LSN that watchers may see could
+   * have changed.
+   */
   wake(): void {
     this.#notifier.notify();
   }
@@ -88,7 +92,7 @@ export class ChangeFeed {
     this.#isRunning = false;
   }
 
-  /** Notifies the members that match an operation of the batch, and returns the batch's last LSN. */
+  /** Notifies each watcher whose keys the batch changes, and returns the batch's last LSN. */
   #pass({ payload, firstLsn, lastLsn }: Batch): number {
     const operation = new OperationCursor(payload);
     let lsn = firstLsn;

@@ -27,12 +27,15 @@ export class KeySelection {
   }
 }
 
-/** The index files exact keys under this length, so that slicing a key to it keeps the whole key. */
+/**
+ * The index groups watched prefixes by length, and looks up `key.slice(0, length)` in each group. Exact keys
+ * are grouped under this infinite length, for which the slice is the whole key.
+ */
 const WHOLE = Number.POSITIVE_INFINITY;
 
 /**
- * Finds the members that have selected a key. It takes one lookup for each distinct prefix length, however
- * many members there are.
+ * Finds the watchers (`Member`) that have selected a given key. That takes one map lookup for each distinct
+ * prefix length, however many watchers there are.
  */
 export class SelectionIndex<Member> {
   readonly #byLength = new Map<number, Map<string, Set<Member>>>();
@@ -44,7 +47,7 @@ export class SelectionIndex<Member> {
     }
   }
 
-  /** Removes a member. `selection` must be the selection that the member was added with. */
+  /** Removes a watcher from the index. `selection` must be the selection that the watcher was added with. */
   delete(member: Member, selection: KeySelection): void {
     for (const [length, text] of entriesOf(selection)) {
       const byText = this.#byLength.get(length)!;

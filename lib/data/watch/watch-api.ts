@@ -5,7 +5,8 @@ import type { Watcher } from './watcher.ts';
 export interface NodeWatches {
   /**
    * Opens a watch that yields each change of the selected keys once, in log order, until the signal aborts.
-   * @throws ShiplogError `position-compacted` with `oldest`, `position-lost` with `fork`, or the codes of
+   * @throws ShiplogError `position-compacted`, whose `extra.oldest` is the earliest possible start;
+   * `position-lost`, whose `extra.fork` is the last position that survived the failover; or the codes of
    * `Reads.waitFor` and `Reads.listKeys`.
    */
   open(request: WatchRequest, signal: AbortSignal): Promise<Watch>;

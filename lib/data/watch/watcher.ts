@@ -1,10 +1,11 @@
 /**
- * Tracks one client's position in the log. A watcher has no queue: two LSNs delimit what it still has to
- * read, so a stalled client costs no more than a client that keeps up.
+ * Tracks one watching client's position in the log. A watcher queues no events. It keeps only the range of
+ * LSNs that it still has to read, so a stalled client costs no more than a client that keeps up.
  *
  * With `initial`, the watcher first lists the rows written up to one LSN, page by page, and then reads the
- * log from that LSN. A row that changes meanwhile may be missing from its page, and arrives from the log
- * instead. So the watcher reports no position until it has read the log up to the LSN of the last page.
+ * log from that LSN. A row that changes during the listing may be missing from its page, and arrives from the
+ * log instead. The client's view is therefore complete only when the watcher has read the log up to the LSN
+ * of the last page. Until then the watcher reports no position to resume from.
  */
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import type { KeyRange, PageRange } from '../../protocol/key-range.ts';
@@ -21,7 +22,7 @@ import type { KeySelection } from './key-selection.ts';
 /** An event reports either a change of a key, or only a position. */
 export interface WatchEvent {
   readonly key?: string;
-  /** A value from the log is a UTF-8 buffer, which all watchers share. */
+  /** The key's value. A value that was read from the log is a UTF-8 buffer, which all watchers share. */
   readonly value?: string | Buffer | undefined;
   readonly expiresAtMs?: number | null | undefined;
   readonly deleted?: 'request' | 'expired';
@@ -48,7 +49,10 @@ export interface WatcherOptions {
   readonly readPage: ReadPage | undefined;
 }
 
-/** One call of `next` returns about this many bytes at most, unless a single value is larger. */
+/**
+ * One call of `Watcher.next` stops collecting events once they reach about this many bytes. A single larger
+ * value is still returned whole.
+ */
 export const PIECE_BYTES = 256 * KIB;
 const PAGE_POLL_MS = 5;
 
@@ -57,16 +61,16 @@ export class Watcher implements FeedMember {
   readonly #options: WatcherOptions;
   readonly #notifier: Notifier;
   /**
-   * All matches that the feed has scanned and the client has not received lie after `#afterLsn`, through
-   * `#dueLsn`.
+   * The range of the log that this watcher still has to read: after `#afterLsn`, through `#dueLsn`. It holds
+   * every change of a watched key that the feed has seen and the client has not received.
    */
   #afterLsn: number;
   #dueLsn: number;
-  /** The initial listing has not finished these ranges yet. */
+  /** The key ranges whose current rows still have to be listed, for a watch that starts with `initial`. */
   readonly #ranges: (KeyRange & { after?: string })[];
   /**
-   * The first position sent to the client must be at least this LSN. The field is undefined once that
-   * position is sent.
+   * The watcher must read the log through this LSN before it sends its first position to the client. The
+   * field is undefined once that position is sent.
    */
   #firstLsn: number | undefined;
   #failure: Error | undefined;
@@ -94,7 +98,8 @@ export class Watcher implements FeedMember {
       const events: WatchEvent[] = [];
       if (this.#ranges.length > 0) {
         await feed.batches.inTurn(() => this.#list(events));
-        // The page may have rows that watchers may not see yet, so hold it until the feed has caught up.
+        // Hold the page back until the change feed has reached the LSN at which the page was read. SQLite may
+        // be ahead of the feed, so the page may have writes that watchers must not see yet.
         while (feed.lsn < this.#firstLsn! && this.#failure === undefined) {
           await this.#notifier.next(PAGE_POLL_MS);
         }
@@ -143,7 +148,10 @@ export class Watcher implements FeedMember {
     this.#firstLsn = lsn;
   }
 
-  /** Reads matches from the log into `events`. No match may follow `throughLsn` within its batch. */
+  /**
+   * Reads changes of watched keys from the log into `events`, up to `throughLsn`. If `throughLsn` is inside a
+   * batch, the rest of that batch must not change a watched key, because it is skipped.
+   */
   #read(events: WatchEvent[], throughLsn: number): Promise<void> | undefined {
     const piece = { events, bytes: 0 };
     return this.#options.feed.batches.read(
@@ -153,8 +161,9 @@ export class Watcher implements FeedMember {
   }
 
   /**
-   * Adds the matches of a batch to the piece, and returns false if the piece is full. It stops only before a
-   * match, so that the batch's last match still gets the position.
+   * Adds a batch's changes of watched keys to `piece.events`. Returns false if the size limit stopped it
+   * early. It stops only when another such change follows, so the call that adds the batch's last event can
+   * always attach the position to it.
    */
   #take(
     { payload, firstLsn, lastLsn }: Batch,

@@ -19,16 +19,21 @@ export interface WatchHost extends Pick<EngineSource, 'engine' | 'readableEngine
   readonly clock: Clock;
   /** Each of these fires when `minAppliedLsn`, the node's role or its data may have changed. */
   readonly triggers: readonly Broadcast[];
-  /** Returns whether this node is in step, so that writes at `ack=step` wait for it. */
+  /**
+   * Returns whether this node is "in step": writes at `ack=step` wait for it, so its reads are up to date.
+   */
   readonly isInStep: () => boolean;
-  /** Returns the highest LSN that all nodes in step show. */
+  /** Returns the highest LSN that is visible on every node that writes at `ack=step` wait for. */
   readonly minAppliedLsn: () => number;
 }
 
 export class Watches implements NodeWatches {
   readonly #host: WatchHost;
   readonly #reads: Pick<ReadService, 'untilApplied' | 'waitFor'>;
-  /** An engine gets its feed with its first watcher, so a node without watchers pays nothing. */
+  /**
+   * The change feed of each storage engine. A feed is created for the first watcher, so a node without
+   * watchers does no work for them.
+   */
   readonly #feeds = new WeakMap<Engine, ChangeFeed>();
 
   constructor(host: WatchHost, reads: Pick<ReadService, 'untilApplied' | 'waitFor'>) {
@@ -72,8 +77,8 @@ export class Watches implements NodeWatches {
       await this.#reads.waitFor(position, LIMITS.positionWaitMs, signal);
     } catch (error) {
       if (!isShiplogError(error, 'position-lost')) throw error;
-      // The fork is the last LSN that this history has of the position's epoch. It is unknown if the history
-      // lacks that epoch.
+      // Tell the client where its history forks from this node's: at the last LSN that this node has of the
+      // position's epoch. `fork` is null if this node does not know that epoch.
       const epoch = engine.history.epochs.find(
         ({ number, id }) => number === position.epochNumber && id.startsWith(position.epochTag),
       );
@@ -101,8 +106,9 @@ export class Watches implements NodeWatches {
   }
 
   /**
-   * Returns the highest LSN that watchers may see. On a node in step they see a write only once all nodes in
-   * step show it, as reads do. A failure of the primary then can't undo an event.
+   * Returns the highest LSN that watchers may see. A node is "in step" if writes at `ack=step` wait for it.
+   * Such a node shows a write to watchers, as to reads, only once the write is visible on all nodes in step.
+   * A failure of the primary then can't undo an event that a client has received.
    */
   #shownLsn(engine: Engine): number {
     const host = this.#host;

@@ -3,7 +3,10 @@ import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 
-/** This limit fits 250,000 access tokens. A larger file was probably named by mistake. */
+/**
+ * A configuration file may have at most this many bytes, which is enough for 250,000 access tokens. A larger
+ * file was probably named by mistake.
+ */
 const BYTES_MAX = 16 * MIB;
 
 /**

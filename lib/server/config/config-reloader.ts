@@ -54,7 +54,10 @@ export class ConfigReloader {
     return this.#config;
   }
 
-  /** Reads the file now, and reports errors and pending restarts again even if they are unchanged. */
+  /**
+   * Reads the file now. Errors in the file, and options that need a restart, are reported again even if they
+   * were reported before.
+   */
   reload(): void {
     this.#lastNeedsRestart = [];
     this.#reloader.reload();

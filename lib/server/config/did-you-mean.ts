@@ -1,4 +1,7 @@
-/** Longer names get no suggestion: they are not typos, and comparing them is slow. */
+/**
+ * A name longer than this gets no "did you mean" suggestion. Such a name is not a typo, and comparing it is
+ * slow.
+ */
 const NAME_LENGTH_MAX = 64;
 
 /** Returns a suffix such as `; did you mean port?`, or an empty string if no known name is similar. */

@@ -1,8 +1,8 @@
 /**
- * Reports a file's content whenever it changes. Events from chokidar are only hints, because they can be lost
- * or duplicated, and editors replace files in several steps. After each hint, and every ten seconds without
- * one, the reloader reads the file until two reads agree. It then compares the content with what it last
- * reported.
+ * Reports a file's content whenever it changes. Events from the file watcher (chokidar) are only hints: they
+ * can be lost or duplicated, and editors replace files in several steps. After each event, and every ten
+ * seconds without one, the reloader reads the file until two reads in a row agree. It reports the content if
+ * that differs from what it last reported.
  */
 import { basename, dirname, resolve } from 'node:path';
 import { type FSWatcher, watch } from 'chokidar';
@@ -87,7 +87,8 @@ export class FileReloader {
   }
 
   async #check(): Promise<void> {
-    // A pipe can't be read again: the node consumed it at start-up.
+    // Skip the check if the file is a pipe. The node consumed its content at start-up, and can't read it
+    // again.
     if (await this.#options.disk.isStream(this.#options.file)) return;
     const reading = await this.#settledReading();
     if (

@@ -41,11 +41,17 @@ export interface LoadedConfig {
   readonly ignoredVariables: readonly string[];
 }
 
-/** The message that reports the ignored variables of Kubernetes or Docker. */
+/**
+ * The log message that lists the `SHIPLOG_*` variables that were ignored because Kubernetes or Docker set
+ * them.
+ */
 export const IGNORED_VARIABLES_MESSAGE =
   'passed over variables that Kubernetes or Docker set for a service of this name';
 
-/** These variables have the prefix of options, but belong to the command line. */
+/**
+ * These variables start with `SHIPLOG_` but are not options of a node. The command-line program reads them,
+ * so the configuration skips them.
+ */
 const OTHER_VARIABLES: readonly string[] = ['SHIPLOG_CONFIG', 'SHIPLOG_URL'];
 
 const UNKNOWN_SHOWN_MAX = 5;
@@ -155,7 +161,8 @@ function readLayer(
 }
 
 /**
- * Describes only the first few unknown names, because a data file that is passed by mistake has thousands.
+ * Returns error messages for unknown option names. Only the first few names are listed, because a data file
+ * that is passed as the configuration by mistake has thousands.
  */
 function describeUnknown(
   names: readonly string[],

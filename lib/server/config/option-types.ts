@@ -17,7 +17,7 @@ export type OptionType<Value> = (raw: unknown) => Value | Refusal;
 export class Refusal {
   readonly expected: string;
   readonly got: unknown;
-  /** The place of the error within the value, such as `[1]` for the second item of a list. */
+  /** Where in the value the error is, such as `[1]` for the second item of a list. */
   readonly place: string;
 
   constructor(expected: string, got: unknown, place = '') {
@@ -79,8 +79,8 @@ export function text(expected: string, pattern: RegExp): OptionType<string> {
 }
 
 /**
- * Paths that match these patterns are refused, because they would silently name the wrong place. A node that
- * finds an empty data directory founds a second cluster.
+ * Paths that match these patterns are refused, because they are almost certainly not what the user meant. A
+ * wrong `dataDir` is dangerous: the node would find an empty directory and silently create a second cluster.
  */
 const NO_PATHS: readonly (readonly [pattern: RegExp, expected: string])[] = [
   [/^~/, 'without ~, which only a shell replaces (./~ is a directory of that name)'],

@@ -358,7 +358,7 @@ interface Option<Value> {
   readonly description: string;
 }
 
-/** An option without a default. Leaving it unset has its own meaning. */
+/** An option without a default. Its value is undefined if the user does not set it. */
 interface OptionalOption<Value> extends Omit<Option<Value>, 'fallback'> {
   readonly fallback: undefined;
 }

@@ -8,7 +8,10 @@
  *   SHIPLOG_NAME=/web/shiplog            SHIPLOG_ENV_PATH=/usr/bin   (these two in Docker only)
  */
 const BY_NAME = /^SHIPLOG_(\w+_)?(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_\w+)?|ENV_\w+)$/;
-/** These names can also be real options, so the variable's value decides. */
+/**
+ * `SHIPLOG_PORT` and `SHIPLOG_NAME` are also real options. Variables with such names count as set by
+ * Kubernetes or Docker only if their value matches too.
+ */
 const BY_VALUE: readonly (readonly [name: RegExp, value: RegExp])[] = [
   [/^SHIPLOG_(\w+_)?PORT$/, /^(tcp|udp|sctp):\/\//],
   [/^SHIPLOG_(\w+_)?NAME$/, /^\/[^/]+\/[^/]+$/],

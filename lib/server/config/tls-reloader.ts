@@ -21,8 +21,8 @@ export interface TlsReloaderOptions {
    */
   readonly onInvalid: (error: Error) => void;
   /**
-   * The reloader calls this daily from `EXPIRY_NOTICE_DAYS` before the expiry. `daysLeft` is negative after
-   * it.
+   * The reloader calls this once a day, starting `EXPIRY_NOTICE_DAYS` before the certificate expires.
+   * `daysLeft` is negative once it has expired.
    */
   readonly onExpiring: (expiry: Date, daysLeft: number) => void;
 }
@@ -38,8 +38,8 @@ export class TlsReloader {
   #lastError = '';
   #errorTimer: Timer | undefined;
   /**
-   * The last stable content of each file. It is cached because a file that is being rewritten may be
-   * incomplete, and a pipe can't be read again.
+   * The last stable content of each file. When one file changes, the others are taken from here instead of
+   * being read again: they may be half rewritten, or be pipes, which can be read only once.
    */
   readonly #readings = new Map<string, Reading>();
   #timer: Timer | undefined;
@@ -92,8 +92,8 @@ export class TlsReloader {
       });
     } catch (error) {
       const { message } = error as Error;
-      // Delay the error: a certificate and its key are replaced one after the other, so they briefly don't
-      // match.
+      // Report the error only if it persists for `PAIR_MS`. A certificate and its key are replaced one after
+      // the other, so they briefly don't match.
       this.#errorTimer = clock.setTimer(PAIR_MS, () => {
         if (message !== this.#lastError) onInvalid(error as Error);
         this.#lastError = message;

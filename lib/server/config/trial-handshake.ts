@@ -25,8 +25,8 @@ export interface TrialOptions {
 }
 
 /**
- * Returns why other nodes would refuse the certificate, as a server's or as a client's, or undefined if they
- * would accept it.
+ * Returns why other nodes would refuse this node's certificate, or undefined if they would accept it. It
+ * tests the certificate both as a server certificate and as a client certificate.
  */
 export async function refusalOf({
   identity,

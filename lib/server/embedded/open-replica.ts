@@ -31,8 +31,8 @@ export interface ReplicaOptions extends Partial<Config> {
   /** The access token for this program's calls. The node itself uses the tokens in `tokenFile`. */
   readonly token?: string;
   /**
-   * The timeout of each call, `15s` by default. `openReplica` also fails if the first snapshot makes no
-   * progress for this long.
+   * The timeout of each call, `15s` by default. `openReplica` also fails if the replica's initial download of
+   * the data makes no progress for this long.
    */
   readonly timeout?: string;
   /** Receives the node's log messages. `console` is a valid logger. */
@@ -96,7 +96,8 @@ export async function openReplica({
 }
 
 /**
- * Waits until the node can serve reads. A snapshot may take any time while it makes progress.
+ * Waits until the node can serve reads. A new replica first downloads a snapshot, which may take any time as
+ * long as it makes progress.
  * @throws ShiplogError `not-ready` after `timeoutMs` without progress.
  */
 async function untilReadable(node: NodeApi, clock: Clock, timeoutMs: number): Promise<void> {

@@ -1,7 +1,7 @@
 /**
- * Turns SIGINT and SIGTERM into two events: a request to stop, and a request to stop at once. One Ctrl-C
- * arrives more than once, because the terminal signals the whole process group and npm forwards the signal to
- * its child. So a signal that closely follows the first is ignored as an echo.
+ * Turns SIGINT and SIGTERM into two events: the first signal requests a clean stop, and a second one requests
+ * an immediate exit. A signal that closely follows the first is ignored, because one Ctrl-C can arrive twice:
+ * the terminal signals the whole process group, and npm also forwards the signal to its child.
  */
 import type { EventEmitter } from 'node:events';
 import type { Clock } from '../../env/time/clock.ts';
@@ -22,7 +22,10 @@ export function takeStopSignals(process: Pick<EventEmitter, 'on'>, clock: Clock)
   return requests;
 }
 
-/** Distinguishes the first stop signal, its echo, and a deliberate second signal. */
+/**
+ * Tracks stop signals. It tells a deliberate second signal from a duplicate that arrives right after the
+ * first.
+ */
 export class StopRequests implements StopSignals {
   readonly #clock: Clock;
   readonly #stop = Promise.withResolvers<NodeJS.Signals>();

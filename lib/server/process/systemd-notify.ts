@@ -1,9 +1,10 @@
 /**
  * Reports the service's state to systemd (Type=notify), and does nothing without NOTIFY_SOCKET.
  *
- * Node.js can't create Unix datagram sockets, but it can write to an inherited one, which `bin/shiplog` or
- * systemd (OpenFile=) connects. So each message comes from the main process, as NotifyAccess=main requires.
- * The connection survives an upgrade of systemd.
+ * Node.js can't create the Unix datagram socket that this needs, but it can write to an inherited one. So
+ * `bin/shiplog`, or systemd itself (OpenFile=), connects the socket and passes it to this process. Each
+ * message then comes from the main process, as NotifyAccess=main requires. The connection survives an upgrade
+ * of systemd.
  */
 import { write } from 'node:fs';
 import { messageOf } from '../../base/errors.ts';
@@ -13,9 +14,7 @@ export interface SystemdNotifyOptions {
   readonly clock: Clock;
   readonly variables: Readonly<Record<string, string | undefined>>;
   readonly pid: number;
-  /**
-   * This callback reports that a message was not sent, after which systemd may consider the service failed.
-   */
+  /** Called when a message to systemd was not sent. systemd may then consider the service failed. */
   readonly onFailure: (message: string) => void;
 }
 
@@ -46,8 +45,8 @@ export class SystemdNotify {
   }
 
   /**
-   * Reports that the service is up, and starts the watchdog pings. Each ping is sent only after `prove`
-   * resolves.
+   * Tells systemd that the service is up, and starts the watchdog pings. `prove` is a liveness check: each
+   * ping is sent only after it resolves.
    */
   async ready(status: string, prove: () => Promise<void>): Promise<void> {
     await this.#send('READY=1', `STATUS=${status}`);
@@ -102,7 +101,8 @@ export class SystemdNotify {
             'OpenFile= in the unit from systemd 253 on',
         );
       }
-      // One write is one datagram. `writeSync` would block the event loop if systemd stopped reading.
+      // Send the message with one asynchronous write, which makes one datagram. `writeSync` would block the
+      // event loop if systemd stopped reading.
       else {
         write(this.#descriptor, assignments.join('\n'), (error) => done(error?.message));
       }
@@ -111,7 +111,8 @@ export class SystemdNotify {
 }
 
 /**
- * Finds the descriptor named `notify`, by the protocol of sd_listen_fds(3): passed descriptors start at 3.
+ * Returns the inherited file descriptor named `notify`, if there is one. As sd_listen_fds(3) specifies,
+ * LISTEN_FDNAMES lists the names in order, and the descriptors start at 3.
  */
 function passedDescriptor({ variables, pid }: SystemdNotifyOptions): number | undefined {
   const { LISTEN_PID: listenPid, LISTEN_FDNAMES: names = '' } = variables;
