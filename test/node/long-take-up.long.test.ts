@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { DiskFullError } from '../../lib/base/errors.ts';
+import { LIMITS } from '../../lib/base/limits.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 
 const retention = { bytesMin: 0, msMin: 0, bytesMax: 1 << 30, msMax: 3_600_000 };
@@ -56,7 +57,7 @@ async function waitingForRoom(upstream: 'primary' | 'replica'): Promise<{
   };
   await newcomer.start();
   await cluster.clock.advance(1_000);
-  await primary.fill(100, 'large', 1_000_000);
+  await primary.fill(Math.ceil(LIMITS.unappliedBytesMax / 1_000_000) + 32, 'large', 1_000_000);
   await cluster.clock.advance(2_000);
   let isFull = true;
   newcomer.stores.wrap = (store) => {

@@ -286,7 +286,9 @@ export class Nemesis {
     }
     const isWrite = ['/set/', '/del/', '/batch?'].some((route) => exchange.target.startsWith(route));
     const offset = random.below(random.pick([50, 500, 5_000]));
-    // A bit that flips in a client's own value is nothing that a node could notice.
+    // A bit that flips in a client's own value is nothing that a node could notice. That also holds for
+    // the stream of forwarded writes, which gets every other fault.
+    const flip = exchange.target.startsWith('/peer/writes') ? { cutAfterBytes: offset } : { flipByte: offset };
     switch (random.below(isWrite ? 4 : 8)) {
       case 0:
         return { refuse: true };
@@ -299,11 +301,11 @@ export class Nemesis {
       case 4:
         return { responseBody: { stallAfterBytes: offset } };
       case 5:
-        return { responseBody: { flipByte: offset } };
+        return { responseBody: flip };
       case 6:
         return {
           requestBody: random.pick([
-            { flipByte: offset },
+            flip,
             { cutAfterBytes: offset },
             { stallAfterBytes: offset },
           ]),

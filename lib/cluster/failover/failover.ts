@@ -5,7 +5,7 @@
  * the members that do not stream from it. A node without a live replication stream polls all members.
  *
  * A primary is fenced (stops acknowledging writes) as soon as a peer's epoch history requires it; see
- * `judgePeer`. On any other node, `PrimarySearch` acts on the states. `PeerService` answers the peers'
+ * `judgePeer`. On any other node, `PrimarySearch` acts on the states. `FailoverRequests` answers the peers'
  * requests, and `ChangeLock` lets only one change of role run at a time.
  */
 import { ShiplogError, isDiskFull } from '../../base/errors.ts';
@@ -23,7 +23,7 @@ import type { Following } from './following.ts';
 import { judgePeer } from './judge-peer.ts';
 import type { NodeFacts } from './node-facts.ts';
 import { PeerQuestions, type PeerQuestionsParts } from './peer-questions.ts';
-import { PeerService } from './peer-service.ts';
+import { FailoverRequests } from './failover-requests.ts';
 import { type PeerState, knowsOlderPosition } from './peer-state.ts';
 import { type BeforePoll, PrimarySearch } from './primary-search.ts';
 import { ReplacedMembers } from './replaced-members.ts';
@@ -64,7 +64,7 @@ export class Failover {
   readonly #strangers = new Map<string, { readonly state: PeerState; readonly reportedMs: number }>();
   readonly #lock: ChangeLock;
   readonly #search: PrimarySearch;
-  readonly #service: PeerService;
+  readonly #service: FailoverRequests;
   readonly #replaced: ReplacedMembers;
   #timer: Timer | undefined;
   #isRound = false;
@@ -94,7 +94,7 @@ export class Failover {
       fence: (kind, reason) => this.#fence(kind, reason),
       announce: () => this.announce(),
     });
-    this.#service = new PeerService({
+    this.#service = new FailoverRequests({
       ...parts,
       lock: this.#lock,
       giveUp: (vote) => this.giveUp(vote),
@@ -114,7 +114,7 @@ export class Failover {
     return this.#roundFailure.reason ?? this.#search.failureReason;
   }
 
-  /** Answers a peer's request, or resolves with undefined if `PeerService` does not know the path. */
+  /** Answers a peer's request, or resolves with undefined if `FailoverRequests` does not know the path. */
   servePeer(path: string, request: TransportRequest): Promise<TransportResponse | undefined> {
     return this.#service.serve(path, request);
   }

@@ -1,6 +1,6 @@
 /**
- * Sends the `/peer/…` requests of a change of primary, and chooses which nodes to ask. `PeerService` answers
- * them.
+ * Sends the `/peer/…` requests of a change of primary, and chooses which nodes to ask. `FailoverRequests`
+ * answers them.
  *
  * Nodes are identified by the id in their answer, never by their URL. Machines can swap addresses, and one
  * URL can lead to different nodes from the two ends of a tunnel. So even a URL that equals this node's own is

@@ -4,6 +4,7 @@
  *
  * No other code in this process may open these files, not even to read or to copy them: POSIX
  * locks belong to the process, and closing *any* descriptor of a file drops all of SQLite's.
+ * The one exception is `early-flush.ts`, which keeps its descriptor open until the store has closed.
  */
 import SqliteDatabase, { type Database } from 'better-sqlite3';
 import { ShiplogError } from '../../base/errors.ts';

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { transformSync } from 'esbuild';
 import { applyEdit } from './apply-edit.ts';
 import type { Bug } from './mutant.ts';
 import { MUTANTS } from './mutants.ts';
@@ -38,11 +39,14 @@ describe('the mutants', () => {
     expect(new Set(MUTANTS.map(({ bug }) => bug))).to.deep.equal(new Set(ALL_BUGS));
   });
 
-  it('all fit the text of the product', () => {
+  it('all fit the text of the product, and leave its syntax intact', () => {
     const misfits = MUTANTS.flatMap(({ name, edits = [] }) =>
       edits.flatMap((edit) => {
         try {
-          applyEdit(readFileSync(join(import.meta.dirname, '../../../lib', edit.file), 'utf8'), edit, name);
+          const text = readFileSync(join(import.meta.dirname, '../../../lib', edit.file), 'utf8');
+ applyEdit(text, edit, name);
+ const ofFile = edits.filter(({ file }) => file === edit.file);
+ transformSync(ofFile.reduce((each, next) => applyEdit(each, next, name), text), { loader: 'ts' });
           return [];
         } catch (error) {
           return [String(error)];

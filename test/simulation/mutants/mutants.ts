@@ -163,7 +163,7 @@ export const MUTANTS: readonly Mutant[] = [
       {
         file: 'storage/wal/wal-recovery.ts',
         from: 'if (mark.durable.lsn > lsn) { refuse(',
-        to: 'if (mark.durable.lsn < 0) refuse(',
+        to: 'if (mark.durable.lsn < 0) { refuse(',
       },
     ],
     plan: {
@@ -419,7 +419,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a replica that has promised itself goes on following and confirming',
     edits: [
       {
-        file: 'cluster/failover/peer-service.ts',
+        file: 'cluster/failover/failover-requests.ts',
         from: '      await this.#parts.following.pause();\n      return peerAnswer(',
         to: '      \n      return peerAnswer(',
       },
@@ -695,7 +695,7 @@ export const MUTANTS: readonly Mutant[] = [
       {
         file: 'write/group-commit.ts',
         from: 'if (earlier.has(operation.key) && write.awaitsSync) { dependents.push(',
-        to: 'if (dependents.length < 0) dependents.push(',
+        to: 'if (dependents.length < 0) { dependents.push(',
       },
     ],
     plan: {
@@ -836,7 +836,7 @@ export const MUTANTS: readonly Mutant[] = [
       {
         file: 'storage/table/visible-table.ts',
         from: '    this.visible.advance(batches.at(-1)!.lastLsn);\n',
-        to: '    for (let { lsn } = this.visible; lsn < batches.at(-1)!.lastLsn; lsn += 1) {\n      this.visible.advance(lsn + 1);\n      await sleep(this.#options.clock, 1);\n    }\n',
+        to: '    for (let { lsn } = this.visible; lsn < batches.at(-1)!.lastLsn; lsn += 1) {\n      this.visible.advance(lsn + 1);\n      await new Promise((resolve) => this.#options.clock.setTimer(1, resolve));\n    }\n',
       },
       {
         file: 'storage/table/visible-table.ts',

@@ -29,7 +29,7 @@ const VOTES_MAX = 64;
 
 const WITHDRAWAL = v.object({ epoch: EPOCH_REF, nodeId: ID });
 
-export interface PeerServiceParts {
+export interface FailoverRequestsParts {
   readonly facts: NodeFacts;
   readonly members: MemberList;
   readonly book: VoteBook;
@@ -43,12 +43,12 @@ export interface PeerServiceParts {
   readonly onHandedOver: () => void;
 }
 
-export class PeerService {
-  readonly #parts: PeerServiceParts;
+export class FailoverRequests {
+  readonly #parts: FailoverRequestsParts;
   readonly #facts: NodeFacts;
   readonly #book: VoteBook;
 
-  constructor(parts: PeerServiceParts) {
+  constructor(parts: FailoverRequestsParts) {
     this.#parts = parts;
     this.#facts = parts.facts;
     this.#book = parts.book;
