@@ -288,7 +288,9 @@ export class Nemesis {
     const offset = random.below(random.pick([50, 500, 5_000]));
     // A bit that flips in a client's own value is nothing that a node could notice. That also holds for
     // the stream of forwarded writes, which gets every other fault.
-    const flip = exchange.target.startsWith('/peer/writes') ? { cutAfterBytes: offset } : { flipByte: offset };
+    const flip = exchange.target.startsWith('/peer/writes')
+      ? { cutAfterBytes: offset }
+      : { flipByte: offset };
     switch (random.below(isWrite ? 4 : 8)) {
       case 0:
         return { refuse: true };
@@ -304,11 +306,7 @@ export class Nemesis {
         return { responseBody: flip };
       case 6:
         return {
-          requestBody: random.pick([
-            flip,
-            { cutAfterBytes: offset },
-            { stallAfterBytes: offset },
-          ]),
+          requestBody: random.pick([flip, { cutAfterBytes: offset }, { stallAfterBytes: offset }]),
         };
       default:
         return exchange.target.startsWith('/peer/')
