@@ -44,9 +44,12 @@ describe('the mutants', () => {
       edits.flatMap((edit) => {
         try {
           const text = readFileSync(join(import.meta.dirname, '../../../lib', edit.file), 'utf8');
- applyEdit(text, edit, name);
- const ofFile = edits.filter(({ file }) => file === edit.file);
- transformSync(ofFile.reduce((each, next) => applyEdit(each, next, name), text), { loader: 'ts' });
+          applyEdit(text, edit, name);
+          const ofFile = edits.filter(({ file }) => file === edit.file);
+          transformSync(
+            ofFile.reduce((each, next) => applyEdit(each, next, name), text),
+            { loader: 'ts' },
+          );
           return [];
         } catch (error) {
           return [String(error)];
