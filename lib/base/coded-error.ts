@@ -1,6 +1,7 @@
 /**
- * An error with a stable code, which the package exports as `ShiplogError`. It does not load the table of
- * codes, so the client stays small and accepts codes from newer nodes. Nodes use the subclass in errors.ts.
+ * An error with a stable code. The package exports this class as `ShiplogError`. This file does not load the
+ * table in error-codes.ts. That keeps the client small, and lets it accept unknown codes from newer nodes.
+ * Nodes use the subclass in errors.ts.
  */
 import type { ErrorCode } from './error-codes.ts';
 

@@ -21,9 +21,9 @@ export class ShiplogError extends CodedError {
 }
 
 /**
- * The `disk-full` error as a disk or SQLite reports it (ENOSPC, EDQUOT). Nothing is broken, and the same call
- * may succeed once space is freed. The message can name a file, so clients get a general text in its place.
- * Catch it with `isDiskFull`.
+ * The `disk-full` error that comes from the local disk or SQLite (ENOSPC, EDQUOT). Nothing is broken: the
+ * same call may succeed once space is freed. The message may contain a file's path, so clients get a generic
+ * message instead. Use `isDiskFull` to test for this error.
  */
 export class DiskFullError extends ShiplogError {
   constructor(message: string, { cause }: { readonly cause?: unknown } = {}) {

@@ -13,7 +13,10 @@ export function readU64(source: Buffer, offset: number): number {
   return high * HIGH + source.readUInt32LE(offset);
 }
 
-/** Formats a u32 as 8 hex digits, the form of checksums and chains in messages and over HTTP. */
+/**
+ * Formats a u32 as 8 hex digits. Messages and HTTP show checksums, including the log's chain checksums, in
+ * this form.
+ */
 export function hex32(value: number): string {
   return value.toString(16).padStart(8, '0');
 }

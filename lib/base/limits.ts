@@ -33,8 +33,9 @@ export const LIMITS = {
   listedKeys: 1_000,
   listedKeysMax: 10_000,
   /**
-   * An import commits batches of this size, and fills the next one while the previous one syncs. Smaller
-   * batches fill faster than they sync, so the import would wait for the disk.
+   * The size of an import's batches, in operations and (below) in bytes. An import fills the next batch while
+   * the previous one syncs. A smaller batch would be full before that sync ends, and the import would wait
+   * for the disk.
    */
   importBatchOperations: 4096,
   importBatchBytes: 1 * MIB,
@@ -43,8 +44,8 @@ export const LIMITS = {
   /** The most prefixes and keys that one watcher may subscribe to. */
   watchedRangesMax: 100,
   /**
-   * The longest pause between two positions sent to a watching client. It is below 5 s, so that even a busy
-   * node sends one at least every 5 s.
+   * A node sends its log position to a watching client at least this often, as a heartbeat. The aim is one
+   * heartbeat every 5 s. The value is a little lower, because a busy node may send late.
    */
   watchHeartbeatMs: 4_500,
   /**
@@ -56,7 +57,9 @@ export const LIMITS = {
   importAccountsMax: 256,
   /** The most concurrent exports. Each keeps a copy of the table on disk. */
   exportsMax: 4,
-  /** The most concurrent digests of the whole table. Each runs in its own thread. */
+  /**
+   * The most digests (checksums) of the whole table that are computed at once. Each runs in its own thread.
+   */
   digestsMax: 4,
   /** Largest frame that any node accepts from a file or a peer. */
   framePayloadBytesMax: 17 * MIB,
@@ -64,11 +67,11 @@ export const LIMITS = {
   /** The size limit of a control message between nodes: a control frame, or a request or response body. */
   controlPayloadBytesMax: 1 * MIB,
   /**
-   * The size limit of the outcome that is stored for a request with an idempotency key. An outcome holds at
-   * most one number per operation.
+   * A node stores the outcome of a request that has an idempotency key, so that it can answer a retry. This
+   * limits the size of that outcome, which holds at most one number per operation.
    */
   answerOutcomeBytesMax: 256 * KIB,
-  /** A node keeps idempotency records for this long, and at most this many of them. */
+  /** A node remembers an idempotency key for this long. The next limit caps the number of remembered keys. */
   idempotencyMs: 24 * 3_600_000,
   idempotencyKeysMax: 1_000_000,
   /**
@@ -97,7 +100,10 @@ export const LIMITS = {
   requestHeadersMax: 101,
   /** Connections beyond this number are closed as soon as they are accepted. */
   connectionsMax: 10_000,
-  /** The most requests in progress, including those that wait for replicas or a position. More get a 503. */
+  /**
+   * The most requests in progress; further requests get a 503. The count includes requests that wait for
+   * replicas, or for the node to reach a log position.
+   */
   waitingRequestsMax: 10_000,
   /**
    * The most bytes of operations that reads already see but that are not yet applied to SQLite. For small
@@ -133,8 +139,8 @@ export const LIMITS = {
    */
   diskFreeBytesMin: GIB,
   /**
-   * Replaces `diskFreeBytesMin` for log segments that a follower is reading, so that they are kept longer.
-   * Deleting them would force a new replica to start again from a snapshot.
+   * Log segments that a follower is reading are kept while this much disk space is free. The margin is lower
+   * than `diskFreeBytesMin`, because deleting them would force a new replica to start again from a snapshot.
    */
   diskFreeBytesForReaders: 256 * MIB,
   /** The interval between retries of a write that found the disk full. */
@@ -146,7 +152,10 @@ export const LIMITS = {
   /** After this time without a heartbeat from the primary, a replica may vote for a promotion. */
   primarySilentMs: 3_000,
   forwardTimeoutMs: 5_000,
-  /** The default timeouts for replicas to acknowledge a write, and for a position to become visible. */
+  /**
+   * Two default timeouts: how long a write waits for replicas to acknowledge it, and (below) how long a
+   * request waits for the node to reach a given log position.
+   */
   ackTimeoutMs: 5_000,
   positionWaitMs: 5_000,
   /** The longest timeout that a request may ask for. */

@@ -10,8 +10,9 @@ export const SHORT_TEXT_BYTES_MAX = 3 * SHORT_LENGTH_MAX;
 const MULTIPLIER = 0x9e3779b1;
 
 /**
- * Mixes a text into the hash `seed`. Similar texts give similar results, so pass the final hash to `scatter`.
- * This function must never change, because nodes of different releases compare digests built on it.
+ * Mixes a text into the hash `seed`, and returns the new hash. Similar texts give similar hashes, so pass the
+ * final hash to `scatter`, which spreads them apart. This function must never change, because nodes of
+ * different releases compare table digests that are computed with it.
  * @param text a text longer than `SHORT_LENGTH_MAX` may be passed as UTF-8 bytes, with the same result.
  */
 export function mixText(seed: number, text: string | Uint8Array): number {

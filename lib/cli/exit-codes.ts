@@ -1,6 +1,6 @@
 /**
- * The exit codes, for scripts and service managers. Codes from 64 on say why a node stopped, so that a
- * service manager does not restart a node whose data or configuration needs an operator.
+ * The exit codes, for scripts and service managers. Codes of 64 and above say why a node stopped. They let a
+ * service manager avoid restarting a node whose data or configuration needs an operator.
  */
 import { type ErrorCode, isShiplogError, isDiskFull } from '../base/errors.ts';
 import { TransportError } from '../env/network/transport.ts';
@@ -83,8 +83,8 @@ const REASON_OF_SYSTEM_ERROR: Readonly<Record<string, ExitReason>> = {
   EIO: 'diskFailed',
   ENOSPC: 'diskFull',
   EDQUOT: 'diskFull',
-  // These SQLite errors count as missing permissions. They can also come from the data directory's lock file,
-  // which is opened with SQLite.
+  // These SQLite errors count as missing permissions. They need not come from the database: the data
+  // directory's lock file is opened with SQLite too.
   SQLITE_CANTOPEN: 'noPermission',
   SQLITE_READONLY: 'noPermission',
 };

@@ -130,10 +130,12 @@ function endSoon(): void {
 }
 
 /**
- * Exits at once, by using `execve` to replace the process with a shell that exits with `code`.
- * `process.exit()` could hang: it waits for system calls in libuv's threads, which never return if a disk
- * hangs. `execve` waits for no thread, and keeps the pid that a service manager monitors. `/bin/sh` is known
- * to exist, because the `shiplog` launcher is a shell script.
+ * Exits at once. It uses `execve` to replace this process with a shell, which exits with `code`.
+ *
+ * `process.exit()` could hang, because it waits for libuv's threads. If a disk hangs, their system calls
+ * never return. `execve` waits for no thread. It also keeps the pid, which a service manager monitors.
+ *
+ * `/bin/sh` is known to exist, because the `shiplog` launcher is a shell script.
  */
 function endNow(code: number): never {
   // Put stdout and stderr back into blocking mode, as Node.js does on a normal exit. Other processes may

@@ -72,8 +72,8 @@ export class LoadRecord {
   }
 
   /**
-   * Counts a request that is still unanswered when the benchmark ends as failed. The time that it has waited
-   * is recorded as its latency, although the real latency is higher.
+   * Records a failure for a request that is still unanswered when the benchmark ends. The time that it has
+   * waited is recorded as its latency, although the real latency is higher.
    */
   abandon(kind: RequestKind, waitedMs: number): void {
     this.fail('no answer');

@@ -37,9 +37,9 @@ export interface LoadGeneratorOptions {
   readonly workload: Workload;
   readonly plan: LoadPlan;
   /**
-   * The generator stops using a timer this long before a request is due, and polls the clock instead. Timers
-   * fire up to 2 ms late, and that delay would count as the node's latency. With 0, the generator uses only
-   * timers.
+   * For this long before a request is due, the generator polls the clock instead of waiting on a timer.
+   * Timers fire up to 2 ms late, and that delay would count as the node's latency. With 0, the generator uses
+   * only timers.
    */
   readonly spinMs?: number;
 }
@@ -157,8 +157,9 @@ export class LoadGenerator {
       for (let slot = 0; slot < this.#options.plan.pipeline; slot += 1) this.#idle.push(...this.#open);
     }
     if (durationMs !== undefined) {
-      // Set the timer that ends the load. A fixed-rate load normally ends earlier, when all its requests are
-      // answered. Its timer is only a deadline, and allows `DRAIN_MS` extra for late requests.
+      // Set the timer that ends the load. For a fixed-rate load this timer is only a deadline, because such a
+      // load normally ends when all its requests are answered. The deadline allows `DRAIN_MS` extra for late
+      // requests.
       this.#after(this.#schedule === undefined ? durationMs : durationMs + DRAIN_MS, () =>
         this.#schedule === undefined ? this.#drain() : this.#done.resolve(),
       );
@@ -166,8 +167,8 @@ export class LoadGenerator {
     if (this.#schedule === undefined) for (const connection of this.#open) this.#fill(connection);
     else this.#sendDue();
     if (this.#open.size === 0) this.#disconnectedSinceMs = this.#startMs;
-    // Replace the connections that were lost before the load began. Opening many connections takes time, and
-    // a node closes a connection that sends no request for some seconds.
+    // Replace the connections that were lost before the load began. While many connections are being opened,
+    // the first ones sit idle, and a node closes a connection that is idle for some seconds.
     for (let lost = this.#options.plan.connections - this.#open.size; lost > 0; lost -= 1) {
       void this.#reconnect();
     }
@@ -218,8 +219,8 @@ export class LoadGenerator {
     const spinMs = this.#options.spinMs ?? SPIN_MS;
     const waitMs = dueMs - this.#nowMs() - spinMs;
     if (waitMs <= 0 && spinMs > 0) this.#options.clock.defer(wake);
-    // Wait at least `TIMER_MS_MIN`. A tiny delay left by rounding might not advance the clock, and the
-    // request would then never become due.
+    // Wait at least `TIMER_MS_MIN`. Rounding can leave a wait so short that the clock shows the same time
+    // after it. The request would then never become due.
     else this.#after(Math.max(waitMs, TIMER_MS_MIN), wake);
   }
 

@@ -1,7 +1,7 @@
 /**
  * Computes when each request of a fixed-rate load is due. Latency counts from the due time, not from the send
- * time, to avoid coordinated omission: a node that stalls for a second delays all requests of that second,
- * not only those in flight.
+ * time. If a node stalls for a second, all requests due in that second then show the delay, not only those
+ * already in flight. This avoids the measuring error known as coordinated omission.
  */
 export class RateSchedule {
   readonly #startMs: number;

@@ -118,8 +118,9 @@ Ctrl-C ends it with the figures so far. Exit code 1: some requests failed; 4: th
 }
 
 /**
- * Returns the URL of the node to benchmark: the one on the command line, or else the local default. It throws
- * if only SHIPLOG_URL names a node, so that nobody benchmarks a production node by accident.
+ * Returns the URL of the node to benchmark: the one on the command line, or else the local default. If the
+ * command line names no node but SHIPLOG_URL is set, it throws. That variable may point to a production node,
+ * which nobody should benchmark by accident.
  */
 function targetOf({ variables }: CommandContext, url: string | undefined): string {
   if (url !== undefined) return url;

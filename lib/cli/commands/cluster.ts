@@ -361,8 +361,8 @@ async function findData({ disk }: Environment, directory: string): Promise<Found
   const { numberMax: votedEpochMax } = await VoteBook.load(disk, directory, identity?.nodeId ?? '');
   if (current === undefined) return { role: 'none', votedEpochMax };
   if (identity?.role === 'replica') return { role: 'replica', votedEpochMax };
-  // The directory has data and is not a replica's, so it is a primary's unless it is fenced (barred from
-  // taking writes). This includes a restored snapshot, which has no stored role: the node that starts on it
+  // Any other directory with data belongs to a primary, unless it is fenced (barred from taking writes). A
+  // restored snapshot counts as a primary's too. It has no stored role, but the node that starts on it
   // becomes the primary.
   return { role: (identity?.fence ?? null) === null ? 'primary' : 'fenced', votedEpochMax };
 }

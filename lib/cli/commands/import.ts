@@ -130,8 +130,9 @@ Exit code 75: the import broke off, and the message says where. 6: later lines m
         else terminal.success(`${subject} in the cluster, at ${position ?? 'an unknown position'}`);
         return;
       }
-      // The failure lies before the line that `--skip` names, so the file is too short to be the one that was
-      // imported earlier. The count of imported lines is then meaningless, and is not printed.
+      // Check whether the import failed within the lines that `--skip` skips. If so, the file is too short to
+      // be the one that was imported earlier. The count of imported lines is then meaningless, and is not
+      // printed.
       const isOtherFile = account.line !== undefined && account.line < account.lines;
       const { unit } = source;
       const message = messageOf(error).replace(/^line(?= \d+: )/, unit);
@@ -200,8 +201,8 @@ function nextStep(failure: ImportFailure, file: string, options: ImportOptions):
   if (isShiplogError(error, 'export-incomplete')) {
     return 'keys may be missing: make the export again, and import that one';
   }
-  // If the node refused a line, tell the user to correct that line first. It may come before the line at
-  // which this command failed to read the file.
+  // If the node refused a line, tell the user to correct that line first. This holds even if reading the file
+  // failed too, because the refused line may come earlier in the file.
   if (line !== undefined && line > lines) {
     return `correct ${unit} ${line}, then go on with: ${commandFor(file, options, lines)}`;
   }

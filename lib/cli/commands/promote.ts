@@ -96,7 +96,8 @@ Exit code 6: the node did not say how the promotion ended; run the command again
         url === undefined ? await onlyReplica(context, flags) : { url, isSwitchover: false };
       if ('reason' in choice) promote.error(`error: ${choice.reason}`);
       // With `--yes`, a switchover (a promotion while the primary is alive) requires an explicit URL. Without
-      // one the command picks the only replica, so a script that ran it twice would swap the roles back.
+      // a URL the command picks the only replica, and after a switchover that is the old primary. A script
+      // that ran the command twice would thus swap the roles back.
       if (url === undefined && choice.isSwitchover && flags.yes === true) {
         promote.error(`error: with --yes, name the node: ${commandFor(choice.url)} --yes`);
       }

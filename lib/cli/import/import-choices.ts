@@ -10,7 +10,10 @@ export type QuoteStyle = (typeof QUOTE_CHOICES)[number];
 
 /** The flags of `shiplog import` that say how to treat unsupported or ambiguous data. */
 export interface ImportChoices {
-  /** Says how to import keys with an etcd lease or a Consul session: `skip`, `never`, or a time to live. */
+  /**
+   * Says how to import keys with an etcd lease or a Consul session: `skip` them, let them `never` expire, or
+   * give them this time to live.
+   */
   readonly leased?: string;
   readonly binary?: (typeof BINARY_CHOICES)[number];
   readonly flags?: 'drop';

@@ -115,8 +115,8 @@ export function recordOf(entry: ForeignEntry, { choices, notices }: ReadContext)
  * @throws ShiplogError `export-incomplete`, after the last entry, if etcd says that it has more keys.
  */
 export async function* etcdPieces(text: AsyncIterable<string>): AsyncGenerator<readonly string[], void> {
-  // `envelope` collects the export's JSON with an empty `kvs` array. It is parsed at the end, to check that
-  // the export is complete.
+  // `envelope` collects the JSON around the entries: the whole export, but with `kvs` left empty. It is
+  // parsed at the end, to check that the export is complete.
   let envelope = '';
 
   async function* fromArrayOn(): AsyncGenerator<string, void> {

@@ -139,8 +139,8 @@ function formatOfObjects(text: string, isAll: boolean): ImportFormat | undefined
   const foreign = foreignFormatOf(first);
   if (foreign !== undefined) return foreign;
   // If the first object has a field such as `key`, `value` or `del`, treat the file as a series of records,
-  // not as one map of keys to values. An object that has other fields too is ambiguous, and the node refuses
-  // it.
+  // not as one map of keys to values. If the object also has fields that no record has, it could be either.
+  // It is still sent as a record, and the node refuses it.
   if (
     ['key', 'value', 'del'].some((name) => name in first) ||
     ('type' in first && ['header', 'footer', 'failed'].includes(String(first.type)))

@@ -38,8 +38,8 @@ class JsonSplitter {
   readonly #containerDepth: { readonly '[': 0 | 1; readonly '{': 0 | 1 };
   #depth = 0;
   /**
-   * The nesting depth at which the JSON is cut into pieces: 1 inside a top-level array or object that is
-   * being split, else 0.
+   * The nesting depth at which the JSON is cut into pieces. It is 1 while the splitter is inside a top-level
+   * array or object that it splits. Otherwise it is 0.
    */
   #pieceDepth: 0 | 1 = 0;
   #isInString = false;

@@ -1,8 +1,10 @@
 /**
  * Tables that are delimited by tabs or `|` come in two dialects. Spreadsheets quote cells as in CSV. In the
- * output of psql, mysql and jq, a quotation mark is an ordinary character. This module detects the dialect
- * from a sample that begins at the first quotation mark. It adds CSV quoting to the second dialect, line for
- * line, so that a CSV parser can read both.
+ * output of psql, mysql and jq, a quotation mark is an ordinary character.
+ *
+ * This module detects the dialect from a sample that begins at the first quotation mark. If the marks are
+ * ordinary characters, it rewrites each line with CSV quoting, which keeps the line numbers. One CSV parser
+ * can then read both dialects.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
@@ -104,8 +106,9 @@ function detectDialect(sample: string, delimiter: string, { line, isWhole }: Sam
       // A failed match need not mean invalid CSV: the sample may be cut off inside a quoted cell that spans
       // several lines.
       const isCutOff = !isWhole && /^ *"[^"]*(?:""[^"]*)*$/.test(sample.slice(index));
-      // Unless it was cut off, the sample is invalid CSV, so its quotation marks are literal text. But if
-      // earlier cells used CSV quoting, the file is damaged CSV, and the CSV parser will report that.
+      // If the sample was not cut off, it is invalid CSV. This normally means that its quotation marks are
+      // literal text. But if earlier cells used CSV quoting, treat it as damaged CSV, so that the CSV parser
+      // reports the error.
       if (!isCutOff) return isCsv ? 'csv' : 'literal';
       if (!spansRows(sample.slice(index).trimEnd(), delimiter)) isCsv = true;
       else ambiguousIndex ??= index;
@@ -126,7 +129,10 @@ function detectDialect(sample: string, delimiter: string, { line, isWhole }: Sam
   throw ambiguous(`in line ${line + sample.slice(0, ambiguousIndex).split(LINE_END).length - 1}`);
 }
 
-/** Returns true if the continuation lines of a quoted cell could also be separate rows. */
+/**
+ * Returns true if a quoted cell of several lines could also be read as several rows. That is so if every
+ * non-empty line after the first contains the delimiter.
+ */
 function spansRows(content: string, delimiter: string): boolean {
   const furtherLines = content
     .split(LINE_END)

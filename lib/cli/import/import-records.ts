@@ -52,8 +52,8 @@ export async function* recordLines(
 }
 
 /**
- * Yields the records in batches. Each record is parsed lazily, so an invalid record does not block earlier
- * ones in its batch.
+ * Yields the records in batches. A record is parsed only when the caller takes it from its batch. The caller
+ * thus still gets all records that come before an invalid one.
  */
 function recordsOf(
   text: AsyncIterable<string>,

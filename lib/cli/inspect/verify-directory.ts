@@ -128,9 +128,9 @@ function conclude(
 ): void {
   if (isSound) {
     const olderCount = table?.olderCount ?? 0;
-    // Report the directory as sound only if the log still holds every write, so that all rows were checked
-    // against it. LSN 1 may be missing, because it only opens the first epoch. With a shorter log, older rows
-    // could be missing from the table unnoticed.
+    // Report the directory as sound only if the log still holds every write. Only then was the whole table
+    // checked against the log. If the log's beginning is gone, older rows could be missing from the table
+    // unnoticed. The log need not hold LSN 1, which is no write: it only opens the first epoch.
     if (olderCount === 0 && log.start.lsn <= 1) return terminal.success(`${path} is sound`);
     const unchecked = olderCount === 0 ? 'whether older rows are missing' : `${olderCount} older rows`;
     terminal.fail(

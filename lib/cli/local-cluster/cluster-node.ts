@@ -89,8 +89,8 @@ export class ClusterNode {
   }
 
   /**
-   * Returns true if the node is fenced (out of service) until an operator acts. A primary that a newer
-   * primary has superseded is fenced too, but does not count, because it rejoins by itself.
+   * Returns true if the node is fenced (out of service) and needs an operator. Returns false for a primary
+   * that is fenced because a newer primary replaced it: such a node rejoins by itself.
    */
   async #waitsForOperator(): Promise<boolean> {
     const fence = (await this.status())?.fence;

@@ -86,11 +86,13 @@ export function replicaName(number: number): string {
 /**
  * Decides which node starts first, and which node the others follow.
  *
- * Two data directories claim the primary role if the old primary was down while a replica was promoted. The
- * promoted node has voted for the higher epoch, and it starts first. The old primary then learns of it before
- * accepting a write. Safety does not depend on this order, because a primary stops taking writes by itself
- * when it learns of a later epoch.
- * @throws ShiplogError `data-directory-invalid` if the start would found a second cluster.
+ * Two data directories may both claim the primary role. This happens if a replica was promoted while the old
+ * primary was down. The promoted node is the one that has voted for the higher epoch. It starts first, so
+ * that the old primary learns of the promotion before it accepts a write.
+ *
+ * Safety does not depend on this order. A primary stops taking writes by itself when it learns of a later
+ * epoch.
+ * @throws ShiplogError `data-directory-invalid` if starting the nodes would create a second cluster.
  */
 export function orderStart(
   nodes: readonly [PlannedNode, ...PlannedNode[]],
@@ -161,9 +163,11 @@ const OWN_VARIABLES: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Returns the environment variables for each node's process. Shared settings, such as log level and limits,
- * are inherited. The default ack level is `step`, which makes a write wait until the up-to-date replicas
- * serve it too. So a user can read a write from any node at once.
+ * Returns the environment variables for each node's process. The nodes inherit shared settings, such as the
+ * log level and limits.
+ *
+ * The ack level defaults to `step`: a write is answered only when all up-to-date replicas can serve it. A
+ * user can then write to one node and at once read the value from any other.
  */
 export function serveVariables(
   variables: Readonly<Record<string, string | undefined>>,

@@ -28,8 +28,8 @@ export interface ApplyAccount {
   /** The number of keys that needed no write, because the cluster already matched the salvage file. */
   readonly inPlace: number;
   /**
-   * The numbers of keys that were skipped because the user did not pass `--absent` (for keys that the cluster
-   * lacks) or `--overwrite` (for keys with a newer write).
+   * Counts the skipped keys by class. A key that the cluster lacks is skipped without `--absent`. A key that
+   * has a newer write in the cluster is skipped without `--overwrite`.
    */
   readonly skipped: Readonly<Record<Exclude<OperationClass, 'in-place'>, number>>;
   /** The number of keys that `--key` did not select. */

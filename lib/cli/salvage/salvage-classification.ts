@@ -6,6 +6,8 @@
  *   still newest  the cluster's last write is at or before the fork
  *   superseded    the cluster's last write is after the fork
  *   absent        the cluster lacks the key: it was deleted after the fork, or it is new
+ *
+ * The fork is the last LSN that the logs of the old and the new primary share.
  */
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import { parsePosition } from '../../protocol/position.ts';
@@ -52,9 +54,11 @@ export function classifyWrite(
 }
 
 /**
- * Returns true if the position is in the part of the log that the old and the new primary share, which ends
- * at `forkLsn`. Comparing LSNs is not enough, because a later failover may have discarded more of the log and
- * reused LSNs below `forkLsn`. So the position must also belong to an epoch of the old primary's log.
+ * Returns true if the position is in the part of the log that the old and the new primary share. That part
+ * ends at `forkLsn`.
+ *
+ * Comparing LSNs is not enough. A later failover may have cut the log back further, so that new writes reuse
+ * LSNs below `forkLsn`. The position must therefore also belong to an epoch of the old primary's log.
  */
 function isBeforeFork(text: string, { history, forkLsn }: AbandonedHistory): boolean {
   const position = parsePosition(text);

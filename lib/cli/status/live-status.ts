@@ -21,8 +21,8 @@ export interface LiveStatusOptions {
 /** The chart keeps this many lag samples for each node. */
 const SAMPLES_MAX = 20;
 /**
- * The top of the lag chart stands for at least this lag, so that small lags look small. The value is the
- * interval between replication heartbeats.
+ * The scale of the lag chart goes up to at least this value, so that small lags look small. The value equals
+ * the interval between replication heartbeats.
  */
 const LAG_CEILING_MS = 1_000;
 const LAG_COLUMN = STATUS_HEADING.indexOf('lag');

@@ -13,7 +13,7 @@ import { type NodeAnswer, failedAnswer } from './status-survey.ts';
 
 const SLOW_AFTER_MS = 1_000;
 
-/** Makes clients, and warns of the nodes that leave a status request unanswered for a second. */
+/** Creates clients whose status requests are timed, and warns if a node takes over a second to answer. */
 export class SlowNodes {
   readonly #context: CommandContext;
   readonly #showKnown: (answers: readonly NodeAnswer[], slowUrls: readonly string[]) => void;

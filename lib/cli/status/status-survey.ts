@@ -1,6 +1,6 @@
 /**
- * Asks the nodes of a cluster for their status, once or repeatedly. A node that does not answer stays in the
- * result, so that it can be shown under the name that the other nodes know.
+ * Asks the nodes of a cluster for their status, once or repeatedly. A node that does not answer is still part
+ * of the result. It can then be listed under the name that the other nodes report for it.
  */
 import { type ErrorCode, isShiplogError, messageOf } from '../../base/errors.ts';
 import type { StatusDocument } from '../../client/admin/status-document.ts';
@@ -75,7 +75,7 @@ export class StatusSurvey {
     );
     const isShown = ({ nodeId, url }: { readonly nodeId: string; readonly url: string }): boolean =>
       urls.includes(url) || named.some((status) => status.nodeId === nodeId || status.url === url);
-    // Remove duplicates: after a machine is replaced, two members share one URL.
+    // Remove duplicate URLs. After a machine is replaced, the old and the new member have the same URL.
     return [
       ...new Set(
         said.flatMap((status) =>
