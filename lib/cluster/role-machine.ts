@@ -181,8 +181,8 @@ const TRANSITIONS: Readonly<Record<RoleState, Partial<Record<RoleEvent, Transiti
   },
   diverged: {
     'rejoin-allowed': FENCED,
-    // A diverged node can rejoin without an operator if a primary has opened a later epoch, and this node
-    // itself wrote all the operations that this primary lacks.
+    // A diverged node can rejoin without an operator on two conditions. Another primary has opened a later
+    // epoch. And every operation that the new primary lacks was written by the diverged node itself.
     superseded: FENCED,
     'primary-found': FOLLOW,
     'epoch-opened': PRIMARY,

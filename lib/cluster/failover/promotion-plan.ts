@@ -30,8 +30,8 @@ export interface PromotionFacts {
   /** The id of the primary of the latest epoch that this node knows. */
   readonly primaryNodeId: string | null;
   /**
-   * The reason why this node is fenced or diverged, or null. It proves that another history exists, even if
-   * the nodes that hold that history are unreachable.
+   * The reason why this node is fenced or diverged, or null if it is neither. A reason proves that some other
+   * node has a conflicting log, even if that node is unreachable now.
    */
   readonly fenceReason: string | null;
   /** A description of the damage in this node's table, if there is any. */
@@ -95,9 +95,9 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
       refusal = refuse('promotion-under-way', `${own.name} is handing over to another node at this moment`);
       break;
     case 'primary':
-      // Promoting the current primary normally does nothing. The exception is a replica that is blocked by
-      // its vote for a later epoch, whose candidate is gone. The primary then runs a failover to a still
-      // later epoch, which releases the replica.
+      // Promoting the current primary normally does nothing. But a replica may be blocked because it voted
+      // for a later epoch, and the node that it voted for is gone. To release that replica, the primary runs
+      // a failover to an even later epoch.
       kind = hasLaterVote(facts) ? 'failover' : 'none';
       refusal = kind === 'none' ? null : judgeFailover(facts, announcedLsn, warnings);
       if (kind === 'none' && facts.answers.size === 0 && facts.members.length > 1) {
@@ -216,8 +216,8 @@ function judgeSwitchover({ own }: PromotionFacts, primary: PeerState): Promotion
 }
 
 /**
- * Returns a vote of the node `own` for another node's failover that forbids it to follow this primary. The
- * node cannot replicate from the primary until that vote is released.
+ * Returns a vote that forbids the node `own` to follow the given primary, if there is one. Such a vote is for
+ * another node's failover. It blocks replication from this primary until it is released.
  */
 function voteAgainst(own: PeerState, { history }: PeerState): Vote | undefined {
   const { id, number } = history.current!;
@@ -324,8 +324,9 @@ function whyUncounted(facts: PromotionFacts): string | null {
     );
   }
   if (fenceReason !== null) return `${own.name} is ${own.state}: ${fenceReason}`;
-  // A failover may skip the old primary, because a write that a replica confirmed is also on that replica. If
-  // any node's disk was rolled back, the primary may have the only copy, so it must answer too.
+  // A failover normally needs no answer from the old primary, because every confirmed write is also on a
+  // replica. That no longer holds if a node's disk seems to have been reset to an older state. The old
+  // primary may then have the only copy of a write, so it must answer too.
   const isSure = rolledBackTargets([own, ...peers]).length === 0;
   const unreachableMembers = members.filter(
     (member) =>
@@ -334,8 +335,8 @@ function whyUncounted(facts: PromotionFacts): string | null {
       !(isSure && member.nodeId === primaryNodeId),
   );
   // If the node being promoted was wiped, its old id is still a member and can never answer. Ignore that id
-  // if no other replica exists. The node must then have refilled its data from the primary, so it has
-  // everything that it held under the old id.
+  // if no other replica exists. In that case the node can only have copied its data from the primary, so it
+  // again has everything that it held under the old id.
   const silent =
     answers.size === 0 && unreachableMembers.every((member) => isFormerSelf(facts, member))
       ? []
@@ -382,9 +383,9 @@ function isInPlaceOf(node: PeerState, former: Member): boolean {
 }
 
 /**
- * Returns true if `member` is the id that the node being promoted had before its data was wiped. It returns
- * false if the node is settled (known to all members): the two have then run side by side, so they are
- * different nodes with the same name.
+ * Returns true if `member` is the old id of the node being promoted, from before its data was wiped. This is
+ * ruled out once the node's current id is settled (known to all members). The two ids have then run side by
+ * side, so they belong to different nodes with the same name.
  */
 function isFormerSelf({ own, primaryNodeId }: PromotionFacts, member: Member): boolean {
   return (

@@ -165,8 +165,9 @@ export class Promotion {
     const answers = new Map(
       [...states].filter(([each, { clusterId }]) => members.has(each) && clusterId === peerState.clusterId),
     );
-    // Ask again each node that has no record of a promotion for which it received votes. Its disk may have
-    // been rolled back, but it may also have answered before it began that promotion.
+    // Look for nodes whose promotion others have voted for, but that have no record of that promotion. Such a
+    // node's disk may have been reset to an older state. But the node may also have answered just before its
+    // promotion began, so ask it again.
     const rolledBack = rolledBackTargets([this.#facts.peerState(), ...answers.values()]);
     for (const answer of (await this.#failover.peers.askStates(rolledBack.map(({ url }) => url))).values()) {
       if (answers.has(answer.nodeId)) answers.set(answer.nodeId, answer);
@@ -377,8 +378,8 @@ export class Promotion {
    */
   #refuseRiskier(kind: PromotionKind): PromotionRefusal | null {
     const { expectKind, force, acceptLoss } = this.#options;
-    // Finishing a switchover loses nothing once the primary has ended its epoch, so it does not count as a
-    // failover.
+    // Count a failover as a switchover if it only finishes an interrupted switchover to this node. The old
+    // primary has already ended its epoch, so nothing can be lost.
     const actual = kind === 'failover' && this.#ownEndedEpoch() !== undefined ? 'switchover' : kind;
     if (expectKind === undefined || RISK[actual] <= RISK[expectKind]) return null;
     const override = force ? ` --force${acceptLoss === null ? '' : ` --accept-loss ${acceptLoss}`}` : '';
@@ -394,9 +395,12 @@ export class Promotion {
    * Asks every member for its vote. Returns the members' states, the messages of those that refused, and the
    * error of a member that was only busy.
    *
-   * Members named in the answers are asked too: one may have joined since the poll and confirmed writes that
-   * no other replica has. This finds every such member. A new member's confirmations count only once all
-   * members have confirmed a member list that names it, and a node that has voted confirms no further list.
+   * If an answer names an unknown member, that member is asked too. It may have joined since the poll, and
+   * confirmed writes that no other replica has.
+   *
+   * No such member can be missed. Its confirmations count only once all members have confirmed a member list
+   * that names it. A node confirms no more lists after it has voted. So each voter either names the new
+   * member in its answer, or keeps that member's confirmations from counting.
    */
   async #collect(
     known: readonly Member[],
@@ -419,8 +423,8 @@ export class Promotion {
           answers.set(member.nodeId, state);
         }
       } catch (error) {
-        // Treat a member without a valid answer as unreachable. The position in a refusal still counts,
-        // because it may show that the member is ahead.
+        // Treat a member without a valid answer as unreachable. A refusal to vote is a valid answer: the log
+        // position in it is recorded below, because it may show that the member is ahead.
         if (!isShiplogError(error) || error.code === 'peer-protocol') return;
         // Treat the member as unreachable if a different node answers at its URL, such as a wiped node or
         // this node.

@@ -28,9 +28,10 @@ export class ReplacedMembers {
    * but a new id. Its old id never answers again. That blocks unforced failovers, and keeps new members from
    * becoming settled (known to all members).
    *
-   * An old id is removed only if at least two other settled members exist. The node's old disk may still come
-   * back and be promoted, with a member list that lacks the new id. That failover may skip the primary, but
-   * it must ask one of the two members, which names the new id.
+   * An old id is removed only if at least two other settled members exist. The reason is that someone may
+   * restore the node's old disk and promote it. The member list on that disk lacks the new id. The failover
+   * may skip the primary, but must still ask at least one of those two members. That member tells it about
+   * the new id.
    */
   async remove(peers: readonly PeerState[]): Promise<void> {
     const { members, logger } = this.#parts;
@@ -57,8 +58,8 @@ export class ReplacedMembers {
       // Check that the node with the new id really answers at the old id's URL. Its own claim to that URL is
       // no proof.
       if (successor !== own && !holdsAll((await this.#parts.peers.askStates([url])).get(successor.nodeId))) continue;
-      // Keep the old id if it still streams from this node. It was then not wiped: another node has taken
-      // over its URL. It may still confirm writes that no other replica has.
+      // Keep the old id if a node with that id still streams from this primary. That node was not wiped;
+      // another node has only taken over its URL. It may still confirm writes that no other replica has.
       if (this.#facts.state !== 'primary' || this.#facts.isStreamingTo(nodeId)) continue;
       logger.info('a member has come back with a new node id: its former id is removed from the members', {
         member: name,
@@ -70,8 +71,8 @@ export class ReplacedMembers {
   }
 
   /**
-   * Returns an upper bound for the LSN confirmed by a member that has not connected since this node started
-   * or became the primary. The bound is the end of the log at the first call since then.
+   * Returns the LSN at which the log ended when this method was first called after this node's start or
+   * promotion. A member that has not connected since that start or promotion cannot have confirmed more.
    */
   #termStartLsn({ end }: PeerState): number {
     const epochId = this.#facts.term.lastEpochId;

@@ -16,9 +16,10 @@ import type { Disk } from '../../env/disk/disk.ts';
 import { DurableJsonFile, readValidatedJson } from '../../env/disk/durable-file.ts';
 
 /**
- * A node's commitment to the promotion of a node, the target. With a `failover` vote, the node confirms no
- * more writes of a lower epoch. Only the target itself holds a `switchover` vote. It opens the new epoch once
- * the old primary's epoch-end record for that epoch has arrived in its log.
+ * A node's commitment to support the promotion of one node, the target.
+ * - `failover`: the voter confirms no more writes of an epoch lower than `epoch`.
+ * - `switchover`: only the target casts this vote, for itself. The target opens `epoch` once its log has the
+ *   old primary's epoch-end record that hands over to `epoch`.
  */
 export interface Vote {
   readonly kind: 'switchover' | 'failover';

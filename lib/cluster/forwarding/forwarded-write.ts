@@ -36,8 +36,8 @@ export interface ForwardListener {
   /** Reports that the write was a put, and is durable on the primary at `position`. */
   onPut(position: Position): void;
   /**
-   * Delivers any other response of the primary. `local` means that this node has become the primary in the
-   * meantime, and that the write has not been executed.
+   * Delivers a response of the primary that `onPut` does not cover. `local` means that this node has become
+   * the primary in the meantime, and that the write has not been executed.
    */
   onAnswer(answer: ForwardedResponse | 'local'): void;
   /**

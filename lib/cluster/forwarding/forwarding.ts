@@ -171,8 +171,8 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
   readonly #sentMs: number;
   readonly #epochId: string | undefined;
   /**
-   * The primary's response, once it has arrived. A successful plain put has no full response: the value is
-   * then `'put'`, and `awaited` holds the write's position.
+   * The primary's response, once it has arrived. The value is `'put'` if the primary acknowledged a put with
+   * only a position instead of a full HTTP response. That position is in `awaited`.
    */
   #answer: ForwardedResponse | 'put' | undefined;
   #connection: AbortController | undefined;
@@ -322,8 +322,9 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
   }
 
   /**
-   * Handles a position that did not become visible here. A refusal by the primary is relayed unchanged. A
-   * successful write is reported as an error, because the client could not read it back from this node.
+   * Answers the client if the position in the primary's response never became visible on this node. If the
+   * primary refused the write, that refusal is relayed unchanged. If the write succeeded, the client gets an
+   * error, because it could not read its write back from this node.
    */
   onNeverShown(cause: Error): void {
     const answer = this.#answer!;

@@ -122,9 +122,9 @@ export class WriteChannel {
   }
 
   /**
-   * Stops waiting for a write's answer, and closes the channel unless the primary is known to have read the
-   * write. On an open channel, an unread write could stay in transit and be executed long after its client
-   * has checked the outcome.
+   * Stops waiting for a write's answer. If the primary may not have read the write yet, it also closes the
+   * channel. Otherwise the write could arrive late, and be executed long after its client has checked the
+   * outcome.
    * @returns false if the write will certainly never be executed.
    */
   giveUp(number: number): boolean {

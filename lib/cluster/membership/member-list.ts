@@ -126,9 +126,9 @@ export class MemberList {
     const known = this.all.find((each) => each.nodeId === nodeId);
     if (known !== undefined && matches(known, { nodeId, name, url, writeLevel })) return this.save();
     if (known === undefined && this.all.length >= LIMITS.membersMax) return;
-    // Keep the flag `isSettled` (every replica knows this member) when the member's URL changes. That is
-    // safe: a replica that only knows the old URL cannot reach the member, and so cannot be promoted without
-    // it.
+    // Keep the flag `isSettled` (every replica knows this member) when the member's URL changes. A replica
+    // that only knows the old URL still cannot overlook the member. It finds the member unreachable, which
+    // blocks an unforced promotion.
     const level = writeLevel ?? known?.writeLevel;
     const member = {
       nodeId,

@@ -124,8 +124,8 @@ export class Membership {
     this.#hasConfirmation = true;
     if (!isPrimary() || members.all.every((member) => member.isSettled === true)) return;
     if (!this.others.every((member) => followers.get(member.nodeId)?.members === members.all)) return;
-    // Only log a failure to save the `isSettled` flags. Every replica has the list regardless, and after a
-    // restart the primary sets the flags again from new confirmations.
+    // A failure to save the `isSettled` flags is harmless, and is only logged. Every replica already has the
+    // list. After a restart, new confirmations make the primary set the flags again.
     members
       .settle()
       .catch((error: unknown) =>

@@ -40,8 +40,9 @@ export class ConfirmationSender {
   /** True if the upstream is the primary and grants leases. */
   #canRequestLease = false;
   /**
-   * The LSN through which every replica with a lease has applied the log, as announced by the primary. It is
-   * Infinity until this replica is granted a lease, and then -1 until the first announcement.
+   * The primary announces this LSN: every replica with a lease has applied the log through it. The value
+   * starts as Infinity. It becomes -1 (unknown) at this replica's first lease grant, until the first
+   * announcement arrives.
    */
   minAppliedLsn = Number.POSITIVE_INFINITY;
   /** Is called when the primary confirms that this node's lease is released. */
@@ -101,7 +102,7 @@ export class ConfirmationSender {
     this.#notifier.close();
   }
 
-  /** Returns the number of member lists received if the last list is on disk, and otherwise 0. */
+  /** Returns how many member lists have arrived. Returns 0 while the latest one is not on disk. */
   get #savedListCount(): number {
     return this.#options.members?.isSaved === true ? this.listCount : 0;
   }

@@ -22,7 +22,7 @@ export interface Confirmation {
    * acknowledging a write.
    */
   readonly isReady: boolean;
-  /** The number of member lists received on this stream if the last list is on disk, and otherwise 0. */
+  /** How many member lists have arrived on this stream. It is 0 while the latest one is not on disk. */
   readonly listCount?: number | undefined;
   /** The sequence number of a new lease request, if the replica makes one: see `step-lease.ts`. */
   readonly leaseRequest?: number | undefined;

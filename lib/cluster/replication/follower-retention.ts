@@ -33,7 +33,7 @@ export class FollowerRetention implements LogHolder {
       );
     }
     // Also keep the log for non-members that follow this replica. The primary does not know them, so
-    // `primaryLsn` covers only the members. A follower that is still loading a snapshot counts too, because
+    // `primaryLsn` does not cover them. Include a follower that has disconnected while it loads a snapshot:
     // it reconnects once it has built its table.
     const own = followers.all.filter(
       ({ nodeId, hasConfirmed }) => hasConfirmed && !membership.isMember(nodeId),

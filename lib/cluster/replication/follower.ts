@@ -36,8 +36,8 @@ export interface Follower extends FollowerIdentity {
   /** The monotonic time of the follower's last request or confirmation. */
   readonly lastContactMs: number;
   /**
-   * The end of this node's log at the time `awaitedSinceMs`. The follower's lag is how long it has been
-   * taking to apply the log through this LSN.
+   * The LSN that is used to measure lag: the end of this node's log at the time `awaitedSinceMs`. Until the
+   * follower has applied this LSN, its lag is the time since then.
    */
   readonly awaitedLsn: number;
   /** The monotonic time at which `awaitedLsn` was the end of this node's log. */

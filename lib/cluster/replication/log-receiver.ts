@@ -287,9 +287,9 @@ export class LogReceiver {
   }
 
   /**
-   * Returns the member list with a URL at which this node can reach its upstream. Behind a tunnel or a proxy,
-   * the URL that the upstream advertises can point to this node or to this node's host. Such a URL is
-   * replaced with the URL that this node follows.
+   * Returns the member list, with the upstream's URL corrected if necessary. Behind a tunnel or a proxy, the
+   * URL that the upstream advertises can lead to this node or its host instead. Such a URL is replaced with
+   * the URL from which this node streams the log.
    */
   #withReachableUpstream(members: readonly Member[]): readonly Member[] {
     const { upstreamUrl, advertiseUrl } = this.#options;
@@ -330,9 +330,9 @@ export class LogReceiver {
           throw new ShiplogError('peer-protocol', `${upstreamUrl} gets its log from this node: a circle`);
         }
         refuseOutOfReach(control.epoch, this.#options.sink);
-        // Count a heartbeat as a sign of life from the primary only if it started at a primary (its path is
-        // not empty) and differs from the previous one. A replica in between keeps repeating the last
-        // heartbeat.
+        // Only a new heartbeat from a primary shows that the primary is alive. An empty path means that the
+        // heartbeat did not start at a primary. An unchanged heartbeat proves nothing, because a relaying
+        // replica keeps repeating the last one after the primary has died.
         if (
           control.path.length > 0 &&
           (control.wallMs !== this.#heartbeat?.wallMs || control.lsn !== this.#heartbeat.lsn)

@@ -97,8 +97,8 @@ export class LogSender implements LogHolder {
       this.#admit(query.node.nodeId);
     }
     const cursor = await WalCursor.open(wal, disk, query.afterLsn).catch((error: unknown) => {
-      // Report a mismatch as a bad request if the client sent no chain checksum. Replicas send one, so this
-      // request was typed by hand, and the cause is a wrong LSN, not a damaged log.
+      // Turn `chain-mismatch` into `bad-request` if the client sent no chain checksum. Replicas always send
+      // one, so this request was probably typed by hand. The cause is then a wrong LSN, not a damaged log.
       throw query.chain === undefined && isShiplogError(error, 'chain-mismatch')
         ? new ShiplogError('bad-request', error.message)
         : error;
@@ -258,9 +258,9 @@ export class LogSender implements LogHolder {
             salt = chunk.salt;
             yield encodeControl({ kind: 'salt', salt: salt.toString('hex') });
           }
-          // Never send a follower of an older release a kind of write that it cannot decode. If this node is
-          // a replica, it learns which kinds a frame contains only by applying the frame. So wait until the
-          // chunk is applied, and then check the follower.
+          // Never send an older follower a kind of write that it cannot decode. A replica learns which kinds
+          // of write a chunk contains only when it applies the chunk. So wait until this node has applied the
+          // chunk, and only then check that the follower can decode it.
           if (stream.writeLevel < OWN_WRITE_LEVEL) {
             await this.#options.untilVisible(chunk.throughLsn, gone);
             knownWrites.refuseOutdated(stream.writeLevel);

@@ -97,8 +97,9 @@ export class UpstreamEvents implements UpstreamListener {
   async #savePrimaryPosition(position: AnnouncedPosition): Promise<boolean> {
     const { book, members } = this.#options;
     try {
-      // Save the member list before recording a new primary. A later promotion of this replica may go ahead
-      // without asking the recorded primary, so this replica must know every member that this primary knows.
+      // Save the member list before recording a new primary. If this replica is later promoted, it may skip
+      // the recorded primary, and so cannot learn of any members from it. Every member that the primary knows
+      // must therefore already be on this replica's disk.
       if (book.announced?.primaryNodeId !== position.primaryNodeId) await members.save();
       await book.saveAnnounced(position);
       this.#positionSaveFailure.end();
@@ -128,12 +129,12 @@ export class UpstreamEvents implements UpstreamListener {
    * Handles a member list from the upstream. New members are added at once. Members that the list omits are
    * removed only after a heartbeat directly from the primary has confirmed the list.
    *
-   * Before its promotion, a member must ask every node that may have confirmed a write. An early removal
-   * would break that rule for two reasons. A list that comes from a replica may be outdated. And the removed
-   * member may have confirmed operations that have not arrived here yet.
+   * If this node is later promoted, it must ask every node that may have confirmed a write. Removing a member
+   * before that heartbeat could make it miss one. The list may be outdated, if it came from a replica. Or the
+   * removed member may have confirmed operations that have not arrived here yet.
    *
-   * A node that was not a member may already have removed members early. It therefore adds itself to its own
-   * list only after the primary has confirmed the list.
+   * A node that is not a member does not delay removals, so its list may have such gaps. When it becomes a
+   * member, it therefore adds itself to its own list only after the primary has confirmed the list.
    */
   onMembers(list: readonly Member[]): void {
     const { node, directory, members, upstreamAddress } = this.#options;
@@ -213,13 +214,13 @@ export class UpstreamEvents implements UpstreamListener {
   async #resolveDuplicateId({ message }: ShiplogError): Promise<void> {
     const { directory, role, generation, upstream, upstreamAddress, idChange, failover } = this.#options;
     const url = upstreamAddress.url!;
-    // Check whether the upstream's URL leads back to this node. That also causes `duplicate-node`, but then
-    // this node needs another upstream, not another id.
+    // Check whether this node is following itself, which also causes a `duplicate-node` refusal. In that case
+    // it needs another upstream, not another id.
     const isOwn = await failover.peers.isOwn(url);
     const mayChange = (): boolean =>
       role.state === 'following' && upstreamAddress.url === url && failover.changeUnderWay === undefined;
-    // If the id is not to be changed now, let `Failover` reconnect. If the id is still a duplicate then, the
-    // upstream's next refusal calls this method again.
+    // Keep the id if this node follows itself, or if it can't change its id right now. `Failover` then
+    // reconnects. If the id is still a duplicate, the upstream refuses again, and this method runs again.
     if (isOwn || !mayChange()) return failover.wake();
     await failover.exclusively({ kind: 'other', activity: 'taking another id' }, async () => {
       const { followsPrimary } = directory.identity;

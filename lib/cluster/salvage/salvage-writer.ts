@@ -34,7 +34,7 @@ export interface SalvageInput {
   readonly dataDirectory: string;
   /** The log to salvage from. Nothing may be appended to it while the file is written. */
   readonly wal: Wal;
-  /** The table of the same generation as the log. */
+  /** The table to which the operations in `wal` are applied. */
   readonly store: Store;
   readonly clusterId: string;
   readonly nodeId: string;
@@ -44,7 +44,7 @@ export interface SalvageInput {
   readonly openedEpoch?: EpochRef;
   /** A human-readable reason why the operations are salvaged. */
   readonly reason?: string;
-  /** The name of the generation that the node keeps along with the salvage file. */
+  /** The name of the generation directory in which the node keeps its old database and log. */
   readonly generation: string;
   readonly writtenAtMs: number;
 }
@@ -136,8 +136,10 @@ async function addRows(
 
 /**
  * Adds the log's operations after `afterLsn`.
- * @returns undefined at the end of the log. At a damaged segment, returns the LSN after which the log is
- * readable again, provided that the table has applied everything up to that LSN.
+ * @returns undefined if the whole log was read. If a segment is damaged, returns the LSN after which the log
+ * is readable again.
+ * @throws ShiplogError `log-damaged` if the table has not applied that LSN. Its rows then cannot replace the
+ * damaged part.
  */
 async function addLog(
   wal: Wal,
