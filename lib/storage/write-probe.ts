@@ -31,8 +31,8 @@ export class WriteProbe {
   }
 
   /**
-   * Resolves once a write has reached the disk. A full disk passes too: the node reports it and keeps
-   * running.
+   * Resolves once a write has reached the disk. It also resolves if the disk is full, because the node
+   * reports that condition and keeps running.
    * @throws the system's error if a write or sync fails.
    */
   async run(committer: Pick<Committer, 'writtenCount' | 'isWriting'>): Promise<void> {

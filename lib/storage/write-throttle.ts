@@ -12,9 +12,12 @@
 import { MIB } from '../base/limits.ts';
 import { type Clock, sleep } from '../env/time/clock.ts';
 
-/** Work that commits create for a background task: operations to apply to SQLite, or log to checkpoint. */
+/**
+ * Unfinished background work caused by commits: operations not yet applied to SQLite, or log bytes not yet
+ * covered by a checkpoint.
+ */
 export interface Backlog {
-  /** How many more bytes the backlog should take. It is negative if the backlog is above its target. */
+  /** The bytes left until the backlog reaches its target size. Negative if it is above the target. */
   readonly headroomBytes: number;
   /**
    * How long the background task needs for one step (a transaction or a checkpoint). It is 0 if slowing
@@ -52,9 +55,9 @@ export class WriteThrottle {
   }
 
   /**
-   * Admits a commit of `bytes`, and returns a promise only if the commit has to wait first. The wait is at
-   * most the time that twice its size takes at the allowed rate. So a small write does not pay for a large
-   * batch before it.
+   * Admits a commit of `bytes`, and returns a promise only if the commit has to wait first. The wait is
+   * capped at the time needed to write `2 * bytes` at the allowed rate. The cap keeps a small write from
+   * waiting long because a large batch came before it.
    */
   admit(bytes: number): Promise<void> | undefined {
     this.#settle();
@@ -79,7 +82,8 @@ export class WriteThrottle {
   }
 
   /**
-   * Reduces `#debtBytes` by the bytes that the allowed rate has permitted since the last call.
+   * Pays off debt: subtracts from `#debtBytes` what could have been written at the allowed rate since the
+   * last call.
    * @returns the current allowed rate, as milliseconds per byte.
    */
   #settle(): number {

@@ -27,8 +27,9 @@ export interface AcknowledgementsOptions {
   /** Returns all members except this node. */
   readonly others: () => readonly ConfirmedMember[];
   /**
-   * Returns the highest LSN that is readable on every replica that is "in step", or Infinity if there is
-   * none. A replica is in step while it holds a lease under which writes wait until it can serve them.
+   * Returns the highest LSN that all "in step" replicas have made readable, or Infinity if no replica is in
+   * step. A replica is in step while it holds a lease from the primary. The lease promises that writes wait
+   * until that replica can serve them.
    */
   readonly minAppliedLsn: () => number;
 }
@@ -189,9 +190,9 @@ export class Acknowledgements implements AckPolicy {
     const others = this.#waiting.size === 0 ? 0 : this.#options.others().length;
     for (const [level, waiters] of this.#waiting) {
       for (const waiter of waiters.splice(0)) {
-        // With `heldBy` 0 every write fails, even at `ack=all` in a cluster whose other members were all
-        // removed. `ack=step` is treated as `all`: it may have to wait for any replica, and that replica may
-        // not serve the write yet.
+        // If `heldBy` is 0, every write fails. That includes `ack=all` after all other members were removed,
+        // although it then needs no replica. `ack=step` counts as `all` here, because any replica may hold a
+        // lease that the write has to wait for.
         if (heldBy > 0 && replicasOf(level === 'step' ? 'all' : level, others) <= heldBy) {
           waiter.onReached(heldBy);
         } else {

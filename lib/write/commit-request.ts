@@ -39,8 +39,8 @@ export interface ResultCallbacks<Result> {
 export interface CommitOptions {
   /**
    * If false, the result `accepted` is reported before the sync, as soon as the write has passed all checks.
-   * A second callback follows after the sync. The callbacks must ignore it, as a promise's `resolve` and
-   * `reject` do.
+   * A callback is then called a second time after the sync, and must ignore that call. A promise's `resolve`
+   * and `reject` already behave this way.
    */
   readonly awaitsSync: boolean;
   /** Identifies a request with an idempotency key. A retry gets the outcome of the first attempt. */

@@ -112,8 +112,8 @@ export class Expirer {
   async #delete(due: readonly DueKey[], foundAtLsn: number): Promise<number> {
     const { table, groupCommit, expired } = this.#options;
     const shouldDelete = (key: string): boolean => !table.hasChanged(key, foundAtLsn);
-    // Skip keys that have changed since SQLite's state. SQLite lags behind the log, so it still lists keys
-    // that are already deleted.
+    // Skip keys that were written or deleted after `foundAtLsn`. The keys were found in SQLite, which lags
+    // behind the log and may still list keys that are already deleted.
     const keys = due.map(({ key }) => key).filter(shouldDelete);
     const batches = [];
     for (let start = 0; start < keys.length; start += KEYS_PER_BATCH) {

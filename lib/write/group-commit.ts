@@ -427,8 +427,8 @@ export class GroupCommit {
   }
 
   /**
-   * Gives a retry the result that its idempotency record holds. Returns false if there is no record: the
-   * request is new, or its earlier attempts were refused without one.
+   * Answers a retry with the result stored in its idempotency record. Returns false if there is no record.
+   * Then the request is new, or its earlier attempts were refused and left no record.
    */
   #replay(entry: QueuedWrite | QueuedBatch | QueuedPutBatch, request: AliasedRequest): boolean {
     try {
@@ -723,8 +723,8 @@ function unknownOutcome(cause: unknown): ShiplogError {
 }
 
 /**
- * Returns whether the set has the request's id. An idempotency key can have a second spelling, whose id
- * `aliasId` counts too.
+ * Returns whether the set contains the request's id or its `aliasId`. The alias is the id for another
+ * spelling of the same idempotency key.
  */
 function isAmong(requestIds: ReadonlySet<string>, { requestId, aliasId }: AliasedRequest): boolean {
   return requestIds.has(requestId) || (aliasId !== undefined && requestIds.has(aliasId));

@@ -13,9 +13,11 @@
  * changed rows.
  *
  * The sum lives in memory only, so the first scan after a start trusts the table. Changes made while the node
- * was stopped show in the comparison with the primary. A digest column would survive a restart, but would be
- * wrong after an older release has written to the table. A digest of the changes would be cheaper, but could
- * not be checked against the table.
+ * was stopped show in the comparison with the primary.
+ *
+ * Two alternatives were rejected. Storing digests in a column would survive a restart, but an older release
+ * would write rows without updating that column. Hashing the stream of changes instead of the rows would be
+ * cheaper, but a scan of the table could not verify that hash.
  *
  * Rows are identified by row id. A manual `VACUUM` renumbers them, which looks like damage until the node
  * restarts.

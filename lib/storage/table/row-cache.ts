@@ -49,7 +49,8 @@ const USED_SLOTS_MAX = 2 / 8;
 const INDEX_SHARE = 1 / 4;
 /**
  * Rows larger than this are not cached, because they would evict too many others. The limit is high because
- * caching a row of 100 KB still pays: reading and encoding it takes as long as sending it.
+ * even a row of 100 KB is worth caching. Reading and encoding such a row takes as long as sending it to the
+ * client.
  */
 const ENTRY_BYTES_MAX = 1 * MIB;
 
@@ -80,12 +81,12 @@ export class RowCache {
   #head = 0;
   /** The ring buffer offset of the oldest entry. The space between `#head` and `#tail` is free. */
   #tail = 0;
-  /** The ring buffer offset at which the entries end that were written before `#head` last wrapped around. */
+  /** Where `#head` stood when it last wrapped around to 0. The entries of the previous lap end here. */
   #lapEnd = 0;
 
   /**
    * @param bytesMax limits the total memory, which is used only as needed. A tiny limit disables the cache.
-   * @param nowMs returns the time by which rows expire.
+   * @param nowMs returns the current time, with which the expiry times of rows are compared.
    */
   constructor(bytesMax: number, nowMs: () => number, onEvicted: (rowCount: number) => void = () => {}) {
     this.#onEvicted = onEvicted;

@@ -201,8 +201,9 @@ export interface Store {
   readonly givesSpaceBack: boolean;
 
   /**
-   * Copies the next slice of rows into a new file that shrinks after deletes. Reads and writes continue,
-   * delayed by a few milliseconds at most. A failure leaves the table unchanged.
+   * Runs one step of a vacuum: copies the next slice of rows into a new database file. Unlike the old file,
+   * the new one shrinks when rows are deleted. Reads and writes continue, delayed by a few milliseconds at
+   * most. A failure leaves the table unchanged.
    * @returns whether more steps are needed.
    * @throws ShiplogError `store-failed` or `disk-full`; the next call starts over.
    */
@@ -225,8 +226,9 @@ export interface Store {
 
   /**
    * Yields the rows last written after `afterLsn`, in no particular order, by a full scan in a worker thread.
-   * All rows come from one state, no older than the request for the first row. Memory is bounded by a page of
-   * rows. The scan blocks checkpoints, so the caller must keep reading or leave the loop.
+   * All rows come from one state of the table, taken no earlier than when the caller asks for the first row.
+   * Memory is bounded by a page of rows. The scan blocks checkpoints, so the caller must keep reading or
+   * leave the loop.
    * @throws ShiplogError `store-failed`.
    */
   rowsAfter(afterLsn: number): AsyncIterable<KeyedRow>;

@@ -8,8 +8,8 @@ import type { EpochHistory } from '../../protocol/epoch-history.ts';
 
 const POINTS_MAX = 32;
 /**
- * A heartbeat carries this many of the latest table digests. That is more than the transactions of one
- * second, so that replicas see the digest of each transaction.
+ * A heartbeat carries this many of the latest table digests. A node runs fewer transactions than this in a
+ * second, so replicas see the digest of each one.
  */
 const SENT_POINTS_MAX = 4;
 
@@ -33,8 +33,8 @@ export class TableAgreement {
   }
 
   /**
-   * Forgets the former primary's digests and the result of comparing with them. After a mismatch, the former
-   * primary's table may have been the damaged one.
+   * Forgets the former primary's digests and the result of comparing with them. A mismatch must not count
+   * against this node any longer, because the former primary may have had the damaged table.
    */
   forgetPrimary(): void {
     this.#primaryPoints = [];
@@ -54,7 +54,7 @@ export class TableAgreement {
   /** Records digests that the primary of the epoch `epochId` has sent. */
   notePrimary(points: readonly DigestPoint[], epochId: string): void {
     // Discard the digests from an earlier epoch. A new primary may start at a lower LSN than the previous one
-    // reported, and its digests would be skipped as old.
+    // reported. If the old digests stayed, the filter below would drop the new ones as already seen.
     const before = this.#primaryPoints.at(-1)?.epochId === epochId ? this.#primaryPoints : [];
     const added = points.filter(({ lsn }) => lsn > (before.at(-1)?.lsn ?? 0));
     if (added.length === 0) return;

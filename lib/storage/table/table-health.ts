@@ -66,7 +66,7 @@ export class TableHealth {
       : { isSound: true, lsn, reason: null };
   }
 
-  /** The checksums of this table after its latest transactions. Replicas compare theirs with them. */
+  /** This table's digests after its latest transactions. Replicas compare their own digests with these. */
   get digests(): readonly DigestPoint[] {
     return this.#agreement.newest;
   }
@@ -86,8 +86,8 @@ export class TableHealth {
   }
 
   /**
-   * Called when this node becomes the primary. It stops comparing its table with another node's: the replicas
-   * now compare theirs with it. Only this node's own full scans still check the table.
+   * Called when this node becomes the primary. Its table is now the reference for the replicas, and is no
+   * longer compared with another node's. Only this node's own full scans still check the table.
    */
   beginTerm(): void {
     if (this.#agreement.finding?.isSound === false) {

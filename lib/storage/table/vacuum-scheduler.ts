@@ -1,7 +1,7 @@
 /**
- * Decides when to vacuum the table. Database files from earlier releases keep the space of deleted rows. Once
- * that is a tenth of the file, and the disk can hold a second copy, the table moves into a file that shrinks
- * after deletes: see `sqlite/table-vacuum`.
+ * Decides when to vacuum the table. Database files from earlier releases do not shrink when rows are deleted.
+ * A vacuum copies the table into a new file that does (see `sqlite/table-vacuum`). It starts once a tenth of
+ * the old file is unused and the disk has room for the copy.
  */
 import { messageOf } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';

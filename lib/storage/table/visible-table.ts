@@ -3,8 +3,8 @@
  * operation is visible as soon as it is durable in the log.
  *
  * Operations move to the store in transactions much larger than a write group, which cuts the cost per row to
- * a third. The table therefore lets them accumulate, unless a caller waits for the store. They leave memory
- * only once the store's own reads show them.
+ * a third. The table therefore lets them accumulate, unless a caller waits for the store. An operation stays
+ * in memory until reads from the store return it.
  */
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { retryWhileDiskFull } from '../../env/disk/disk-full-retry.ts';
@@ -158,7 +158,7 @@ export class VisibleTable implements Backlog {
     return this.#cache;
   }
 
-  /** Returns the cluster time by which keys expire, in ms since 1970. */
+  /** Returns the current cluster time in ms since 1970. Expiry times are compared with it. */
   nowMs(): number {
     return this.#options.time.nowMs();
   }
@@ -382,9 +382,11 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Applies the pending operations before the store closes. The next start could replay them from the log
-   * instead. But if the log is truncated while the node is stopped, only a store that is ahead of it reveals
-   * the loss. Operations that take too long or find no disk space are left to the replay.
+   * Applies the pending operations before the store closes. Operations that take too long or find no disk
+   * space are left for the next start to replay from the log.
+   *
+   * Replay could restore all of them, but applying them now helps to detect data loss. If the log is
+   * truncated while the node is stopped, the next start notices only if the store is ahead of the log.
    */
   async applyRest(): Promise<void> {
     const { clock, store, logger } = this.#options;

@@ -2,10 +2,12 @@
  * Verifies the data directory of a stopped node. It checks the log and the database separately, and then that
  * they agree on the applied position, the chain checksum, the epoch history and every row.
  *
- * The log and the database are only read. A killed node leaves part of its table in SQLite's -wal file, which
- * even a reader accesses through an index in a -shm file. The files are therefore verified in place (a copy
- * without the -wal would be an older table), the directory must be writable, and the lock keeps nodes out. A
- * reader never checkpoints the -wal, so the next start finds the same bytes as before.
+ * The files are verified in place. A killed node leaves part of its table in SQLite's -wal file, so a copy of
+ * the database file alone would be out of date. The directory's lock keeps nodes out meanwhile.
+ *
+ * The log and the database are only read. The directory must still be writable, because SQLite needs a -shm
+ * index file to read the -wal. A reader never checkpoints the -wal, so the next start finds the same bytes as
+ * before.
  */
 import type { EpochHistory, LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError, messageOf } from '../../base/errors.ts';

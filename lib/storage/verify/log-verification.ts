@@ -23,7 +23,7 @@ export interface LogVerificationOptions {
   readonly directory: string;
   /** The cluster that the log must belong to. If omitted, all segments must name the same cluster. */
   readonly clusterId?: string;
-  /** The position of the database with which this data generation began. The log continues from there. */
+  /** The position at which the log began: that of the initial database (for example a snapshot). */
   readonly base?: LogPoint;
   /**
    * The position up to which SQLite has applied the log. If omitted, the log is not checked against a
@@ -359,10 +359,11 @@ class LogVerifier {
   }
 
   /**
-   * Builds the initial epoch history for a log that begins in the middle of an epoch, and so lacks the
-   * epoch-begin record with the epoch's id. The id is taken from the segment header if the header names the
-   * frame's epoch number, and otherwise from the database. The header names another epoch if the write for
-   * which the segment was created never happened.
+   * Builds the initial epoch history. A log that begins in the middle of an epoch lacks the epoch-begin
+   * record, so the epoch's id must come from elsewhere.
+   *
+   * The segment header supplies the id if it has the same epoch number as the frame. Otherwise the database
+   * does. The numbers can differ if the segment was created for a write that never happened.
    */
   #seededHistory(
     segment: Segment,

@@ -5,7 +5,7 @@
  *   a key whose last write in the log is …   its row must …
  *   a put                                    be there, with this LSN and this value
  *   a delete                                 not be there
- *   none, the log has other keys             be older than the start of the log
+ *   none (the key is not in the log)         be older than the start of the log
  *
  * Rows older than the log are counted separately, because this node has nothing to compare them with.
  *

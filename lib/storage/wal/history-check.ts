@@ -45,8 +45,8 @@ export function historyAfter(
 
 /**
  * Checks a frame against two rules, and returns the frame's epoch-end record if it has one.
- * - Only an epoch-begin record may follow an epoch-end record, whether a restarted primary or a peer wrote
- *   it.
+ * - Only an epoch-begin record may follow an epoch-end record. This holds both for the writes of a
+ *   restarted primary and for frames from a peer.
  * - An epoch that begins by switchover must directly follow an epoch-end record. This rule is skipped if the
  *   previous record is unknown.
  * @throws ShiplogError `history-diverged` if the frame breaks one of these rules.

@@ -18,7 +18,7 @@ export interface RetentionRules {
   readonly msMax: number;
 }
 
-/** The LSNs after which followers and open readers still need the log. */
+/** How far back followers and open readers still need the log. They need everything after these LSNs. */
 export interface LogNeeds {
   /** The lowest LSN that a known follower has confirmed or a reader has reached; null if there is neither. */
   readonly neededAfterLsn: number | null;

@@ -17,9 +17,9 @@ const ZEROS = Buffer.alloc(1 * MIB);
  */
 const ZEROS_SHARE = 1 / 16;
 /**
- * A write of more than this size preallocates only `FEW_ZEROS_BYTES` of zeros. For large writes, writing
- * every byte twice (zeros, then data) is slower than extending the file. The few zeros remain so that deletes
- * can still be logged when the disk is full.
+ * Writes larger than this preallocate only `FEW_ZEROS_BYTES` of zeros. For such writes, extending the file is
+ * faster than writing every byte twice (zeros, then data). A little space is still preallocated, so that
+ * deletes can be logged when the disk is full.
  */
 const SMALL_GROUP_BYTES_MAX = 128 * KIB;
 const FEW_ZEROS_BYTES = 64 * KIB;

@@ -297,8 +297,8 @@ export class WalCursor {
 }
 
 /**
- * Joins the parts into a buffer that retains at most one chunk of memory. A slice of a large group would keep
- * the whole group alive for as long as a stalled reader holds the slice.
+ * Joins the parts into one buffer. A single part is copied too if its underlying memory is larger than a
+ * chunk. Otherwise a stalled reader that holds a small slice would keep a whole large group in memory.
  */
 function joined(parts: readonly Buffer[], chunkBytes: number): Buffer {
   const only = parts.length === 1 ? parts[0]! : undefined;

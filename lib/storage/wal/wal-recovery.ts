@@ -6,9 +6,9 @@
  * 3. Read and verify every frame, starting with the segment that holds the store's applied position.
  * 4. Stop at the first bytes that are not a valid record. Accept preallocated zeros and a torn tail, but
  *    refuse damage. FORMAT.md defines the difference.
- * 5. Truncate the file there, rewrite the last group in place, and sync. The rewrite is needed: if the
- *    group's sync failed just before the crash, Linux has marked the pages clean and would call a second
- *    sync a success.
+ * 5. Truncate the file there, rewrite the last group in place, and sync. A sync alone is not enough. If the
+ *    group's sync failed just before the crash, Linux has marked its pages clean. A second sync would then
+ *    succeed without writing them.
  */
 import type { EpochHistory, LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError, assert } from '../../base/errors.ts';
@@ -30,8 +30,8 @@ export interface RecoveryOptions {
   readonly directory: string;
   readonly clusterId: string;
   /**
-   * The position of the database with which this data generation began. The log continues from there, so this
-   * is also the log's end if there is no segment.
+   * The position at which this log began: that of the initial database (for example a snapshot). If there
+   * is no segment, this is also the log's end.
    */
   readonly base: LogPoint;
   /** The point up to which SQLite has durably applied the log. Earlier frames are not replayed. */

@@ -96,8 +96,8 @@ export interface WalOptions {
   readonly directory: string;
   readonly clusterId: string;
   /**
-   * The position of the database with which this data generation began, as recorded in the CURRENT file. The
-   * log continues from there.
+   * The position at which this log began: that of the initial database (for example a snapshot). The
+   * CURRENT file records it.
    */
   readonly base: LogPoint;
   /** The point up to which the store has applied the log, and the epoch history at that point. */
@@ -362,9 +362,10 @@ export class Wal {
       // Sync the truncation. Part of the refused group may be on the disk, and a power cut could otherwise
       // undo the truncation and bring the group back.
       //
-      // Earlier groups stay safe even if the write failed in its O_DSYNC flush. The kernel has then dropped
-      // only this group's pages, of which the first is shared with the previous group. The truncation
-      // rewrites that page, and this sync either makes it durable or stops all further appends.
+      // Earlier groups stay safe even if the write failed during its O_DSYNC flush. In that case the kernel
+      // has dropped the pages of this group only. The first of them also holds the end of the previous group,
+      // but the truncation rewrites that page. If this sync succeeds, the page is durable. If it fails, the
+      // log refuses all further appends.
       await this.#sync(file);
       throw new ShiplogError('disk-full', `the log can not grow: ${messageOf(error)}`, {
         cause: error,
@@ -551,11 +552,11 @@ export class Wal {
    * Records that a frame of `segment` is damaged. Followers that need the segment then get HTTP 410 and take
    * a snapshot.
    *
-   * The node keeps running, because stopping could lose the frame's operations: they may not be durable in
-   * SQLite until the next checkpoint.
+   * The node keeps running. Until the next checkpoint, the frame's operations may not be durable in SQLite,
+   * so stopping could lose them.
    *
-   * If the last segment is damaged, the next write starts a new one. Without such a write the next start
-   * refuses the log, because it must read the last segment to learn whether the last epoch was ended.
+   * If the last segment is damaged, the next write starts a new one. If the node restarts before that write,
+   * recovery refuses the log. It can not skip the last segment, which tells whether the last epoch was ended.
    */
   noteDamage(segment: Segment, error: Error): void {
     const index = this.#segments.indexOf(segment);
