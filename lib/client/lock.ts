@@ -63,9 +63,9 @@ export async function takeLock(
     for (;;) {
       const taken = await write(null, waitSignal).catch(unlessRefused);
       if (taken !== undefined && taken[1] > 0) return taken;
-      // The lock is taken: read its key, then watch for its deletion from the position of that read. Use a
-      // separate client for both. Concurrent calls on `db` could advance `db.position` past the deletion, and
-      // the watch would then miss it.
+      // Someone else holds the lock. Read its key, then watch for a deletion after the position of that read.
+      // Use a separate client, so that only this read moves its position. Other calls on `db` could advance
+      // `db.position` past the deletion, and the watch would then miss it.
       const own = db.at(db.position);
       if ((await own.get(key, { signal: waitSignal })) === undefined) continue;
       for await (const { deleted } of own.watch({ key, after: own.position, signal: waitSignal })) {
@@ -82,8 +82,8 @@ export async function takeLock(
   const renew = async (leftMs: number): Promise<never> => {
     for (;;) {
       await sleep(leftMs / 3, holding.signal);
-      // Renew the lock. `release` waits for this write instead of aborting it, because its conditional delete
-      // needs the position of the last renewal.
+      // Renew the lock. `release` waits for this write instead of aborting it: `release` deletes the key with
+      // `ifPosition`, so it needs the position of the last renewal.
       [ifPosition, leftMs] = await write(ifPosition, lease.signal);
       lease.set(leftMs);
     }

@@ -25,8 +25,8 @@ export interface NodesOptions {
 }
 
 /**
- * Consumes a response with status 200 or 404. The deadline aborts the request, so this function must cancel
- * the deadline when it has finished reading.
+ * Reads a response with status 200 or 404. The deadline is still running, and aborts the request when it
+ * expires. This function must cancel it after reading the body.
  */
 type Take<Result> = (response: Response, deadline: Deadline) => Result | Promise<Result>;
 
@@ -101,8 +101,9 @@ export class Nodes {
                 status: 504,
                 cause,
               });
-        // Retry after server errors other than a full disk, and after timeouts. Also retry a write that a
-        // failover lost: it cannot happen twice, because both the write and its idempotency record are gone.
+        // Retry after timeouts, and after server errors other than a full disk. Also retry a write that a
+        // failover has discarded. That retry cannot apply the write twice, because the first write is gone,
+        // together with its idempotency record.
         const isTransient =
           (error.status >= 500 && error.code !== 'disk-full') ||
           error.status === 408 ||
@@ -164,9 +165,9 @@ export class Nodes {
     signal: AbortSignal,
     attempt: number,
   ): Promise<Response> {
-    // Do not let `fetch` follow redirects, because it would drop the access token. The client follows them
-    // itself, which needs `redirect: 'manual'`. The first attempt uses `'error'` instead, because `fetch`
-    // then need not copy the body.
+    // Do not let `fetch` follow redirects, because it would drop the access token. The first attempt uses
+    // `redirect: 'error'`, which saves `fetch` from copying the body. A redirect makes that attempt fail.
+    // Retries use `'manual'`, so that the client can follow the redirect itself.
     const response = await (this.#options.fetch ?? fetch)(url + target, {
       method,
       headers,

@@ -27,8 +27,8 @@ export class Session {
   readonly nodes: Nodes;
   position: string | undefined;
   /**
-   * The last position that this session saw before the primary changed. The next read first asks for this
-   * position, and fails with PositionLost if the failover discarded it. Writes skip that check.
+   * The last position that this session saw before the primary changed. The next read first checks that this
+   * position still exists, and fails with PositionLost if the failover discarded it. Writes skip that check.
    */
   #former: string | undefined;
 

@@ -44,8 +44,9 @@ export async function* watch(session: Session, options: WatchOptions): AsyncGene
   if ((prefix ?? key) && !queryOf({ prefix, key })) throw new CodedError('bad-request', 'no key to watch');
   for (let { after } = options, failures = 0; ; await sleep(RETRY_MS, signal)) {
     const target = `/watch${queryOf({ prefix, key, values, after, initial: after === undefined ? options.initial : undefined })}`;
-    // Buffer changes until the line that ends their batch, which has a position. After a reconnect the next
-    // node resends the whole batch, so changes that were yielded earlier would be yielded twice.
+    // Hold back changes until their batch is complete, which a line with a position marks. If the stream
+    // breaks within a batch, the next node resends the whole batch. Without the buffer, the first part of the
+    // batch would be yielded twice.
     const changes: Change[] = [];
     let isFirst = true;
     for await (const line of untilBroken(
@@ -71,8 +72,9 @@ export async function* watch(session: Session, options: WatchOptions): AsyncGene
         signal?.throwIfAborted();
         yield change;
       }
-      // Switch to another node if a heartbeat has `step` set. With that field, the node says that it may not
-      // be up to date. As it also has no changes to send, it may be cut off from the cluster.
+      // A node sets `step` on a line to say that it may not be up to date. If that line is only a heartbeat,
+      // the node is not receiving changes either and may be cut off from the cluster. Switch to another node
+      // then.
       if (step !== undefined && line.key === undefined && !isFirst) break;
       isFirst = false;
     }

@@ -19,9 +19,9 @@ export interface CurrentGeneration {
   dropFollowers(reason: string): void;
   admitFollowers(): void;
   /**
-   * Ends the wait of all writes that still need confirmations from replicas. `heldBy` is the number of other
-   * nodes that are known to hold these writes. A write succeeds if that satisfies its ack level, and fails
-   * with `code` otherwise.
+   * Answers all writes that still wait for confirmations from replicas. `heldBy` is the number of other nodes
+   * that are known to hold these writes. A write succeeds if that many confirmations are enough for its ack
+   * level. Otherwise it fails with `code`.
    */
   releaseWaiters(code: 'outcome-unknown' | 'ack-timeout', reason: string, heldBy?: number): void;
 }

@@ -34,8 +34,8 @@ export class DeferredSaves {
     const savingIdentity = directory.isIdentitySaved
       ? undefined
       : directory.setIdentity({}).catch(failUnlessDiskFull);
-    // After saving the member list, confirm it to the primary. The primary does not count a new member until
-    // this replica has confirmed the list.
+    // After saving the member list, confirm it to the primary. Until this replica has done so, a new member's
+    // confirmations do not count towards the ack level of a write.
     const savingMembers = members.isSaved
       ? undefined
       : members.save().then(() => upstream.confirm(), failUnlessDiskFull);

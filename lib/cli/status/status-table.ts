@@ -108,7 +108,8 @@ function remarksOnMembers(url: string, { nodeId, members, followers }: StatusDoc
     (member) => !followers.some((follower) => follower.nodeId === member.nodeId && follower.connected),
   );
   const who = unsettled.map((member) => member.name).join(', ');
-  // A wiped node rejoins as a new member with the same name, so call the old entry "the former".
+  // A wiped node rejoins as a new member under its old name. If two members share a name, show the
+  // disconnected one as "the former NAME".
   const awayInWords = away.map(({ name }) =>
     others.filter((member) => member.name === name).length > 1 ? `the former ${name}` : name,
   );

@@ -6,8 +6,8 @@ import { stripVTControlCharacters } from 'node:util';
  */
 const PROGRAM = /(?:(?:bin\/)?shiplog|bin\/promote|npm|curl|[jy]q|iconv|etcdctl|[a-z]*cat) /;
 /**
- * Matches a suggested command, which begins a line or follows a colon or "with". It may be coloured, and it
- * runs to the line's end.
+ * Matches a suggested shell command. It starts at the beginning of a line, after a colon, or after the word
+ * "with". It may be coloured, and it runs to the end of the line.
  */
 const COMMAND = new RegExp(`(?<=^ *|: |with )(?:\\$ |(?:\u001b\\[\\d+m)?${PROGRAM.source}).*`);
 /** Matches a word and the spaces before it. Text in backticks counts as one word. */

@@ -34,8 +34,8 @@ export interface ImportAccount {
    */
   readonly isExact: boolean;
   /**
-   * The lines after `lines`, through this line number, may also be stored: the node submitted them for
-   * commit, but got no confirmation.
+   * The last line that may have been stored. The node tried to commit the input up to this line, but got
+   * confirmation only for the number of lines in `lines`.
    */
   readonly uncertainThroughLine?: number;
   /** The number of the line that caused the failure. */
@@ -142,9 +142,9 @@ export class ImportUpload {
   }
 
   /**
-   * Waits for the first line of input, so that the request starts only when there is data to send. A node
-   * times out a request body that stays silent, and the input may take minutes to begin: a piped export first
-   * copies its table.
+   * Waits for the first line of input, so that the request starts only when there is data to send. Otherwise
+   * the node could time out the silent request. The input may take minutes to begin: if it is piped from an
+   * export, the exporting node first copies its table.
    * @returns false if the import was aborted.
    * @throws the input's error. Nothing has been sent at that point.
    */

@@ -223,8 +223,8 @@ export class ShiplogClient {
   }
 
   /**
-   * Returns the digest of the node's table at the first batch boundary that the node reaches at or after
-   * `atLsn`. The result names that LSN.
+   * Returns the digest of the node's table at `atLsn` or later. The node computes it at the next batch
+   * boundary once it has reached `atLsn`. The result names the LSN that it used.
    * @throws ShiplogError `timeout` if the node does not reach `atLsn` in time.
    */
   async digest(atLsn: number): Promise<DigestDocument> {
@@ -235,7 +235,7 @@ export class ShiplogClient {
    * Promotes the node to primary, and yields progress events. The last event is `promoted` or `refused`, or
    * `plan` for a dry run. Ending the iteration or aborting the signal does not stop the promotion.
    * @throws the node's ShiplogError; `outcome-unknown` if the last event did not arrive. A dry run changes
-   * nothing, so it throws `peer-protocol` or TransportError instead.
+   * nothing, so its outcome is never unknown: it throws `peer-protocol` or TransportError in that case.
    */
   async *promote(
     { force, acceptLoss, isDryRun, expectKind }: PromoteOptions,

@@ -18,8 +18,8 @@ export interface StatusDocument {
     readonly applied: string;
   };
   /**
-   * Whether writes at `ack=step` wait for this node, so that its reads are fresh. Nodes up to version 0.7
-   * report neither `inStep` nor `doubt`.
+   * True if reads on this node show every write that was acknowledged at `ack=step`. `doubt` says why reads
+   * may be stale. Nodes up to version 0.7 report neither field.
    */
   readonly inStep?: boolean;
   readonly doubt?: 'behind' | 'alone' | null;

@@ -48,8 +48,8 @@ export async function compareTables(
       const grownLsns = furthestLsn - (lastFurthestLsn ?? furthestLsn);
       aheadLsns = Math.max(100, aheadLsns * 2, grownLsns);
     } else {
-      // A node did not reach the target LSN in time, because writes have stopped or the node is far behind.
-      // So the next attempt does not aim ahead of the most advanced node.
+      // A node did not reach the target LSN in time, because writes have stopped or the node is far behind. A
+      // target further ahead would not help, so the next attempt uses the LSN of the most advanced node.
       aheadLsns = 0;
       obstacle = failures[0]!.message;
     }

@@ -37,11 +37,11 @@ export interface OwnData {
   readonly history: EpochHistory;
   readonly end: LogPoint;
   /**
-   * The snapshot must contain this node's log only through this LSN. The later operations have been saved to
-   * a salvage file for the operator, and the old generation stays on disk.
+   * The last LSN of this node's log that the snapshot must contain, or null if it must contain the whole log.
+   * Operations after this LSN have been saved to a salvage file for the operator. The old generation stays on
+   * disk.
    *
-   * If only the table is damaged, this LSN is the end of the log. If the value is null, the snapshot must
-   * contain the whole log.
+   * If only the table is damaged, nothing needs saving, and this LSN is the end of the log.
    */
   readonly salvagedAfterLsn: number | null;
 }
@@ -256,7 +256,9 @@ interface StoredStreamOptions extends Omit<BootstrapOptions, 'upstreamUrl'> {
   readonly generation: Generation;
 }
 
-/** Stores the log that follows a snapshot while the snapshot downloads. No table applies this log yet. */
+/**
+ * Stores the log that follows a snapshot while the snapshot downloads. The log is not applied to a table yet.
+ */
 class StoredStream {
   readonly #wal: Wal;
   readonly #receiver: LogReceiver;

@@ -130,8 +130,9 @@ export class DataReplacement {
       { generation: directory.current!.generation.name, url },
     );
     if (forkLsn < end.lsn) await this.#writeSalvage(forkLsn, undefined);
-    // From now on, report to other nodes that this log ends at `forkLsn`. The later operations carry the
-    // primary's own epoch. If the primary learned of them, it would wrongly conclude that it had lost data.
+    // From now on, tell other nodes that this log ends at `forkLsn`. The operations after it are in the
+    // primary's own epoch, but the primary does not have them. If it learned of them, it would wrongly
+    // conclude that it had lost data.
     this.#own = { ...ownDataOf(engine, forkLsn), end: { lsn: forkLsn, chain: end.chain } };
     try {
       await beforeReseed();
@@ -156,8 +157,8 @@ export class DataReplacement {
    */
   async replaceTable(): Promise<void> {
     const { node, directory, role, generation, upstream } = this.#options;
-    // Give up the table only while the primary is reachable. Until the snapshot has arrived, this node can
-    // neither serve reads nor be promoted.
+    // Replace the table only while the primary is reachable. Once the replacement starts, this node can
+    // neither serve reads nor be promoted until the snapshot has arrived.
     if (!upstream.isFollowingPrimary) {
       throw new ShiplogError(
         'no-primary',
@@ -216,16 +217,16 @@ export class DataReplacement {
     if (this.#isCancelled) return;
     await fencing.saveFence(null);
     await this.#open();
-    // Update the record of this node's votes in promotions, but do not wait for space if the disk is full.
-    // The new data can already serve reads, and a vote for a finished promotion can be removed later.
+    // Remove the votes for promotions that the new data shows to be finished. If the disk is full, do not
+    // wait for space: the new data can already serve reads, and the votes can be removed later.
     await fullDisk.trySave('note what became of a promise', async () => {
       await fulfilVotes(book, generation.engine);
       if (book.hasVotedForPeer) await directory.setIdentity({ installedUnder: book.latest!.epoch.id });
     });
-    // Allow this node to discard part of its new data and rejoin, if it voted for another node's promotion
-    // during the download. Its vote reported its old position, so the snapshot may hold operations that the
-    // new primary lacks. No write was acknowledged because of this node's copy of them, so the node may move
-    // them to a salvage file.
+    // If this node voted for another node's promotion during the download, allow it to rejoin without an
+    // operator. With its vote it reported the position of its old data, so the promotion did not take the
+    // snapshot into account. The snapshot may therefore hold operations that the new primary lacks. Moving
+    // them to a salvage file is safe, because no write was acknowledged on the basis of this node's copy.
     fencing.setRejoinAllowed(book.hasVotedForPeer);
     if (this.#isCancelled) return;
     // A node that has voted for another node's promotion does not start to follow its upstream. Its vote is a
@@ -244,8 +245,8 @@ export class DataReplacement {
   }
 
   /**
-   * Reopens the old data and waits for an operator if the snapshot belongs to another history or cluster. Any
-   * other error fails the node.
+   * Handles a failed replacement. If the snapshot belongs to another history or cluster, the node reopens its
+   * old data and waits for an operator. Any other error fails the node.
    */
   async #handleFailure(error: unknown): Promise<void> {
     const { directory, fencing } = this.#options;

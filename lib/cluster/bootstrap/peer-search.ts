@@ -19,10 +19,11 @@ const PEER_STATUS = v.object({
 });
 
 /**
- * Asks the peers and the node at `knownUrl` which node to follow. Returns the primary if one of them is the
- * primary or follows it, otherwise any member of a cluster, otherwise `knownUrl`.
- * @throws ShiplogError `no-primary` if there is no node to follow. This node must not found a cluster
- * instead, because its data may only be missing due to an unmounted disk.
+ * Asks the peers and the node at `knownUrl` which node to follow. The first choice is the primary, if it is
+ * one of these nodes or the upstream of one. The second choice is any member of a cluster, and the last is
+ * `knownUrl`.
+ * @throws ShiplogError `no-primary` if there is no node to follow. This node must not found a new cluster in
+ * that case: it may have data on a disk that is just not mounted.
  */
 export async function findUpstream(
   peers: readonly string[],

@@ -1,7 +1,7 @@
 /**
  * Describes why a node cannot download a snapshot. One possible cause is that nodes without data follow each
- * other in a cycle. To reveal such a cycle, a node that refuses a snapshot with `not-ready` lists the nodes
- * that are waiting for one in the error's field `waitingNodeIds`.
+ * other in a cycle. The field `waitingNodeIds` of a `not-ready` error reveals such a cycle. In it, the node
+ * that refuses the snapshot lists the nodes that are waiting for a snapshot themselves.
  */
 import { isShiplogError } from '../../base/errors.ts';
 import { isId } from '../../base/id.ts';
@@ -9,7 +9,7 @@ import { LIMITS } from '../../base/limits.ts';
 
 export interface SnapshotFailure {
   readonly reason: string;
-  /** Lists the upstream, its upstream and so on, as long as these nodes also wait for a snapshot. */
+  /** The chain of upstreams, nearest first, that are also waiting for a snapshot. */
   readonly waitingNodeIds: readonly string[];
 }
 

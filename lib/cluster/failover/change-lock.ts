@@ -13,8 +13,8 @@ export interface RoleChange {
 }
 
 /**
- * The longest time that a role change waits for the periodic search for the primary to release the lock. It
- * is shorter than the time for which a node that is being promoted waits for this node's vote.
+ * How long a role change waits for the lock while the periodic search for the primary holds it. Casting a
+ * vote is such a change, so this is shorter than the timeout of the node that asks for the vote.
  */
 const WAIT_TIMEOUT_MS = 5_000;
 

@@ -89,7 +89,8 @@ export class EpochChanges {
   async #untilVisibleInStep(lsn: number): Promise<void> {
     const { acknowledgements, keepsStep } = this.#options;
     if (!keepsStep()) return;
-    // A timeout does not stop the handover. Writes that still wait are answered once the primary has changed.
+    // Continue the handover even after a timeout. Writes that are still unconfirmed then get their response
+    // once the primary has changed.
     await acknowledgements
       .reached(lsn, 'step', 2 * LEASE_MS, () => new ShiplogError('ack-timeout', 'a replica in step is late'))
       .catch(() => {});

@@ -5,8 +5,7 @@ import type { VoteBook } from './vote-book.ts';
 
 /**
  * Returns the highest epoch number that this node has opened, seen or voted for. If the log ends with a
- * handover (an epoch-end record), the next epoch that it names counts too: the successor may have opened that
- * epoch.
+ * handover (an epoch-end record), the successor's epoch counts too, because the successor may have opened it.
  */
 export function highestEpochNumber(facts: NodeFacts, book: VoteBook): number {
   return Math.max(

@@ -132,8 +132,8 @@ export class FailoverRequests {
     if (this.#book.votes.length >= VOTES_MAX) {
       refuse(`has promised itself to ${VOTES_MAX} promotions that came to no end`);
     }
-    // Refuse an unforced vote while this node has a live replication stream, which shows that the primary is
-    // alive. The exception is a primary that asks for votes for its own promotion.
+    // Refuse to vote while this node has a live replication stream, because that shows that the primary is
+    // alive. There are two exceptions: the promotion is forced, or the primary itself asks for the vote.
     const isFromPrimary = own.heard?.primaryNodeId === vote.targetNodeId;
     if (own.isFollowing && state === 'following' && !isFromPrimary && !isForced) {
       refuse(

@@ -173,9 +173,10 @@ export class Failover {
   }
 
   async #runRound(): Promise<void> {
-    // Note which votes this node holds before the poll, because only those may be released by its answers. A
-    // vote is released when the node being promoted no longer lists it. An answer that predates the vote does
-    // not list it either, and must not be mistaken for a withdrawal.
+    // Note which votes this node holds before the poll. The poll's answers may release only those votes. This
+    // node releases a vote when the node being promoted no longer lists that promotion in its answer. An
+    // answer from before the promotion began does not list it either, and must not be mistaken for a
+    // withdrawal.
     const before: BeforePoll = {
       voteIds: this.#book.votes.map(({ epoch }) => epoch.id),
       endedId: this.#facts.ended?.nextEpoch.id,
@@ -200,8 +201,8 @@ export class Failover {
   }
 
   /**
-   * Updates the members' URLs from their own reports while no primary supplies the member list. A promotion
-   * has to reach each member at its current URL.
+   * Updates each member's URL to the one that the member itself reports, because a promotion has to reach
+   * every member. This is needed only while no primary keeps the member list up to date.
    */
   async #noteMoved(peers: readonly PeerState[]): Promise<void> {
     const { members } = this.#parts;
@@ -256,8 +257,8 @@ export class Failover {
    * Returns the nodes of this cluster that reported recently but are missing from this node's member list.
    * They may have joined while this node was away, so a promotion must ask them.
    *
-   * A node is left out if the latest position of the primary that it knows is older than the one that this
-   * node knows. Such a node has been removed from the cluster, and its member list is stale.
+   * A node is left out if this node has heard of a later position in the primary's log than it has. Such a
+   * node has been removed from the cluster, and its member list is stale.
    */
   get strangers(): readonly PeerState[] {
     const sinceMs = this.#parts.environment.clock.monotonicMs() - LIMITS.peerSilentMs;
@@ -298,9 +299,9 @@ export class Failover {
   }
 
   /**
-   * Handles a peer that reports this node's own id, and schedules a check of which one must step down. Two
-   * nodes started from copies of one data directory can both become the primary if they cannot reach each
-   * other at startup.
+   * Handles a peer that reports this node's own id, and schedules a check of which of the two must step down.
+   * This happens if two nodes start from copies of one data directory. If they cannot reach each other at
+   * startup, both can become the primary.
    */
   #noteOwnId(answer: PeerState): void {
     const { state } = this.#facts;
@@ -326,8 +327,9 @@ export class Failover {
   }
 
   /**
-   * Compares the peer's epoch history with this node's, and fences this node if it was replaced, conflicts
-   * with the peer or has lost data. Call it on a node that is the primary or about to be.
+   * Compares the peer's epoch history with this node's. Fences this node if the comparison shows that this
+   * node was replaced, is in conflict with the peer, or has lost data. Call it on a node that is the primary
+   * or is about to become it.
    * @returns true if this node was fenced.
    */
   judgeRival(peer: PeerState): boolean {
@@ -389,8 +391,8 @@ export class Failover {
   }
 
   /**
-   * Returns the error for a role change that does not get the lock. The message gives this node's name and
-   * URL, because a node that is being promoted may relay it to the operator.
+   * Returns the error for a role change that does not get the lock. The message identifies this node by name
+   * and URL, because the operator may see it on another node: a node that is being promoted passes it on.
    */
   busyWith({ activity }: RoleChange): ShiplogError {
     const { name, url } = this.#facts.peerState();

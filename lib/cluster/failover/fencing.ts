@@ -71,8 +71,8 @@ export class Fencing {
   /** Stops replication and leaves the data unchanged until an operator decides. */
   async diverge(cause: string, code?: ErrorCode): Promise<void> {
     const { logger, role, upstream, upstreamAddress } = this.#options;
-    // Replace the text of an `other-cluster` error. The upstream wrote it, so its "this node" would name the
-    // wrong node in this node's log.
+    // Replace the text of an `other-cluster` error. The upstream wrote that text and calls itself "this node"
+    // in it, which would be misleading when logged here.
     const reason =
       code === 'other-cluster'
         ? `${upstreamAddress.url} belongs to another cluster than this node's data: ` +
@@ -100,9 +100,9 @@ export class Fencing {
   }
 
   /**
-   * Returns true if this node may move all operations that the primary lacks to a salvage file and follow
-   * again, even operations that it received as a replica. That is allowed if an operator ran `rejoin`, or if
-   * no acknowledgement can have relied on this node's copy of them.
+   * Returns true if this node may rejoin by moving all operations that the primary lacks to a salvage file.
+   * This includes operations that it received as a replica. It is allowed in two cases: an operator ran
+   * `rejoin`, or no write can have been acknowledged because this node held those operations.
    */
   get isRejoinAllowed(): boolean {
     return this.#isRejoinAllowed;

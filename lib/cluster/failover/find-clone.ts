@@ -11,13 +11,14 @@ export interface Clone {
   readonly primary: PeerState | undefined;
   /** True if the replicas follow the other process with this node's id, and not this one. */
   readonly isFollowed: boolean;
-  /** Tells the operator what shows that another process runs with this node's id. */
+  /** A message for the operator, with the evidence that another process runs with this node's id. */
   readonly reason: string;
 }
 
 /**
- * If two primaries run on copies of one data directory, the original normally stays. The copy stays only if
- * it has written twice as many operations since their logs forked, plus more than this margin.
+ * If two primaries run on copies of one data directory, the original normally stays the primary. The copy
+ * wins only if it has written far more since the logs forked: more than twice the original's number of
+ * operations plus this margin.
  */
 const FEW_OPERATIONS = 100;
 
@@ -27,8 +28,8 @@ export function isSameProcess(own: PeerState, answer: PeerState): boolean {
 }
 
 /**
- * Looks in the peers' answers for a clone (another process with this node's id) that keeps the starting node
- * `own` from taking writes. Returns undefined if there is none.
+ * Looks in the peers' answers for a clone, which is another process with this node's id. `own` is the state
+ * of this node, which is starting. Returns a clone only if this node must not take writes because of it.
  */
 export function findClone(
   own: PeerState,
@@ -37,9 +38,10 @@ export function findClone(
 ): Clone | undefined {
   const clones = answers.filter((peer) => isClone(own, peer));
   const primary = clones.find(isPrimary);
-  // Look for indirect evidence of another process with this node's id: a replica names this id as its
-  // primary, but its live stream does not come from this process. All replicas that name this id must show
-  // that. One is not enough, because a replica that follows another replica is slow to notice a lost primary.
+  // A replica can reveal a clone that did not answer. Such a replica names this node's id as its primary and
+  // has a live stream, but this process is not sending that stream. Trust this evidence only if all replicas
+  // that name this id agree. A single one could be wrong: a replica that follows another replica is slow to
+  // notice that the primary is gone.
   const witnesses = answers.filter(
     ({ nodeId, heard }) => nodeId !== own.nodeId && heard?.primaryNodeId === own.nodeId,
   );
@@ -47,8 +49,9 @@ export function findClone(
     ? witnesses[0]
     : undefined;
   const isFollowed = witness !== undefined;
-  // Find a process with this node's id that takes precedence. A running primary does. So does a process in an
-  // unknown state, which may be taking writes. If both are starting, `comesBefore` picks the one to proceed.
+  // Find a clone that takes precedence over this node. A clone that is the primary does. So does a clone in
+  // an unknown state, because it may be taking writes. If this node and the clone are both starting,
+  // `comesBefore` decides which one proceeds.
   const first = primary ?? clones.find((clone) => clone.state === 'unknown' || comesBefore(clone, own));
   if (first !== undefined) {
     return {
@@ -77,11 +80,12 @@ export function isClone(own: PeerState, peer: PeerState): boolean {
 
 /**
  * Decides which of two primaries with the same node id steps down, and returns true if this node does. Their
- * logs differ after `forkLsn`. Exactly one of the two gets true.
+ * logs differ after `forkLsn`. Exactly one of the two gets true. The first rule that applies decides:
  *
- * A primary in an earlier epoch always steps down. Otherwise the one on the more recently copied data
- * directory does or, if that is a tie, the one that started later. The exception is a node that has written
- * far more since the fork: it is probably the intended replacement, so it stays.
+ * 1. A primary in an earlier epoch steps down.
+ * 2. A primary that has written far more since the fork stays. It is probably the intended replacement.
+ * 3. The primary whose data directory was copied more recently steps down.
+ * 4. The primary that started later steps down.
  */
 export function givesWay(own: PeerState, clone: PeerState, forkLsn: number): boolean {
   if (judgePeer(own, clone).kind === 'superseded') return true;
@@ -92,8 +96,8 @@ export function givesWay(own: PeerState, clone: PeerState, forkLsn: number): boo
 }
 
 /**
- * A cheap check before `givesWay`. Returns false if this node stays the primary wherever its log forks from
- * that of `clone`, the other process with its id. The caller can then skip the search for the fork.
+ * A cheap check before `givesWay`. Returns false if this node stays the primary no matter where the two logs
+ * fork. The caller can then skip the search for the fork. `clone` is the other process with this node's id.
  */
 export function mayGiveWay(own: PeerState, clone: PeerState): boolean {
   return (

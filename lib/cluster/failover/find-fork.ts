@@ -18,8 +18,8 @@ const ANSWER_MS_MAX = 5_000;
 const POINTS_MAX = 4_096;
 
 /**
- * Returns the last LSN that both logs share. If the other log no longer reaches back that far, it returns the
- * LSN before this node's first record.
+ * Returns the last LSN that both logs share. If the other node has already deleted that part of its log, this
+ * returns the LSN just before the first record of this node's log.
  */
 export async function findFork(
   wal: Wal,

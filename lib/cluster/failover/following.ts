@@ -1,4 +1,4 @@
-/** Executes the decisions of failover about which node this node follows, and when replication pauses. */
+/** Changes which node this node follows, and pauses or resumes replication, as failover decides. */
 import type { DataDirectory } from '../../storage/directory/data-directory.ts';
 import type { DataReplacement } from '../bootstrap/data-replacement.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
@@ -48,10 +48,10 @@ export class Following {
     // the snapshot is installed, or a restart would open the old data and serve it.
     if (role.state !== 'bootstrapping') await directory.setIdentity({ fence: null });
     fencing.setRejoinAllowed(false);
-    // Decide whether the new primary counts as one confirmation for the writes that still wait here; it holds
-    // them all. It counts only if both nodes are settled, which means that all members know them. Otherwise a
-    // later promotion could fail to ask the new primary, or fail to ask this node after the new primary is
-    // lost. The check compares ids and not URLs, because a wiped node keeps its URL.
+    // Some writes may still wait here for confirmations. The new primary holds them all, so it can count as
+    // one confirmation. That is safe only if a later promotion is sure to ask the new primary, or to ask this
+    // node if the new primary is lost. So all members must know both nodes (`isSettled`).
+    // The check compares ids and not URLs, because a wiped node keeps its URL.
     const areBothSettled = [directory.identity.nodeId, nodeId].every((id) =>
       members.all.some((member) => member.nodeId === id && member.isSettled === true),
     );
@@ -78,8 +78,8 @@ export class Following {
   async yieldToClone(clone: PeerState, isFollowed: boolean): Promise<boolean> {
     const { node, directory, role, generation, facts, fencing, idChange, replacement } = this.#options;
     const { wal } = generation.engine!;
-    // Find the last LSN that both logs share. On its first start, a copied data directory has no writes of
-    // its own, so that is the end of its log.
+    // Find the last LSN that both logs share. A copied data directory needs no search on its first start: it
+    // has no writes of its own yet, so its whole log is shared.
     const forkLsn = directory.isCopy ? wal.end.lsn : await findFork(wal, clone.url, node.environment);
     if (!isFollowed && !givesWay(facts.peerState(), clone, forkLsn)) return false;
     const reason =
@@ -105,9 +105,7 @@ export class Following {
     await replacement.replaceDamaged(url, await findFork(generation.engine!.wal, url, node.environment));
   }
 
-  /**
-   * Reopens the replication stream from the current upstream, which has ended the last one with a refusal.
-   */
+  /** Reconnects to the current upstream, after that upstream has ended the stream with a refusal. */
   reconnect(): void {
     const { generation, upstream, upstreamAddress } = this.#options;
     if (generation.engine !== undefined) upstream.restart(upstreamAddress.url!, generation.engine);

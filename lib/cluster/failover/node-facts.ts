@@ -86,15 +86,18 @@ export class NodeFacts {
     };
   }
 
-  /** Returns the URLs outside the member list at which peers may run: `peers`, `follow` and `formerUrl`. */
+  /**
+   * Returns the URLs outside the member list at which peers may run. They are the options `peers` and
+   * `follow`, and the URL of this node's previous run.
+   */
   get peerUrls(): readonly string[] {
     const { peers, follow } = this.#options.node;
     return [...peers, ...[follow, this.formerUrl].filter((url) => url !== undefined)];
   }
 
   /**
-   * Returns true if this node is configured for `ack=step`, at which a write waits until the replicas that
-   * hold a read lease have applied it.
+   * Returns true if this node is configured for `ack=step`. At that ack level, a write waits until every
+   * replica with a read lease has applied it.
    */
   get keepsStep(): boolean {
     return this.#options.keepsStep();
@@ -146,7 +149,10 @@ export class NodeFacts {
     return this.#options.directory.identity.followsPrimary;
   }
 
-  /** Returns true if this replica should follow the primary, but its upstream has become a replica. */
+  /**
+   * Returns true if this replica is meant to follow the primary directly, but the node that it follows has
+   * become a replica.
+   */
   get isLeftBehind(): boolean {
     const path = this.#options.upstream.status?.heartbeat?.path;
     return this.state === 'following' && this.followsPrimary && path !== undefined && path.length > 1;
@@ -158,8 +164,8 @@ export class NodeFacts {
   }
 
   /**
-   * Returns true if the upstream granted read leases to this replica until a moment ago and has now fallen
-   * silent.
+   * Returns true if the upstream has suddenly fallen silent: until a moment ago, it was still renewing this
+   * replica's read lease.
    */
   isUpstreamQuiet(): boolean {
     return this.#options.upstream.isQuiet;

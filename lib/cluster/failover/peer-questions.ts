@@ -102,9 +102,9 @@ export class PeerQuestions {
       ...this.#movedTargetUrls(asked, reported),
       ...(hasPrimary() ? rivals : this.#furtherUrls([...asked.values()])),
     ]);
-    // If no primary has answered yet, also poll the nodes that the latest answers name. A node that was
-    // promoted without a member list knows only its former upstream. That upstream may now be a replica whose
-    // member list leads to the primary.
+    // If no primary has answered yet, also poll the nodes that the latest answers name. This extra step helps
+    // a node that was promoted without a member list, and so knows only its former upstream. That upstream
+    // may now be a replica whose member list leads to the primary.
     if (!hasPrimary()) await ask(this.#furtherUrls([...asked.values()]));
     return asked;
   }
@@ -157,9 +157,9 @@ export class PeerQuestions {
   }
 
   /**
-   * Returns other URLs to try for each node whose promotion this node has voted for and that did not answer.
-   * Only that node can release the vote, so it must be found. It may have moved to a URL that it has reported
-   * or that other members list.
+   * Returns other URLs at which to look for the targets of this node's votes, if they did not answer. A
+   * target is the node being promoted. Only the target can release the vote, so it must be found. It may have
+   * moved, so this returns the URL that it last reported and the URLs that other members list for it.
    */
   #movedTargetUrls(
     asked: ReadonlyMap<string, PeerState>,
@@ -223,8 +223,9 @@ export class PeerQuestions {
   }
 
   /**
-   * Sends this node's state to `urls`, and returns the answers by node id. If a peer advertises a URL that
-   * leads to this node, its `url` is replaced by the URL at which it answered.
+   * Sends this node's state to `urls`, and returns the answers by node id. A peer may advertise a URL that in
+   * fact leads to this node. The `url` in its answer is then replaced by the URL at which the peer was
+   * reached.
    */
   async askStates(urls: readonly string[], enough?: Promise<void>): Promise<Map<string, PeerState>> {
     const { nodeId } = this.#facts;
@@ -242,7 +243,7 @@ export class PeerQuestions {
     const isHere = ([, state]: Answer): boolean => isSameProcess(own, state);
     if (answers.some(isHere)) {
       // This node reached itself at another node's URL, so the two may have swapped addresses. Look for the
-      // other node at the URLs that are recorded for this one.
+      // other node at this node's own URLs: the one it advertises and the one in the member list.
       const ownUrls = [
         own.url,
         ...members.all.flatMap((member) => (member.nodeId === nodeId ? [member.url] : [])),

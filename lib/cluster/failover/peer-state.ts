@@ -50,8 +50,8 @@ export interface PeerState {
    */
   readonly copiedMs?: number;
   /**
-   * The cluster's shared clock, against which keys expire. It is absent if no key expires or the peer does
-   * not know that time.
+   * The time on the cluster's shared clock, which decides when keys expire. It is absent if no key has an
+   * expiry, or if the peer does not know the cluster's time.
    */
   readonly timeMs?: number;
 }
@@ -104,18 +104,19 @@ const FIELD_WORDS = new Map<unknown, string>([
 ]);
 
 /**
- * Returns true if `target`, a node that asked for votes to open `epoch`, has no record of that epoch. A node
- * saves the epoch number before it asks for votes, so its disk must have been rolled back. It may have opened
- * the epoch, and other nodes may hold writes that it acknowledged.
+ * Returns true if `target` has no record of `epoch`, although it asked for votes to open that epoch. A node
+ * saves the epoch number before it asks for votes, so a missing record means that its disk was rolled back.
+ * The target may have opened the epoch before the rollback. Other nodes may then hold writes that it
+ * acknowledged.
  */
 export function hasLostEpoch(target: PeerState, epoch: EpochRef): boolean {
   return target.promisedMax < epoch.number && target.history.find(epoch.id) === undefined;
 }
 
 /**
- * Returns the peers whose disk seems to have been rolled back: one of the given peers has voted for their
- * promotion, but they have no record of it. A peer that reported its state before that promotion began is
- * returned too, wrongly.
+ * Returns the peers whose disk seems to have been rolled back. Such a peer has no record of its own
+ * promotion, although one of `peers` has voted for it. The result can include false positives: a state that
+ * was reported before the promotion began has no record of it either.
  */
 export function rolledBackTargets(peers: readonly PeerState[]): readonly PeerState[] {
   const votes = peers.flatMap((peer) => peer.promises.filter(({ kind }) => kind === 'failover'));
@@ -125,7 +126,8 @@ export function rolledBackTargets(peers: readonly PeerState[]): readonly PeerSta
 }
 
 /**
- * Returns true if the latest position of the primary that `first` knows is older than the one `second` knows.
+ * Compares how far two nodes know the primary's log to reach. Returns true if `first` knows an older position
+ * than `second`.
  */
 export function knowsOlderPosition(first: PeerState, second: PeerState): boolean {
   const [one, other] = [latestKnownPosition(first), latestKnownPosition(second)];
@@ -133,9 +135,9 @@ export function knowsOlderPosition(first: PeerState, second: PeerState): boolean
 }
 
 /**
- * Returns the latest position of the primary that a node knows: the later of its own log end and `heard`, the
- * last position announced to it. `heard` alone is not enough, because a node saves it only while its log lags
- * behind.
+ * Returns how far a node knows the primary's log to reach. That is the end of the node's own log, or the last
+ * position that the primary announced to it (`heard`), whichever is later. `heard` alone is not enough,
+ * because a node saves it only while its log lags behind.
  */
 function latestKnownPosition({ history, end, heard }: PeerState): {
   readonly number: number;

@@ -35,8 +35,8 @@ export interface PrimarySearchParts {
 }
 
 /**
- * What this node was waiting for when a poll began: the epoch ids of its open votes, and the id of the epoch
- * to which its log had handed over, if any.
+ * What this node was waiting for when a poll began. `voteIds` has the epoch id of each open vote. If the log
+ * ended with a handover, `endedId` is the id of the epoch that the successor was to open.
  */
 export interface BeforePoll {
   readonly voteIds: readonly string[];
@@ -63,8 +63,9 @@ export class PrimarySearch {
 
   /**
    * Acts on the results of one poll. The caller holds the change lock.
-   * @param peers all states of this round, including those that peers sent unasked.
-   * @param asked only the answers to this round's poll, which are known to be newer than `before`.
+   * @param peers all states received since the previous poll, including those that peers sent unasked.
+   * @param asked only the answers to this poll. Only these are sure to be newer than `before`.
+   * @param before what this node was waiting for when the poll began.
    */
   async run(
     peers: readonly PeerState[],
@@ -102,22 +103,23 @@ export class PrimarySearch {
     }
     const primary = this.#primaryAmong(peers);
     if (primary !== undefined) return this.#turnTo(primary, peers, asked);
-    // Release the votes for abandoned promotions in every state, not only in `promised`. Any open failover
-    // vote keeps this node from following a primary with a lower epoch number.
+    // Release the votes for abandoned promotions whatever this node's state is, not only while it is paused
+    // for a vote (`promised`). Any open failover vote keeps this node from following a primary whose epoch
+    // number is lower than the vote's.
     await this.#releaseIfWithdrawn(asked, before);
     if (state === 'handed-over' && !this.#isOvertaken(peers)) await this.#takeBackIfWithdrawn(asked, before);
     if (state === 'following' && !this.#facts.peerState().isFollowing) this.#parts.following.reconnect();
   }
 
   /**
-   * Resolves a promotion of this node that an error or a crash interrupted, so that the voters do not wait
-   * forever. The promotion is finished if the old primary ended its epoch for it and no peer has opened a
-   * later epoch. Otherwise it is withdrawn. The caller holds the change lock, so no promotion is running.
+   * Completes or withdraws this node's own promotion after an error or a crash interrupted it, so that the
+   * voters do not wait forever. It completes the promotion if the old primary has already handed over to this
+   * node and no peer has opened a later epoch. The caller holds the change lock, so no promotion is running.
    */
   async #settleOwnVote(peers: readonly PeerState[], before: BeforePoll): Promise<void> {
     const { own: vote } = this.#book;
     const { state, ended } = this.#facts;
-    // A vote that was cast after the poll began waits for the next round, which has fresh peer states.
+    // If the vote was cast after the poll began, leave it to the next poll, which has fresh peer states.
     if (vote === undefined || !before.voteIds.includes(vote.epoch.id)) return;
     if (state === 'starting' || state === 'stopping' || state === 'failed') return;
     if (
@@ -193,7 +195,8 @@ export class PrimarySearch {
     if (state === 'following' && this.#keepsUpstream(isSameEpoch, forkLsn >= own.end.lsn)) {
       return this.#parts.following.reconnect();
     }
-    // The primary advertises this node's own URL and answered no poll, so no known URL leads to the primary.
+    // Stop if no known URL leads to the primary: it did not answer the poll, and the URL that it advertises
+    // is this node's own.
     if (primary.url === own.url && !asked.has(primary.nodeId)) {
       if (!own.isFollowing) {
         this.#addressFailure.note(
@@ -241,9 +244,9 @@ export class PrimarySearch {
   }
 
   /**
-   * Returns true if the given epoch lies within this node's latest term, its unbroken time as the primary. A
-   * term can span several epochs, because a primary opens a new epoch to undo a handover or to override a
-   * replica's vote.
+   * Returns true if the given epoch lies within this node's latest term. A term is an unbroken period as the
+   * primary. It can span several epochs, because a primary opens a new epoch to undo a handover or to
+   * override a replica's vote.
    */
   #isOwnTerm({ history }: PeerState, { firstLsn }: Epoch): boolean {
     const { firstEpochId, lastEpochId } = this.#facts.term;
@@ -255,9 +258,9 @@ export class PrimarySearch {
   }
 
   /**
-   * Replaces this node's data after its log's checksum has differed from the primary's, but only if an
-   * operator has allowed it. This node cannot know which of the two logs is damaged. Without permission it
-   * does nothing, because the primary would refuse another attempt to follow.
+   * Handles a log whose checksum differs from the primary's. This node cannot know which of the two logs is
+   * damaged, so it replaces its data only if an operator has allowed that. Until then it does not even try to
+   * follow again, because the primary would refuse.
    */
   async #replaceDamaged(primary: PeerState): Promise<void> {
     if (this.#parts.fencing.isRejoinAllowed) await this.#parts.following.replaceDamaged(primary.url);
@@ -328,9 +331,10 @@ export class PrimarySearch {
     ) {
       return;
     }
-    // Open the new epoch with the number of the abandoned one, never a higher number. A failover may have run
-    // meanwhile without this node, and it must supersede the new epoch. It does, because this node's chosen
-    // successor voted in it, and votes only for numbers above that of the abandoned epoch.
+    // Reuse the number of the abandoned epoch, and never take a higher one. A failover may have run meanwhile
+    // without this node, and its epoch must supersede the one opened here. The failover's number is sure to
+    // be higher: this node's chosen successor voted in it, and the successor votes only for numbers above
+    // that of the abandoned epoch.
     const { number } = ended.nextEpoch;
     this.#parts.logger.warn('the target has given up the switchover: this node takes writes again', {
       target: target.url,
