@@ -1,8 +1,8 @@
 import type { Clock, Timer } from './clock.ts';
 
 /**
- * Calls back once a connection has had no activity for too long. Restarting it with the same timeout only
- * reads the clock, so a reader can afford to do so for every chunk.
+ * Calls back once a connection has had no activity for too long. Restarting a running timer with the same
+ * timeout costs only a clock reading, so the caller can restart it for every chunk that it receives.
  */
 export class IdleTimer {
   readonly #clock: Clock;

@@ -1,6 +1,6 @@
 /**
- * One timer for the deadlines of many waiters, most of which finish in time. It is armed for the earliest
- * deadline, so a waiter that finishes costs no timer call.
+ * One timer for the deadlines of many waiters, most of which finish in time. It is set for the earliest
+ * deadline, and keeps running when a waiter finishes. So most waiters neither set nor cancel a timer.
  */
 import type { Clock, Timer } from './clock.ts';
 

@@ -1,8 +1,10 @@
 /**
- * Limits a connection to the scopes that its client certificate lists. Each scope is a URI with this prefix
- * in the certificate's subject alternative names. A certificate grants nothing by itself: the request still
- * needs a token. The subject's name or unit would be simpler to fill in, but other CAs use those fields with
- * other meanings.
+ * Limits a connection to the scopes that its client certificate lists. A certificate grants nothing by
+ * itself: the request still needs a token.
+ *
+ * Each scope is a URI (see `SCOPE_URI`) among the certificate's subject alternative names. The subject's
+ * common name or organizational unit would be simpler to fill in, but other CAs give those fields other
+ * meanings.
  */
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';

@@ -22,8 +22,8 @@ const ETAG_BEGINNING = `\r\n${ETAG_HEADER}: "`;
 export class AnswerBuffer {
   readonly #keepAliveS: number;
   /**
-   * Holds the serialized responses. While it holds less than `FULL_BYTES`, it has room for one more head and
-   * body. A head or body of `LARGE_ANSWER_BYTES` or more bypasses the buffer.
+   * Holds the serialized responses. The next response always fits, for two reasons. The buffer is flushed
+   * once it holds `FULL_BYTES`, and a head or body of `LARGE_ANSWER_BYTES` or more bypasses it.
    */
   readonly #writer = new ByteWriter(Buffer.allocUnsafeSlow(2 * FULL_BYTES + 2 * LARGE_ANSWER_BYTES));
   /** Records which connection each range of the buffer is for. A range ends where the next one starts. */

@@ -57,8 +57,9 @@ export interface AnswerKind {
    */
   readonly headers: Readonly<Record<string, string>>;
   /**
-   * The two constant parts of the serialized head. `beginning` runs from the status line up to the value of
-   * `Shiplog-Position`. `end` holds `headers`, and stops where the value of Content-Length begins.
+   * The two constant parts of the serialized head. `beginning` holds the status line and everything before
+   * the value of `Shiplog-Position`. `end` holds the lines of `headers` and everything before the value of
+   * Content-Length.
    */
   readonly beginning: Buffer;
   readonly end: Buffer;
@@ -141,9 +142,9 @@ export function positionAfterWrite(
 }
 
 /**
- * Returns the log position that an error response reports, normally `visible`. If the write is stored despite
- * the error, it returns the write's own position. Given an earlier position, a client could see that a
- * replica has reached it, and wrongly conclude that the replica has the write.
+ * Returns the log position that an error response reports. Normally that is `visible`, the latest position
+ * that reads see. If the write is stored despite the error, it is the write's own position. An earlier
+ * position would mislead the client: a replica can have reached it and still lack the write.
  */
 export function positionAfterProblem(error: unknown, visible: Position): Position {
   const isStored = isShiplogError(error, 'ack-timeout') || isShiplogError(error, 'not-shown-yet');

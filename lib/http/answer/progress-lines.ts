@@ -65,9 +65,9 @@ export class ProgressLines {
   }
 
   /**
-   * Writes one JSON line. Each line has its own `step` field, the warning that `Shiplog-Step` gives in other
-   * responses. A header alone would not do: the primary may lose contact with its replicas long after the
-   * headers were sent.
+   * Writes one JSON line. Its `step` field replaces the `Shiplog-Step` header, which warns that a failover
+   * may lose the writes. A header would come too early: the primary may lose contact with its replicas long
+   * after the headers were sent.
    */
   #write(progress: Progress): Promise<unknown> {
     const { node, request } = this.#options;

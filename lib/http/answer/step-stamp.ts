@@ -6,9 +6,7 @@
 import type { StepDoubt } from '../../protocol/status-document.ts';
 import type { StepReadsApi } from '../../cluster/step/step-reads-api.ts';
 
-/**
- * The facts about a request that decide its `Shiplog-Step` header, together with the node's present state.
- */
+/** The facts about a request that its `Shiplog-Step` header depends on. */
 export interface StampedRequest {
   readonly isRead: boolean;
   /**

@@ -12,9 +12,9 @@ const CAPACITY_MIN = 256;
 const CHUNK_COST_BYTES = 256;
 
 /**
- * A request whose unread body takes about as much memory as it has bytes. Node.js keeps each received chunk
- * as an object but counts only its bytes, so 64 KiB in one-byte chunks would take 20 MB. This class merges
- * the small chunks that arrive while an earlier one is still unread.
+ * A request that buffers its unread body compactly. Node.js keeps each received chunk as a separate object,
+ * but its backpressure counts only the bytes. So 64 KiB in one-byte chunks would take 20 MB. This class
+ * merges the small chunks that arrive while an earlier one is still unread.
  */
 export class CompactRequest extends http.IncomingMessage {
   #gathered: Buffer = EMPTY;
@@ -26,8 +26,8 @@ export class CompactRequest extends http.IncomingMessage {
    * @returns false to pause the input.
    */
   override push(chunk: Buffer | null, encoding?: BufferEncoding): boolean {
-    // Hold a small chunk back for merging only if an earlier chunk is still unread. That earlier chunk wakes
-    // the body's reader, and the reader's call of `read` then releases the merged chunks.
+    // Hold a small chunk back for merging only if an earlier chunk is still unread. That earlier chunk
+    // guarantees that the body's reader will call `read`, which releases the merged chunks.
     if (chunk !== null && chunk.length < SMALL_BYTES && this.readableLength > 0) {
       this.#gather(chunk);
       return (

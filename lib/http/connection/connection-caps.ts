@@ -11,8 +11,8 @@ import { descriptorOf } from './node-insides.ts';
 
 const LOG_INTERVAL_MS = 60_000;
 /**
- * Incoming connections must leave this many file descriptors free for files and for connections to peers. If
- * an eighth of the process's descriptor limit is fewer, only that eighth is kept free.
+ * Incoming connections must leave this many file descriptors free for files and for connections to peers. The
+ * reserve is capped at an eighth of the process's descriptor limit.
  */
 const DESCRIPTORS_KEPT = 64;
 

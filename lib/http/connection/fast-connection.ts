@@ -133,8 +133,8 @@ export class FastConnection implements Requester {
   /**
    * Checks the connection's timeouts; the owner calls this periodically. Any activity since the previous call
    * counts as happening at `nowMs`, so no timeout fires early.
-   * @returns true if the connection was closed or handed over to node:http. Both cost far more than the
-   * check.
+   * @returns true if the connection was closed or handed over to node:http. Those actions are slow, so the
+   * owner then leaves the other connections for the next event-loop turn.
    */
   tick(nowMs: number): boolean {
     const isPartial = this.#wantedBytes !== undefined;
@@ -368,8 +368,8 @@ export class FastConnection implements Requester {
     if (this.#isBusy() && !(this.#pending.at(-1)!.isQueued && calls.mayQueue(request))) return undefined;
     const isWhole = request.end <= bytes.length;
     this.#handOverReason = isFull() ? 'overload' : this.#reserve(request) ? undefined : 'memory';
-    // If the body is incomplete and the head alone may get the request refused, hand it to node:http. There
-    // it is refused without waiting for the body.
+    // If the request may be refused whatever its body holds, do not wait here for the rest of the body. Hand
+    // the request to node:http, where it can be refused before the body arrives.
     if (!isWhole && !calls.takesBody(request)) this.#handOverReason ??= 'refused';
     if (this.#handOverReason !== undefined) return undefined;
     if (!isWhole) {
@@ -414,8 +414,8 @@ export class FastConnection implements Requester {
 
   /**
    * Receives a request's response, and sends responses in request order. A response that is ready too early
-   * is kept until its turn. That is safe: it happens only to pipelined writes, whose response bodies are
-   * short and never overwritten.
+   * is kept until its turn, although a response body is normally valid only during this call. That is safe
+   * because only pipelined writes finish early, and their response bodies are short and never overwritten.
    */
   onAnswer(request: DataRequest, answer: DataAnswer | undefined): void {
     // Release the request body's share of the memory budget only now. The body stays in memory until the

@@ -7,7 +7,7 @@ import type { WriteGuard } from '../access/write-guard.ts';
 import type { DataCalls } from '../data/data-calls.ts';
 import type { ListenerLimits } from './listener-limits.ts';
 
-/** The objects that the fast path (the server for data requests that bypasses Koa) shares with Koa. */
+/** The objects that the fast path shares with Koa. The fast path answers data requests without Koa. */
 export interface FastPathOptions {
   readonly calls: DataCalls;
   /**

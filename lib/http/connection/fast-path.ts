@@ -74,8 +74,8 @@ export class FastPath implements ConnectionOwner {
   noteRequest(): void {
     this.#requestCount += 1;
     this.#pendingCount += 1;
-    // Schedule the sending of buffered responses before the request starts. The sending then runs ahead of
-    // any slow work that the request defers.
+    // Schedule the end-of-turn flush now, before the request starts. If the request defers slow work, that
+    // work is then queued behind the flush and does not delay the buffered responses.
     this.#planEndOfTurn();
   }
 
@@ -140,9 +140,9 @@ export class FastPath implements ConnectionOwner {
   }
 
   /**
-   * Checks the timeouts of the connections, a few in each event-loop turn. It also ends the turn after a
-   * connection was closed or handed to node:http, because many of those in one turn would delay other
-   * clients.
+   * Checks the timeouts of the connections, a few in each event-loop turn. After closing a connection or
+   * handing one to node:http, it leaves the rest for the next turn. Both actions are slow, and many in one
+   * turn would delay other clients.
    */
   #tick(connections: Iterator<FastConnection>): void {
     const nowMs = this.host.clock.monotonicMs();

@@ -1,11 +1,11 @@
 /**
- * A client that has closed its sending side may still want its answer (RFC 9112, 9.6), as `nc -N` does. But
- * a server can't tell such a client from one that has left. So node:http finishes the requests of that
- * connection, except those that must not outlive their client:
+ * A client that has closed its sending side may still want its answer (RFC 9112, 9.6), as `nc -N` does. A
+ * server can't tell such a client from one that has left. So this server normally finishes the requests of
+ * that connection. For three kinds of request, the connection is closed instead:
  *
- * - A stream that may be silent for long would count against the request limit until a write to it fails.
- * - A replica closes the connection of a forwarded write only when it has given up on that write.
- * - A request that waits to begin could be executed long after its client has given up.
+ * - A stream that may be silent for long. It would count against the request limit until sending fails.
+ * - A forwarded write. A replica closes that connection only when it has given up on the write.
+ * - A request that has to wait before it starts. It could be executed long after its client has given up.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 
@@ -32,9 +32,9 @@ export function handleHalfClose(res: ServerResponse, node: DataNode | undefined)
   const onEnd = (): void => {
     if (needsClient({ method, url, headers }, node)) socket.end();
   };
-  // If the client has already closed its side, act now, but only for a complete request. An incomplete
-  // request has two possible causes. Either the fast path is replaying the input and will emit `end` again,
-  // or the request is truncated, and ending the socket now would suppress its 400 response.
+  // If the client has already closed its side, act now, unless the request is incomplete. In that case:
+  // - The fast path may still be passing its buffered input to node:http. It then emits `end` again.
+  // - Or the request is truncated. Ending the socket now would then suppress the 400 response.
   if (socket.readableEnded && res.req.complete) return onEnd();
   socket.once('end', onEnd);
   res.once('close', () => socket.off('end', onEnd));

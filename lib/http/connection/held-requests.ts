@@ -16,8 +16,8 @@ import { announcesBody } from '../request/request-body.ts';
  */
 const COUNT_MAX = 256;
 /**
- * A connection with at most this many waiting pipelined requests is never closed to enforce the limit on the
- * total of all connections.
+ * When too many pipelined requests wait in total, the connection with the most is closed. A connection with
+ * no more than this many is spared.
  */
 const GUARANTEED_COUNT = 16;
 /** The estimated heap size of one header name or value. */
@@ -32,9 +32,9 @@ interface Held {
 export class HeldRequests {
   readonly #totalMax: number;
   /**
-   * The memory budget for waiting pipelined requests. Exceeding it only pauses a connection. It is separate
-   * from the budget for request bodies, so that these requests, which are not authorized yet, can't use that
-   * up.
+   * The memory budget for waiting pipelined requests. Exceeding it only pauses a connection. These requests
+   * are not authorized yet, so they must not be able to use up the budget for request bodies. That is why
+   * they have their own.
    */
   readonly #memory: BodyBudget;
   /**

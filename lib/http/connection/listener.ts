@@ -43,7 +43,7 @@ export interface ListenerOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly limits?: Partial<ListenerLimits>;
-  /** If these credentials include an identity, the port accepts only HTTPS. */
+  /** If these credentials include a certificate and its key (`identity`), the port accepts only HTTPS. */
   readonly tls?: TlsCredentials;
   /** The application's certificate guard, if clients must present certificates. */
   readonly certificates?: CertificateGuard | undefined;
@@ -274,8 +274,8 @@ export class HttpListener {
   }
 
   #handle(req: IncomingMessage, res: ServerResponse): void {
-    // Ignore a request on a connection whose last response is already decided, for example a head timeout or
-    // a response with `Connection: close`.
+    // Ignore a request that arrives after the connection's last response is decided. That response may be the
+    // error for a head that timed out, or any response with `Connection: close`.
     if (this.#inFlight.isGivenUp(req.socket)) {
       // Stop parsing, but keep reading and discarding input. Unread input would cause a TCP reset, and the
       // client could lose its last responses.

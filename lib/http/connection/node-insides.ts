@@ -58,7 +58,8 @@ export class InputBuffer {
 
   /**
    * Directs the socket's input to `onBytes` instead of its stream. The bytes are valid only during that call.
-   * The socket still emits `data` for unshifted bytes, and for all input if the optimization is unavailable.
+   * The caller must still listen for `data`. Bytes put back with `socket.unshift` arrive that way, and so
+   * does all input if the socket can't use the shared buffer.
    * @returns a function that directs input to the stream again.
    */
   open(socket: Socket, onBytes: (bytes: Buffer) => void): () => void {

@@ -6,10 +6,13 @@ import { ClientGoneError } from '../request/request-chunks.ts';
 /**
  * Tracks streaming responses, which do not end by themselves. At shutdown the listener finishes all other
  * requests before it ends these. Each stream gets a signal that aborts at shutdown or when its client leaves.
- * A request that has not responded yet fails with the signal's reason.
+ * If the stream has not sent anything by then, its request fails with the abort reason as the error.
  */
 export class OpenStreams {
-  /** Called when a stream opens, so that a closing listener stops waiting for that response. */
+  /**
+   * Called when a stream opens. At shutdown, the listener waits for every response that is not a stream, so
+   * it must learn when a response becomes one.
+   */
   onOpened: () => void = () => {};
   /**
    * The open streams. At shutdown, those that carry clients' writes (`hasWrites`) are ended first, while the

@@ -85,8 +85,8 @@ function answerTo(
 
 const WRITTEN = Buffer.from('{"outcome":"written","position":');
 /**
- * An upper bound for sizing the response buffer. It covers the JSON of one operation's result, without its
- * position and counter value. It also covers the JSON that surrounds the list of results.
+ * The most bytes that one operation's result takes as JSON, not counting its position and counter value. The
+ * JSON around the list of results also fits in this many bytes. Used to size the response buffer.
  */
 const FIXED_BYTES_MAX = 52;
 
@@ -96,8 +96,8 @@ function documentOf({
   ack,
   results,
 }: Extract<BatchResult, { readonly outcome: 'written' }>): ByteRange {
-  // Size each result for the text of the batch's position. That is the position of the batch's last
-  // operation, so no result has a longer one.
+  // Leave room for a position in each result. The batch's own position is that of its last operation, so no
+  // result's position is longer as text.
   const bytesEach = FIXED_BYTES_MAX + (position === null ? 0 : formatPosition(position).length);
   const json = new ByteWriter(
     Buffer.allocUnsafe(

@@ -130,8 +130,8 @@ export class DataCalls implements CallContext {
   }
 
   /**
-   * Returns whether it is worth waiting for the request's body. It is not if the head is invalid, or if the
-   * request is a write that this node can't execute itself right now and so may refuse.
+   * Returns whether it is worth waiting for the request's body. Returns false if the request may be refused
+   * anyway: its head is invalid, or it is a write that this node can't execute itself right now.
    */
   takesBody(request: DataRequest): boolean {
     try {
@@ -162,8 +162,8 @@ export class DataCalls implements CallContext {
   }
 
   /**
-   * Executes several requests for the same route. The latency metric records the duration of the whole group
-   * for each request that is answered at once.
+   * Executes several requests for the same route. Those that are answered during this call are not timed one
+   * by one. For each of them, the latency metric records the duration of the whole call.
    */
   executeAll(requests: readonly DataRequest[]): void {
     const beganMs = this.clock.monotonicMs();

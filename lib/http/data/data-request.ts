@@ -30,7 +30,7 @@ export interface Requester extends Client {
 export interface DataCall {
   /** If the route ends with a slash, the rest of the path is the key. */
   readonly route: string;
-  /** GET includes HEAD. */
+  /** The HTTP methods that the route accepts. Listing GET also allows HEAD. */
   readonly methods: readonly string[];
   /**
    * Selects the memory budget for request bodies. Reads have their own budget, so that a read-only client
@@ -51,8 +51,8 @@ export interface DataCall {
   /** Lists the query parameters that this call takes in addition to the common ones. */
   readonly parameters?: readonly string[];
   /**
-   * Returns whether a request with this head may be in flight together with other such requests of its
-   * connection (see `DataRequest.isQueued`).
+   * Returns whether requests with this head may overlap on one connection, so that the next one starts before
+   * the previous one is answered (see `DataRequest.isQueued`).
    */
   readonly mayQueue?: (head: RequestHead) => boolean;
 }

@@ -37,8 +37,8 @@ export function get(request: DataRequest, calls: CallContext): Answering {
 /**
  * Reads the key once `waiting` resolves. It does not use the row cache's bytes directly, because they may be
  * overwritten before an asynchronous response is sent.
- * @param hasTurn is true if the request has already waited for its own event-loop turn to build a large
- * response.
+ * @param hasTurn is true if the request has already waited in `untilTurn`, which gives each large response
+ * its own event-loop turn.
  */
 async function readAfter(
   waiting: Promise<void>,
@@ -61,8 +61,9 @@ function whenEverywhere(
   calls: CallContext,
   hasTurn: boolean,
 ): Answering {
-  // Take the position to report now, together with the row, and not after the wait. If the key changed during
-  // the wait, a client that starts a watch from the later position would miss that change.
+  // Take the position for the response now, so that it matches the row. The key may change while
+  // `untilEverywhere` waits. A position taken afterwards would be past that change, so a client that starts a
+  // watch from it would miss the change.
   const visible = calls.node.reads.visiblePosition();
   const waiting = untilEverywhere(request, calls.node, row?.position.lsn, request.key);
   if (waiting === undefined) return answerWith(row, visible, request, calls, hasTurn);

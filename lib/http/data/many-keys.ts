@@ -5,8 +5,8 @@ import type { ByteRange } from '../../protocol/operation-codec.ts';
 import type { BodyBounds } from '../request/body-bounds.ts';
 
 /**
- * The JSON parser's limit on entries is this number times the maximum length of the list. The factor is
- * generous, so that a list that is somewhat too long still parses and gets the more helpful error
+ * The JSON parser accepts this many entries for each item that the list may have. The number is generous on
+ * purpose. A list that is somewhat too long then still parses, and gets the more helpful error
  * `batch-too-large`.
  */
 export const ENTRIES_PER_ITEM = 16;

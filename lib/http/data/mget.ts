@@ -23,8 +23,8 @@ export async function mget(request: DataRequest, calls: CallContext): Promise<Da
 
 /**
  * Reads the values and the log position in one turn of the event loop, so that they belong to the same state.
- * @param hasTurn is true if the request has already waited for its own event-loop turn to build a large
- * response.
+ * @param hasTurn is true if the request has already waited in `untilTurn`, which gives each large response
+ * its own event-loop turn.
  */
 function answerWith(
   keys: readonly string[],

@@ -53,9 +53,10 @@ export function refuseBody({ headers }: RequestHead, hint: string): void {
 }
 
 /**
- * Returns a size limit of zero for the chunked body of a call that takes no body. Such a body has to be read,
- * because it may turn out to be empty. Returns undefined if the request is not chunked.
- * @param hint tells the client where the content of a body belongs.
+ * For a call that takes no body, returns a size limit of zero if the request is chunked, and undefined
+ * otherwise. A chunked request can't be refused from its headers alone, because its body may turn out to be
+ * empty.
+ * @param hint tells the client where to put the content instead.
  */
 export function emptyBodyBounds({ headers }: RequestHead, hint: string): BodyBounds | undefined {
   if (headers['transfer-encoding'] === undefined) return undefined;

@@ -23,9 +23,9 @@ export function isFresh(node: ReadingNode, { min, isSure }: Freshness): boolean 
 }
 
 /**
- * Resolves once the node shows the request's `min` position and, for `read=step`, all acknowledged writes. If
- * the client disconnects meanwhile, the request is dropped: that client may have checked that its write did
- * not happen, so the write must not happen minutes later.
+ * Resolves once reads on this node see the request's `min` position and, for `read=step`, all acknowledged
+ * writes. If the client disconnects meanwhile, the request is dropped. Otherwise the client could check that
+ * its write did not happen, and the write could still happen minutes later.
  * @throws ClientGoneError; ShiplogError from `Reads.waitFor`, `StepReadsApi.untilSure` and
  * `RequestHead.checkAccess`.
  */

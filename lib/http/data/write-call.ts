@@ -28,9 +28,9 @@ import { checkForwarded, redirectTo, routeAtOnce, routeOfWrite } from './write-r
 export type ParseWrite = (call: WriteCall, body: ByteRange | undefined) => ParsedWrite;
 
 /**
- * A parsed write: either an unconditional set as bytes, or a function that builds the write. The function
- * runs only on the node that executes the write, so a replica that forwards it does not compute the hash for
- * the idempotency record.
+ * A parsed write: either an unconditional set as bytes, or a function that builds the write. Building
+ * includes hashing the request if it has an idempotency key. Only the node that executes the write calls the
+ * function, so a replica that forwards the write saves that work.
  */
 export type ParsedWrite = PlainSet | (() => WriteRequest);
 

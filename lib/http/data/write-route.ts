@@ -42,9 +42,9 @@ export async function routeOfWrite(
 ): Promise<WriteRoute> {
   const known = routeAtOnce(node);
   const route = known ?? (await node.routing.writeRoute());
-  // Drop the write if its sender has disconnected, with one exception. A client's own write that this node
-  // can execute without waiting goes ahead, because the client may have closed only its sending side. A write
-  // that a replica forwarded never does: the replica has given up and has reported that to its client.
+  // Drop the write if its sender seems to have disconnected. The exception is a write that came directly from
+  // a client and that this node can execute at once: that client may have closed only its sending side. A
+  // forwarded write is always dropped, because the replica has given up and has told its client so.
   if (requester.isGone && (known?.kind !== 'local' || head.headers[FORWARDED_HEADER] !== undefined)) {
     throw new ClientGoneError();
   }

@@ -1,11 +1,12 @@
 /**
- * Handles `Idempotency-Key`, which lets a client retry a write without executing it twice. A fingerprint
- * detects a different request under the same key. It covers everything that determines what is written, but
- * not the ack level, which may change between attempts.
+ * Handles `Idempotency-Key`, which lets a client retry a write without executing it twice. A fingerprint of
+ * the request detects a different request under the same key. The fingerprint covers everything that
+ * determines what is written. It leaves out the ack level, which may change between attempts.
  *
- * A key is sent either bare or quoted as an RFC 8941 String, and both spellings are the same key. The log
- * stores the id of the spelling that was sent, as releases up to 0.10.2 expect. So a request also carries the
- * id of the other spelling as an alias.
+ * A key may be sent bare (abc) or quoted ("abc", an RFC 8941 String). Both spellings are the same key. The
+ * log stores the request id, which is a hash of the key exactly as it was sent, because releases up to 0.10.2
+ * expect that. To recognize a retry in the other spelling, a request also carries the hash of that spelling
+ * as an alias.
  */
 import { createHash, hash } from 'node:crypto';
 import { ShiplogError } from '../../base/errors.ts';
@@ -62,8 +63,8 @@ export function idempotentRequestOf(
 function otherSpellingOf(key: string): string | undefined {
   if (!QUOTED_KEY.test(key)) return JSON.stringify(key);
   const bare = JSON.parse(key) as string;
-  // If the unquoted text is itself in quotes, the key has no bare form: sent bare, it would be read as a
-  // quoted key.
+  // The text inside the quotes may itself look like a quoted key. It then has no bare form: sent bare, it
+  // would lose those inner quotes and name a different key.
   return QUOTED_KEY.test(bare) ? undefined : bare;
 }
 

@@ -55,10 +55,12 @@ export function encodeKeepingSlashes(text: string): string {
 }
 
 /**
- * Escapes a percent-encoded key further if it has a `.` or `..` segment. Clients remove such segments from a
- * path (RFC 3986, 5.2.4), and would then ask for another key. Browsers do so even if the dots are escaped, so
- * this function escapes the slashes, which makes the key a single segment. The keys `.` and `..` themselves
- * can't get through a browser in any form, but the path that the browser sends instead names no key.
+ * Protects the `.` and `..` segments of a percent-encoded key. Clients remove such segments from a path (RFC
+ * 3986, 5.2.4), and would then ask for another key. Escaping the dots does not stop browsers from doing so.
+ * This function therefore escapes the slashes, which makes the key a single segment.
+ *
+ * The keys `.` and `..` have no slash, so their dots are escaped. A browser still removes them, but the
+ * resulting path names no key, so it can't reach a wrong one.
  */
 export function escapeDotSegments(encodedKey: string): string {
   if (!DOT_SEGMENT.test(encodedKey)) return encodedKey;

@@ -22,8 +22,8 @@ export interface RequestBodyOptions {
 }
 
 /**
- * A body must arrive within this many periods of `idleMs`. Memory is reserved for its whole announced length,
- * so a slower client would hold that reservation for too long.
+ * The whole body must arrive within `PERIODS_MAX * idleMs`. Memory is reserved for its full announced length
+ * from the start, and a slow client must not hold that memory for too long.
  */
 const PERIODS_MAX = 60;
 

@@ -7,7 +7,10 @@ import type { Clock } from '../../env/time/clock.ts';
 
 export interface RequestChunksOptions {
   readonly clock: Clock;
-  /** The body times out unless it ends or delivers `progressBytesMin` bytes within this much waiting time. */
+  /**
+   * The body times out if the reader waits this long in total, and the body neither ends nor delivers
+   * `progressBytesMin` bytes.
+   */
   readonly idleMs: number;
   readonly progressBytesMin?: number;
 }

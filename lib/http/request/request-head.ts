@@ -43,8 +43,9 @@ export class RequestHead {
   #forwardedHeaders: Readonly<Record<string, string>> | undefined;
   #terms: string | undefined;
   /**
-   * The guards that last accepted this head's token, and its Host and Origin. Each check runs again only
-   * after its guard has been replaced, as by a configuration reload.
+   * `#admittedBy` is the guard that last accepted this head's token. `#allowedBy` is the guard that last
+   * accepted its Host and Origin. A check runs again only if its guard has been replaced, for example by a
+   * configuration reload.
    */
   #admittedBy: AccessGuard | undefined;
   #allowedBy: WriteGuard | undefined;
@@ -116,9 +117,9 @@ export class RequestHead {
   }
 
   /**
-   * The parts of the head that determine what a write stores: its own parameters and its conditions, as JSON
-   * array elements. They go into the fingerprint that detects a different request under the same idempotency
-   * key.
+   * The parts of the head that determine what a write stores: the query parameters specific to this call,
+   * `If-Match` and `If-None-Match`. The text is a JSON array without its brackets. It goes into the
+   * fingerprint that detects a different request under the same idempotency key.
    */
   get terms(): string {
     const own = (name: string): string[] => (this.query.has(name) ? [`${name}=${this.query.get(name)}`] : []);

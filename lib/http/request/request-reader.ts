@@ -40,8 +40,9 @@ export const HEAD_BYTES_MAX = 8 * KIB;
 export const BODY_BYTES_MAX = 1 * MIB;
 
 /**
- * A cache of recently parsed request heads, shared by all connections and indexed by their text without the
- * key. A client program sends few different heads, although each Content-Length value adds an entry.
+ * A cache of recently parsed request heads, shared by all connections. It is indexed by the head's text, with
+ * the key in the path left out. A client program usually needs few entries, although each different
+ * Content-Length adds one.
  */
 export type KnownHeads = Map<string, CachedHead>;
 const KNOWN_HEADS_MAX = 512;
@@ -256,8 +257,8 @@ function endOf(set: Uint8Array, bytes: Buffer, index: number): number {
 
 interface CachedHead {
   /**
-   * The head's bytes from the end of the key in the path up to the body. If the head has an `Idempotency-Key`
-   * header, they stop before its value, which differs in each request.
+   * The rest of the head, starting right after the key in the path. If there is an `Idempotency-Key` header,
+   * `rest` stops before that header's value, because the value differs in each request.
    */
   readonly rest: Buffer;
   /** The head's bytes after the value of `Idempotency-Key`, or undefined if there is no such header. */
