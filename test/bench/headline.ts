@@ -89,10 +89,9 @@ export function renderSummary({ peers, lag }: HeadlineResult): string {
     `${roughly(rateOf(pairsOf(peers, 'get'), store))} reads/s and ` +
     `${roughly(rateOf(pairsOf(peers, 'set'), store))} synced writes/s`;
   return [
-    `${CAN_PIN ? 'On one core, with' : 'With'} ${peers.options.connections} connections: ${rates('shiplog')}.`,
+    `${CAN_PIN ? 'On one core, with' : 'With'} ${peers.options.connections} connections and small keys, for a few seconds: ${rates('shiplog')}.`,
     `${storeLabel('peer')} with \`appendfsync always\` reaches ${rates('peer')} from the same load generator.`,
     `At ${roughly(lag.writesPerS)} writes/s, a replica is ${median(lag.lagsMs).toFixed(1)} ms behind (median).`,
-    '[Benchmarks](docs/benchmarks.md) has the hardware, the method and more figures.',
   ].join('\n');
 }
 

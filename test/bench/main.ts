@@ -6,7 +6,7 @@ import { messageOf } from '../../lib/base/errors.ts';
 import { compileOnce, runBench } from './bench.ts';
 import { renderHeadline, renderSummary, runHeadline } from './headline.ts';
 import { type GeneratorName, chooseGenerator } from './load.ts';
-import { BENCHMARKS_PAGE, DOCS_DIRECTORY, README_HEADING, README_PAGE, saveSection } from './pages.ts';
+import { BENCHMARKS_PAGE, DOCS_DIRECTORY, saveSection, saveSummary } from './pages.ts';
 import { missingPeer } from './peer.ts';
 import { renderPeers, runPeers } from './peers.ts';
 import {
@@ -36,7 +36,8 @@ Modes:
 
 Options:
   --runs N         rounds that count (5; for the sustained rows 1); medians are of these
-  --duration N     seconds of load in the sustained rows: sessions (90), large-table (90), short-deadlines (40)
+  --duration N     seconds of load in the sustained rows: sessions (90), large-table (90),
+                   short-deadlines (40), endurance (1200)
   --replica        sessions also runs with a replica, at half the rate
   --seconds N      length of each load, whole seconds (3)
   --connections N  connections of the generator (64)
@@ -105,7 +106,7 @@ async function main(): Promise<void> {
 async function measureHeadline(options: RowsOptions): Promise<void> {
   const result = await runHeadline(options);
   for (const [heading, text] of renderHeadline(result)) publish(heading, text);
-  if (values.save) saveSection(README_PAGE, README_HEADING, () => renderSummary(result));
+  if (values.save) saveSummary('short', renderSummary(result));
 }
 
 async function drawPlots(options: RowsOptions): Promise<void> {
@@ -125,6 +126,7 @@ async function measureRows(options: RowsOptions): Promise<void> {
       for (const [name, svg] of Object.entries(row.report.plots ?? {})) writePlot(name, svg);
       if (values.save) {
         saveSection(BENCHMARKS_PAGE, ROWS_HEADING, (before) => mergeRows(before, [row], order));
+        if (row.report.summary !== undefined) saveSummary('sustained', row.report.summary);
       }
     });
   } finally {

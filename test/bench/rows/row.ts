@@ -42,6 +42,8 @@ export interface Finding {
 }
 
 export interface RowReport {
+  /** The paragraph that this row contributes to the README. */
+  readonly summary?: string;
   readonly findings: readonly Finding[];
   /** Where there were no rounds. */
   readonly isSingleRun?: true;

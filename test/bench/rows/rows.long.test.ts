@@ -36,6 +36,7 @@ import { type RowReport, type RowsOptions, atLeast, atMost } from './row.ts';
 import { mergeRows, renderGoals } from './rows-section.ts';
 import { type MeasuredRow, ROWS, rowsNamed, runRows } from './rows.ts';
 import { sessionKey } from './session-keys.ts';
+import { measureEndurance, renderEndurance } from './endurance.ts';
 import { measureSessions, renderSessions } from './sessions.ts';
 import { measureShortDeadlines, renderShortDeadlines } from './short-deadlines.ts';
 import { measureSlowClients, renderSlowClients } from './slow-clients.ts';
@@ -294,19 +295,20 @@ describe('npm run bench -- --rows', () => {
       expect(replicated!.written).to.be.within(1, Math.ceil(shiplog.writesPerS / 2));
       expect(replicated!.polls).to.be.above(0);
       const report = renderSessions(runs, options);
-      expectReport(
-        report,
-        `× ${PEER.name}`,
-        'the longest wait',
-        'a replica at half that rate',
-        '(sessions.svg)',
-      );
-      expect(report.plots!['sessions.svg']).to.contain('Resident memory').and.not.to.contain('NaN');
+      expectReport(report, `× ${PEER.name}`, 'the longest wait', 'a replica at half that rate');
+      expect(report.summary).to.contain(PEER.name).and.not.to.contain('NaN');
 
       const behind = { ...replicated!, polls: 9, pollsOutOfStep: 2 };
       const finding = renderSessions([{ shiplog, peer, replicated: behind }], options).findings.at(-1)!;
       expect(finding.measured).to.contain('out of step at 2 of 9 polls');
       expect(finding.atLeast!.isReached).to.equal(false);
+    });
+
+    it('endurance: reports and plots a load over time', async () => {
+      const sustained = { runs: 1, durationS: 1, hasReplica: false };
+      const report = renderEndurance(await withRig({ sustained }, measureEndurance), options);
+      expectReport(report, '0 refused', 'the longest wait', '(endurance.svg)');
+      expect(report.plots!['endurance.svg']).to.contain('Resident memory').and.not.to.contain('NaN');
     });
 
     it('sustained loads: create one key for each write, or overwrite only the given keys', async () => {
@@ -542,7 +544,7 @@ describe('npm run bench -- --rows', () => {
     expect(stderr).to.equal(
       "npm run bench: there is no row 'disk', " +
         'expected some of ' +
-        'calls,value-sizes,guarded,get-uncached,replica-get,replicated-set,in-step,get-10m,import,catch-up,bootstrap,follower-cost,memory,start,slow-clients,watched-table,deleted-keys,key-ranges,mass-expiry,watchers,client,consoles,sessions,large-table,short-deadlines\n',
+        'calls,value-sizes,guarded,get-uncached,replica-get,replicated-set,in-step,get-10m,import,catch-up,bootstrap,follower-cost,memory,start,slow-clients,watched-table,deleted-keys,key-ranges,mass-expiry,watchers,client,consoles,sessions,large-table,short-deadlines,endurance\n',
     );
     expect(status).to.equal(2);
     expect(run('memory').status).to.equal(2);

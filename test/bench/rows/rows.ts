@@ -21,6 +21,7 @@ import { replicaGet } from './replica-get.ts';
 import { replicatedSet } from './replicated-set.ts';
 import { Rig } from './rig.ts';
 import type { Row, RowReport, RowsOptions } from './row.ts';
+import { endurance } from './endurance.ts';
 import { sessions } from './sessions.ts';
 import { shortDeadlines } from './short-deadlines.ts';
 import { slowClients } from './slow-clients.ts';
@@ -55,10 +56,11 @@ export const ROWS: readonly Row[] = [
   sessions,
   largeTable,
   shortDeadlines,
+  endurance,
 ];
 
 /** Ends a row that hangs in a step without a timeout of its own. */
-const ROW_MS_MAX = 20 * 60_000;
+const ROW_MS_MAX = 30 * 60_000;
 
 export interface MeasuredRow {
   readonly name: string;

@@ -5,12 +5,11 @@ import { spawnSync } from 'node:child_process';
 import { setTimeout as wait } from 'node:timers/promises';
 import { freePort } from '../../support/free-port.ts';
 import { type BenchProcess, GENERATOR_CORE, SERVER_CORE } from '../bench-process.ts';
-import { ms, table, whole, withRange } from '../markdown.ts';
+import { table, whole, withRange } from '../markdown.ts';
 import { PEER, PEER_READY, STORES, type StoreName, peerCommand, storeLabel } from '../peer.ts';
 import { diskBytesWritten, memoryOf } from '../process-figures.ts';
 import { restAfterWrites } from '../rounds.ts';
 import { median } from '../statistics.ts';
-import { type Chart, renderChartGrid } from '../svg-chart.ts';
 import { statusOf } from './node-status.ts';
 import { type Rig, until } from './rig.ts';
 import { type Finding, type Row, type RowReport, type RowsOptions, atMost, ratioFinding } from './row.ts';
@@ -26,17 +25,15 @@ import {
   loadsTable,
   longestWaitFinding,
   meanRate,
-  medianRun,
   writeSessions,
 } from './sustained-load.ts';
 
 const DURATION_S = 90;
 const POLL_MS = 100;
 const MIB = 1024 * 1024;
-const PLOT_FILE = 'sessions.svg';
 const IN_STEP = ['--ack-default', 'step'];
 
-interface StoreFigures extends SustainedFigures<{
+export interface StoreFigures extends SustainedFigures<{
   readonly memoryBytes: number;
   readonly diskBytes: number;
 }> {
@@ -95,7 +92,7 @@ export function measureSessions(rig: Rig): Promise<readonly SessionsRun[]> {
 }
 
 /** Loads a running server, then stops it and removes its directory. */
-async function measureStore(
+export async function measureStore(
   rig: Rig,
   server: BenchProcess,
   directory: string,
@@ -160,7 +157,8 @@ async function measureReplicated(
 
 export function renderSessions(runs: readonly SessionsRun[], options: RowsOptions): RowReport {
   const replicated = runs.flatMap((run) => run.replicated ?? []);
-  const typical = medianRun(runs, (run) => run.shiplog.writesPerS);
+  const rateOf = (store: StoreName): string =>
+    whole(100 * Math.round(median(runs.map((run) => run[store].writesPerS)) / 100));
   const loads = STORES.map((store) => [storeLabel(store), runs.map((run) => run[store])] as const);
   const costs = loads.map(([name, figures]) => [
     name,
@@ -179,16 +177,15 @@ export function renderSessions(runs: readonly SessionsRun[], options: RowsOption
     ),
     '',
     ...table(['', 'bytes written to disk per write', 'peak of resident memory'], costs),
-    '',
-    ...timeTable(typical.shiplog),
-    '',
-    `![Rate, longest wait, memory and disk over time](${PLOT_FILE})`,
   ];
   return {
     findings: [...findingsOf(runs), ...(replicated.length > 0 ? [replicaFinding(replicated)] : [])],
     conditions: conditionsOf(options, DURATION_S),
     text: text.join('\n'),
-    plots: { [PLOT_FILE]: plotOf(typical) },
+    summary:
+      `Storing new sessions of 300 bytes for ${durationOf(options, DURATION_S)} s without a pause, it takes ` +
+      `${rateOf('shiplog')} writes/s, and ${PEER.name} ${rateOf('peer')}.\n` +
+      '[Benchmarks](docs/benchmarks.md) has the hardware, the method and more figures.',
   };
 }
 
@@ -231,41 +228,4 @@ function replicaFinding(runs: readonly ReplicatedFigures[]): Finding {
     atLeast: { text: 'always in step, 95 % of the rate', isReached: outOfStep === 0 && keptShare >= 0.95 },
     aim: null,
   };
-}
-
-function timeTable({ samples }: StoreFigures): readonly string[] {
-  const rows = groupsOf(samples, 10).map((group) => {
-    const last = group.at(-1)!;
-    return [
-      `${last.atS.toFixed(1)} s`,
-      whole(meanRate(group)),
-      ms(Math.max(...group.map((sample) => sample.longestMs))),
-      `${whole(last.memoryBytes / MIB)} MiB`,
-      `${whole(last.diskBytes / MIB)} MiB`,
-    ];
-  });
-  return table(['Shiplog, until', 'writes/s', 'longest wait', 'memory', 'disk'], rows);
-}
-
-function plotOf(run: SessionsRun): string {
-  const chart = (
-    title: string,
-    unit: string,
-    valueOf: (sample: StoreFigures['samples'][number]) => number,
-  ): Chart => ({
-    title,
-    note: `${whole(run.shiplog.written)} new keys`,
-    x: { label: 'seconds', scale: 'linear' },
-    y: { label: unit, scale: 'linear' },
-    series: STORES.map((store) => ({
-      name: storeLabel(store),
-      points: run[store].samples.map((sample) => ({ x: sample.atS, y: valueOf(sample) })),
-    })),
-  });
-  return renderChartGrid([
-    chart('Rate', 'writes per second', (sample) => sample.writesPerS),
-    chart('Longest wait', 'milliseconds', (sample) => sample.longestMs),
-    chart('Resident memory', 'MiB', (sample) => sample.memoryBytes / MIB),
-    chart('Data directory', 'MiB', (sample) => sample.diskBytes / MIB),
-  ]);
 }
