@@ -34,6 +34,7 @@ const MOSTLY_IDLE = /\/(package|suites|haproxy|slow-followers)\.long\.test\./;
  * waiting for one of them.
  */
 const LONGEST = [
+  'package/installed-package',
   'torture/rows',
   'simulation/mutants',
   'cluster/failover/any-step',

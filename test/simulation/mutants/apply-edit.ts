@@ -13,12 +13,15 @@ export function applyEdit(text: string, { file, from, to }: Edit, mutant: string
   return text.replace(pattern, () => to);
 }
 
-/** The pattern allows any white space between tokens, and a trailing comma before a closing bracket. */
+/**
+ * The pattern allows white space and line comments between tokens, and a trailing comma before a closing
+ * bracket.
+ */
 function patternOf(code: string): RegExp {
   const tokens = code.replaceAll(/,(?=\s*[)\]}])/g, '').match(/\w+|\S/g) ?? [];
   const parts = tokens.map((token, index) => {
     const escaped = /^\w/.test(token) ? token : `\\${token}`;
     return index > 0 && ')]}'.includes(token) ? `(?:,\\s*)?${escaped}` : escaped;
   });
-  return new RegExp(parts.join('\\s*'), 'g');
+  return new RegExp(parts.join('(?:\\s|//.*\\n)*'), 'g');
 }

@@ -458,8 +458,8 @@ export const MUTANTS: readonly Mutant[] = [
       },
       {
         file: 'storage/wal/wal.ts',
-        from: '  if (chain !== header.chain) {\n    // Not',
-        to: '  if (chain < 0) {\n    // Not',
+        from: 'if (chain !== header.chain) { throw',
+        to: 'if (chain < 0) { throw',
       },
       {
         file: 'storage/wal/history-check.ts',
