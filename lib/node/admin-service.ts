@@ -54,7 +54,8 @@ export class AdminService implements AdminApi {
     }
     const isMatch = ({ nodeId, name }: Member): boolean =>
       nodeId !== directory.identity.nodeId && (nodeId === nodeIdOrName || name === nodeIdOrName);
-    // Search the followers too: one that has never confirmed anything is not a member, but can be forgotten.
+    // Search the followers too. A follower that has never confirmed a write is not a member yet, but the
+    // operator can still remove it with `forget`.
     const matches = [...members.all, ...(generation.downstream?.followers.all ?? [])].filter(isMatch);
     // Two entries can match, because a wiped node keeps its name under a new id. Prefer the stale entry,
     // which is the one that is not streaming.

@@ -35,8 +35,8 @@ export interface AssemblyOptions {
   readonly book: VoteBook;
   readonly live: () => LiveNodeOptions;
   /**
-   * Returns the free disk space. If space is low, it first deletes idle snapshots, so that less log has to
-   * go.
+   * Returns the free disk space. If space is low, it first deletes snapshots that are not in use, so that
+   * less of the log has to be deleted.
    */
   readonly freeBytes: () => Promise<number>;
 }
@@ -78,8 +78,8 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     'start-receiver': () => {
       if (generation.engine !== undefined) upstream.start(upstreamAddress.url!, generation.engine);
     },
-    // The stop is not awaited, because fencing must take effect at once. In all other transitions the log
-    // receiver has already ended, or the caller has stopped it.
+    // Do not wait for the log receiver to stop, because fencing a node must take effect at once. Other role
+    // changes need no wait either: the receiver has already ended, or the caller has stopped it.
     'stop-receiver': () => void upstream.stop(),
     'drop-followers': () => generation.dropFollowers('this node is not the primary any more'),
     bootstrap: () => replacement.begin(),

@@ -25,8 +25,9 @@ export interface GenerationSlotOptions extends Omit<OpenGenerationOptions, Deriv
 }
 
 /**
- * The offset between this machine's clock and the cluster time is saved only when it has changed by at least
- * this much. After a restart, the node's cluster time may therefore be off by up to this much.
+ * The node saves the offset between this machine's clock and the cluster time (the shared clock for key
+ * expiry). It saves the offset again only after a change of at least this much. After a restart, the node's
+ * cluster time may therefore be off by up to this much.
  */
 const CLOCK_SAVE_THRESHOLD_MS = 1_000;
 

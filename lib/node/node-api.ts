@@ -35,9 +35,9 @@ export interface PeerApi {
   /** Serves `GET /wal`, the endless stream of the log. */
   serveLog(request: TransportRequest): Promise<TransportResponse>;
   /**
-   * Serves `GET` and `HEAD /snapshot`. The snapshot contains every write that reads can see now or, if `min`
-   * is given, at least the writes through that position. The caller must have waited until reads can see
-   * `min`.
+   * Serves `GET` and `HEAD /snapshot`. Without `min`, the snapshot contains every write that is readable now.
+   * @param min if given, the snapshot only has to contain the writes through this position. The caller must
+   * first wait until this position is readable.
    */
   serveSnapshot(request: TransportRequest, min?: Position): Promise<TransportResponse>;
   /** Serves `POST /peer/writes`, the lasting connection on which a replica forwards its clients' writes. */

@@ -93,8 +93,8 @@ export class Node implements NodeApi {
       members,
       book,
       live,
-      // When disk space is low, delete idle snapshots first, so that the log that replicas need can stay.
-      // Without that log, a replica that has installed a snapshot would have to fetch another one.
+      // When disk space is low, delete unused snapshots before any log that replicas need. A replica that has
+      // just installed a snapshot needs the log after it, or it would have to fetch another snapshot.
       freeBytes: () => this.#snapshots.reclaimSpace(LIMITS.diskFreeBytesMin),
     });
     const { role, generation, upstream, upstreamAddress, readGate, step, acknowledgements } = this.#cluster;
@@ -212,8 +212,8 @@ export class Node implements NodeApi {
    */
   static async start(options: NodeOptions): Promise<Node> {
     const { environment, logger, dataDirectory, isNewCluster, follow, peers } = options;
-    // Refuse to found a new cluster if a mark shows that an earlier data directory vanished from this path.
-    // Check before the directory is created, so that an operator can still move the lost one back.
+    // Refuse to found a new cluster if a loss mark records that a data directory vanished from this path.
+    // Check this before creating a new directory, so that an operator can still move the old one back.
     const wouldFound = !isNewCluster && follow === undefined && peers.length === 0;
     if (wouldFound && !(await environment.disk.exists(dataDirectory))) {
       await new LossMark(environment.disk, dataDirectory).refuseEmptyPlace();
@@ -268,7 +268,7 @@ export class Node implements NodeApi {
     else await this.#beginAsPrimary();
     if (isEnding(this.#state)) return;
     // Record that the data directory belongs to this node, so that later starts do not treat it as a fresh
-    // copy. This comes only now, after the check whether the node that it was copied from still runs.
+    // copy. This must not happen earlier: a copy first has to check whether the original node still runs.
     await fullDisk.trySave('note that this data directory is in use', () =>
       directory.own(this.#options.environment.clock.wallMs()),
     );
@@ -290,9 +290,9 @@ export class Node implements NodeApi {
       }
       if (this.#state !== 'starting') return;
       for (const peer of answers) {
-        // Do not fence this node for a replica that is ahead of it if another process runs with this node's
-        // id. This node is then probably a copy of the primary, and is expected to lag behind the original's
-        // replicas.
+        // Normally this node is fenced if a replica is ahead of it. Make an exception if another process runs
+        // with this node's id. This node is then probably a copy of the primary, and a copy is expected to
+        // lag behind the original's replicas.
         const isRival =
           peer.nodeId !== own.nodeId && (clone === undefined || judgePeer(own, peer).kind !== 'ahead');
         if (isRival && failover.judgeRival(peer)) return;
@@ -346,8 +346,8 @@ export class Node implements NodeApi {
   beginStop(): void {
     if (this.#state !== 'stopping') this.#cluster.role.apply('stop-requested');
     this.#cluster.generation.downstream?.close('the node is stopping');
-    // Give up the read lease now, so that writes at `ack=step` do not wait for this replica while it finishes
-    // its requests.
+    // Writes at `ack=step` wait for every replica that holds a read lease. Give up the lease now, so that
+    // they do not wait for this replica while it finishes its requests.
     void this.#cluster.upstream.leaveStep();
   }
 

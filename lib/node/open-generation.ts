@@ -1,6 +1,6 @@
 /**
- * Connects the storage engine of one generation to its input, the clients' writes, and to its output, the
- * followers.
+ * Connects the storage engine of one generation (a database and the log that continues it) to the rest of the
+ * node. Clients' writes go into the engine, and its log goes out to the followers.
  */
 import type { MemberList } from '../cluster/membership/member-list.ts';
 import { Downstream } from '../cluster/replication/downstream.ts';
@@ -36,13 +36,13 @@ export interface OpenGenerationOptions {
   readonly mayCommit: () => boolean;
   readonly queueBytesMax: () => number;
   /**
-   * Returns true if this node is configured for `ack=step`, at which a write waits until the replicas that
-   * hold a read lease have applied it.
+   * Returns true if this node is configured for `ack=step`. At that level, a write waits until every replica
+   * with a read lease has applied it. The lease lets a replica treat its own reads as up to date.
    */
   readonly keepsStep: () => boolean;
   /**
-   * Returns the free disk space. If space is low, it first deletes idle snapshots, so that less log has to
-   * go.
+   * Returns the free disk space. If space is low, it first deletes snapshots that are not in use, so that
+   * less of the log has to be deleted.
    */
   readonly freeBytes: () => Promise<number>;
   readonly keepsLog: () => boolean;
@@ -148,8 +148,9 @@ export class OpenGeneration {
       heartbeat: () => this.#heartbeat(),
       visibleWriteLevel: () => this.engine.table.writeLevel,
       untilVisible: (lsn, signal) => this.engine.table.visible.reached(lsn, signal),
-      // Read the role from node.json, not from the role state machine. During a promotion node.json changes
-      // first, and `Downstream.beginTerm` must see a primary before the state machine follows.
+      // Read the role from node.json, not from the role state machine. A promotion first updates node.json,
+      // then calls `Downstream.beginTerm`, and updates the state machine last. This must already return true
+      // during `beginTerm`.
       isPrimary: () => directory.identity.role === 'primary',
       onConfirmed: () => {
         acknowledgements.noteChange();
@@ -189,8 +190,9 @@ export class OpenGeneration {
         neededAfterLsn: this.#logNeeds.neededAfterLsn ?? wal.end.lsn,
       };
     }
-    // A replica relays the primary's last heartbeat, however old, and appends its own id to `path`, the nodes
-    // that the heartbeat has passed. If it has none, it sends its own position with an empty `path`.
+    // A replica relays the primary's last heartbeat, however old it is. `path` lists the nodes that the
+    // heartbeat has passed through, so the replica appends its own id. A replica that has no heartbeat from
+    // the primary sends its own position with an empty `path`.
     const last = this.#options.lastHeartbeat();
     return last === undefined || last.path.length === 0
       ? own

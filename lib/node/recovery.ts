@@ -52,12 +52,13 @@ export class Recovery {
 
   /**
    * Opens the existing data, founds a cluster, or prepares to join one.
-   * @returns the role event to apply once other nodes can reach this one.
+   * @returns the event that gives the node its first role, such as `recovered-as-replica`. The caller passes
+   * it to the role state machine once other nodes can reach this one.
    */
   async run(): Promise<RoleEvent> {
     const begin = await this.#begin();
-    // Once the node has data, remove the mark that says that its data directory once vanished. A node without
-    // data keeps the mark, which stops it from founding a new cluster by mistake.
+    // The loss mark records that this node's data directory has vanished. It stops the node from founding a
+    // new cluster by mistake. Remove the mark only once the node has data again.
     if (begin !== 'recovered-without-data') {
       await this.#lossMark.clear().catch((error: unknown) =>
         this.#options.node.logger.warn('a mark that the data directory was gone can not be removed', {
@@ -114,10 +115,12 @@ export class Recovery {
   }
 
   /**
-   * Continues the start of a node without data, once its port is open. It checks whether the upstream's
-   * address leads to this node itself. That happens on the first primary if all nodes share one configuration
-   * file. Such a node may also have lost its disk. So, unless `newCluster` is set, it founds a cluster only
-   * if its peers report that none exists.
+   * Continues the start of a node without data, once its port is open.
+   *
+   * It checks whether the upstream's address leads to this node itself. That happens on the first primary if
+   * all nodes share one configuration file. The node may then be new, or it may have lost its disk while its
+   * cluster lives on. It therefore founds a cluster only if `newCluster` is set, or if its peers report that
+   * no cluster exists.
    * @throws ShiplogError `bad-config`, `no-primary`.
    */
   async beginWithoutData(): Promise<RoleEvent> {
@@ -274,8 +277,9 @@ export class Recovery {
   async #openAsReplica(upstreamUrl: string): Promise<RoleEvent> {
     const { node, directory, book, fencing, upstreamAddress, generation, epochs, fullDisk } = this.#options;
     const { fence, configuredFollow } = directory.identity;
-    // The fence of a diverged node is lifted if the operator has changed `follow`, or if the upstream
-    // belonged to another cluster. The handshake then checks the history and the cluster again.
+    // A node whose log differs from its upstream's is fenced (barred from the cluster). Let it try again if
+    // the operator has changed `follow`, or if the cause was an upstream from another cluster. This is safe,
+    // because the replication handshake checks the history and the cluster again.
     if (
       fence?.kind === 'diverged' &&
       (fence.isForeign === true || (node.follow ?? null) !== configuredFollow)
@@ -289,9 +293,11 @@ export class Recovery {
     const begin = book.hasVotedForPeer ? 'recovered-promised' : 'recovered-as-replica';
     const { own } = book;
     if (own === undefined) return begin;
-    // This node's vote for itself shows that a crash interrupted its promotion. If the new epoch is in the
-    // log, complete the promotion. If the log only has the end of the old epoch, leave the decision to
-    // `Failover`, which asks the peers first. Otherwise abandon the promotion.
+    // This node has voted for itself, so a crash interrupted its promotion. The log shows how far it got:
+    // - The new epoch has begun: complete the promotion.
+    // - The old primary has ended its epoch in favour of this node, but the new epoch has not begun: leave
+    // the decision to `Failover`, which asks the peers first.
+    // - Neither: abandon the promotion.
     const { wal } = generation.engine!;
     if (wal.history.current?.id === own.epoch.id) {
       await epochs.becomePrimary(own.epoch);
@@ -311,15 +317,15 @@ export class Recovery {
   }
 
   /**
-   * Returns whether this replica should move to the new primary after a failover. The stored flag applies
-   * only to the stored upstream, so the result is false for any other URL.
+   * Returns whether this replica should switch to the new primary after a failover. That setting is stored
+   * together with the upstream's URL. If `upstreamUrl` is a different URL, the result is false.
    */
   #storedFollowsPrimary(upstreamUrl: string): boolean {
     const { identity } = this.#options.directory;
     return identity.upstreamUrl === upstreamUrl && identity.followsPrimary;
   }
 
-  /** Throws if the node has failed in the background, where the replayed log is applied to the table. */
+  /** Throws if the node has failed. The replayed log is applied in the background, and that can fail. */
   #throwIfFailed(): void {
     const { failure } = this.#options.role;
     if (failure !== undefined) throw failure;

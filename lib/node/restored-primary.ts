@@ -1,14 +1,17 @@
 /**
- * Decides what the option `follow` means to the primary of a restored backup. Every restore makes a cluster
- * of its own. Two nodes that were restored from one backup therefore never fence each other.
+ * Decides what a primary that was restored from a backup does if the option `follow` names another node.
+ *
+ * Every restore creates a separate cluster. If one backup is restored on two nodes, both are primaries, and
+ * neither fences the other. So this node asks what runs at the address in `follow`, and acts as follows:
  *
  *   at the address in `follow`        this node is unused       this node has writes or replicas
  *   a cluster from the same backup    becomes its replica       exits, and keeps its data
  *   any other cluster                 refuses to start          is the primary
  *   no answer                         is the primary            is the primary
  *
- * If nothing answers, `follow` may name the old primary, which is gone for good, or a restored node that
- * starts later. So the node goes on asking while it is the primary, and the first row still applies then.
+ * No answer can mean that `follow` names the old primary, which is gone for good. It can also mean that a
+ * second restored node has not started yet. This node therefore keeps asking while it is the primary. If a
+ * cluster from the same backup answers later, the first row applies.
  */
 import { ShiplogError, isShiplogError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
@@ -65,7 +68,8 @@ export class RestoredPrimary {
   }
 
   /**
-   * Asks the node that `follow` names, before this node takes its first write.
+   * Checks whether this restored primary must give way to the node at `follow`. The check runs before this
+   * node accepts its first write.
    * @returns true if this node has dropped its data to become a replica.
    * @throws ShiplogError `bad-config` if an operator has to choose between two clusters.
    */
@@ -127,8 +131,9 @@ export class RestoredPrimary {
   }
 
   /**
-   * Returns true if the peer's cluster was restored from the same backup as this node. Its history then ends
-   * the backup's last epoch at the same LSN and with the same chain.
+   * Returns true if the peer's cluster was restored from the same backup as this node. That is the case if,
+   * in the peer's history, the backup's last epoch ends exactly where the backup does: at the same LSN and
+   * with the same chain (rolling checksum).
    */
   #hasSameBackup({ history }: PeerState): boolean {
     const backup = this.#options.directory.current!;
@@ -151,9 +156,11 @@ export class RestoredPrimary {
   }
 
   /**
-   * Returns how many polls in a row must find the other restored primary before this node steps down. Two
-   * nodes may name each other in `follow`, and only one may step down, so their counts differ. A node without
-   * writes or replicas goes first. If that is a tie, the node with the greater cluster id does.
+   * Returns how many polls in a row must find the other restored primary before this node steps down.
+   *
+   * Two nodes may name each other in `follow`, but only one of them may step down. They therefore get
+   * different counts. A node without writes or replicas gets the lower count. If the nodes are alike in that
+   * respect, the one with the greater cluster id gets it.
    */
   #sightingsBeforeYielding(other: PeerState): number {
     const hasGreaterId = this.#options.generation.engine!.clusterId > other.clusterId!;
@@ -164,8 +171,8 @@ export class RestoredPrimary {
     if (!this.#isLeading) return;
     if (!this.#isUnused) throw this.#twoPrimariesError();
     this.#options.role.apply('superseded');
-    // Wait for writes that are still being synced. `#becomeReplica` drops the data only if the log holds no
-    // client's write, and it must not miss one.
+    // Wait for writes that are still being synced. `#becomeReplica` checks that no client has written
+    // anything before it drops the data, and that check must see these writes too.
     await this.#options.generation.untilIdle();
     await this.#becomeReplica();
     if (!isEnding(this.#options.role.state)) this.#options.role.apply('reseed');

@@ -47,8 +47,8 @@ export function planStart(facts: StartFacts): StartPlan {
   ) {
     return { kind: 'open-seeded', upstreamUrl: follow };
   }
-  // Open the data as a primary unless it is a replica's. That includes data without a stored role, which
-  // comes from a restore or from a crash in the last step of founding a cluster.
+  // Start as a primary unless the stored role is `replica`. Data can also lack a stored role: after a
+  // restore, or after a crash in the last step of founding a cluster. Such a node starts as a primary too.
   if (facts.hasData && facts.storedRole !== 'replica') {
     return { kind: 'open-primary', isFollowIgnored: follow !== undefined };
   }
@@ -73,8 +73,9 @@ export function planStart(facts: StartFacts): StartPlan {
     };
   }
   if (upstreamUrl !== undefined) return { kind: 'join', upstreamUrl };
-  // If `follow` is this node's own address, still plan a join and do not found a cluster yet. Recovery
-  // detects the own address, however it is spelled, once the port is open, and decides then.
+  // Here `follow` is this node's own address. Plan a join anyway, and do not found a cluster yet. Once the
+  // port is open, `Recovery.beginWithoutData` finds that the address leads to this node, however the address
+  // is spelled. It then decides whether to found a cluster.
   if (facts.follow !== undefined && !facts.isNewCluster && facts.storedRole === null) {
     return { kind: 'join', upstreamUrl: facts.follow };
   }

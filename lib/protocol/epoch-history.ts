@@ -19,9 +19,9 @@ export interface EpochRef {
 }
 
 /**
- * The most that a peer's epoch number may exceed the latest one that this node knows. Real numbers rise by
- * only one per promotion attempt. Without this limit, a forged huge number could use up the range of epoch
- * numbers, and no node could ever be promoted again.
+ * A peer's epoch number may exceed the latest one that this node knows by at most this much. Genuine epoch
+ * numbers rise by only one per promotion attempt. Without this limit, a forged huge number could use up the
+ * range of epoch numbers, and no node could ever be promoted again.
  */
 const EPOCH_LEAP_MAX = 1_000_000;
 

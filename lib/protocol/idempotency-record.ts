@@ -1,14 +1,17 @@
 /**
  * An idempotency record stores the outcome of a request with an idempotency key, so that a retry gets the
- * same response. The record follows the request's writes in the log, so their LSNs can be counted back from
- * its own. The outcome is one of:
+ * same response. In the log, the record comes right after the request's writes. Their LSNs can therefore be
+ * computed from the record's LSN. The outcome is one of:
  *
- *   ''                                  a put or a delete, written
- *   {"count":"5"}                       an increment, written
- *   {"absent":true}                     a delete of what did not exist
- *   {"failed":41}                       the condition did not hold, the key's last write was LSN 41; null = no such key
- *   {"written":"101","counts":{"2":"5"}}   a batch: 1 for each operation that was written; by index, what increments have made
- *   {"failed":null,"index":2}           a batch that was not written, since the condition of that operation did not hold
+ *   ''                          A put or a delete was written.
+ *   {"count":"5"}               An increment was written, and its result was 5.
+ *   {"absent":true}             A delete found no such key.
+ *   {"failed":41}               The condition did not hold. The key was last written at LSN 41.
+ *   {"failed":null}             The condition did not hold. The key did not exist.
+ *   {"failed":null,"index":2}   A batch was not written: the condition of operation 2 did not hold.
+ *   {"written":"101","counts":{"2":"5"}}
+ *                               A batch was written. `written` has one digit per operation, which is 1 if
+ *                               that operation was written. `counts` has each increment's result by index.
  */
 import type { IdempotencyOperation } from './operation.ts';
 

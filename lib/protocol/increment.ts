@@ -51,8 +51,8 @@ export function parseWindow(name: string, text: string): number {
     const expiry = parseTtl(name, text);
     if (typeof expiry === 'object') return expiry.ttlMs;
   } catch (error) {
-    // Replace the error of `parseTtl` with the one below. Its message suggests `keep` and `never`, which are
-    // not valid for a window.
+    // Throw the error below instead. The error from `parseTtl` suggests `keep` and `never`, which are not
+    // valid for a window.
     if (!isShiplogError(error, 'bad-request')) throw error;
   }
   throw unexpectedText(name, text, WINDOW_EXPECTED);
@@ -73,8 +73,8 @@ export function incremented(
     return { code: 'not-a-number', message };
   }
   const deadlineMs = present?.expiresAtMs ?? undefined;
-  // Count from 0 if the key is missing, or if a time window is requested and the stored counter never
-  // expires. Such a counter belongs to no window. If its value were kept, it could stay at `max` forever.
+  // Count from 0 if the key is missing. Also do so if the request has a time window but the stored counter
+  // has no expiry. That counter would never be reset, so it could stay at `max` forever.
   const startsAnew = present === undefined || (windowMs !== undefined && deadlineMs === undefined);
   const before = startsAnew ? 0n : stored;
   const after = before + by;

@@ -17,10 +17,11 @@ export interface DocumentShape {
 
 /**
  * Parses a JSON document that must be an object. `what` names it in error messages.
- * @param shape limits that are checked before parsing, because a few megabytes of brackets would become
- * hundreds of megabytes of objects. A document with too many entries is refused. An array or object that is
- * nested too deeply is replaced by an empty one, so that the caller can still report its wrong type. Short
- * documents skip this check.
+ *
+ * Unless the document is short, it is checked against `shape` before it is parsed. Otherwise a few megabytes
+ * of brackets could become hundreds of megabytes of objects. A document with too many entries is refused. An
+ * array or object that is nested too deeply is only emptied, so that the caller can still report that this
+ * value has the wrong type.
  * @throws ShiplogError `bad-utf8`, `bad-json`.
  */
 export function parseJsonObject(bytes: Buffer, what: string, shape: DocumentShape): JsonObject {
@@ -137,8 +138,9 @@ const CLOSING_BRACKET = 0x5d;
 const OPENING_BRACE = 0x7b;
 const CLOSING_BRACE = 0x7d;
 /**
- * Limits the bytes outside JSON strings (digits, white space, punctuation) to this many per allowed field or
- * array element. Without the limit, parsing 100 MB of digits or white space would block the event loop.
+ * Limits the bytes outside JSON strings: digits, white space and punctuation. A document gets this many for
+ * each field or array element that it may have. Without the limit, parsing 100 MB of digits or white space
+ * would block the event loop.
  */
 const LOOSE_BYTES_PER_ENTRY = 128;
 /**

@@ -240,8 +240,8 @@ function encodeDataHeader(
 }
 
 /**
- * Up to this many bytes (and, below, characters) are processed in a JavaScript loop. For longer data, a
- * native call is faster.
+ * Data up to these lengths is processed in a JavaScript loop. For longer data, a native call is faster. The
+ * first limit counts bytes, and the second counts characters.
  */
 const SHORT_BYTES_MAX = 64;
 const SHORT_TEXT_MAX = 12;

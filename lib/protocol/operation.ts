@@ -19,8 +19,8 @@ export interface DeleteOperation {
 }
 
 /**
- * The all-zero request id, which marks the delete of an expired key. The mark is backward compatible, because
- * releases that do not know it read the request id and ignore it.
+ * The all-zero request id. A delete with this id means that the key expired. Older releases can still read
+ * such a delete: they see an ordinary request id, and ignore it.
  */
 export const NO_REQUEST = '0'.repeat(32);
 

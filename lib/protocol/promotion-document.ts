@@ -6,14 +6,16 @@ export interface PromoteOptions {
   /** If true, the promotion overrides the checks that would refuse a failover, within `acceptLoss`. */
   readonly force: boolean;
   /**
-   * The most operations that the promotion may lose, counted back from the highest position that any node
-   * announced. If the loss can't be counted, the promotion proceeds only if this is `unknown`.
+   * The maximum number of operations that the promotion may lose. The loss is measured against the highest
+   * position that any node announced. If it can't be measured, the promotion proceeds only if `acceptLoss` is
+   * `'unknown'`.
    */
   readonly acceptLoss: number | 'unknown' | null;
   /** If true, the node only reports the plan and changes nothing. */
   readonly isDryRun: boolean;
   /**
-   * The kind of promotion that the operator confirmed. A riskier kind is refused. If absent, any is allowed.
+   * The kind of promotion that the operator confirmed. A riskier kind is refused. Without this field, every
+   * kind is allowed.
    */
   readonly expectKind?: PromotionKind | undefined;
 }

@@ -82,14 +82,18 @@ export interface VoteStatus {
 
 export interface FenceStatus {
   /**
-   * `superseded`: a later epoch exists. `conflict`: another epoch has the same number. `lost-data`: a peer
-   * has more of this node's own epoch. `diverged`: the logs differ, and an operator must decide.
+   * The reason for the fence:
+   *
+   *   superseded   a later epoch exists
+   *   conflict     another epoch has the same number as this node's
+   *   lost-data    a peer has operations of this node's own epoch that this node lacks
+   *   diverged     the logs differ, and an operator must decide what happens
    */
   readonly kind: 'superseded' | 'conflict' | 'lost-data' | 'diverged';
   readonly reason: string;
   /**
-   * True if the node that this one follows belongs to another cluster. This node then moves none of its
-   * operations to a salvage file.
+   * True if this node was fenced because its upstream belongs to another cluster. In that case, none of this
+   * node's operations are set aside in a salvage file.
    */
   readonly isForeign?: boolean;
 }

@@ -116,7 +116,7 @@ class Replica implements Requester {
     return !this.#sender.isAwaited;
   }
 
-  /** Never calls a listener. That is enough, because callers check `isGone` again after each wait. */
+  /** Does nothing. Callers need no notification, because they check `isGone` again after each wait. */
   onGone(): () => void {
     return () => {};
   }

@@ -1,7 +1,7 @@
 /**
- * `POST /import` stores any number of JSON lines. The response streams progress while the body is read. Its
- * last line has the field `lines`: exactly that many lines from the start of the body are stored. `GET
- * /import?id=…` reports that outcome again.
+ * `POST /import` stores any number of JSON lines. The response streams progress while the body is read. The
+ * last line of the response has a field `lines`. If it is n, exactly the first n lines of the body were
+ * stored. `GET /import?id=…` reports that outcome again.
  */
 import type { Router } from '@koa/router';
 

@@ -33,9 +33,9 @@ export function requestOf(
 }
 
 /**
- * Converts a Koa request as `requestOf` does, for a route that writes its own response. It also adds the
- * `Shiplog-Step` header, the warning of possibly stale data, at the moment when the response's head is sent.
- * That applies to error responses too.
+ * Works like `requestOf`, but is for routes that write their own response. It also arranges for the
+ * `Shiplog-Step` header, which warns that the data may be stale. The header is added when the response's head
+ * is sent, even if the response is an error.
  */
 export function stampedRequestOf(
   ctx: HttpContext,

@@ -19,8 +19,9 @@ export function addNodeRoutes(router: Router<HttpState>, options: RouteOptions):
     const freshness = request.head.reading;
     await untilShown(request, node, freshness);
     verifyStep(request, node);
-    // For `read=step`, require a snapshot that reaches this node's current position. With the client's `min`
-    // alone, the node could serve a snapshot file that it made before the latest acknowledged writes.
+    // With `read=step`, the client asks to see every acknowledged write, so the snapshot must reach this
+    // node's current position. The client's `min` is not enough: it could allow an older snapshot file that
+    // lacks the latest writes.
     const min = freshness.isSure ? node.reads.visiblePosition() : freshness.min;
     await transportRoute(options, (request) => node.peers.serveSnapshot(request, min))(ctx);
   });

@@ -1,8 +1,9 @@
 /**
- * Adapts Koa to the `TransportRequest` and `TransportResponse` with which a node serves other nodes.
- * Responses are streams without a limit on size or idle time, because their senders have their own rules,
- * such as heartbeats. The same holds for the request bodies in which a replica streams its confirmations or
- * forwarded writes. Any other request body must be small and arrive in time.
+ * Adapts Koa to `TransportRequest` and `TransportResponse`, the types with which a node serves other nodes.
+ *
+ * This module does not limit the size or idle time of a response. The code that sends the response has its
+ * own rules for that, such as heartbeats. Nor does it limit the request bodies in which a replica streams its
+ * confirmations or forwarded writes. Any other request body must be small and arrive in time.
  */
 
 import { ShiplogError, messageOf } from '../../base/errors.ts';
@@ -15,9 +16,11 @@ import { announcesBody, readRequestBody } from '../request/request-body.ts';
 import { ResponseWriter, UNBUFFERED } from '../answer/response-writer.ts';
 
 /**
- * How a request body reaches the handler. A `whole` body is read completely, within its limits, before the
- * handler is called. An `endless` body is streamed to the handler. So is a `writes` body, which carries
- * forwarded writes and so is ended first at shutdown.
+ * How a request body reaches the handler:
+ *
+ *   whole     It is read completely, within its limits, before the handler is called.
+ *   endless   It is streamed to the handler.
+ *   writes    It is streamed too, and carries forwarded writes. A shutdown ends these streams first.
  */
 export type RequestBodyKind = 'whole' | 'endless' | 'writes';
 

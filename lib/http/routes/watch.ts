@@ -17,8 +17,8 @@ import { type WatchParameters, watchParametersOf } from '../request/watch-parame
 import { stampedRequestOf } from './koa-request.ts';
 
 /**
- * Each watching client may have this many unsent bytes without counting against the memory budget. A larger
- * chunk of output counts against a budget that all watching clients share.
+ * Each watching client may have this many unsent bytes for free. A larger chunk of output counts against the
+ * memory budget that all watching clients share.
  */
 const OWN_BYTES = 16 * KIB;
 
@@ -71,8 +71,8 @@ class WatchAnswer {
   async send(watch: Watch): Promise<void> {
     const { format, logger } = this.#options;
     try {
-      // Pass the events on with `then` instead of storing them in a variable. A variable would keep them
-      // alive while a slow client reads, and they hold whole batches of writes in memory.
+      // Pass the events on with `then` instead of storing them in a variable. Events refer to whole batches
+      // of writes. A variable would keep those batches in memory while this loop waits for a slow client.
       while (!this.#isOver) {
         await watch
           .next(Math.min(LIMITS.watchHeartbeatMs, this.#quietLeftMs))

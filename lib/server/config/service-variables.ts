@@ -9,8 +9,8 @@
  */
 const BY_NAME = /^SHIPLOG_(\w+_)?(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_\w+)?|ENV_\w+)$/;
 /**
- * `SHIPLOG_PORT` and `SHIPLOG_NAME` are also real options. Variables with such names count as set by
- * Kubernetes or Docker only if their value matches too.
+ * `SHIPLOG_PORT` and `SHIPLOG_NAME` are also real options, so the name alone does not show who set them. Such
+ * a variable is attributed to Kubernetes or Docker only if its value also has the form that they use.
  */
 const BY_VALUE: readonly (readonly [name: RegExp, value: RegExp])[] = [
   [/^SHIPLOG_(\w+_)?PORT$/, /^(tcp|udp|sctp):\/\//],

@@ -11,8 +11,8 @@ interface OwnNode extends Pick<Replica, 'url' | 'failed' | 'close'> {
 }
 
 /**
- * A client that reads single keys directly from the replica in this process. All other calls use HTTP. So
- * does a read when the replica has not yet reached the latest position that this client has seen.
+ * A client that reads single keys directly from the replica in this process. All other calls use HTTP. A read
+ * also uses HTTP if the replica is behind the latest position that this client has seen.
  */
 export class Replica extends Client implements AsyncDisposable {
   /** The URL at which this replica listens. */
