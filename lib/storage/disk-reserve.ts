@@ -32,8 +32,9 @@ export class DiskReserve {
   }
 
   /**
-   * Resolves with an error if only deletes may be written now. Returns undefined without a promise in the
-   * usual case that plenty of space is free.
+   * Checks whether only deletes may be written now. If so, the promise resolves to the error with which to
+   * refuse other writes. In the usual case of plenty of free space, this returns undefined instead of a
+   * promise.
    */
   refusal(): Promise<ShiplogError | undefined> | undefined {
     return this.#leftOf(this.#options.store.freeBytes) >= DELETES_BYTES ? undefined : this.#measure();
@@ -43,8 +44,8 @@ export class DiskReserve {
     const { store, freeBytes, onRefused } = this.#options;
     // Reserve no more space than the table's size. That is enough to delete all rows of a small table.
     const keptBytes = Math.min(DELETES_BYTES, store.sizeBytes());
-    // Count the bytes by which the next checkpoint extends the database file as already used. If the
-    // checkpoint found no space, neither the log nor SQLite's WAL could shrink.
+    // The next checkpoint will extend the database file, so count that space as already used. The checkpoint
+    // must not run out of space, because neither the log nor SQLite's WAL can shrink without it.
     const growthBytes = store.growthBytes();
     if (this.#leftOf((await freeBytes()) - growthBytes) >= keptBytes) return undefined;
     onRefused();

@@ -67,8 +67,8 @@ export interface EngineOptions {
 
 const RETENTION_INTERVAL_MS = 60_000;
 /**
- * A replay waits when this many payload bytes are not in the store yet. It is the most that a running node
- * can accumulate: a write group may start just below `unappliedBytesMax`, and is then added as a whole.
+ * A replay pauses when this many payload bytes are not in the store yet. This is the largest backlog that a
+ * running node can have: a backlog just below `unappliedBytesMax`, plus one whole write group.
  */
 const REPLAYED_BYTES_MAX = LIMITS.unappliedBytesMax + LIMITS.batchBytesMax + LIMITS.framePayloadBytesMax;
 

@@ -33,7 +33,10 @@ export interface HotReads {
   readonly rows: CachedRows;
   readonly history: EpochHistory;
   readonly visibleLsn: number;
-  /** Returns a promise if reading these keys would probably wait for the disk: see `Store.prefetch`. */
+  /**
+   * Loads the keys' rows into memory if reading them would probably wait for the disk. Returns undefined if
+   * that is not needed. See `Store.prefetch`.
+   */
   prefetchFromDisk(keys: readonly string[]): Promise<void> | undefined;
   /** Counts one read for the node's statistics. */
   noteRead(): void;

@@ -60,9 +60,9 @@ export const sqliteStores = (idempotencyBounds?: IdempotencyBounds): StoreProvid
       { disk, comparesValues: false },
       { ...generation, clusterId, base },
     );
-    // The data directory may have been copied while the node was writing. Rows that changed during the copy
-    // can only be checked against the log. So report damage if the log begins after the database file's own
-    // LSN.
+    // The data directory may have been copied while the node was writing. The database file may then mix old
+    // and new pages, which only a comparison with the log can reveal. That needs all log records after the
+    // file's own LSN, so report damage if the log begins later.
     const fileLsn = lsnOfFileAlone(generation.databasePath);
     if (findings.length === 0 && fileLsn !== undefined && fileLsn < log.start.lsn) {
       return `store.sqlite is of LSN ${fileLsn}, the log begins after LSN ${log.start.lsn}`;

@@ -59,8 +59,9 @@ export interface Identity {
    */
   readonly fence: Fence | null;
   /**
-   * The id of the epoch that this node had voted for when it installed its current snapshot. If the node
-   * holds operations beyond the start of that epoch, it may move them to a salvage file and rejoin.
+   * Set if this node installed its current snapshot while it had a vote out for another node's promotion. It
+   * is the id of that promotion's epoch. The snapshot may hold operations that the new primary lacks. This
+   * node may then move them to a salvage file and rejoin the cluster.
    */
   readonly installedUnder?: string | undefined;
   /**
@@ -422,8 +423,9 @@ async function refuseForeignContent(disk: Disk, path: string): Promise<void> {
  * Refuses a directory that has data but lacks CURRENT or node.json. Without CURRENT the node would create a
  * new cluster and wipe the data. Without node.json it would take its role from the configuration.
  *
- * Two cases are allowed. An interrupted first start or restore leaves no role and no log segment. A replica
- * without CURRENT can fetch its data again.
+ * A missing file is accepted in two cases:
+ * - There is neither a role nor a log segment. An interrupted first start or restore leaves this state.
+ * - The node is a replica and lacks CURRENT. It can fetch its data again.
  */
 async function refuseLostFile(
   disk: Disk,
@@ -467,8 +469,8 @@ const STORED_IDENTITY = v.object({
   tableFile: OPTIONAL_TEXT,
   reignEpochId: TEXT_OR_NULL,
   reignBeganIn: OPTIONAL_TEXT,
-  // Accept any stored value as a fence. If a fence of an unknown shape were dropped, a node that was taken
-  // out of service would serve again.
+  // Do not validate the fence, which records why the node was taken out of service. If a fence with an
+  // unknown shape were dropped as invalid, the node would serve again.
   fence: v.nullish(
     v.custom<Fence>(() => true),
     null,

@@ -63,8 +63,8 @@ export interface SnapshotDownloadOptions {
    */
   readonly onBegin?: (description: SnapshotDescription) => void | Promise<void>;
   /**
-   * Is called with the reason when an attempt made no progress, and with undefined when the peer responds
-   * normally.
+   * Reports whether the download is stalled. After an attempt without progress, it is called with the reason.
+   * When the peer responds normally, it is called with undefined.
    */
   readonly onStalled?: (reason: string | undefined, refusal?: ShiplogError) => void;
   /** The download fails after this many consecutive attempts that receive no bytes. */

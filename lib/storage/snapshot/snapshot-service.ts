@@ -38,8 +38,8 @@ const FILES_KEPT = 2;
  */
 const FILES_MAX = 3;
 /**
- * A node that joins the cluster may have a fourth snapshot file created. Backup clients are limited to three,
- * so their downloads can not block a join.
+ * A request from a joining node may create a fourth snapshot file. Requests from backup clients stop at three
+ * files (`FILES_MAX`), so their downloads can not block a join.
  */
 const FILES_MAX_FOR_NODES = 4;
 /** A file up to this age is reused for a request that needs no particular position. */
@@ -362,9 +362,9 @@ export class SnapshotService {
         body: bodyOf(),
       };
     }
-    // Honor a Range header only if the request names this file's ETag, and otherwise send the whole file.
-    // `curl -C -` resumes without an ETag, and could append the end of a new snapshot to the start of an old
-    // one. When it gets the whole file, it reports an error instead.
+    // Honor a Range header only if the request names this file's ETag. Otherwise send the whole file. This
+    // protects `curl -C -`, which resumes without an ETag: it could append the end of a new snapshot to the
+    // start of an old one. If curl gets the whole file instead of a range, it reports an error.
     const isNamed = headers['if-range'] === file.etag || (headers['if-match'] ?? '').includes(file.etag);
     const range = parseByteRange(isNamed ? headers['range'] : undefined, snapshot.sizeBytes);
     if (range.kind === 'unsatisfiable') return unsatisfiable(snapshot.sizeBytes);

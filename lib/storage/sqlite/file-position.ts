@@ -1,14 +1,14 @@
 /**
- * Reads the position of a database file without its WAL. SQLite finds the WAL by the file's name, so opening
- * the file through a hard link hides the WAL.
+ * Reads the log position of a database file while ignoring SQLite's WAL. SQLite finds the WAL by the file's
+ * name. Opening the file under another name, through a hard link, therefore hides the WAL.
  */
 import { linkSync, rmSync } from 'node:fs';
 import { readAppliedState } from './schema.ts';
 import { openReader } from './sqlite-connection.ts';
 
 /**
- * Returns the LSN of the last checkpoint or a later one, or undefined if it can't be read. The file must not
- * be open elsewhere.
+ * Returns the LSN that the database file holds without its WAL, or undefined if that can't be read. It is at
+ * least the LSN of the last checkpoint. The file must not be open elsewhere.
  */
 export function lsnOfFileAlone(path: string): number | undefined {
   const alone = `${path}.alone`;

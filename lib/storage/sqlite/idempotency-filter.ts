@@ -1,6 +1,6 @@
 /**
- * A bitmap that rules out most request ids without a query, since nearly every request is new. Ids are
- * hashes, so their first three bytes serve as the bit's index.
+ * A bitmap that shows, without a query, that a request id has no idempotency record. That saves most queries,
+ * because nearly every request is new. Ids are hashes, so their first three bytes serve as the bit's index.
  */
 import type { Database, Statement } from 'better-sqlite3';
 

@@ -36,8 +36,10 @@ export function countKeys(
 
 /**
  * Builds the WHERE clause for a key range. The bounds are bytes and may be invalid UTF-8. Casting them to
- * text lets SQLite compare them with keys and use the key index. A subquery excludes expired keys: they are
- * few and have their own index, so no row has to be read.
+ * text lets SQLite compare them with keys and use the key index.
+ *
+ * A subquery finds the expired keys, which are few and have their own index. That avoids reading every listed
+ * row just to check its expiry time.
  */
 function conditionOf({ nowMs, throughLsn }: ListedRange): string {
   return (

@@ -19,8 +19,8 @@ export class LastWrites {
   readonly #bytes: Buffer;
   readonly #other: OperationCursor;
   /**
-   * A hash table of the keys. A slot is a pair: the key's hash, and 1 + the key's index in `offsets` (0 =
-   * free). At least half of the slots stay free.
+   * A hash table of the keys. Each slot holds two numbers: the key's hash, and the key's index in `offsets`
+   * plus 1. A second number of 0 marks a free slot. At least half of the slots stay free.
    */
   readonly #slots: Uint32Array;
 

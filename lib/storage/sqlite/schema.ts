@@ -1,19 +1,19 @@
 /**
  * Defines the schema of a Shiplog database, and checks that a file has it.
  *
- *   kv       one row per key. An ordinary table with an index on the key, not WITHOUT ROWID: there a
- *            row of more than a quarter of a page spills into pages of its own. With values of
- *            1000 bytes that took 3 times the space and 5 times the time to write and to read;
- *            with values of 100 bytes it saved 0.7 µs in a read and nothing in a write.
- *   applied  one row: which cluster this is, and up to where its log is in kv
- *   epochs   the epoch history up to there
+ *   kv       one row per key
+ *   applied  one row: the cluster's id, and the log position up to which `kv` has been updated
+ *   epochs   the epoch history up to that position
  *   answers  idempotency records: see idempotency-table.ts
  *
- * From format 2 on, an index has the keys that expire, in the order of their deadlines; from format 3 on,
- * the `answers` table exists.
+ * `kv` is an ordinary table with an index on the key. In a WITHOUT ROWID table, a row larger than a quarter
+ * of a page spills into overflow pages. With 1000-byte values, such a table took 3 times the space, and 5
+ * times as long to write and read. With 100-byte values, it saved 0.7 µs per read and nothing per write.
  *
- * All tables change in one transaction (etcd#13766 shows what happens otherwise). Snapshots are
- * databases of this same format.
+ * Format 2 adds an index of the keys by expiry time. Format 3 adds the `answers` table.
+ *
+ * All tables change in one transaction, so the rows always match the position (etcd#13766 shows what happens
+ * otherwise). Snapshots are databases of the same format.
  */
 import type { Database } from 'better-sqlite3';
 import { type Epoch, EpochHistory } from '../../protocol/epoch-history.ts';
@@ -26,9 +26,9 @@ import type { AppliedRecord } from './applied-record.ts';
 /** SQLite's `application_id` for Shiplog databases: "Ship" in ASCII. `file` and `sqlite3 .dbinfo` show it. */
 export const APPLICATION_ID = 0x53686970;
 /**
- * The format versions of a database file, stored in SQLite's `user_version`. A file has the version (write
- * level) of the newest kind of write that it has ever held. A release refuses a version that it does not
- * know.
+ * The format versions of a database file, stored in SQLite's `user_version`. A file moves to a higher version
+ * when it first stores data that needs it, such as an expiry time. It never moves back. A release refuses a
+ * version that it does not know. The rest of the code calls these numbers "write levels".
  */
 const FORMAT = {
   first: FIRST_WRITE_LEVEL,

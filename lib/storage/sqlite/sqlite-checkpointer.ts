@@ -1,32 +1,30 @@
 /**
- * Brings what is in SQLite's WAL into the database file while the writer goes on. Runs in a thread
- * of its own, on a connection of its own.
+ * Copies SQLite's WAL into the database file while the writer continues. Runs in its own thread, on its own
+ * connection.
  *
- * Which position survives a crash once `PRAGMA wal_checkpoint(PASSIVE)` has returned?
+ * A checkpoint reports a log position that survives a crash. It finds that position as follows:
  *
- *  1. The applied position is read *before* the checkpoint begins: a commit that is visible to that
- *     read is in the WAL, at or below its end at that moment.
- *  2. The checkpoint then takes its own, same or later, view of the WAL's end: `log`. It syncs the
- *     WAL, copies the pages of all frames up to `log` that no reader blocks, and
- *     reports how far it came: `checkpointed`. What the writer appends meanwhile is above `log`.
- *  3. So `checkpointed = log` (and not busy) means: everything up to `log`, and with it the position
- *     from step 1, is in the database file. Reading the position *after* the checkpoint would be
- *     wrong: the writer may have gone on in between.
- *  4. Is it synced? The WAL is, up to `log`, from before the copying. The database file is synced
- *     in the same checkpoint if the writer was idle, otherwise in the one that completes it: SQLite
- *     never starts the WAL over before that. Either file brings the position back, and SQLite
- *     needs both anyway. (`synchronous` = OFF would skip all of these syncs; see openWriter.)
+ *  1. It reads the applied position *before* the checkpoint begins. That commit is then in the WAL already.
+ *     Reading it afterwards would be wrong, because the writer may have committed more in between.
+ *  2. `PRAGMA wal_checkpoint(PASSIVE)` notes where the WAL ends, and returns that frame count as `log`. It
+ *     syncs the WAL, and copies the frames up to `log` that no reader blocks. It returns how far it got as
+ *     `checkpointed`. Frames that the writer appends meanwhile lie beyond `log`.
+ *  3. If `checkpointed = log` and the result is not busy, the database file has the position from step 1.
+ *  4. That position is durable, because the WAL was synced in step 2. The database file may not be synced
+ *     yet: if the writer was active, only the later checkpoint that reaches the WAL's end syncs it. SQLite
+ *     never restarts the WAL before then. (`synchronous = OFF` would skip these syncs; see `openWriter`.)
  *
- * A reader with an older view, such as VACUUM INTO or a digest, makes `checkpointed < log`; then
- * nothing is reported. Also when the WAL was started over between steps 1 and 2 — that takes a
- * second checkpointer, and there is none.
+ * A reader with an older view, such as VACUUM INTO or a digest, causes `checkpointed < log`. No position is
+ * reported then. The WAL can't be checkpointed and restarted between steps 1 and 2, because that would take a
+ * second checkpointer.
  *
- * A writer that never pauses has always appended something above `log`, so the WAL is never wholly
- * copied, never starts over, and would grow for ever. Above WAL_BYTES_MAX the store therefore has
- * the writer's thread copy the small rest between two transactions: SqliteWriter.emptyWal. It does the
- * same when nothing came after the checkpoint, so that an idle table has an empty WAL.
- * While a long reader is at work that can't be done. Then the WAL grows by what is applied
- * meanwhile, which the bound on the log beyond the checkpoint limits in turn, and is cut back after.
+ * Under constant writes there are always frames beyond `log`. The WAL would then never be copied completely,
+ * never restart, and grow forever. So once it reaches `WAL_BYTES_MAX`, the writer thread copies the few
+ * remaining frames between two transactions (`SqliteWriter.emptyWal`). It also does so if nothing was written
+ * after the checkpoint, so that an idle table has an empty WAL.
+ *
+ * A long reader prevents this, and the WAL grows until that reader is done. The growth is bounded, because
+ * commits wait once Shiplog's own log is too far ahead of the last checkpoint.
  */
 import type { Database } from 'better-sqlite3';
 import { assert } from '../../base/errors.ts';

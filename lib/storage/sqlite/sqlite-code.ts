@@ -17,8 +17,8 @@ const CODES_WITHOUT_REASON: readonly unknown[] = [
 ];
 
 /**
- * The data of a test write that shows whether the disk or the quota is exhausted. It is larger than the
- * single page that SQLite failed to write.
+ * The bytes for a test write, which shows whether the disk or the quota is exhausted. The test writes more
+ * than the single page that SQLite failed to write, so it can't succeed where that page did not fit.
  */
 const PROBE = Buffer.alloc(64 * 1024);
 

@@ -1,10 +1,10 @@
 /**
- * Every connection to a database is opened here, because most of what makes SQLite behave is set
- * per connection and has to be set on each of them.
+ * Opens all connections to a database. Most SQLite settings apply to one connection only, so each connection
+ * must set them again.
  *
- * No other code in this process may open these files, not even to read or to copy them: POSIX
- * locks belong to the process, and closing *any* descriptor of a file drops all of SQLite's.
- * The one exception is `early-flush.ts`, which keeps its descriptor open until the store has closed.
+ * No other code in this process may open the database files, not even to read or copy them. POSIX locks
+ * belong to the process, so closing *any* descriptor of a file drops SQLite's locks on it. The one exception
+ * is `early-flush.ts`, which keeps its descriptor open until the store has closed.
  */
 import SqliteDatabase, { type Database } from 'better-sqlite3';
 import { ShiplogError } from '../../base/errors.ts';
@@ -60,8 +60,8 @@ export function mapBeginning(database: Database): void {
 }
 
 /**
- * Shrinks the page cache of a connection that copies or checks all pages once. This saves a fifth of the
- * time.
+ * Shrinks the page cache of a connection that copies or checks all pages once. The copy or check then takes a
+ * fifth less time (see `PASSING_CACHE_KIB`).
  */
 export function keepFewPages(database: Database): void {
   database.pragma(`cache_size = -${PASSING_CACHE_KIB}`);
@@ -75,9 +75,10 @@ export function openWriter(path: string): Database {
     throw new ShiplogError('store-failed', `${path} stays in journal mode ${String(mode)}, expected wal`);
   }
   // With NORMAL, a SQLite commit does not sync. That is safe, because replaying Shiplog's log restores what a
-  // power cut loses. OFF would skip syncs that prevent corruption. SQLite syncs its WAL's header whenever the
-  // WAL restarts, so that an old header can't revive old frames over a newer database. A checkpoint syncs the
-  // WAL before it copies pages, and the database before the WAL may restart.
+  // power cut loses. OFF is not safe, because it also skips these syncs, which prevent corruption:
+  // - The WAL's header, when the WAL restarts. An old header could revive old frames over a newer database.
+  // - The WAL, before a checkpoint copies its pages.
+  // - The database file, before the WAL may restart.
   database.pragma('synchronous = NORMAL');
   // Turn automatic checkpoints off, because they would stall the commit that triggers them. The
   // `Checkpointer` schedules all checkpoints.

@@ -1,15 +1,15 @@
 /**
- * The table in SQLite.
+ * Stores the table in SQLite. The work is divided among these threads:
  *
- *   main thread    one read-only connection: get(), a few microseconds, no transaction left behind
- *   writer         the only connection that changes anything; one transaction per apply()
- *   checkpointer   copies SQLite's WAL into the database file while the writer goes on; starts when it is needed
- *   lister         reads pages of keys; likewise
- *   prefetcher     reads rows ahead of get() while they come from the disk; likewise
- *   on demand      one thread each for an export, a digest, a count
+ *   main thread    reads single rows for get() in a few microseconds, on a read-only connection
+ *   writer         makes all changes, in one transaction per apply()
+ *   checkpointer   copies SQLite's WAL into the database file while the writer continues
+ *   lister         reads pages of keys
+ *   prefetcher     loads rows into memory before get(), while reads have to wait for the disk
+ *   temporary      one thread for each export, digest or count
  *
- * Everything but the point reads happens in threads, so neither a transaction nor a sync nor a checkpoint
- * holds the event loop.
+ * The checkpointer, lister and prefetcher start on first use. The main thread only reads single rows, so no
+ * write, sync or checkpoint blocks the event loop.
  */
 import SqliteDatabase, { type Database } from 'better-sqlite3';
 import { DAMAGE_REMEDY } from '../damage-remedy.ts';
@@ -265,8 +265,9 @@ export class SqliteStore implements Store {
   }
 
   /**
-   * Returns shared memory in which to pass a transaction to the writer thread. Transferring an ordinary
-   * buffer would detach it. Once any buffer has been detached, V8 adds a check to every buffer access.
+   * Returns shared memory in which to pass a transaction to the writer thread. An ordinary buffer would be
+   * detached when it is transferred. That would slow down the whole thread: after the first detached buffer,
+   * V8 adds a check to every buffer access.
    */
   #sharedBytes(bytes: number): Uint8Array {
     const { byteLength } = this.#shared;
@@ -389,8 +390,8 @@ export class SqliteStore implements Store {
     for (const thread of lasting) if (thread !== undefined) await this.#endTask(thread);
     if (!(await this.#writer.call('finishVacuum', undefined))) return false;
     try {
-      // Reopen the reader on the new file without an `await` in between. Otherwise the writer could report a
-      // transaction that reads, still on the old file, would miss.
+      // Switch the reader to the new file before any `await`. Otherwise a transaction could finish on the new
+      // file while reads still use the old one and miss its writes.
       this.#reader.close();
       this.#reader = new PointReader({
         database: openPointReader(this.#path),
@@ -398,7 +399,7 @@ export class SqliteStore implements Store {
         clock: this.#clock,
       });
     } catch (error) {
-      // Without a reader, further writes would be invisible, so stop the writer.
+      // The new file could not be opened for reading. Stop the writer, because nobody could read its writes.
       await this.#writer.close();
       throw error;
     }

@@ -1,7 +1,7 @@
 /**
- * A worker thread of the store: one connection, one call at a time. The same file serves as the
- * writer, as the checkpointer, and as the threads that come and go for exports, digests and counts;
- * none of them can hold the event loop of the main thread.
+ * A worker thread of the store. It has one connection and executes one call at a time. All of the store's
+ * workers run this file: the writer, the checkpointer, and the temporary threads for exports, digests and
+ * counts. They keep slow SQLite calls off the main thread.
  */
 import type { Database } from 'better-sqlite3';
 import { constants, getPriority, setPriority } from 'node:os';
@@ -48,8 +48,8 @@ const PAGE_ROWS_MAX = 1_000;
 const PAGE_LENGTH_MAX = 1024 * 1024;
 
 /**
- * Background workers raise their niceness by this much. A worker then gets a tenth of a core that the main
- * thread also wants, and all of an idle core.
+ * Background workers raise their niceness by this much. A worker that competes with the main thread for a
+ * core then gets a tenth of it. On an idle core it still runs at full speed.
  */
 const NICENESS = 10;
 
@@ -301,8 +301,9 @@ function freeBytesAfterCheckpoint(database: Database): number {
   const tableBytes =
     (database.pragma('page_count', { simple: true }) as number) *
     (database.pragma('page_size', { simple: true }) as number);
-  // Measure the file's pending growth before the free space. If a checkpoint extends the file in between, the
-  // growth is subtracted twice, which is safe. In the other order it would be missed.
+  // The next checkpoint will extend the database file, so subtract that growth from the free space. Measure
+  // the growth first. If a checkpoint runs between the two measurements, the growth then counts twice, which
+  // is safe. In the other order it would not count at all.
   const growthBytes = bytesLacking(database.name, tableBytes);
   return freeBytesBeside(database.name) - growthBytes;
 }

@@ -126,9 +126,9 @@ export class SqliteWriter {
   }
 
   /**
-   * Shrinks the database file in small steps after a transaction on a full disk. To shrink it, SQLite moves
-   * pages into the gaps, which needs as much space in its WAL as it frees. So each step truncates the file a
-   * little, and then restarts the WAL to reuse that space.
+   * Shrinks the database file in small steps after a transaction on a full disk. SQLite shrinks a file by
+   * moving its last pages into free ones. The moved pages go through the WAL, so freeing space first takes as
+   * much space there. Small steps need little of it, and the WAL is restarted for reuse after each step.
    */
   #giveSpaceBackInSteps(): void {
     while (this.#database.pragma('freelist_count', { simple: true }) !== 0) {
@@ -269,8 +269,8 @@ export class SqliteWriter {
     // This placeholder row id marks keys that are not in the table yet. It sorts after all existing rows.
     const noRow = lastRowId + 1;
     const rowIds = this.#rowIdsOf(keys, noRow);
-    // Give new rows ids above the position of the running full table scan (`checkRows`). If the last rows
-    // were deleted, that scan may be beyond `lastRowId`, and would miss rows that reuse their ids.
+    // Give new rows ids that the running table scan (`checkRows`) has not passed yet, or it would miss them.
+    // The scan can be beyond `lastRowId` if the table's last rows were deleted after it had read them.
     let newRowId = Math.max(lastRowId, this.#digest.scannedRowId);
     let rows: RowValues[number][] = [];
     let hasDeadline = false;

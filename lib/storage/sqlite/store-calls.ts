@@ -1,6 +1,6 @@
 /**
- * What the main thread asks of the store's worker threads. One table for both sides: requests and
- * results cross between threads by structured clone, so they hold plain data only.
+ * Defines the calls from the main thread to the store's worker threads. Both sides use these types. Requests
+ * and results cross between threads by structured clone, so they hold only plain data.
  */
 import type { Epoch, LogPoint } from '../../protocol/epoch-history.ts';
 import type { KeyedRow } from '../../protocol/row.ts';
@@ -136,7 +136,7 @@ export interface ExportResult extends AppliedRecord {
 }
 
 export interface DigestRequest {
-  /** A counter in shared memory. The digest is cancelled once it differs from `round`. */
+  /** A counter in shared memory. The main thread cancels the digest by moving the counter past `round`. */
   readonly currentRound: Int32Array;
   readonly round: number;
 }

@@ -1,6 +1,7 @@
 /**
- * Copies a table from an earlier release into a file that shrinks after deletes (see `createSchema`), while
- * reads and writes continue on the old file. Runs in the store's writer thread.
+ * Converts a database file so that it shrinks after deletes (see `createSchema`). Files that earlier releases
+ * created do not shrink. The table is copied into a new file while reads and writes continue on the old one.
+ * Runs in the store's writer thread.
  *
  *   old file ── rows from before the start, in slices ──▶ new file ── replaces the old file at the end
  *      └──────── every later transaction goes to both ───────┘

@@ -1,15 +1,16 @@
 /**
- * Decides how many logged operations may wait for SQLite (the backlog), and how large transactions are. A
- * large table gets larger transactions: each random key dirties a page of its own, unless the transaction has
- * so many keys that they share pages. The duration of a transaction is limited too, because key listings,
- * expiry and a clean stop wait for it.
+ * Decides how many logged operations may wait for SQLite (the backlog), and how large transactions are.
+ *
+ * A large table gets larger transactions. In a small transaction, each random key dirties a different page.
+ * In a large one, several keys share each page write. The duration of a transaction is limited too, because
+ * key listings, expiry and a clean stop wait for it.
  */
 import { LIMITS, MIB } from '../../base/limits.ts';
 
 export interface ApplyPlan {
   /**
-   * The next transaction starts when this many buffers of operations are full, or after this many times the
-   * usual apply delay.
+   * Scales how much is collected for one transaction. The transaction starts once `gatherFactor` buffers of
+   * operations are full, or after `gatherFactor` times the usual delay.
    */
   readonly gatherFactor: 1 | 2 | 4;
   /** One SQLite transaction applies at most this many buffers of operations (see `BUFFER_BYTES`). */

@@ -1,6 +1,6 @@
 /**
- * Schedules checkpoints, which move SQLite's applied transactions into its database file. Retention may only
- * delete log that a checkpoint has covered.
+ * Schedules checkpoints, which move SQLite's applied transactions into its database file. A segment of
+ * Shiplog's log may be deleted only after a checkpoint has covered it.
  */
 import type { LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError, isDiskFull } from '../../base/errors.ts';
@@ -58,7 +58,9 @@ export class Checkpointer implements Backlog {
   #isHeldUp = false;
   /** Wakes the commits that wait in `waitForCapacity`, so that they check the log's size again. */
   readonly #progress = new Broadcast();
-  /** The error for the commits that were waiting when a checkpoint last found the disk full. */
+  /**
+   * The error from the last checkpoint that found the disk full. The commits waiting at that moment throw it.
+   */
   #lastRefusal: ShiplogError | undefined;
 
   constructor(options: CheckpointerOptions) {

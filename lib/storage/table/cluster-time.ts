@@ -81,8 +81,9 @@ export class ClusterTime {
     if (!isOwnGuess && isWaking && primaryMs < this.#ms) return;
     this.#isKnown = true;
     this.#aheadMs = Math.max(0, this.#ms - primaryMs);
-    // If this node is slightly ahead, the heartbeat may only have been delayed. Keep the time, and let
-    // `#advance` slow it down. A gap of `LATE_MS_MAX` or more is no delay, so the time jumps back.
+    // If this node is slightly ahead, the heartbeat may only have been delayed. Keep the current time, and
+    // let `#advance` run the clock slower. A delay can't explain a gap of `LATE_MS_MAX` or more, so in that
+    // case the time jumps back.
     if (!isOwnGuess && this.#aheadMs > 0 && this.#aheadMs < LATE_MS_MAX) return;
     this.#ms = primaryMs;
     this.#aheadMs = 0;
