@@ -11,8 +11,8 @@ import { judgePosition } from './judge-position.ts';
 import type { EngineSource } from './engine-source.ts';
 
 /**
- * `#untilChanged` cancels its leftover waits with this shared error as the abort reason. Creating a new Error
- * each time would cost more than the rest of the loop.
+ * `#untilChanged` waits for the first of two events, and then aborts the other wait with this error. The
+ * error is shared, because creating one each time would cost more than all the other work per change.
  */
 const CHANGED = new Error('something has changed');
 

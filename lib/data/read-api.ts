@@ -89,7 +89,10 @@ export interface ListedEntry {
   /** When the key expires, in ms since 1970, or null if it never expires. */
   readonly expiresAtMs?: number | null;
   readonly value?: string;
-  /** If set, `key` is not a key but a common prefix that ends with the delimiter. */
+  /**
+   * If set, this entry stands for all keys that share a prefix, like a directory. `key` is then that prefix,
+   * which ends with the request's delimiter.
+   */
   readonly isFolded?: true;
 }
 

@@ -82,9 +82,9 @@ export class ReadService implements Reads {
   }
 
   /**
-   * Returns the storage engine once SQLite has applied every write that is visible to reads now. It waits up
-   * to the maximum that any request may wait, because under heavy writes SQLite lags by hundreds of thousands
-   * of rows.
+   * Returns the storage engine once SQLite has applied every write that is visible to reads now. The timeout
+   * is the longest that any request may have, because under heavy writes SQLite can be hundreds of thousands
+   * of rows behind.
    */
   async appliedEngine(): Promise<Engine> {
     const engine = this.#host.readableEngine();

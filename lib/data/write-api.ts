@@ -72,9 +72,7 @@ export interface PlainSet extends PlainSetCommit {
  * throw, and must return quickly.
  */
 export interface PlainSetListener extends SyncListener {
-  /**
-   * Called when the write succeeds, except in the common case of `ack=local`, which calls `onSynced` instead.
-   */
+  /** Called when the write succeeds at any level but `ack=local`. At that level, `onSynced` is called. */
   onResult(result: WriteResult): void;
 }
 
@@ -94,7 +92,7 @@ export interface Batch extends WriteOptions, ResultCallbacks<BatchResult> {
    * encoded for the log.
    */
   readonly writes: readonly BatchWrite[] | EncodedPuts;
-  /** If true, the batch gets at least `ack=local`, even if the node's default is `memory`. */
+  /** If true, `ack=memory` is raised to `ack=local`, even where `memory` is the node's default. */
   readonly awaitsSync?: boolean | undefined;
 }
 
@@ -173,8 +171,9 @@ export type BatchWriteOutcome =
   | { readonly outcome: 'absent' };
 
 /**
- * Details of a write that was refused, for example by its condition. The response waits until the earlier
- * writes that caused the refusal are acknowledged, so newer writes may be visible by then.
+ * Details of a write that was refused, for example because its condition failed. A refusal is reported only
+ * after the earlier writes that caused it are acknowledged. Newer writes may become visible during that
+ * delay.
  */
 export interface Refused {
   /**

@@ -107,9 +107,11 @@ function writtenAt(position: Position | null, count: string | undefined): BatchW
 }
 
 /**
- * Returns the details of a refused write. They include the position at which it was refused, if newer writes
- * are visible by now. A client that failed to take a lock watches the lock's key from that position. From a
- * later position it could miss the lock's release.
+ * Returns the details of a refused write. If newer writes have become visible since the refusal, the details
+ * include the position at which the write was refused.
+ *
+ * A client that failed to take a lock needs that position, to watch the lock's key from there. A watch that
+ * started later could miss the lock's release.
  */
 function refusalOf(
   result: { readonly restsOnLsn: number; readonly isReplayed?: true },
@@ -139,8 +141,8 @@ export function notCounted(
     extra === undefined
       ? ''
       : `nothing is written: operation ${extra.operation} (the first is 0) can't be carried out, `;
-  // Create the error without a stack trace, which is costly. Rate limiters get refused increments all the
-  // time.
+  // Omit the stack trace, because capturing one is costly and this error is common. A client that uses a
+  // counter as a rate limiter gets it all the time.
   return expectedError(code, where + message, {
     ...(retryAfterS !== undefined && { retryAfterS }),
     ...(extra !== undefined && { extra }),

@@ -83,8 +83,8 @@ export class WriteRouter implements WriteRouting {
   }
 
   /**
-   * Returns true while the primary is changing. That includes the time when this replica follows no node,
-   * because it is about to be promoted.
+   * Returns true while the primary is changing. A replica that follows no node counts too: it is about to be
+   * promoted.
    */
   get isPrimaryChanging(): boolean {
     const state = this.#host.state();
@@ -130,9 +130,9 @@ export class WriteRouter implements WriteRouting {
     }
     switch (replicaWrites) {
       case 'forward':
-        // A path of length 1 means that this replica follows the primary directly. In that case forward to
-        // the URL that it follows, which is known to work. The primary's advertised URL may be unreachable
-        // from here.
+        // `path` lists the nodes that the log passes on its way here. With only one, this replica follows the
+        // primary directly, so forward to `upstreamUrl`, which is known to work. The URL that the primary
+        // advertises may be unreachable from here.
         return { kind: 'forward', primaryUrl: path.length === 1 ? upstreamUrl! : primaryUrl };
       case 'redirect':
         return { kind: 'redirect', primaryUrl };
@@ -199,8 +199,8 @@ export class WriteRouter implements WriteRouting {
   }
 
   /**
-   * Waits until writes go to another URL, or the epoch has changed, and returns the new route. Returns
-   * undefined if that does not happen within `forwardTimeoutMs` of `sentMs`, or if this node refuses writes.
+   * Waits until the route no longer leads to `formerUrl` or the epoch has changed, and returns the new route.
+   * Returns undefined once `forwardTimeoutMs` has passed since `sentMs`, or if this node refuses writes.
    */
   async #routeAfter(
     formerUrl: string,

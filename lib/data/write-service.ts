@@ -162,8 +162,8 @@ export class WriteService implements Writes {
   }
 
   async #executeBatch({ writes: batch, durability, awaitsSync, request }: Batch): Promise<BatchResult> {
-    // Imports set `awaitsSync`. They wait for the write throttle here, before they enter the commit queue.
-    // Waiting inside the queue would hold up other clients' writes.
+    // A batch with `awaitsSync` comes from an import. If writes are being throttled, it waits here, before it
+    // enters the commit queue. Waiting inside the queue would hold up other clients' writes.
     const throttled = awaitsSync ? this.#host.engine()?.throttle.waitForBulk() : undefined;
     if (throttled !== undefined) await throttled;
     if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
@@ -251,8 +251,8 @@ export class WriteService implements Writes {
   }
 
   /**
-   * Checks and returns a write's ack level, after raising `memory` to `local`. Imports and range deletes use
-   * this, because the progress that they report must be synced to disk.
+   * Returns the ack level for an import or a range delete, and checks that the cluster can reach it. `memory`
+   * is raised to `local`, because these operations may report only progress that is synced to disk.
    */
   #admitSynced({ ack }: WriteDurability): AckLevel {
     const settings = this.#host.settings();

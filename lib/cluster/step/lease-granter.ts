@@ -43,8 +43,8 @@ export class LeaseGranter {
   readonly #leases: GrantedLeases;
   #minAppliedLsn = Number.POSITIVE_INFINITY;
   /**
-   * True if the last lease has ended, and this node has since asked the other members whether one of them has
-   * replaced it as the primary.
+   * True if no replica holds a lease any more, and this node has since checked with the other members that
+   * none of them has replaced it as the primary.
    */
   #hasCheckedRole = false;
   #isCheckingRole = false;
@@ -77,9 +77,11 @@ export class LeaseGranter {
   }
 
   /**
-   * Returns true if the stream's replica holds a lease and has not been sent the current `minAppliedLsn`, the
-   * LSN that all lease holders have applied. In a cluster of two the value is never sent. The replica would
-   * only wait for the primary, which has already applied everything that it sends.
+   * Returns true if the current `minAppliedLsn` still has to be sent to the stream's replica. Only lease
+   * holders need it.
+   *
+   * A cluster of two never sends it. There, the only other node that the replica's reads could wait for is
+   * the primary, and the primary has already applied everything that it sends.
    */
   mustAnnounce({ nodeId, announcedLsn }: LeaseStream): boolean {
     return (
@@ -104,7 +106,10 @@ export class LeaseGranter {
     this.#updateMinAppliedLsn();
   }
 
-  /** Handles the lease fields of a confirmation. The follower table must already contain the confirmation. */
+  /**
+   * Handles the lease fields of a confirmation, the message in which a replica reports its progress. The
+   * caller must first record that progress in the follower table.
+   */
   noteConfirmation(nodeId: string, stream: LeaseStream, { leaseRequest, receivedGrant }: Confirmation): void {
     if (receivedGrant !== undefined) this.#leases.noteReceived(nodeId, receivedGrant);
     if (leaseRequest !== undefined) this.#handleRequest(leaseRequest, nodeId, stream);

@@ -24,14 +24,17 @@ import { SharedTimer, type TimedWaiter } from '../../env/time/shared-timer.ts';
 export const LEASE_MS = 600;
 export const LEASE_RENEWAL_MS = 150;
 /**
- * The primary honours a lease longer than the replica by this fraction, in case their clocks run at different
- * rates. The margin is a hundred times the drift of a quartz clock.
+ * On the primary, a lease lasts longer than on the replica by this fraction, in case their clocks run at
+ * different rates. The margin is a hundred times the drift of a quartz clock.
  */
 const DRIFT_MAX = 0.01;
 /** A replica sends this value instead of a request number to release its lease. */
 export const RELEASE_REQUEST = 0;
 
-/** Grants a lease. Every write that the primary acknowledged before the grant has an LSN of at most `lsn`. */
+/**
+ * The message that grants a lease. Every write that the primary acknowledged before this grant has an LSN of
+ * at most `lsn`.
+ */
 export interface StepGrant {
   /** The number of the lease request that this grant answers. */
   readonly ask: number;
@@ -39,9 +42,11 @@ export interface StepGrant {
 }
 
 /**
- * The start of a lease on the monotonic clock and on the wall clock. The lease ends as soon as either clock
- * says so, because the monotonic clock stops while a machine is suspended. Setting the wall clock back cannot
- * extend a lease. Setting it forward only ends the lease early, until the next renewal.
+ * The start of a lease, read from both the monotonic clock and the wall clock. The monotonic clock alone is
+ * not enough, because it stops while a machine is suspended.
+ *
+ * The lease ends as soon as `LEASE_MS` has passed on either clock. Setting the wall clock back therefore
+ * cannot extend a lease. Setting it forward only leaves a gap until the next renewal.
  */
 interface LeaseStart {
   readonly monotonicMs: number;
@@ -63,8 +68,8 @@ function isRunning(start: LeaseStart | undefined, clock: Clock): boolean {
 interface GrantedLease extends TimedWaiter {
   readonly nodeId: string;
   /**
-   * The replica uses the lease only after it has applied this LSN. The value is -1 if this node did not grant
-   * the lease, but only assumes after a restart or a promotion that the replica holds one.
+   * The replica starts to use the lease only after it has applied this LSN. It is -1 for a lease that this
+   * node only assumes to exist, after a restart or a promotion (see `presume`).
    */
   readonly joinLsn: number;
   /** Maps each recent request number to the time at which the primary granted the request. */
@@ -123,8 +128,8 @@ export class GrantedLeases {
   }
 
   /**
-   * Records a lease. Call this before sending the grant. By the time the replica relies on the lease, the
-   * primary must already make writes wait for that replica.
+   * Records a lease, which makes writes wait for the replica. Call this before sending the grant, because the
+   * replica may rely on the lease as soon as the grant arrives.
    */
   grant(nodeId: string, { ask, lsn }: StepGrant): void {
     const nowMs = this.#clock.monotonicMs();
@@ -151,7 +156,8 @@ export class GrantedLeases {
   }
 
   /**
-   * Records that the replica received a grant, which proves that it still followed this primary at that time.
+   * Records that the replica has received a grant. This proves that the replica still followed this primary
+   * when the grant was made.
    */
   noteReceived(nodeId: string, request: number): void {
     const lease = this.#leases.get(nodeId);
@@ -183,11 +189,9 @@ export class HeldLease {
   #pending: { readonly start: LeaseStart; readonly lsn: number } | undefined;
   #start: LeaseStart | undefined;
   #isReleased = false;
-  /**
-   * The number of the last lease request that the primary granted. `#reportedRequest` is the number of the
-   * last grant whose receipt this replica has reported back.
-   */
+  /** The number of the last lease request that the primary granted. */
   #grantedRequest = 0;
+  /** The last value of `#grantedRequest` that this replica has reported to the primary as received. */
   #reportedRequest = 0;
 
   constructor(clock: Clock) {

@@ -34,8 +34,8 @@ export class StepPace {
   }
 
   /**
-   * Counts a strike against the follower if it was late in applying the log. Too many strikes cost it its
-   * lease. Pass the follower's record as it was before the confirmation.
+   * Counts a strike if the follower applied the log late. After too many strikes its lease is not renewed.
+   * Pass the follower's record as it was before this confirmation updated it.
    */
   noteConfirmation({ appliedLsn, awaitedLsn, awaitedSinceMs }: Follower, nowMs: number): void {
     if (nowMs - this.#lateMs > STRIKE_RESET_MS) this.#strikeCount = 0;

@@ -33,7 +33,7 @@ export interface StepReadsOptions {
 }
 
 export class StepReads implements StepReadsApi {
-  /** Fires when the LSN that all lease holders have applied may have risen. */
+  /** Fires when `minAppliedLsn` may have risen. */
   readonly minAppliedChanges: Broadcast;
   readonly #options: StepReadsOptions;
 

@@ -48,7 +48,8 @@ export interface ImportAccount {
   readonly lines: number;
   readonly position: string;
   /**
-   * The lines after `lines`, through this line number, may also be stored: their commit was not confirmed.
+   * The last line of a batch whose commit was not confirmed. The first `lines` lines are certainly stored.
+   * The following ones, through this line, may or may not be.
    */
   readonly uncertainThroughLine?: number;
 }

@@ -35,8 +35,8 @@ interface ImportFailure {
   /** This is the number of the invalid line, if a line caused the failure. */
   readonly line?: number;
   /**
-   * The lines after the durable ones, through this line number, may also be stored: their batch was
-   * submitted, but its commit was not confirmed.
+   * The last line of a batch that was submitted, but whose commit was not confirmed. The lines of that batch
+   * may or may not be stored.
    */
   readonly uncertainThroughLine?: number;
 }

@@ -16,8 +16,8 @@ export class Imports implements NodeImports {
   /** The imports that have an id, keyed by that id, oldest first. */
   readonly #named = new Map<string, NamedImport>();
   /**
-   * For each import id, the error object that the latest waiting call of `supersede` created. A call that
-   * finds another object here knows that a newer call has replaced it.
+   * Identifies the newest waiting call of `supersede` for each import id. Each call stores its own error
+   * object here as a token. If the token has changed after the call's wait, a newer call has replaced it.
    */
   readonly #latest = new Map<string, Error>();
 
@@ -64,8 +64,8 @@ export class Imports implements NodeImports {
 class NamedImport {
   readonly ended: Promise<void>;
   /**
-   * The running import, or undefined once it has ended. This object lives on for a long time to report the
-   * outcome, and a reference to the run would keep the run's last line in memory.
+   * The running import, or undefined once it has ended. It is cleared to free memory: a run holds on to its
+   * last input line, and this object is kept for a long time to report the outcome.
    */
   run: ImportRun | undefined;
   #account: ImportAccount | undefined;

@@ -3,8 +3,8 @@ import type { Engine } from '../../storage/engine.ts';
 import { countKeys, listedOf } from './key-listing.ts';
 
 /**
- * The next count of the keys starts only after this many times the duration of the last count. Counts must be
- * rare, because each one scans all keys and blocks key listings meanwhile.
+ * The interval between two counts of the keys is at least this factor times the duration of the last count.
+ * Counts must be rare, because each one scans all keys and blocks key listings meanwhile.
  */
 const PAUSE_FACTOR = 200;
 

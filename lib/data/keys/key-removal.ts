@@ -16,8 +16,8 @@ import type { KeyRemoval } from '../write-api.ts';
 
 export interface RemovalParts {
   /**
-   * The store in which the keys to delete are looked up. It must already have applied the writes of these
-   * keys.
+   * The store that lists the keys to delete. It must have caught up with the log, or it would miss recently
+   * written keys.
    */
   readonly listed: Pick<Listed, 'store' | 'nowMs'>;
   readonly table: VisibleTable;

@@ -17,8 +17,8 @@ import { type KeySelection, SelectionIndex } from './key-selection.ts';
 export interface FeedMember {
   readonly selection: KeySelection;
   /**
-   * The feed calls this when the operation at `lsn` changes a key that this watcher selects. It reports all
-   * matches of a batch in one turn of the event loop.
+   * The feed calls this when the operation at `lsn` changes a key that this watcher selects. All calls for
+   * one batch happen in the same turn of the event loop.
    */
   noteMatch(lsn: number): void;
   fail(error: Error): void;

@@ -2,7 +2,7 @@
 import type { KeyRange } from '../../protocol/key-range.ts';
 
 export class KeySelection {
-  /** The prefixes and keys don't overlap, so a key matches at most one of them. */
+  /** The constructor removes overlaps, so any key matches at most one entry of `prefixes` and `keys`. */
   readonly prefixes: readonly string[];
   readonly keys: readonly string[];
 

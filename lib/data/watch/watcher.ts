@@ -149,8 +149,9 @@ export class Watcher implements FeedMember {
   }
 
   /**
-   * Reads changes of watched keys from the log into `events`, up to `throughLsn`. If `throughLsn` is inside a
-   * batch, the rest of that batch must not change a watched key, because it is skipped.
+   * Reads the log up to `throughLsn`, and adds the changes of watched keys to `events`. If `throughLsn` is
+   * inside a batch, the rest of that batch is skipped for good. The caller must therefore be sure that the
+   * skipped part changes no watched key.
    */
   #read(events: WatchEvent[], throughLsn: number): Promise<void> | undefined {
     const piece = { events, bytes: 0 };
@@ -161,9 +162,11 @@ export class Watcher implements FeedMember {
   }
 
   /**
-   * Adds a batch's changes of watched keys to `piece.events`. Returns false if the size limit stopped it
-   * early. It stops only when another such change follows, so the call that adds the batch's last event can
-   * always attach the position to it.
+   * Adds a batch's changes of watched keys to `piece.events`. Returns false if it stopped early at the size
+   * limit.
+   *
+   * The limit is checked just before adding an event, not after. A call that adds the batch's last event
+   * therefore always reaches the end of the batch, where it attaches the position to that event.
    */
   #take(
     { payload, firstLsn, lastLsn }: Batch,

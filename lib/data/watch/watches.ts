@@ -23,7 +23,7 @@ export interface WatchHost extends Pick<EngineSource, 'engine' | 'readableEngine
    * Returns whether this node is "in step": writes at `ack=step` wait for it, so its reads are up to date.
    */
   readonly isInStep: () => boolean;
-  /** Returns the highest LSN that is visible on every node that writes at `ack=step` wait for. */
+  /** Returns the highest LSN that is visible on all nodes that are in step (see `isInStep`). */
   readonly minAppliedLsn: () => number;
 }
 
@@ -77,8 +77,8 @@ export class Watches implements NodeWatches {
       await this.#reads.waitFor(position, LIMITS.positionWaitMs, signal);
     } catch (error) {
       if (!isShiplogError(error, 'position-lost')) throw error;
-      // Tell the client where its history forks from this node's: at the last LSN that this node has of the
-      // position's epoch. `fork` is null if this node does not know that epoch.
+      // Tell the client the last position that its history shares with this node's. That is where the
+      // client's epoch ends in this node's log. `fork` is null if this node does not know that epoch.
       const epoch = engine.history.epochs.find(
         ({ number, id }) => number === position.epochNumber && id.startsWith(position.epochTag),
       );
@@ -106,9 +106,11 @@ export class Watches implements NodeWatches {
   }
 
   /**
-   * Returns the highest LSN that watchers may see. A node is "in step" if writes at `ack=step` wait for it.
-   * Such a node shows a write to watchers, as to reads, only once the write is visible on all nodes in step.
-   * A failure of the primary then can't undo an event that a client has received.
+   * Returns the highest LSN that watchers may see. Normally that is the LSN that is visible on this node.
+   *
+   * A node that writes at `ack=step` wait for is "in step". Such a node holds a write back from watchers and
+   * reads until it is visible on all nodes in step. A failure of the primary then can't undo an event that a
+   * client has received.
    */
   #shownLsn(engine: Engine): number {
     const host = this.#host;

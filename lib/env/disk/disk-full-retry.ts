@@ -7,12 +7,12 @@ export interface DiskFullRetry<Result> {
   /** Does the work. `isRetry` is false on the first call. */
   readonly attempt: (isRetry: boolean) => Promise<Result>;
   /**
-   * Is called after each attempt that found the disk full, before the pause. It throws to end the retries.
+   * Called after each attempt that found the disk full, before the pause. It may throw to end the retries.
    */
   readonly onDiskFull: (error: ShiplogError, isFirst: boolean) => void;
   /**
-   * Aborting this signal ends the pause between attempts, but not the retries. The next attempt must
-   * therefore succeed, or throw an error other than `disk-full`.
+   * Aborting this signal only skips the pauses between attempts; it does not end the loop. After an abort,
+   * `attempt` must succeed or throw an error other than `disk-full`, or the loop would spin.
    */
   readonly signal?: AbortSignal;
 }

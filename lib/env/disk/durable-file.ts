@@ -17,8 +17,9 @@ export class DurableJsonFile {
   readonly #directory: string;
   readonly #name: string;
   /**
-   * Is called before `write` rejects, unless the cause is a lack of disk space or file descriptors. After any
-   * other failure the disk can not be trusted, however the caller of `write` handles the error.
+   * Called when a write fails in a way that means the disk can no longer be trusted. That is any disk error
+   * except a lack of space or file descriptors. The call comes before `write` rejects, so the failure is
+   * reported even if the caller of `write` ignores it.
    */
   onDiskFailed: (error: unknown) => void = () => {};
   #writing: Promise<void> = Promise.resolve();
@@ -41,8 +42,8 @@ export class DurableJsonFile {
     onDurable: (content: Content) => void,
   ): Promise<void> {
     const writing = this.#writing.then(async () => {
-      // Call `content` even if the file is closed: callers learn from this call that their write left the
-      // queue.
+      // Call `content` even after `close`. Callers rely on this call to learn that their write is no longer
+      // queued.
       const value = content();
       if (value === undefined) return;
       if (this.#isClosed) {

@@ -22,8 +22,8 @@ export function freeBytesBeside(path: string): number {
 }
 
 /**
- * Returns how many bytes a file must grow to reach `sizeBytes`, or 0 if its size is unknown. The file is not
- * opened, because closing it would drop its POSIX locks.
+ * Returns how many bytes a file must grow to reach `sizeBytes`, or 0 if its current size is unknown. It uses
+ * `stat`, because opening and closing the file would drop this process's POSIX locks on it.
  */
 export function bytesLacking(path: string, sizeBytes: number): number {
   try {

@@ -1,7 +1,7 @@
 /**
- * The `statfs` type of btrfs, which needs special care because it writes every change to new blocks
- * (copy-on-write). On a full disk, a change to a memory-mapped file therefore kills the process with SIGBUS.
- * This is avoided only if copy-on-write is off for the file and Linux is 6.17 or newer.
+ * Prepares a file for memory mapping on btrfs. btrfs writes every change to new blocks (copy-on-write). On a
+ * full disk there are none, so changing a memory-mapped file kills the process with SIGBUS. This is avoided
+ * only if copy-on-write is off for the file and Linux is 6.17 or newer.
  */
 import { spawnSync } from 'node:child_process';
 import { closeSync, openSync, rmSync, statfsSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
- * The `Disk` of the local file system. It uses numeric descriptors and the Node.js callback API, because the
- * log appends through it and a FileHandle costs more per call.
+ * The `Disk` of the local file system. Every log append goes through it, so calls must be cheap. It therefore
+ * uses numeric descriptors and the Node.js callback API, which cost less than a FileHandle.
  */
 import fs from 'node:fs';
 import { mkdir, readdir, rename, rm, stat, statfs } from 'node:fs/promises';
@@ -82,7 +82,8 @@ export class RealDisk implements Disk {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || dirname(path) === path) {
         throw describeSystemError(error as Error, 'make the directory', path);
       }
-      // Create the parents one by one: mkdir's `recursive` option reports ENOENT on a read-only file system.
+      // Create the parents one by one. mkdir's `recursive` option is not used, because on a read-only file
+      // system it reports a misleading ENOENT.
       await this.makeDirectory(dirname(path));
       await makeOneDirectory(path).catch((error: Error) => {
         throw describeSystemError(error, 'make the directory', path);
@@ -180,10 +181,13 @@ class RealDiskFile implements DiskFile {
   }
 
   /**
-   * Fills the range with zeros in small writes, so that Linux caches it in small pieces (folios). Linux makes
-   * a folio as large as the write that first fills it, and any change marks the whole folio dirty. With large
-   * folios, each sync of a few kilobytes would scan a megabyte, and count as a megabyte written. The zeros
-   * are written through a second descriptor without O_DSYNC, so that they are not synced.
+   * Fills the range with zeros in small writes, so that Linux caches it in small pieces (folios).
+   *
+   * Linux makes a folio as large as the write that first fills it. Any later change marks the whole folio
+   * dirty. With large folios, syncing a few kilobytes would make the kernel scan a megabyte, and report a
+   * megabyte as written.
+   *
+   * The zeros need no sync, so they are written through a second descriptor without O_DSYNC.
    */
   async prepareSmallWrites(offset: number, length: number, writeBytes: number): Promise<void> {
     const pieceBytes = Math.max(CACHE_PIECE_BYTES_MIN, 2 ** Math.floor(Math.log2(writeBytes)));

@@ -9,7 +9,7 @@ import { type Transport, type TransportRequest, type TransportResponse, readBody
 export class BearerTransport implements Transport {
   readonly #transport: Transport;
   readonly #tokens: () => readonly string[];
-  /** The number of 401 responses from each peer, which selects the token to send. */
+  /** Counts each peer's 401 responses. The count, modulo the number of tokens, picks the token to send. */
   readonly #refusals = new Map<string, number>();
 
   /**

@@ -28,9 +28,11 @@ import {
 /** The most idle keep-alive connections that are kept open to each peer. */
 const IDLE_CONNECTIONS_MAX = 16;
 /**
- * The client closes a connection that has been idle for this long. Servers do so after 75 s, so the client
- * closes first and never sends a write on a connection that the server is closing. Also, the Node.js agent
- * honours a server's Keep-Alive timeout only if the agent has a timeout of its own.
+ * The client closes a connection that has been idle for this long. Servers wait 75 s, so the client closes
+ * first. It therefore never sends a write on a connection that the server is just closing.
+ *
+ * Setting a timeout has a second purpose: without one, the Node.js agent ignores the timeout in a server's
+ * Keep-Alive header.
  */
 const IDLE_MS_MAX = 60_000;
 
@@ -146,7 +148,7 @@ const AGENT_OPTIONS = {
   // could use up any limit and block all other requests.
   maxSockets: Infinity,
   maxFreeSockets: IDLE_CONNECTIONS_MAX,
-  // The agent closes only idle connections after this timeout. A connection in use only emits an event.
+  // This timeout closes only idle connections. On a connection that is in use, it merely emits an event.
   timeout: IDLE_MS_MAX,
 } as const;
 
@@ -229,9 +231,11 @@ class Exchange {
   }
 
   /**
-   * Makes the connection close with a TCP reset, so that the kernel drops unsent bytes. After a normal close,
-   * the kernel keeps trying to send them. They could then arrive minutes later, after a network outage, and
-   * execute a write that the client has already checked and found not to be executed.
+   * Makes the connection close with a TCP reset, so that the kernel drops unsent bytes.
+   *
+   * After a normal close, the kernel keeps trying to send them. A write request could then arrive minutes
+   * later, when a network outage ends. It would be executed although the client has meanwhile checked, and
+   * concluded that the write did not happen.
    */
   #resetConnection(): void {
     const socket: (Socket & { resetAndClosing?: boolean }) | null = this.#outgoing.socket;
@@ -307,7 +311,8 @@ class Exchange {
   /** Streams the request body. It never rejects: a failing source aborts the exchange. */
   async #pump(source: AsyncIterator<Uint8Array>): Promise<void> {
     const outgoing = this.#outgoing;
-    // If the exchange ends first, close the source. Do not await that, because the source may wait forever.
+    // If the exchange ends before the whole body is sent, close the body's iterator. Do not await that,
+    // because the iterator may be waiting forever for its next chunk.
     outgoing.once('close', () => {
       if (!this.#isRequestComplete) source.return?.().catch(() => {});
     });
@@ -342,8 +347,8 @@ class Exchange {
 }
 
 /**
- * The internal Node.js TCP handle. `close` and `reset` call back once it is closed; a failed reset never
- * does.
+ * The internal Node.js TCP handle. `close` and `reset` call their callback once the handle is closed. If a
+ * reset fails, its callback is never called.
  */
 interface TcpHandle {
   close: (done?: () => void) => void;

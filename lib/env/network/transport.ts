@@ -1,6 +1,6 @@
 /**
- * Requests between nodes, in one shape for the client and the server side. Bodies are async iterables that
- * the reader pulls, which provides backpressure.
+ * A request between nodes. The client side and the server side use this same type. Bodies are async iterables
+ * that the reader pulls, which provides backpressure.
  */
 export interface TransportRequest {
   readonly method: string;

@@ -44,7 +44,7 @@ export interface Metrics {
   readGaugesFrom(read: () => NodeGauges): void;
   /** Sets the function that supplies the HTTP request counts on each scrape. */
   readRequestsFrom(read: () => RequestCounts): void;
-  /** Sets the function that supplies the expiry of this process's certificate, or undefined without one. */
+  /** Sets the function that supplies the expiry date of this process's certificate, if it has one. */
   readCertificateExpiryFrom(read: () => Date | undefined): void;
   /** The whole registry in Prometheus' text format. */
   text(): Promise<string>;

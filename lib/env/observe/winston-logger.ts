@@ -82,7 +82,10 @@ interface LogEntry {
   readonly fields: LogFields;
 }
 
-/** Hands lines on to `destination` at once, and finishes when the last one has been taken. */
+/**
+ * Returns a stream that passes each line to `destination` at once. The stream finishes when `destination` has
+ * accepted the last line.
+ */
 function sinkInto(destination: Writable): Writable {
   // Ignore write errors: a closed pipe (`shiplog serve 2>&1 | head`) must not end the node, and there is
   // nowhere else to report it.
