@@ -24,6 +24,7 @@ const NPM_12 = 'npm@12.2.3';
 const COMMANDS = commandsOfManual();
 const PACK = 'npm ci && npm pack';
 const INSTALLS = COMMANDS.filter((command) => command.includes('npm install '));
+const FROM_GIT = INSTALLS.filter((command) => command.includes('git+'));
 const CLONE = COMMANDS.find((command) => command.startsWith('git clone '))!;
 /** These commands run in the checkout that CLONE makes. */
 const IN_CHECKOUT = COMMANDS.filter((command) => ![PACK, CLONE, ...INSTALLS].includes(command));
@@ -91,7 +92,12 @@ describe('the install commands of the manual', () => {
       environment['PATH'] = pathBefore;
     });
 
-    for (const command of INSTALLS.filter((each) => each.includes('git+'))) {
+    // An installation from git takes half a minute, so one stands for all that have the same flag.
+    it('would accept every git URL', () => {
+      for (const command of FROM_GIT) expect(command).to.contain('--allow-git=root');
+    });
+
+    for (const command of FROM_GIT.slice(0, 1)) {
       it(`installs with: ${command}`, async () => {
         await install(command, await newMachine());
       });

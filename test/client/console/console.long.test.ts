@@ -224,6 +224,11 @@ describe('the console', () => {
       (_, index) => `{"key":"user/${1_000_000 + index}","value":"${index}"}\n`,
     ).join('');
     expect((await large.request('POST', '/import', { body })).body).to.contain('"done"');
+    // A list waits until SQLite has the import, which on a busy machine takes longer than the page waits.
+    await eventually(async () => {
+      const { positions } = await large.status();
+      return positions.applied === positions.visible;
+    }, 200_000);
     await visit(large);
     await button('user/').click();
     await button('Next').click();
