@@ -29,8 +29,9 @@ export async function startServedNode({
   logger,
 }: ServeInput): Promise<ServedNode & { readonly node: Node }> {
   const { clock } = environment;
-  // Choose the port before the node opens its data. If the port is taken, the start then fails before it
-  // creates a new cluster. With port 0, the node also learns its URL before it needs it.
+  // Choose the port before opening the data, for two reasons:
+  // - A start that fails because the port is taken must not leave a new cluster behind.
+  // - The node needs its URL, and with port 0 the actual port is not known until now.
   const port = await findPort({ host: config.host, port: config.port, clock, logger });
   const metrics = createMetrics({ clock });
   const localUrl = urlOf({ ...config, port });

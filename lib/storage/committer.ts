@@ -1,7 +1,9 @@
 /**
- * Every change to a node's data passes through the committer: first into the log, then into the visible
- * table. Only one caller uses it at a time: the group commit on a primary, the log receiver on a replica, or
- * a role change that ends or opens an epoch.
+ * Every change to a node's data passes through the committer: first into the log, then into the table that
+ * reads see. Commits never overlap. They come from one of these callers:
+ * - the group commit, on a primary
+ * - the log receiver, on a replica
+ * - a role change that ends or opens an epoch
  */
 import type { EpochHistory } from '../protocol/epoch-history.ts';
 import { type ShiplogError, assert, isShiplogError, isDiskFull } from '../base/errors.ts';
@@ -76,8 +78,8 @@ export class Committer {
     assert(!this.#isCommitting, 'commits must not overlap');
     this.#isCommitting = true;
     try {
-      // Only groups without a control record (one that begins or ends an epoch) wait for the store to catch
-      // up. A promotion writes control records, and must succeed even when a full disk blocks the store.
+      // Wait for the store to catch up, unless the group begins or ends an epoch (it has a control record). A
+      // promotion writes such records, and must succeed even when a full disk blocks the store.
       if (sources.every(({ control }) => control === undefined)) await this.#waitForCapacity(sources);
       const batches = await this.#append(sources);
       table.show(batches);

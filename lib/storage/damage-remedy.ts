@@ -1,8 +1,8 @@
 import { COMMANDS } from '../base/installation.ts';
 
 /**
- * The advice in every message about damaged data. The order of the steps matters: a primary that is wiped and
- * restarted with its old settings would found a second cluster and accept writes there.
+ * The advice in every message about damaged data. Promoting a replica must come first. A primary that is just
+ * wiped and restarted would create a second cluster, and accept writes there.
  */
 export const DAMAGE_REMEDY =
   `where this is the primary, promote a replica first (${COMMANDS.promote} URL); ` +

@@ -32,9 +32,9 @@ export class DiskReserve {
   }
 
   /**
-   * Checks whether only deletes may be written now. If so, the promise resolves to the error with which to
-   * refuse other writes. In the usual case of plenty of free space, this returns undefined instead of a
-   * promise.
+   * Checks whether the disk is so full that only deletes may be written.
+   * - With plenty of free space, returns undefined at once.
+   * - Otherwise measures the space. If it is too low, resolves to the error for refusing other writes.
    */
   refusal(): Promise<ShiplogError | undefined> | undefined {
     return this.#leftOf(this.#options.store.freeBytes) >= DELETES_BYTES ? undefined : this.#measure();
@@ -42,10 +42,10 @@ export class DiskReserve {
 
   async #measure(): Promise<ShiplogError | undefined> {
     const { store, freeBytes, onRefused } = this.#options;
-    // Reserve no more space than the table's size. That is enough to delete all rows of a small table.
+    // A small table needs a smaller reserve: its own size is enough to delete all its rows.
     const keptBytes = Math.min(DELETES_BYTES, store.sizeBytes());
-    // The next checkpoint will extend the database file, so count that space as already used. The checkpoint
-    // must not run out of space, because neither the log nor SQLite's WAL can shrink without it.
+    // Set aside the space by which the next checkpoint will extend the database file. If that checkpoint
+    // failed, neither the log nor SQLite's WAL could shrink.
     const growthBytes = store.growthBytes();
     if (this.#leftOf((await freeBytes()) - growthBytes) >= keptBytes) return undefined;
     onRefused();

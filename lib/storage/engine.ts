@@ -1,6 +1,11 @@
 /**
- * The storage engine assembles the log, the SQLite store, the visible table (what reads see) and the
- * committer for one generation, which is a directory with a database and its log. `Engine.open` runs crash
+ * The storage engine ties together the parts that hold a node's data:
+ * - the log
+ * - the SQLite store
+ * - the visible table, which is what reads see
+ * - the committer, through which all writes pass
+ *
+ * An engine works on one generation: a directory with a database and its log. `Engine.open` runs crash
  * recovery, so an open engine is always consistent.
  */
 import { closeInOrder } from '../base/async/close-in-order.ts';
@@ -48,14 +53,20 @@ export interface EngineOptions {
   readonly current: Current;
   readonly time: ClusterTime;
   readonly logNeeds: () => LogNeeds;
-  /** Returns the free disk space. If it is low, retention may delete log that a replica still needs. */
+  /**
+   * Returns the free disk space. When space is low, old log segments may be deleted even if a replica still
+   * needs them.
+   */
   readonly freeBytes: () => Promise<number>;
   /**
-   * Returns true while the log may hold the only copy of writes that still have to be saved elsewhere
-   * (salvaged). No old log segments are deleted during that time.
+   * Returns true while old log segments must not be deleted. They may hold the only copy of writes that have
+   * yet to be saved to a salvage file.
    */
   readonly keepsLog: () => boolean;
-  /** Returns true once the node is stopping. A replay then ends early, and the next start finishes it. */
+  /**
+   * Returns true once the node is stopping. The engine then stops replaying the log into the store. The next
+   * start replays the rest.
+   */
   readonly isEnding: () => boolean;
   /** Called when the log or the store has failed for good. The node must stop. */
   readonly onFailed: (error: unknown) => void;
@@ -67,8 +78,8 @@ export interface EngineOptions {
 
 const RETENTION_INTERVAL_MS = 60_000;
 /**
- * A replay pauses when this many payload bytes are not in the store yet. This is the largest backlog that a
- * running node can have: a backlog just below `unappliedBytesMax`, plus one whole write group.
+ * While replaying the log, the engine pauses if this many bytes are waiting for the store. A running node can
+ * build up the same backlog: almost `unappliedBytesMax`, plus one more write group.
  */
 const REPLAYED_BYTES_MAX = LIMITS.unappliedBytesMax + LIMITS.batchBytesMax + LIMITS.framePayloadBytesMax;
 
@@ -178,9 +189,8 @@ export class Engine implements HotReads {
     let wal: Wal | undefined;
     let engine: Engine | undefined;
     try {
-      // Checkpoint before opening the log, so that log recovery can skip the frames that the store already
-      // has. A reader or a full disk may prevent the checkpoint. The log then keeps those frames until the
-      // next one.
+      // Checkpoint first, so that opening the log can skip the records that the store already has. If a
+      // reader or a full disk prevents the checkpoint, the log just keeps those records longer.
       const checkpointed = await store.checkpoint().catch((error: unknown) => {
         if (!isDiskFull(error)) throw error;
         return undefined;

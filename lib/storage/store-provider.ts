@@ -60,9 +60,9 @@ export const sqliteStores = (idempotencyBounds?: IdempotencyBounds): StoreProvid
       { disk, comparesValues: false },
       { ...generation, clusterId, base },
     );
-    // The data directory may have been copied while the node was writing. The database file may then mix old
-    // and new pages, which only a comparison with the log can reveal. That needs all log records after the
-    // file's own LSN, so report damage if the log begins later.
+    // A database file that was copied from a running node may mix old and new pages. Detecting that takes
+    // every log record after the file's own LSN. If some of those records are gone, the file can't be
+    // trusted, so report it as damaged.
     const fileLsn = lsnOfFileAlone(generation.databasePath);
     if (findings.length === 0 && fileLsn !== undefined && fileLsn < log.start.lsn) {
       return `store.sqlite is of LSN ${fileLsn}, the log begins after LSN ${log.start.lsn}`;

@@ -10,8 +10,9 @@
  *     wal/
  *   snapshots/        snapshot files that the node is serving
  *
- * A reseed builds the next generation beside the current one, and switches CURRENT with one rename. A
- * database is never replaced in place, because SQLite would silently replay the old -wal into the new file.
+ * To replace its data with a peer's snapshot (a reseed), a node builds a new generation and then points
+ * CURRENT at it. Overwriting the database in place would be unsafe: SQLite would silently apply the old -wal
+ * file to the new database.
  */
 import { dirname } from 'node:path';
 import * as v from 'valibot';
@@ -34,23 +35,25 @@ export interface Identity {
   /** The URL of the node that this replica last followed (its upstream). */
   readonly upstreamUrl: string | null;
   /**
-   * The value of the `follow` setting when `upstreamUrl` was chosen. At a start, the setting overrides
-   * `upstreamUrl` only if it differs from this value.
+   * The `follow` setting as it was when `upstreamUrl` was stored. A start uses it to detect that the operator
+   * has changed the setting. Only a changed setting overrides `upstreamUrl`.
    */
   readonly configuredFollow: string | null;
   /**
-   * True if the followed node was the primary. This node is then a cluster member, and stops following that
-   * node when it loses the primary role. False if this node was told to follow a replica.
+   * Whether the node that this replica followed was the primary.
+   * - True: this replica is a cluster member. It follows that node only while that node is the primary.
+   * - False: this replica was told to follow another replica.
    */
   readonly followsPrimary: boolean;
   /**
-   * The id of the last epoch in which this node was the primary. If a later primary lacks operations of that
-   * epoch, this node may move them to a salvage file and rejoin.
+   * The id of the last epoch in which this node was the primary. A later primary may lack some writes of that
+   * epoch. This node is allowed to move those writes out of its data, into a salvage file, and then to
+   * rejoin.
    */
   readonly reignEpochId: string | null;
   /**
-   * If this node was the primary for several epochs in a row, without following another node in between, this
-   * is the id of the first of them.
+   * The id of the first epoch in this node's latest run as the primary. A run can span several epochs. It
+   * ends when the node follows another one.
    */
   readonly reignBeganIn?: string | undefined;
   /**
@@ -59,15 +62,16 @@ export interface Identity {
    */
   readonly fence: Fence | null;
   /**
-   * Set if this node installed its current snapshot while it had a vote out for another node's promotion. It
-   * is the id of that promotion's epoch. The snapshot may hold operations that the new primary lacks. This
-   * node may then move them to a salvage file and rejoin the cluster.
+   * The epoch id of a promotion that this node had voted for when it installed its current snapshot. Absent
+   * if there was no such vote, or if the vote was for this node itself.
+   *
+   * The snapshot may hold writes that the promoted node lacks. This field allows the node to move those
+   * writes to a salvage file and rejoin the cluster.
    */
   readonly installedUnder?: string | undefined;
   /**
-   * The fingerprint of this directory's lock file, which changes when the file is copied. If the actual lock
-   * file has a different fingerprint, the directory is a copy. A node.json of an older release lacks this
-   * field.
+   * Detects that this directory is a copy. It is a fingerprint of the lock file, and a copied lock file no
+   * longer matches it. Older releases did not write this field.
    */
   readonly lockMark?: string | undefined;
   /**
@@ -106,13 +110,13 @@ export interface Fence {
   readonly kind: 'superseded' | 'conflict' | 'lost-data' | 'diverged';
   readonly reason: string;
   /**
-   * True if this node's log has a different checksum from the followed node's, although their epoch histories
-   * agree. The followed node would refuse every new attempt to connect.
+   * True if this node was fenced because a log is damaged. Its epoch history matches that of the node it
+   * followed, but the checksums of their logs differ. Reconnecting would not help.
    */
   readonly isDamage?: boolean;
   /**
-   * True if this node was fenced because the node that it followed belongs to another cluster. Such a fence
-   * says nothing about the state of this node's own cluster.
+   * True if this node was fenced for following a node of a different cluster. That does not mean that
+   * anything is wrong in this node's own cluster.
    */
   readonly isForeign?: boolean;
 }
@@ -140,8 +144,8 @@ export interface Current {
 export class DataDirectory {
   readonly path: string;
   /**
-   * The fingerprint of the database file that the last clean stop recorded, if any. It is kept here because
-   * opening the directory clears it in node.json.
+   * The database file's fingerprint from the last clean stop, if there was one. `open` erases the value from
+   * node.json, so this field preserves it.
    */
   readonly closedTable: string | undefined;
   readonly #disk: Disk;
@@ -201,8 +205,9 @@ export class DataDirectory {
         lockMark: stored?.lockMark ?? lock.fileMark,
       };
       const directory = new DataDirectory(disk, options.logger, path, lock, identity, current);
-      // Rewrite node.json to clear the record of a clean stop (a copied directory keeps it for now). The
-      // write also proves early that the directory is writable.
+      // The node is running again, so erase the record of its clean stop (`closedTable`). A copied directory
+      // still needs that record, so its node.json is rewritten unchanged. Either write also tests early that
+      // the directory is writable.
       if (identity.role !== null) {
         await directory
           .setIdentity(directory.isCopy ? {} : { closedTable: undefined })
@@ -257,7 +262,7 @@ export class DataDirectory {
     this.#nodeFile.onDiskFailed = listener;
   }
 
-  /** False while a change of the identity is being written, and after such a write found the disk full. */
+  /** True if node.json is up to date. False during a write of that file, and after a failed write. */
   get isIdentitySaved(): boolean {
     return this.#identity === this.#savedIdentity;
   }
@@ -321,8 +326,10 @@ export class DataDirectory {
   }
 
   /**
-   * Removes the CURRENT file, so that the node has no data. A later `newGeneration` deletes the data files.
-   * The caller must first store the role `replica`: with any other role, a node refuses to start without
+   * Removes the CURRENT file, which leaves the node without data. A later `newGeneration` deletes the data
+   * files.
+   *
+   * Store the role `replica` before calling this. A node with any other role refuses to start without
    * CURRENT.
    */
   async dropCurrent(): Promise<void> {
@@ -345,15 +352,15 @@ export class DataDirectory {
   }
 
   /**
-   * Returns the path of the data directory or its current generation if that was removed or replaced. Returns
-   * undefined if both are in place.
+   * Checks that the data directory and its current generation have not been removed or replaced.
+   * @returns the path of the missing directory, or undefined if both are in place.
    */
   async findMissing(): Promise<string | undefined> {
     if (!(await this.#lock.isInPlace())) return this.path;
     const current = this.#current;
     if (current === undefined || (await this.#disk.exists(current.generation.walDirectory))) return undefined;
-    // The log directory is missing. That is no loss if the node switched to a new generation during this
-    // check, because the switch deletes the old one.
+    // The log directory is missing. Report that only if its generation is still the current one. Otherwise
+    // the node has just switched generations, and has deleted the old one on purpose.
     return this.#current === current ? current.generation.directory : undefined;
   }
 
@@ -420,12 +427,13 @@ async function refuseForeignContent(disk: Disk, path: string): Promise<void> {
 }
 
 /**
- * Refuses a directory that has data but lacks CURRENT or node.json. Without CURRENT the node would create a
- * new cluster and wipe the data. Without node.json it would take its role from the configuration.
+ * Refuses a directory that has lost its CURRENT file or its node.json. Starting would be dangerous:
+ * - Without CURRENT, the node would create a new cluster and wipe the data.
+ * - Without node.json, it would take a possibly outdated role from the configuration.
  *
- * A missing file is accepted in two cases:
- * - There is neither a role nor a log segment. An interrupted first start or restore leaves this state.
- * - The node is a replica and lacks CURRENT. It can fetch its data again.
+ * There are two exceptions:
+ * - The directory has no stored role and no log segment. Its first start or restore was interrupted.
+ * - A replica lacks CURRENT. It can fetch its data again.
  */
 async function refuseLostFile(
   disk: Disk,
@@ -469,8 +477,8 @@ const STORED_IDENTITY = v.object({
   tableFile: OPTIONAL_TEXT,
   reignEpochId: TEXT_OR_NULL,
   reignBeganIn: OPTIONAL_TEXT,
-  // Do not validate the fence, which records why the node was taken out of service. If a fence with an
-  // unknown shape were dropped as invalid, the node would serve again.
+  // Accept any value as the fence (the record that this node was taken out of service). Discarding a
+  // malformed one would put the node back into service.
   fence: v.nullish(
     v.custom<Fence>(() => true),
     null,

@@ -53,10 +53,9 @@ export class DirectoryMonitor {
   }
 
   /**
-   * Finds out whether `failure` happened because the data directory is gone. The log or SQLite may fail on a
-   * missing file before the periodic check notices. If the directory is gone, this also leaves the marker
-   * file.
-   * @returns the error that describes the lost directory, or `failure` if the directory is in place.
+   * Checks whether `failure` was caused by the loss of the data directory. The log or SQLite may hit a
+   * missing file before the periodic check does. A loss is recorded for the next start (see `LossMark`).
+   * @returns an error that describes the loss, or `failure` if the directory is in place.
    */
   async reasonFor(failure: Error): Promise<Error> {
     const timeout = Promise.withResolvers<undefined>();

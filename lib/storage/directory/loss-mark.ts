@@ -1,7 +1,9 @@
 /**
- * A marker file that a running node leaves beside its data directory when that directory disappears. The
- * marker keeps the next start, which finds no data, from creating a new empty cluster. The data may only have
- * been renamed or unmounted.
+ * Remembers that a data directory disappeared while its node was running. The node leaves a marker file
+ * beside the missing directory.
+ *
+ * Without the marker, the next start would find no data and create a new, empty cluster. But the data may
+ * only have been renamed or unmounted.
  */
 import { basename, dirname, join, relative } from 'node:path';
 import { ShiplogError } from '../../base/errors.ts';
@@ -27,7 +29,10 @@ export class LossMark {
     }
   }
 
-  /** @throws ShiplogError `data-directory-invalid` if a marker file exists. */
+  /**
+   * Refuses to start without data if an earlier run left a marker saying that its data directory vanished.
+   * @throws ShiplogError `data-directory-invalid`.
+   */
   async refuseEmptyPlace(): Promise<void> {
     const mark = await this.#find();
     if (mark === undefined) return;

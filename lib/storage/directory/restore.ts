@@ -14,9 +14,11 @@ export interface RestoredDirectory {
 }
 
 /**
- * Restores a snapshot with all its rows and positions under a new cluster id, so that no node of the old
- * cluster mistakes the new cluster for its own. The node that starts on the directory is a primary, unless
- * `follow` names another node that was restored from the same snapshot (see `RestoredPrimary`).
+ * Creates the data directory of a new cluster from a snapshot. Rows and log positions are kept. The cluster
+ * id is new, so that nodes of the old cluster can't mistake the new one for their own.
+ *
+ * A node that starts on this directory becomes a primary. To make it a replica instead, set `follow` to
+ * another node that was restored from the same snapshot (see `RestoredPrimary`).
  * @throws ShiplogError `data-directory-invalid` if the directory holds data or the snapshot is invalid.
  */
 export async function restoreDirectory(
@@ -47,11 +49,11 @@ export async function restoreDirectory(
       databasePath: generation.databasePath,
       clusterId,
     });
-    // Write CURRENT before storing the role. A crash in between leaves data without a role, which starts as a
-    // primary. The other order could leave a role without data, which a node refuses to start on.
+    // Write CURRENT first and the role second, so that the node can start after a crash in between. With data
+    // but no role, it starts as a primary. With a role but no data, it would refuse to start.
     await directory.setCurrent({ generation, clusterId, base: { lsn, chain }, history, kept: [] });
-    // Record the database as cleanly closed. If the directory is copied before its first start, the node then
-    // knows that the copy was not taken from a running node.
+    // Store `closedTable` as a clean stop would. If someone copies the directory before its first start, this
+    // proves that no node was writing to the database at the time.
     await directory.setIdentity({ role: 'primary', closedTable: markOfClosedTable(generation.databasePath) });
     return { clusterId, lsn };
   } finally {

@@ -26,9 +26,9 @@ export class SnapshotVerifier {
   readonly #thread = new StoreThread('install');
 
   /**
-   * Checks every page of a snapshot. Pass `expected` for a download whose SHA-256 has been compared. Such a
-   * file is exactly what the sender's VACUUM wrote, so it gets only SQLite's quick_check. Any other file gets
-   * integrity_check, which also compares the index with the rows.
+   * Checks every page of a snapshot file.
+   * @param expected what the sender announced. Pass it only after verifying the download's SHA-256. The file
+   * is then known to be fresh from VACUUM, so the slow comparison of index and rows is skipped.
    * @returns the log position and epoch history stored in the file.
    * @throws ShiplogError `data-directory-invalid` if the file is not a Shiplog database, is damaged, or
    * differs from `expected`.
@@ -82,9 +82,10 @@ export interface RestoreSnapshotOptions {
 }
 
 /**
- * Copies a backup into the database of a new cluster. Rows and positions stay, but the cluster id changes, so
- * that no node of the old cluster mistakes the database for its own. The node opens a new epoch at the
- * backup's position when it first starts. The backup file is not changed.
+ * Copies a backup to create the database of a new cluster. The backup file is not changed.
+ *
+ * The copy has the same rows and log position, but a new cluster id. Nodes of the old cluster therefore can't
+ * mistake it for their own data. The first node to start on it opens a new epoch.
  * @throws ShiplogError `data-directory-invalid`, `disk-full`.
  */
 export async function restoreSnapshot(options: RestoreSnapshotOptions): Promise<AppliedState> {

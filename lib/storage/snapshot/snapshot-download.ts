@@ -63,8 +63,8 @@ export interface SnapshotDownloadOptions {
    */
   readonly onBegin?: (description: SnapshotDescription) => void | Promise<void>;
   /**
-   * Reports whether the download is stalled. After an attempt without progress, it is called with the reason.
-   * When the peer responds normally, it is called with undefined.
+   * Reports whether the download is stalled. `reason` says why the last attempt made no progress. It is
+   * undefined when the peer responds normally.
    */
   readonly onStalled?: (reason: string | undefined, refusal?: ShiplogError) => void;
   /** The download fails after this many consecutive attempts that receive no bytes. */
@@ -88,7 +88,7 @@ interface PartialFile {
   /** The running SHA-256 of the bytes stored so far. */
   hash: Hash;
   heldBytes: number;
-  /** The most recently started sync. `syncedBytes` is the size of the file when that sync started. */
+  /** The most recently started sync of the file. */
   syncing: Promise<void>;
   syncedBytes: number;
   meter: ProgressMeter;
@@ -109,9 +109,14 @@ export class SnapshotDownload {
   }
 
   /**
-   * Resolves once the file is at `path`, is synced, and has the announced size and SHA-256.
-   * @throws ShiplogError `peer-protocol` if the bytes arrived damaged, `timeout` after too many attempts,
-   * `disk-full`, or the peer's refusal. Errors from `onBegin` and the signal's reason are passed on.
+   * Downloads the snapshot. Resolves once the file is at `path`, is synced, and has the announced size and
+   * SHA-256.
+   * @throws
+   * - ShiplogError `peer-protocol` if the bytes arrived damaged
+   * - ShiplogError `timeout` after too many attempts
+   * - ShiplogError `disk-full`
+   * - the error with which the peer refused the request
+   * - an error from `onBegin`, or the signal's abort reason
    */
   async run(): Promise<DownloadedSnapshot> {
     const { disk, path } = this.#options;
@@ -203,9 +208,8 @@ export class SnapshotDownload {
   }
 
   /**
-   * Asks the peer for the file's SHA-256. The peer may begin to send a file before it has computed the hash.
-   * The download needs the hash to verify the file, and as the ETag with which to resume an interrupted
-   * transfer.
+   * Asks the peer for the file's SHA-256, which the peer may not have known when it began to send the file.
+   * The hash is needed to verify the file. It is also the ETag for resuming an interrupted transfer.
    */
   async #fetchDigest(partial: PartialFile, signal: AbortSignal): Promise<AttemptOutcome> {
     const response = await this.#request(
@@ -342,9 +346,11 @@ export class SnapshotDownload {
   }
 
   /**
-   * Waits for the previous background sync, and starts the next one. Waiting slows the download to the speed
-   * of the disk. It also throws if the previous sync failed: a later sync could succeed although those bytes
-   * are lost.
+   * Waits for the previous background sync, and starts the next one. The wait keeps the download from
+   * outrunning the disk.
+   *
+   * Throws if the previous sync failed. Retrying would be unsafe, because a second sync can report success
+   * even though the bytes are lost.
    */
   async #beginSync(partial: PartialFile): Promise<void> {
     await partial.syncing;

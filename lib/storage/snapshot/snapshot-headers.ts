@@ -17,9 +17,10 @@ export interface SnapshotDescription extends LogPoint {
 export const SNAPSHOT_CONTENT_TYPE = 'application/vnd.sqlite3';
 
 /**
- * A client sends this token in the `Prefer` header to get a snapshot before the server has computed its
- * SHA-256. The response then has a temporary ETag. `HEAD /snapshot` with that ETag in `If-Match` returns the
- * SHA-256. Without the token, the ETag is always the SHA-256.
+ * A token for the `Prefer` header. It asks the server to send a snapshot without waiting for its SHA-256.
+ *
+ * Normally the ETag is the SHA-256. With this token, the client may get a temporary ETag instead. To get the
+ * SHA-256 later, it sends `HEAD /snapshot` with the temporary ETag in `If-Match`.
  */
 export const UNDIGESTED = 'undigested';
 

@@ -27,14 +27,11 @@ import {
   unchangedHeaders,
 } from './snapshot-headers.ts';
 
-/**
- * The service normally keeps at most two snapshot files: an old one that a slow client is still fetching, and
- * a new one.
- */
+/** The usual limit on snapshot files. It allows a new file while a slow client still fetches an old one. */
 const FILES_KEPT = 2;
 /**
- * A third snapshot file may be created if both existing files are being downloaded and are too old for a new
- * request.
+ * The limit on snapshot files when none of the existing ones can be removed or reused. That happens when all
+ * of them are being downloaded, and a new request needs newer data.
  */
 const FILES_MAX = 3;
 /**
@@ -60,7 +57,7 @@ const WAIT_S_MAX = 60;
 export interface SnapshotServiceOptions {
   /** Returns the current store, or undefined while the node has no consistent state. */
   readonly store: () => Store | undefined;
-  /** Returns the LSN after which this node can still serve its log. */
+  /** Returns the LSN just before the oldest operation that this node's log still has. */
   readonly logStartLsn: () => number;
   /** Resolves once the store has everything through `lsn`. */
   readonly untilApplied: (lsn: number) => Promise<void>;
@@ -119,11 +116,11 @@ export class SnapshotService {
   }
 
   /**
-   * Handles GET and HEAD. It waits until the snapshot file exists and its SHA-256 is known. With
-   * `Prefer: undigested` it does not wait for the SHA-256. With `Prefer: wait=<seconds>` it responds with 202
-   * after that time, so that the client can tell a long export from a dead server.
-   * @param throughLsn the LSN that the file must contain. If undefined, any recent file will do, because the
-   * client fetches the later operations from the log.
+   * Handles GET and HEAD. By default it waits until the snapshot file exists and its SHA-256 is known. The
+   * client can shorten the wait with the `Prefer` header:
+   * - `undigested`: do not wait for the SHA-256.
+   * - `wait=<seconds>`: respond with 202 after that time. The client then knows that the server is alive.
+   * @param throughLsn the LSN that the file must contain. If undefined, any recent file will do.
    * @throws ShiplogError `not-ready`, `disk-full`, `overloaded`, `position-not-reached`,
    * `precondition-failed`, `stopping`, `store-failed`.
    */
@@ -194,8 +191,7 @@ export class SnapshotService {
         return await this.#exporting!.file;
       }
       const file = await this.#exporting.file;
-      // Another request started this export, so the file may end before `throughLsn`. In that case, try
-      // again.
+      // An export that another request started may lack `throughLsn`. If it does, loop and export again.
       if (throughLsn === undefined || file.snapshot.lsn >= throughLsn) return file;
     }
   }
@@ -270,10 +266,11 @@ export class SnapshotService {
   }
 
   /**
-   * Removes unused snapshot files before an export, until fewer than `FILES_KEPT` remain. If too many are in
-   * use, a request without `throughLsn` gets the newest existing file, provided that the log still has all
-   * operations after it.
-   * @returns that existing file, or undefined if the export may go ahead.
+   * Makes room for an export by removing unused snapshot files, until fewer than `FILES_KEPT` remain.
+   *
+   * If too many files are in use, the newest one may serve instead of an export. That requires that
+   * `throughLsn` is undefined, and that the log still has all operations after that file.
+   * @returns the file to serve instead, or undefined if the export may go ahead.
    * @throws ShiplogError `overloaded` if no further file is allowed.
    */
   async #evictFiles(store: Store, throughLsn: number | undefined): Promise<ServedFile | undefined> {
@@ -311,8 +308,10 @@ export class SnapshotService {
   }
 
   /**
-   * Returns true while a client opens or actively reads the file, and while its SHA-256 is being computed. A
-   * client that has downloaded the file may still be waiting for that hash.
+   * Returns true if a client may still need the file:
+   * - Its SHA-256 is still being computed. A client that has all the bytes may be waiting for the hash.
+   * - A request is opening it.
+   * - A client is reading it and has not stalled.
    */
   #isInUse({ etag, interimEtag, opening, readers }: ServedFile): boolean {
     const stalledBeforeMs = this.#options.clock.monotonicMs() - STALLED_MS;
@@ -362,9 +361,10 @@ export class SnapshotService {
         body: bodyOf(),
       };
     }
-    // Honor a Range header only if the request names this file's ETag. Otherwise send the whole file. This
-    // protects `curl -C -`, which resumes without an ETag: it could append the end of a new snapshot to the
-    // start of an old one. If curl gets the whole file instead of a range, it reports an error.
+    // Honor a Range header only if the request names this file's ETag. Otherwise the client might append the
+    // end of this snapshot to the start of an older one.
+    //
+    // For example, `curl -C -` resumes without an ETag. It gets the whole file, and reports an error.
     const isNamed = headers['if-range'] === file.etag || (headers['if-match'] ?? '').includes(file.etag);
     const range = parseByteRange(isNamed ? headers['range'] : undefined, snapshot.sizeBytes);
     if (range.kind === 'unsatisfiable') return unsatisfiable(snapshot.sizeBytes);
@@ -444,9 +444,10 @@ function prefersUndigested({ headers }: TransportRequest): boolean {
 }
 
 /**
- * Returns true if the request may get a recent snapshot that lacks the latest writes. That holds for a
- * joining node, which fetches those writes from the log. It also holds for a client that polls with
- * `Prefer: wait`: if each poll required the latest write, the client would never get a file.
+ * Returns true if a recent snapshot is good enough for the request, even without the latest writes. Two kinds
+ * of clients accept that:
+ * - A joining node. It fetches the missing writes from the log.
+ * - A client that polls with `Prefer: wait`. It would never get a file if each poll needed the latest write.
  */
 export function takesRecentFile(request: TransportRequest): boolean {
   return prefersUndigested(request) || preferredWaitS(request) !== undefined;

@@ -1,7 +1,8 @@
 /**
- * Detects whether a database file is the one that a node closed, or a complete copy of it. A file that was
- * copied while the node wrote to it mixes pages from several moments, and may still look sound. After a clean
- * stop the file no longer changes, so its size and modification time distinguish it from such a copy.
+ * Detects whether a database file is unchanged since a node closed it. A complete copy counts as unchanged.
+ *
+ * The danger is a copy made while the node was still writing. It mixes old and new pages, yet may look sound.
+ * To tell the two apart, a clean stop records the file's final size and modification time.
  */
 import { statSync } from 'node:fs';
 

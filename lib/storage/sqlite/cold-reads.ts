@@ -1,7 +1,9 @@
 /**
- * Keeps reads that wait for the disk off the event loop. The main thread reads a row in a few microseconds if
- * the system has its pages in memory. While reads take much longer, a worker thread reads each row first. Its
- * result is thrown away: it only brings the pages into memory, so it has no effect on what a read sees.
+ * Keeps slow disk reads from blocking the event loop.
+ *
+ * The main thread reads a row in microseconds if the row's pages are in memory. When reads become much
+ * slower, a worker thread reads each row first, just to load its pages. The main thread then reads the row as
+ * usual, so this prefetching never changes a result.
  */
 import type { Clock } from '../../env/time/clock.ts';
 
@@ -15,8 +17,8 @@ export interface ColdReadsOptions {
 const COLD_MS = 0.06;
 const WARM_MS = 0.025;
 /**
- * One read enters the average read time with at most this duration. A longer one may only mean that the
- * thread was preempted, not that it waited for the disk.
+ * Read times are capped at this value before they are averaged. One very slow read should not start
+ * prefetching: the thread may just have been waiting for a CPU.
  */
 const SAMPLE_MS_MAX = 0.5;
 /** The moving average of the read time covers about this many reads. */
@@ -34,8 +36,8 @@ export class ColdReads {
   }
 
   /**
-   * Records the duration of a read on the main thread. It is ignored while prefetching is on, because
-   * prefetched rows are always fast to read.
+   * Records how long a read took on the main thread. Does nothing while prefetching is on: all reads are fast
+   * then, so they say nothing about the disk.
    */
   noteRead(durationMs: number): void {
     if (!this.#isCold) this.#addSamples(durationMs, 1);
@@ -58,8 +60,8 @@ export class ColdReads {
 
   async #read(keys: readonly string[]): Promise<void> {
     this.#next = undefined;
-    // If the prefetch thread fails, record a duration of 0. The average then falls, and prefetching soon
-    // ends.
+    // Count a failed prefetch as 0 ms. That lowers the average read time, so repeated failures turn
+    // prefetching off.
     const durationMs = await this.#options.readInThread(keys).catch(() => 0);
     this.#addSamples(durationMs / keys.length, keys.length);
   }

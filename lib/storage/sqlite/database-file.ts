@@ -1,5 +1,6 @@
 /**
- * Verifies and adopts database files from a peer or a backup before they are opened. Runs in a worker thread.
+ * Verifies a database file from a peer or a backup before the node uses it. A backup is also "adopted": it
+ * gets the id of the new cluster. Runs in a worker thread.
  */
 import type { Database } from 'better-sqlite3';
 import { ShiplogError } from '../../base/errors.ts';
@@ -41,8 +42,10 @@ function check(database: Database, path: string, depth: FileCheck): AppliedRecor
   }) as string;
   if (verdict !== 'ok') throw damaged(path, verdict);
   const record = readAppliedRecord(database);
-  // Treat the file as damaged if a row has an LSN beyond the file's position, an oversized key or value, or
-  // an invalid expiry time. No node writes such rows, and an oversized one could not even be read.
+  // Look for a row that no node would have written. Any of these means that the file is damaged:
+  // - an LSN beyond the file's log position
+  // - a key or value that is too large
+  // - an invalid expiry time
   const wrong = database
     .prepare<
       [number, number, number, number],

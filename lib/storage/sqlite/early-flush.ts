@@ -1,16 +1,16 @@
 /**
- * Sends SQLite's writes to the disk while a long transaction or checkpoint is still making them. Otherwise
- * hundreds of megabytes would go out in one sync at the end, and the log's own syncs would wait behind them.
+ * Syncs SQLite's files repeatedly during a long transaction or checkpoint. Otherwise one sync at the end
+ * would write hundreds of megabytes, and delay the syncs of Shiplog's log.
  *
- * Durability does not depend on these syncs. Their errors are ignored, because Linux reports a failed write
- * to every descriptor of the file, and so to SQLite, too.
+ * Durability does not depend on these early syncs, so their errors are ignored. SQLite still learns of a
+ * failed write, because Linux reports it to every descriptor of the file.
  */
 import { type FileHandle, open } from 'node:fs/promises';
 import { type Clock, sleep } from '../../env/time/clock.ts';
 
 /**
- * Background syncing starts only after a transaction or checkpoint has run this long. A shorter one writes
- * too little to delay the log's syncs.
+ * Background syncing starts once a transaction or checkpoint has run this long. Shorter work writes so little
+ * that syncing it all at the end does not hold up the log.
  */
 const BEGIN_AFTER_MS = 100;
 const PAUSE_MS = 20;
@@ -19,9 +19,10 @@ export class EarlyFlush {
   readonly #path: string;
   readonly #clock: Clock;
   /**
-   * The descriptor for syncing the database file. It stays open until `close`, because closing any descriptor
-   * of that file would drop SQLite's POSIX locks. SQLite's WAL has no locks and may be replaced, so it is
-   * opened anew for each sync.
+   * The descriptor for syncing the database file. It must stay open until `close`, because closing any
+   * descriptor of that file drops SQLite's POSIX locks.
+   *
+   * No descriptor is kept for SQLite's WAL. That file has no locks, and it may be replaced between syncs.
    */
   #databaseFile: Promise<FileHandle | undefined> | undefined;
   #workCount = 0;

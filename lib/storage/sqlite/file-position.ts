@@ -7,8 +7,9 @@ import { readAppliedState } from './schema.ts';
 import { openReader } from './sqlite-connection.ts';
 
 /**
- * Returns the LSN that the database file holds without its WAL, or undefined if that can't be read. It is at
+ * Returns the LSN stored in the database file itself, ignoring newer transactions in SQLite's WAL. This is at
  * least the LSN of the last checkpoint. The file must not be open elsewhere.
+ * @returns undefined if the LSN can't be read.
  */
 export function lsnOfFileAlone(path: string): number | undefined {
   const alone = `${path}.alone`;
@@ -25,8 +26,8 @@ export function lsnOfFileAlone(path: string): number | undefined {
       database.close();
     }
   } catch {
-    // The LSN is unknown, which is no error here. Either the file system has no hard links, or the file is
-    // unreadable, which other checks report.
+    // Either the file system has no hard links, or the database is unreadable. Do not throw: other checks
+    // report an unreadable database.
     return undefined;
   } finally {
     remove();

@@ -41,10 +41,7 @@ export function* loggedRecordsIn(payload: Buffer, firstLsn: number): Generator<L
   }
 }
 
-/**
- * Limits the cleanup in one transaction: it removes at most twice as many old idempotency records as it adds
- * new ones, plus this many.
- */
+/** A transaction that adds `n` idempotency records removes at most `(2 * n) + REMOVED_MORE` old ones. */
 const REMOVED_MORE = 100;
 const ROWS_PER_STATEMENT = 32;
 
@@ -114,8 +111,7 @@ export class IdempotencyTable {
     this.#count = database.prepare<[], number>('SELECT count(*) FROM answers').pluck().get()!;
     this.#statements = {
       replace: database.prepare(insertOf('REPLACE', 1)),
-      // With OR IGNORE the statement can't fail halfway, so SQLite need not journal each page that it
-      // changes.
+      // OR IGNORE is for speed. The statement can't fail halfway, so SQLite keeps no journal for undoing it.
       insertMany: database.prepare(insertOf('IGNORE', ROWS_PER_STATEMENT)),
       oldest: database.prepare<[], number>('SELECT wall_ms FROM answers ORDER BY lsn LIMIT 1').pluck(),
       removeOld: database.prepare(`${first} AND wall_ms < ?`),

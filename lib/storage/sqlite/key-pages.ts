@@ -1,6 +1,8 @@
 /**
- * Lists and counts keys in byte order. Each page is read from one state, takes time in proportion to its
- * size, and leaves no transaction open.
+ * Lists and counts keys in byte order, one page at a time.
+ *
+ * All keys of a page come from the same moment. No transaction stays open between pages. The time to read a
+ * page is proportional to the page's size.
  */
 import type { Database, Statement } from 'better-sqlite3';
 import { type KeyBounds, type KeyDetail, upperBoundOf, foldedKey } from '../../protocol/key-range.ts';
@@ -35,11 +37,12 @@ export function countKeys(
 }
 
 /**
- * Builds the WHERE clause for a key range. The bounds are bytes and may be invalid UTF-8. Casting them to
- * text lets SQLite compare them with keys and use the key index.
+ * Builds the WHERE clause for a key range.
  *
- * A subquery finds the expired keys, which are few and have their own index. That avoids reading every listed
- * row just to check its expiry time.
+ * The bounds are bytes, and may be invalid UTF-8. They are cast to text so that SQLite can use the key index.
+ *
+ * Expired keys are excluded by a subquery on the expiry index. That is cheaper than reading the expiry time
+ * from every listed row, because few keys are expired.
  */
 function conditionOf({ nowMs, throughLsn }: ListedRange): string {
   return (
@@ -84,8 +87,8 @@ class PageBuilder {
         `key${isReverse ? ' DESC' : ''} LIMIT ?`,
     );
     if (delimiter === undefined && detail !== 'value') {
-      // Without a delimiter or values, only `limit` ends the page. Fetch all rows in one call, which is
-      // faster than iterating. The one extra row shows whether more follow.
+      // In this case the page holds at most `limit` rows and has no other bound. So fetch the rows in one
+      // call, which is faster than iterating. Ask for one extra row to learn whether more follow.
       const rows = statement.pluck(detail === 'key').all(...parametersOf(this.#request), limit + 1);
       this.isLast = rows.length <= limit;
       this.entries = rows.slice(0, limit);
@@ -108,8 +111,8 @@ class PageBuilder {
   }
 
   /**
-   * Returns whether the page has no room for the next entry. Call it only once that entry has been read, so
-   * that a full page implies that more entries follow.
+   * Returns true if the next entry does not fit on the page. Call it only after reading that entry. A page is
+   * then never reported as full when no entry is left for another page.
    */
   #isFull(value: string | undefined): boolean {
     const { limit, bytesMax } = this.#request;
@@ -117,7 +120,7 @@ class PageBuilder {
     return this.entries.length >= limit || (this.#bytes > bytesMax && this.entries.length > 0);
   }
 
-  /** Lists all keys with the prefix `folded` as one entry, and narrows the key range to skip them. */
+  /** Adds one entry that stands for all keys starting with `folded`, and continues past those keys. */
   #jumpOver(folded: string): void {
     this.entries.push({ key: folded, isFolded: true });
     const { low, high } = this.#bounds;

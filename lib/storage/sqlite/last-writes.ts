@@ -8,10 +8,7 @@ import { sortRanges } from './sort-ranges.ts';
  * fifth of the transaction's time.
  */
 export class LastWrites {
-  /**
-   * The number of distinct keys. They are numbered in order of first appearance; a key's number is its
-   * "place".
-   */
+  /** The number of distinct keys. A key's index in `offsets` and `indexes` is called its "place". */
   count = 0;
   /** For each distinct key, the byte offset and the index of its last operation in the payload. */
   readonly offsets: Uint32Array;
@@ -19,8 +16,9 @@ export class LastWrites {
   readonly #bytes: Buffer;
   readonly #other: OperationCursor;
   /**
-   * A hash table of the keys. Each slot holds two numbers: the key's hash, and the key's index in `offsets`
-   * plus 1. A second number of 0 marks a free slot. At least half of the slots stay free.
+   * A hash table of the keys, at most half full. Each slot holds two numbers:
+   * - the key's hash
+   * - (the key's index in `offsets`) + 1, or 0 if the slot is free
    */
   readonly #slots: Uint32Array;
 

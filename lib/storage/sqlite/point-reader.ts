@@ -29,8 +29,8 @@ export class PointReader {
   #selectRecord: Statement<[Buffer], IdempotencyRecord> | undefined;
   #idempotencyFilter: IdempotencyFilter | undefined;
   /**
-   * True once the idempotency filter has loaded more request ids in this read transaction. It may do so only
-   * once per transaction, because each load blocks the event loop for a few milliseconds.
+   * True if the idempotency filter has already loaded request ids during this read transaction. Only one load
+   * per transaction is allowed, because each blocks the event loop for a few milliseconds.
    */
   #hasFilterRead = false;
   readonly #hasIdempotencyRecords: Statement<[], number>;
@@ -101,9 +101,11 @@ export class PointReader {
   }
 
   /**
-   * Opens a read transaction that all reads in this turn of the event loop share. A transaction for each read
-   * would cost two system calls for the lock, as much as the read itself. The shared one blocks checkpoints
-   * for one turn at most. `noteApplied` ends it early, so that reads never miss an applied write.
+   * Opens one read transaction for all reads in this turn of the event loop. A separate transaction for each
+   * read would double its cost.
+   *
+   * The transaction ends with the turn, so it blocks checkpoints only briefly. `noteApplied` ends it sooner,
+   * so that later reads see the newly applied writes.
    */
   #beginReads(): void {
     if (this.#database.inTransaction) return;
@@ -117,8 +119,8 @@ export class PointReader {
     try {
       this.#commit.run();
     } catch (error) {
-      // Ignore the error if the transaction has ended. After a read has hit a damaged page, COMMIT ends the
-      // transaction but repeats that read's error, which is already reported.
+      // If an earlier read hit a damaged page, COMMIT ends the transaction but throws that read's error
+      // again. It has been reported already, so rethrow only if the transaction is still open.
       if (this.#database.inTransaction) throw error;
     }
   }

@@ -1,11 +1,13 @@
 /**
- * Remembers the probable row id of each key, because a lookup in SQLite's index takes as long as reading the
- * row. Hints may be wrong: if the hinted row is missing or has another key, the reader uses the index.
+ * Remembers which row id each key probably has. Such a hint lets a read skip SQLite's key index, which saves
+ * about half of the read's time. A wrong hint is harmless: the reader notices, and uses the index.
  *
- *   hash of the key ──▶ a bucket of four slots, each   tag of the key  8 bits │ row id  24 bits
+ * A key's hash selects a bucket of four slots. Each slot holds one hint:
  *
- * The writer thread adds hints for all rows while it scans the table; the main thread adds those that it had
- * to look up. They share the memory without a lock, because a hint is a single 32-bit number.
+ *   8 bits that tell the bucket's keys apart (the tag) │ 24 bits of row id
+ *
+ * Two threads add hints: the writer thread while it scans the table, and the main thread after it has used
+ * the index. They need no lock, because a hint is a single 32-bit number.
  */
 import { mixText, scatter } from '../../base/text-hash.ts';
 
@@ -15,8 +17,7 @@ const ROW_ID_MAX = 2 ** ROW_ID_BITS - 1;
 const BUCKETS_MIN = 1024;
 const BUCKETS_MAX = 2 ** ROW_ID_BITS / PLACES;
 /**
- * The hint table gets at least this many slots per row. With fewer, full buckets would drop too many hints to
- * justify the saved memory.
+ * The minimum number of hint slots per row. With fewer slots, buckets would often overflow and lose hints.
  */
 const PLACES_PER_ROW = 1.5;
 

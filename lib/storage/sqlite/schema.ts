@@ -1,19 +1,15 @@
 /**
- * Defines the schema of a Shiplog database, and checks that a file has it.
+ * Defines the schema of a Shiplog database, and checks that a file has it. Snapshots have the same schema.
  *
- *   kv       one row per key
+ *   kv       one row per key (format 2 adds an index by expiry time)
  *   applied  one row: the cluster's id, and the log position up to which `kv` has been updated
  *   epochs   the epoch history up to that position
- *   answers  idempotency records: see idempotency-table.ts
+ *   answers  idempotency records (from format 3 on): see idempotency-table.ts
  *
- * `kv` is an ordinary table with an index on the key. In a WITHOUT ROWID table, a row larger than a quarter
- * of a page spills into overflow pages. With 1000-byte values, such a table took 3 times the space, and 5
- * times as long to write and read. With 100-byte values, it saved 0.7 µs per read and nothing per write.
+ * All tables change in one transaction, so the rows always match the position (compare etcd#13766).
  *
- * Format 2 adds an index of the keys by expiry time. Format 3 adds the `answers` table.
- *
- * All tables change in one transaction, so the rows always match the position (etcd#13766 shows what happens
- * otherwise). Snapshots are databases of the same format.
+ * `kv` is deliberately not a WITHOUT ROWID table, because those handle large rows badly. With 1000-byte
+ * values, one took 3 times the space and 5 times as long. With 100-byte values it was barely faster.
  */
 import type { Database } from 'better-sqlite3';
 import { type Epoch, EpochHistory } from '../../protocol/epoch-history.ts';
@@ -26,9 +22,11 @@ import type { AppliedRecord } from './applied-record.ts';
 /** SQLite's `application_id` for Shiplog databases: "Ship" in ASCII. `file` and `sqlite3 .dbinfo` show it. */
 export const APPLICATION_ID = 0x53686970;
 /**
- * The format versions of a database file, stored in SQLite's `user_version`. A file moves to a higher version
- * when it first stores data that needs it, such as an expiry time. It never moves back. A release refuses a
- * version that it does not know. The rest of the code calls these numbers "write levels".
+ * The format versions of a database file, stored in SQLite's `user_version`. Other code calls them "write
+ * levels".
+ *
+ * A file is upgraded only when it first needs a newer feature, such as an expiry time. It is never
+ * downgraded. A release refuses to open a version that it does not know.
  */
 const FORMAT = {
   first: FIRST_WRITE_LEVEL,
@@ -37,8 +35,7 @@ const FORMAT = {
 } as const;
 
 const TABLES = {
-  // `expires_at_ms` is null for a row that never expires. `digest` is always null: row digests live in
-  // memory.
+  // `expires_at_ms` is null for a row that never expires. The `digest` column is unused and always null.
   kv: `CREATE TABLE kv(
   key TEXT NOT NULL PRIMARY KEY,
   value TEXT NOT NULL,
@@ -144,8 +141,8 @@ export function assertSchema(database: Database, path: string): void {
           : 'it was never completely written'),
     );
   }
-  // List the schema without SQLite's automatic indexes on keys and request ids, which have no SQL to compare.
-  // Skipping them by name is safe: SQLite reserves these names, so no other object can have them.
+  // List the schema objects, except the two indexes that SQLite creates by itself. Those have no SQL to
+  // compare. No other object can hide behind their names, because SQLite reserves them.
   const found = database
     .prepare<[], { name: string; sql: string | null }>(
       "SELECT name, sql FROM sqlite_schema WHERE name NOT IN ('sqlite_autoindex_kv_1', " +

@@ -27,9 +27,8 @@ export function copyDatabase(database: Database, path: string): void {
     // Do not sync the copy. It need not survive a crash, because the next start removes leftover copies.
     database.pragma('synchronous = OFF');
     keepFewPages(database);
-    // Enable auto-vacuum in the copy, so that the file shrinks after deletes on the node that installs it.
-    // Skip the pragma if the source has auto-vacuum already: it would then be a write on a read-only
-    // connection.
+    // Enable auto-vacuum for the copy, so that it will shrink after deletes. If the source has auto-vacuum,
+    // the copy inherits it. The pragma would then count as a write, which this read-only connection forbids.
     if (!givesSpaceBack(database)) database.pragma('auto_vacuum = FULL');
     // VACUUM INTO reads in a single transaction, so the copy shows the table at exactly one log position.
     database.prepare('VACUUM INTO ?').run(path);

@@ -1,6 +1,6 @@
 /**
- * Each pass of the radix sort compares this many bytes. Together with the 32-bit index of the byte range,
- * they fill one 64-bit integer.
+ * Each pass of the radix sort compares this many bytes. Four bytes and a 32-bit index fit into one 64-bit
+ * integer.
  */
 const BYTES_PER_PASS = 4;
 

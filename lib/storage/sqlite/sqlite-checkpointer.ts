@@ -2,29 +2,25 @@
  * Copies SQLite's WAL into the database file while the writer continues. Runs in its own thread, on its own
  * connection.
  *
- * A checkpoint reports a log position that survives a crash. It finds that position as follows:
+ * Each checkpoint reports a log position that survives a crash:
  *
- *  1. It reads the applied position *before* the checkpoint begins. That commit is then in the WAL already.
- *     Reading it afterwards would be wrong, because the writer may have committed more in between.
- *  2. `PRAGMA wal_checkpoint(PASSIVE)` notes where the WAL ends, and returns that frame count as `log`. It
- *     syncs the WAL, and copies the frames up to `log` that no reader blocks. It returns how far it got as
- *     `checkpointed`. Frames that the writer appends meanwhile lie beyond `log`.
- *  3. If `checkpointed = log` and the result is not busy, the database file has the position from step 1.
- *  4. That position is durable, because the WAL was synced in step 2. The database file may not be synced
- *     yet: if the writer was active, only the later checkpoint that reaches the WAL's end syncs it. SQLite
- *     never restarts the WAL before then. (`synchronous = OFF` would skip these syncs; see `openWriter`.)
+ *  1. Read the applied position. This must come first, or it might include commits that step 2 misses.
+ *  2. Run `PRAGMA wal_checkpoint(PASSIVE)`. It syncs the WAL and copies its frames. It returns `log`, the
+ *     number of frames when it began, and `checkpointed`, the number that are now copied.
+ *  3. Report the position if the result is not busy and `checkpointed = log`. A long reader, such as an
+ *     export, makes `checkpointed` fall short.
  *
- * A reader with an older view, such as VACUUM INTO or a digest, causes `checkpointed < log`. No position is
- * reported then. The WAL can't be checkpointed and restarted between steps 1 and 2, because that would take a
- * second checkpointer.
+ * Why the position is durable:
+ * - Step 2 synced the WAL. (`synchronous = OFF` would skip that; see `openWriter`.)
+ * - The database file may not be synced yet, but SQLite always syncs it before restarting the WAL.
+ * - The WAL can't be checkpointed and restarted between steps 1 and 2, as there is only one checkpointer.
  *
- * Under constant writes there are always frames beyond `log`. The WAL would then never be copied completely,
- * never restart, and grow forever. So once it reaches `WAL_BYTES_MAX`, the writer thread copies the few
- * remaining frames between two transactions (`SqliteWriter.emptyWal`). It also does so if nothing was written
- * after the checkpoint, so that an idle table has an empty WAL.
- *
- * A long reader prevents this, and the WAL grows until that reader is done. The growth is bounded, because
- * commits wait once Shiplog's own log is too far ahead of the last checkpoint.
+ * Why the WAL does not grow forever:
+ * - It can restart only when all frames are copied, and under constant writes this thread never catches up.
+ *   So at `WAL_BYTES_MAX`, the writer thread copies the last frames itself (`SqliteWriter.emptyWal`). It does
+ *   the same when writes pause.
+ * - A long reader prevents even that. But commits wait once Shiplog's own log is too far ahead of the last
+ *   checkpoint.
  */
 import type { Database } from 'better-sqlite3';
 import { assert } from '../../base/errors.ts';
@@ -32,14 +28,15 @@ import { readAppliedState } from './schema.ts';
 import type { CheckpointResult } from './store-calls.ts';
 
 /**
- * After a checkpoint, the store empties SQLite's WAL if it has reached this size. The WAL can exceed the size
- * by what is applied during one checkpoint.
+ * If SQLite's WAL has reached this size after a checkpoint, the store empties it. This is not a strict limit,
+ * because writes continue during the checkpoint.
  */
 export const WAL_BYTES_MAX = 32 * 1024 * 1024;
 
 /**
- * A passive checkpoint is tried up to this many times in a row. It gives up at once when it meets a
- * single-row read, or a commit that is updating the WAL index header. Both last only microseconds.
+ * How many times in a row a passive checkpoint is tried. An attempt fails at once if it collides with a
+ * single-row read, or with a commit that is updating the WAL index header. Such a collision is over in
+ * microseconds, so an immediate retry is likely to succeed.
  */
 const ATTEMPTS_MAX = 10;
 

@@ -1,10 +1,9 @@
 /**
- * Opens all connections to a database. Most SQLite settings apply to one connection only, so each connection
- * must set them again.
+ * Every connection to a database is opened here, because most SQLite settings must be repeated for each one.
  *
- * No other code in this process may open the database files, not even to read or copy them. POSIX locks
- * belong to the process, so closing *any* descriptor of a file drops SQLite's locks on it. The one exception
- * is `early-flush.ts`, which keeps its descriptor open until the store has closed.
+ * No other code in this process may open the database files, not even to read or copy them. Closing *any*
+ * descriptor of a file drops all of the process's POSIX locks on that file, including SQLite's. The one
+ * exception is `early-flush.ts`, which keeps its descriptor open until the store has closed.
  */
 import SqliteDatabase, { type Database } from 'better-sqlite3';
 import { ShiplogError } from '../../base/errors.ts';
@@ -12,9 +11,8 @@ import { COMMANDS } from '../../base/installation.ts';
 import { assertSchema } from './schema.ts';
 
 /**
- * The oldest SQLite version that Shiplog accepts. Up to 3.51.2, a checkpoint that raced with a reset of the
- * WAL could lose committed pages (sqlite.org, "the WAL-reset bug"). This store is exposed to that race,
- * because it checkpoints while it writes.
+ * The oldest SQLite version that Shiplog accepts. Older ones can lose committed pages if a checkpoint runs
+ * concurrently with writes, as it does here. See "the WAL-reset bug" on sqlite.org.
  */
 const SQLITE_VERSION_MIN = '3.51.3';
 
@@ -31,8 +29,8 @@ const MAPPED_BYTES_MAX = 128 * 1024 * 1024;
 const PASSING_CACHE_KIB = 1_000;
 
 /**
- * How long a connection waits for another connection's lock. In WAL mode, a lock is held for long only during
- * SQLite's recovery and while a connection closes.
+ * How long a connection waits for a lock. Long waits are rare in WAL mode. They occur only while another
+ * connection is closing or is recovering the database after a crash.
  */
 const BUSY_TIMEOUT_MS = 5_000;
 
@@ -42,8 +40,8 @@ export function openReader(path: string): Database {
 }
 
 /**
- * Opens a connection for single-row reads, with the start of the file memory-mapped. A disk error on a mapped
- * page kills the process. That is acceptable, because clients then retry on another node.
+ * Opens a connection for single-row reads. For speed, the start of the file is memory-mapped, so a disk error
+ * there kills the process. That is acceptable, because clients can retry on another node.
  */
 export function openPointReader(path: string): Database {
   const database = openReader(path);
@@ -74,11 +72,13 @@ export function openWriter(path: string): Database {
   if (mode !== 'wal') {
     throw new ShiplogError('store-failed', `${path} stays in journal mode ${String(mode)}, expected wal`);
   }
-  // With NORMAL, a SQLite commit does not sync. That is safe, because replaying Shiplog's log restores what a
-  // power cut loses. OFF is not safe, because it also skips these syncs, which prevent corruption:
-  // - The WAL's header, when the WAL restarts. An old header could revive old frames over a newer database.
-  // - The WAL, before a checkpoint copies its pages.
-  // - The database file, before the WAL may restart.
+  // With NORMAL, a SQLite commit does not sync. That is safe: after a power cut, the lost commits are
+  // replayed from Shiplog's log.
+  //
+  // Do not use OFF. It would also skip three syncs that prevent corruption:
+  // - of the WAL's header when the WAL restarts, so that old frames can't come back
+  // - of the WAL before a checkpoint copies its pages
+  // - of the database file before the WAL restarts
   database.pragma('synchronous = NORMAL');
   // Turn automatic checkpoints off, because they would stall the commit that triggers them. The
   // `Checkpointer` schedules all checkpoints.

@@ -93,19 +93,19 @@ export interface SqliteStoreOptions {
   readonly idempotencyBounds?: IdempotencyBounds | undefined;
 }
 
-/** Below this much free space, SQLite's WAL is not truncated: deletes need its space if the disk fills up. */
+/**
+ * With less free disk space than this, SQLite's WAL file is not truncated. The space that the file keeps lets
+ * deletes succeed even if the disk fills up.
+ */
 const WAL_KEPT_BELOW_BYTES = 256 * MIB;
 
 /**
- * Under load, SQLite's WAL file is reused without truncation if it is smaller than this. Only a long reader,
- * such as an export, lets it grow larger, and it is then truncated.
+ * Under load, SQLite's WAL file is reused as it is up to this size. A larger file is truncated. The file only
+ * gets that large while a long reader, such as an export, blocks checkpoints.
  */
 const WAL_REUSED_BYTES_MAX = 1024 * MIB;
 
-/**
- * The buffer that passes transactions to the writer thread is replaced when it is far too large for them. A
- * buffer of up to this size is always kept.
- */
+/** Up to this size, the buffer that passes transactions to the writer thread is never shrunk. */
 const SHARED_BYTES_KEPT = 16 * MIB;
 
 /** The names of the worker threads that start on first use and then keep running. */
@@ -265,9 +265,10 @@ export class SqliteStore implements Store {
   }
 
   /**
-   * Returns shared memory in which to pass a transaction to the writer thread. An ordinary buffer would be
-   * detached when it is transferred. That would slow down the whole thread: after the first detached buffer,
-   * V8 adds a check to every buffer access.
+   * Returns shared memory in which to pass a transaction to the writer thread.
+   *
+   * Transferring an ordinary buffer would detach it from this thread. Once any buffer has been detached, V8
+   * adds a check to every buffer access, which slows the whole thread down.
    */
   #sharedBytes(bytes: number): Uint8Array {
     const { byteLength } = this.#shared;
@@ -302,15 +303,16 @@ export class SqliteStore implements Store {
         return await this.#writer.call('emptyWalOrSync', undefined);
       }
       const checkpointer = await this.#lastingThread('checkpointer').catch(() => undefined);
-      // If no thread can start because file descriptors have run out, the writer makes the checkpoint.
+      // The checkpointer thread could not start, perhaps for lack of file descriptors. Use the writer thread
+      // instead.
       if (checkpointer === undefined) {
         return await this.#writer.call('emptyWal', { keepsSize: this.#freeBytes < WAL_KEPT_BELOW_BYTES });
       }
       const { point, walBytes } = await checkpointer.call('checkpoint', undefined);
       const isQuiet = point?.lsn === this.#applied.lsn;
       if (point === undefined || (walBytes < WAL_BYTES_MAX && !isQuiet)) return point;
-      // SQLite's WAL is large, or writes have paused, so empty the WAL. The writer thread must copy the
-      // remaining pages for that, which is brief because the checkpoint has copied almost all of them.
+      // Empty SQLite's WAL, because it is large or writes have paused. This blocks the writer thread only
+      // briefly, since the checkpoint above has copied almost all pages.
       return (await this.#emptyWal(walBytes)) ?? point;
     } catch (error) {
       throw storeError(error, `can't checkpoint ${this.#path}`);
@@ -320,8 +322,9 @@ export class SqliteStore implements Store {
   }
 
   /**
-   * Restarts SQLite's WAL, and truncates it unless the next transaction is about to fill it again. Freeing a
-   * large file and allocating it again keeps the file system's journal busy, which delays the log's syncs.
+   * Empties SQLite's WAL. Under load the file usually keeps its size, because the next transaction would only
+   * grow it again. Shrinking and regrowing a large file keeps the file system busy, and delays the log's
+   * syncs.
    */
   async #emptyWal(walBytes: number): Promise<LogPoint | undefined> {
     if (this.#isApplying && walBytes < WAL_REUSED_BYTES_MAX) {
@@ -374,8 +377,8 @@ export class SqliteStore implements Store {
   }
 
   /**
-   * Swaps in the vacuumed file. No other thread may have the old file open, because it would find the new
-   * file's `-wal` and `-shm` under the same name.
+   * Replaces the database file with the vacuumed one. Other threads must close the old file first. A
+   * connection to the old file would mistake the new file's `-wal` and `-shm` for its own.
    * @returns false if a thread is still using the old file.
    */
   async #exchangeFile(): Promise<boolean> {
@@ -390,8 +393,8 @@ export class SqliteStore implements Store {
     for (const thread of lasting) if (thread !== undefined) await this.#endTask(thread);
     if (!(await this.#writer.call('finishVacuum', undefined))) return false;
     try {
-      // Switch the reader to the new file before any `await`. Otherwise a transaction could finish on the new
-      // file while reads still use the old one and miss its writes.
+      // Switch the reader to the new file without any `await` in between. The writer already uses the new
+      // file, so a read from the old one could miss a write.
       this.#reader.close();
       this.#reader = new PointReader({
         database: openPointReader(this.#path),

@@ -48,8 +48,8 @@ const PAGE_ROWS_MAX = 1_000;
 const PAGE_LENGTH_MAX = 1024 * 1024;
 
 /**
- * Background workers raise their niceness by this much. A worker that competes with the main thread for a
- * core then gets a tenth of it. On an idle core it still runs at full speed.
+ * Background workers raise their niceness by this much. When a worker shares a core with the main thread, the
+ * worker gets about a tenth of the CPU time. On an idle core it runs at full speed.
  */
 const NICENESS = 10;
 
@@ -119,8 +119,8 @@ class SqliteWorker {
   #prefetch(keys: readonly string[]): number {
     const startedMs = performance.now();
     const blocksReadBefore = process.resourceUsage().fsRead;
-    // Query the `length` of each value only to load its pages. SQLite must read a whole text to count its
-    // characters, including the part in overflow pages.
+    // The query's result is not needed. `length` makes SQLite read each value in full, which loads all of its
+    // pages into memory.
     this.#databaseOrThrow()
       .prepare(
         'SELECT sum(length(kv.value)) FROM json_each(?) AS wanted CROSS JOIN kv ON kv.key = wanted.value',
@@ -154,8 +154,8 @@ class SqliteWorker {
     this.#vacuum = undefined;
     this.#database = openWriter(old.name);
     old.close();
-    // Pass the table's checksum on to the new file's writer. The next full scan of the table then verifies
-    // that the vacuum lost no row.
+    // Give the new writer the checksum of the old file's rows. If the vacuum lost a row, the next full table
+    // scan will compute a different checksum and detect the loss.
     this.#writer = new SqliteWriter(this.#database, this.#hints!, {
       idempotencyBounds: this.#idempotencyBounds,
       digestSum: writer.digestSum,
@@ -271,8 +271,8 @@ port.on('message', (message: StoreCallMessage | typeof CLOSE_MESSAGE) => {
 });
 
 /**
- * Lowers this worker thread's priority in favour of the main thread, which every client waits for. Clients do
- * not wait for SQLite to apply a write, because reads get it from memory until then.
+ * Lowers this worker thread's priority, so that the main thread can answer clients first. A slower writer
+ * thread does not delay reads: writes that SQLite has not applied yet are served from memory.
  */
 function lowerPriority(): void {
   // Only Linux sets the priority per thread. On other systems the call would slow down the whole process.
@@ -301,9 +301,10 @@ function freeBytesAfterCheckpoint(database: Database): number {
   const tableBytes =
     (database.pragma('page_count', { simple: true }) as number) *
     (database.pragma('page_size', { simple: true }) as number);
-  // The next checkpoint will extend the database file, so subtract that growth from the free space. Measure
-  // the growth first. If a checkpoint runs between the two measurements, the growth then counts twice, which
-  // is safe. In the other order it would not count at all.
+  // Subtract the space by which the next checkpoint will extend the database file.
+  //
+  // Measure this growth before the free space, in case a checkpoint runs in between. At worst the growth is
+  // then subtracted twice, which is safe. In the other order it could be missed.
   const growthBytes = bytesLacking(database.name, tableBytes);
   return freeBytesBeside(database.name) - growthBytes;
 }

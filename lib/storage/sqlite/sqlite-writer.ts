@@ -16,8 +16,8 @@ import { sqliteCodeOf } from './sqlite-code.ts';
 import type { ApplyRequest, EmptyWalRequest } from './store-calls.ts';
 
 /**
- * Emptying SQLite's WAL waits at most this long for readers. That is enough for single-row reads, which take
- * microseconds. With a long reader, such as an export, the attempt fails.
+ * How long `emptyWal` waits for readers before it gives up. Single-row reads finish well within this time. A
+ * long reader, such as an export, does not.
  */
 const EMPTYING_WAIT_MS = 100;
 
@@ -53,9 +53,7 @@ const PAGES_PER_STEP = 512;
 
 export interface SqliteWriterOptions {
   readonly idempotencyBounds: IdempotencyBounds;
-  /**
-   * The checksum of all rows (see `RollingDigest`), if an earlier writer of the same rows has computed it.
-   */
+  /** The checksum of all rows, if it is known already (see `RollingDigest`). A vacuum passes it on. */
   readonly digestSum?: number | undefined;
 }
 
@@ -74,7 +72,7 @@ export class SqliteWriter {
   readonly #records: IdempotencyTable;
   readonly #sleeps = new ShortSleeps();
   #scannedRows = 0;
-  /** True while the file still has free pages because a full disk prevented shrinking it. */
+  /** True if a full disk kept the file from shrinking, and its unused pages must still be released. */
   #owesSpace: boolean;
 
   constructor(database: Database, hints: RowHints, { idempotencyBounds, digestSum }: SqliteWriterOptions) {
@@ -102,12 +100,13 @@ export class SqliteWriter {
   }
 
   /**
-   * Writes rows, position, chain and history in one atomic transaction.
-   * @returns the rolling digest after the transaction.
+   * Applies the request's operations in one atomic transaction. The same transaction updates the stored log
+   * position and epoch history.
+   * @returns the checksum of all rows afterwards, or null if it is not known yet.
    */
   apply(request: ApplyRequest): string | null {
-    // An earlier full disk has left auto-vacuum in incremental mode. Try to switch it back to FULL, so that
-    // this transaction also releases the pages that earlier ones have freed.
+    // A full disk has kept the file from shrinking. Try to turn automatic shrinking back on, so that this
+    // transaction releases the unused pages.
     if (this.#owesSpace) {
       this.#owesSpace = !this.#hadSpaceTo(() => this.#database.pragma('auto_vacuum = FULL'));
     }
@@ -126,21 +125,20 @@ export class SqliteWriter {
   }
 
   /**
-   * Shrinks the database file in small steps after a transaction on a full disk. SQLite shrinks a file by
-   * moving its last pages into free ones. The moved pages go through the WAL, so freeing space first takes as
-   * much space there. Small steps need little of it, and the WAL is restarted for reuse after each step.
+   * Shrinks the database file in small steps, for use on a full disk.
+   *
+   * SQLite shrinks a file by moving its last pages into free ones. Each moved page is first written to the
+   * WAL, which takes disk space. Small steps keep the WAL small, because each step reuses the same space.
    */
   #giveSpaceBackInSteps(): void {
     while (this.#database.pragma('freelist_count', { simple: true }) !== 0) {
       const isShorter = this.#hadSpaceTo(() =>
         this.#database.exec(`PRAGMA incremental_vacuum(${PAGES_PER_STEP})`),
       );
-      // Try a checkpoint, so that the next step can reuse the WAL's space. It may succeed now even if it
-      // failed before, because the shrunken table no longer needs some of the pages that did not fit on the
-      // disk.
+      // Try a checkpoint, so that the next step can reuse the WAL's space. An earlier failure need not
+      // repeat: the table has shrunk, so the checkpoint has fewer pages to write.
       const isEmptied = this.#hadSpaceTo(() => this.emptyWal({ keepsSize: true }));
-      // If both the vacuum step and the checkpoint ran out of space, give up. The next transaction tries
-      // again.
+      // There is no space to make progress. The next transaction will try again to shrink the file.
       if (!isShorter && !isEmptied) return;
     }
     this.#owesSpace = !this.#hadSpaceTo(() => this.#database.pragma('auto_vacuum = FULL'));
@@ -179,8 +177,8 @@ export class SqliteWriter {
   }
 
   /**
-   * Scans the next slice of the table between two transactions. No read transaction stays open to block
-   * checkpoints.
+   * Continues the full table scan by a few rows. It leaves no read transaction open, so the scan does not
+   * block checkpoints.
    * @returns the scan's result, or undefined if more rows remain.
    */
   checkRows(): RowsCheck | undefined {
@@ -204,9 +202,9 @@ export class SqliteWriter {
   }
 
   /**
-   * Checkpoints the rest of SQLite's WAL, and truncates the WAL unless `keepsSize` is set. It runs in the
-   * writer thread, so nothing can be committed meanwhile.
-   * @returns the position that is checkpointed now, or undefined if a reader blocked the checkpoint.
+   * Copies all of SQLite's WAL into the database file, and truncates the WAL unless `keepsSize` is set.
+   * Nothing can be committed meanwhile, because this runs in the writer thread.
+   * @returns the log position of the database file, or undefined if a reader blocked the copying.
    */
   emptyWal({ keepsSize }: EmptyWalRequest = { keepsSize: false }): LogPoint | undefined {
     const before = this.#database.pragma('busy_timeout', { simple: true }) as number;
@@ -223,9 +221,11 @@ export class SqliteWriter {
   }
 
   /**
-   * Works like `emptyWal`, but also succeeds on a full disk, for use during the node's start. SQLite syncs
-   * its WAL before it copies any page, so the applied position is durable even if copying fails. Returning
-   * that position allows old log segments to be deleted, and they may be what has filled the disk.
+   * Works like `emptyWal`, but returns the applied position even if the disk is full. Used at the node's
+   * start.
+   *
+   * The position is durable even if the checkpoint runs out of space, because SQLite syncs its WAL first. The
+   * caller can then delete old log segments, which may be what filled the disk.
    */
   emptyWalOrSync(): LogPoint | undefined {
     try {
@@ -269,8 +269,8 @@ export class SqliteWriter {
     // This placeholder row id marks keys that are not in the table yet. It sorts after all existing rows.
     const noRow = lastRowId + 1;
     const rowIds = this.#rowIdsOf(keys, noRow);
-    // Give new rows ids that the running table scan (`checkRows`) has not passed yet, or it would miss them.
-    // The scan can be beyond `lastRowId` if the table's last rows were deleted after it had read them.
+    // New rows need ids beyond the position of the running table scan (`checkRows`), or the scan would miss
+    // them. `lastRowId` alone is not enough: the scan may have passed rows that have since been deleted.
     let newRowId = Math.max(lastRowId, this.#digest.scannedRowId);
     let rows: RowValues[number][] = [];
     let hasDeadline = false;
@@ -329,8 +329,8 @@ type RowValues = readonly [rowId: number, ...ReturnType<typeof columnsOf>];
 const VALUES_PER_ROW = 1 + ROW_COLUMNS.length;
 
 /**
- * Returns an operation's value for SQLite: a string if it is short, or else its UTF-8 bytes. As a string, a
- * long value would be decoded once and encoded twice, for the row digest and for SQLite.
+ * Returns an operation's value in the form that is cheapest to store. A short value becomes a string. A long
+ * one stays UTF-8 bytes, which saves converting it to a string and back.
  */
 function valueOf(bytes: Buffer, { valueStart, end }: OperationCursor): string | Buffer {
   return end - valueStart > SHORT_TEXT_BYTES_MAX && isText(bytes, valueStart, end)
@@ -341,21 +341,22 @@ function valueOf(bytes: Buffer, { valueStart, end }: OperationCursor): string | 
 /** Returns the indexes of `rowIds` sorted by row id, so that rows on the same page are written together. */
 function inOrderOf(rowIds: Float64Array, idMax: number): Float64Array {
   const count = rowIds.length;
-  // Use a comparison function only if a row id and its array index do not fit into one safe integer.
-  // Otherwise pack the two into one number, because plain numbers sort three times as fast.
+  // Plain numbers sort three times as fast as a comparison function does. So the code below packs each row id
+  // and its array index into one number. Fall back to a comparison function if they would not fit.
   if ((idMax + 1) * count > Number.MAX_SAFE_INTEGER) {
     return Float64Array.from(rowIds.keys()).sort((one, other) => rowIds[one]! - rowIds[other]!);
   }
   const order = rowIds.map((rowId, place) => rowId * count + place).sort();
-  // Unpack the array index from each number. The number is negative for a negative row id, which Shiplog
-  // never creates but another program may have.
+  // Recover each `place` as the remainder of its packed number. `%` needs a correction for negative row ids.
+  // Shiplog never creates those, but another program may have.
   return order.map((both) => (both < 0 ? (both % count) + count : both) % count);
 }
 
 /**
- * Builds an upsert of `rows` rows with distinct keys. Passing the row id saves SQLite a search for the key.
- * `OR FAIL` saves it from journaling pages to undo a failed statement. That undo is not needed, because the
- * writer rolls back the whole transaction after any error.
+ * Builds the SQL that inserts or updates `rows` rows with distinct keys. Two details make it faster:
+ * - It takes each row's id, so SQLite need not search for the key.
+ * - With `OR FAIL`, SQLite keeps no journal for undoing the statement. That is safe, because the writer rolls
+ *   back the whole transaction after any error.
  */
 function upsertOf(rows: number): string {
   const places = `(?, ${ROW_COLUMNS.map((column) => (column === 'value' ? 'CAST(? AS TEXT)' : '?')).join(', ')})`;

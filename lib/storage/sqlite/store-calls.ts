@@ -34,7 +34,7 @@ export interface StoreCalls {
   readonly exportSnapshot: { readonly request: { readonly path: string }; readonly result: ExportResult };
   /** Returns the SHA-256, in hex, of a file that `exportSnapshot` wrote. */
   readonly digestFile: { readonly request: { readonly path: string }; readonly result: string };
-  /** Opens a read transaction on the currently applied state, for `digest` or `rowsAfter`. */
+  /** Opens a read transaction, so that later `digest` and `rowsAfter` calls see the table as it is now. */
   readonly pin: { readonly request: undefined; readonly result: LogPoint };
   readonly digest: {
     readonly request: DigestRequest;
@@ -136,7 +136,10 @@ export interface ExportResult extends AppliedRecord {
 }
 
 export interface DigestRequest {
-  /** A counter in shared memory. The main thread cancels the digest by moving the counter past `round`. */
+  /**
+   * A counter in shared memory. The digest runs while it equals `round`. The main thread increments it to
+   * cancel the digest.
+   */
   readonly currentRound: Int32Array;
   readonly round: number;
 }

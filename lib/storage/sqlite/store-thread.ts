@@ -27,8 +27,8 @@ export class StoreThread {
   #ended: Error | undefined;
 
   /**
-   * @param name describes the thread's purpose in messages.
-   * @param isAwaited true if clients wait for this thread, which then keeps the main thread's priority.
+   * @param name the thread's purpose, for error messages.
+   * @param isAwaited true if client requests wait for this thread. Otherwise it runs at a lower priority.
    */
   constructor(name: string, { isAwaited = false }: { readonly isAwaited?: boolean } = {}) {
     // The worker file has this file's extension: .ts in a checkout, .js in the compiled package.

@@ -1,13 +1,13 @@
 /**
- * Converts a database file so that it shrinks after deletes (see `createSchema`). Files that earlier releases
- * created do not shrink. The table is copied into a new file while reads and writes continue on the old one.
- * Runs in the store's writer thread.
+ * Rebuilds a database file so that it shrinks after deletes (see `createSchema`). Only files from earlier
+ * releases need this.
  *
- *   old file ── rows from before the start, in slices ──▶ new file ── replaces the old file at the end
- *      └──────── every later transaction goes to both ───────┘
+ * The store's writer thread copies the table into a new file. Meanwhile, the old file stays in use:
+ * - Existing rows are copied a few at a time.
+ * - Each new transaction is applied to both files, so they always have the same log position.
  *
- * Both files therefore always have the same position. A crash leaves the old file intact, and the next start
- * removes the partial new one.
+ * At the end, the new file replaces the old one. A crash before that leaves the old file intact, and the next
+ * start removes the unfinished copy.
  */
 import SqliteDatabase, { type Database, type Statement } from 'better-sqlite3';
 import { closeSync, fsyncSync, openSync, renameSync, rmSync } from 'node:fs';
@@ -128,9 +128,9 @@ export class TableVacuum {
   }
 
   /**
-   * Renames the vacuumed file over the old database file. SQLite finds the `-wal` and `-shm` files by name,
-   * so the old WAL must be empty. Only this thread and the main thread's `PointReader` may have the old file
-   * open.
+   * Renames the vacuumed file over the old database file. Before the call:
+   * - The old WAL must be empty. SQLite finds a WAL by name, and would apply the old one to the new file.
+   * - Only this thread and the main thread's `PointReader` may have the old file open.
    */
   replaceOldFile(): void {
     renameSync(vacuumPath(this.#path), this.#path);

@@ -9,8 +9,8 @@ import { LIMITS, MIB } from '../../base/limits.ts';
 
 export interface ApplyPlan {
   /**
-   * Scales how much is collected for one transaction. The transaction starts once `gatherFactor` buffers of
-   * operations are full, or after `gatherFactor` times the usual delay.
+   * A higher factor makes transactions larger and rarer. A transaction starts when this many buffers of
+   * operations are full, or when this many times the usual delay has passed.
    */
   readonly gatherFactor: 1 | 2 | 4;
   /** One SQLite transaction applies at most this many buffers of operations (see `BUFFER_BYTES`). */
@@ -28,15 +28,15 @@ const TRANSACTION_BUFFERS_MAX = 8;
 const TRANSACTION_MS_MAX = 6_000;
 const TARGET_BYTES_MIN = 32 * MIB;
 /**
- * The target for unapplied bytes is this many times the size of one transaction. Under sustained, throttled
- * load the backlog settles at about that size.
+ * The target size of the backlog, measured in transactions. Under constant heavy load, the write throttle
+ * keeps the backlog near this size.
  */
 const TRANSACTIONS_PER_TARGET = 2.5;
 const MARGIN_BYTES = LIMITS.unappliedBytesMax - 4 * TARGET_BYTES_MIN;
 
 /**
  * Chooses the transaction size and the backlog limits for a table of `tableBytes`.
- * @param bytesPerMs how fast the store has applied its last large transaction.
+ * @param bytesPerMs the store's speed, measured during its last large transaction.
  */
 export function planApplying(tableBytes: number, bytesPerMs: number): ApplyPlan {
   const sizeFactor = factorOf(tableBytes / (48 * MIB));
@@ -47,15 +47,17 @@ export function planApplying(tableBytes: number, bytesPerMs: number): ApplyPlan 
     gatherFactor: factorOf(Math.min(sizeFactor, buffersMax)),
     buffersMax,
     backlogTargetBytes: clamp(TRANSACTIONS_PER_TARGET * transactionBytes, TARGET_BYTES_MIN, targetBytesMax),
-    // The hard limit depends on the table's size only, not on the measured speed. Otherwise one slow
-    // transaction could lower the limit below the current backlog, and stall all commits.
+    // Unlike the target above, this limit ignores the measured speed. Otherwise one slow transaction could
+    // push the limit below the current backlog, which would stall all commits.
     backlogBytesMax: targetBytesMax + MARGIN_BYTES,
   };
 }
 
 /**
- * Rounds a ratio down to 1, 2 or 4. With powers of two, nodes that chose different factors still end some
- * transactions at the same LSN, where they can compare their table digests.
+ * Rounds a ratio down to 1, 2 or 4.
+ *
+ * The result scales a node's transaction size. Powers of two make differently sized transactions line up, so
+ * two nodes sometimes end a transaction at the same LSN. There they can compare their tables.
  */
 function factorOf(ratio: number): ApplyPlan['gatherFactor'] {
   return ratio < 2 ? 1 : ratio < 4 ? 2 : 4;

@@ -52,14 +52,14 @@ export class Checkpointer implements Backlog {
   #isStopped = false;
   readonly #diskFullWarning: LogOnce;
   /**
-   * True if a long reader, such as a table copy, blocked the last checkpoint and the disk has space to spare.
-   * A higher limit then applies to the log since the last checkpoint, so that writes can continue.
+   * True while the log may grow beyond its normal limit. This keeps writes going while a long reader, such as
+   * a table copy, blocks checkpoints. It requires spare disk space.
    */
   #isHeldUp = false;
   /** Wakes the commits that wait in `waitForCapacity`, so that they check the log's size again. */
   readonly #progress = new Broadcast();
   /**
-   * The error from the last checkpoint that found the disk full. The commits waiting at that moment throw it.
+   * The latest `disk-full` error from a checkpoint. `waitForCapacity` throws it if it occurs during the wait.
    */
   #lastRefusal: ShiplogError | undefined;
 
@@ -74,8 +74,8 @@ export class Checkpointer implements Backlog {
   /** Starts a checkpoint if one is due. Call it after every transaction of the store. */
   noteApplied(): void {
     const { store, operations, uncheckpointedBytes } = this.#options;
-    // Check the log's size as well as the operation count, because large values reach the size limit first.
-    // Start the checkpoint at half of that limit: at the limit itself, all writes would have to wait.
+    // A checkpoint is due after many operations, or after a few large ones. Start it when the log is halfway
+    // to its size limit, so that it can finish before writes have to wait.
     if (
       store.applied.lsn - this.#checkpointedLsn >= operations ||
       uncheckpointedBytes() > LIMITS.uncheckpointedBytesMax / 2
@@ -85,9 +85,10 @@ export class Checkpointer implements Backlog {
   }
 
   /**
-   * Resolves when the log after the last checkpoint is within its limit. The limit bounds how much a restart
-   * must replay.
-   * @throws ShiplogError `disk-full` if a checkpoint finds no space, `stopping`.
+   * Waits until the log written since the last checkpoint is within its size limit. That limit bounds how
+   * much a restart must replay.
+   * @throws ShiplogError `disk-full` if a checkpoint runs out of space.
+   * @throws ShiplogError `stopping` if the node is stopping.
    */
   async waitForCapacity(): Promise<void> {
     while (!this.#hasCapacity()) {
@@ -138,8 +139,8 @@ export class Checkpointer implements Backlog {
       this.#checkpointedLsn = point.lsn;
       this.#options.onCheckpointed(point);
     }
-    // Wake the waiting commits only if the checkpoint advanced or the log is within its limit. Otherwise a
-    // woken commit would request another checkpoint at once, in a busy loop.
+    // Wake the waiting commits only if they have a chance to proceed. A commit that still can't proceed
+    // requests another checkpoint at once, which would cause a busy loop.
     if (isFurther || this.#hasCapacity()) this.#progress.fire();
     this.#schedule(point === undefined ? RETRY_MS : this.#options.intervalMs);
   }
@@ -153,13 +154,13 @@ export class Checkpointer implements Backlog {
     try {
       const point = await store.checkpoint();
       this.#diskFullWarning.end();
-      // If a reader blocked the checkpoint, raise the log's size limit, but only while the disk has space to
-      // spare. The log and SQLite's WAL both grow meanwhile, and must not use up the space that a table copy
-      // needs.
+      // If a reader blocked the checkpoint, let the log grow beyond its normal limit, so that writes
+      // continue. Allow that only while the disk has space to spare. The reader may be copying the table, and
+      // needs space for its copy.
       this.#isHeldUp = point === undefined && (await freeBytes()) >= LIMITS.diskFreeBytesMin;
-      // If the checkpoint is blocked and the log is past half of its limit, cancel the running table digests.
-      // Their read transactions block checkpoints, and on a large table would stall writes for minutes. A
-      // digest can be requested again.
+      // Cancel any running table digests (checksums of the whole table) before the log reaches its limit. A
+      // digest blocks checkpoints while it reads, which could stall writes for minutes. It can be requested
+      // again later.
       if (point === undefined && uncheckpointedBytes() > LIMITS.uncheckpointedBytesMax / 2) {
         store.endDigests();
       }
@@ -167,11 +168,11 @@ export class Checkpointer implements Backlog {
     } catch (error) {
       if (!isDiskFull(error)) throw error;
       this.#diskFullWarning.note(error);
-      // The disk is full, so go back to the normal, lower size limit for the log. The log must not use up the
-      // space that a checkpoint needs.
+      // Stop letting the log grow beyond its normal limit. It would use up space that the next checkpoint
+      // needs.
       this.#isHeldUp = false;
-      // Turn the write throttle off by reporting a checkpoint duration of 0. Slowing commits down frees no
-      // disk space (only deletes do), so it is better to refuse them at once.
+      // On a full disk, commits should fail at once instead of being slowed down. The write throttle goes by
+      // how long checkpoints take, so report a duration of 0 to turn it off.
       this.#stepTimer.finish(0);
       this.#lastRefusal = new ShiplogError(
         'disk-full',

@@ -1,13 +1,11 @@
 /**
- * The clock by which keys expire, shared by all nodes. The primary's wall clock sets it. A replica takes it
- * from heartbeats, and advances it by its own monotonic clock in between. It never goes back, also across a
- * failover.
+ * Cluster time is the clock by which keys expire on all nodes. It follows the primary's wall clock. A replica
+ * learns the time from heartbeats, and uses its own monotonic clock between them.
  *
- * If the primary's wall clock is adjusted, or a new primary has a different time, cluster time slews towards
- * it by 1 % of the elapsed time. Keys then live 1 % longer or shorter for a while, and never expire all at
- * once.
- *
- * Time during which the machine was suspended has really elapsed, so it counts in full and at once.
+ * - Cluster time does not go back, even at a failover. (For a replica's exception, see `LATE_MS_MAX`.)
+ * - If the primary's wall clock differs from it, cluster time runs 1 % faster or slower until they agree. So
+ *   adjusting a clock or changing the primary never makes many keys expire at once.
+ * - After the machine was suspended, cluster time jumps forward by the length of the suspend.
  */
 import { type SuspendClock, SuspendDetector } from '../../env/time/suspend-detector.ts';
 
@@ -22,14 +20,15 @@ export interface ClusterTimeOptions {
 /** The primary corrects cluster time towards its own wall clock by at most this share of the elapsed time. */
 const PRIMARY_SHARE = 0.01;
 /**
- * A replica whose cluster time is ahead of the primary's runs slower by this share of the elapsed time. The
- * value must exceed `PRIMARY_SHARE`, or the replica could not converge on a primary that is slowing down too.
+ * How much a replica slows its clock down while it is ahead of the primary's: 0.05 is 5 %. This must exceed
+ * `PRIMARY_SHARE`, because the primary may be slowing its own clock at the same time.
  */
 const REPLICA_SHARE = 0.05;
 /**
- * A replica that is this far ahead of the time in a heartbeat jumps back instead of slowing down. No
- * heartbeat arrives this late, because a replication stream is dropped after a shorter silence. So the
- * replica's time was wrong, for instance because it was the primary of a partitioned minority.
+ * If a replica's clock is at least this far ahead of a heartbeat, the clock is set back at once.
+ *
+ * A late heartbeat can't explain such a gap, because a replication stream times out sooner. So the clock must
+ * be wrong. For example, this node may have been a primary that was cut off from the cluster.
  */
 const LATE_MS_MAX = 15_000;
 
@@ -75,15 +74,14 @@ export class ClusterTime {
   syncTo(primaryMs: number): void {
     this.#advance();
     const isOwnGuess = !this.#isKnown;
-    // Shortly after the machine resumes from a suspend, ignore heartbeats with an earlier time. They may have
-    // waited in a socket, and going back to their time would revive expired keys.
+    // Just after a suspend, a heartbeat may be an old one that waited in a socket. Do not let it set the
+    // clock back, which would revive expired keys.
     const isWaking = this.#atMs < this.#wakingUntilMs;
     if (!isOwnGuess && isWaking && primaryMs < this.#ms) return;
     this.#isKnown = true;
     this.#aheadMs = Math.max(0, this.#ms - primaryMs);
-    // If this node is slightly ahead, the heartbeat may only have been delayed. Keep the current time, and
-    // let `#advance` run the clock slower. A delay can't explain a gap of `LATE_MS_MAX` or more, so in that
-    // case the time jumps back.
+    // If this node is less than `LATE_MS_MAX` ahead, the heartbeat may just be late. Do not set the clock
+    // back: `#advance` will slow it down until the gap has closed.
     if (!isOwnGuess && this.#aheadMs > 0 && this.#aheadMs < LATE_MS_MAX) return;
     this.#ms = primaryMs;
     this.#aheadMs = 0;

@@ -1,13 +1,13 @@
 /**
- * Holds operations that are visible but not yet in the store. The batches lie back to back in log format. A
- * hash index finds the last operation for each key and each request id. The store applies all batches in one
- * transaction, and then the whole buffer is cleared.
+ * Holds operations that reads can already see, but that the store has not applied yet. The store applies them
+ * in one transaction, and then the whole buffer is cleared.
  *
- *   bytes   payload ▸ payload ▸ … ▸ (free)
- *   slots   hash u32 | 1 + offset of the operation, 0 = free | its LSN, counted from the first one
+ * - `bytes` holds the payloads of the batches, back to back, in log format.
+ * - `slots` is a hash index that finds the last operation for a key or a request id. A slot has three
+ *   numbers: the hash, the operation's offset + 1 (0 if the slot is free), and its LSN relative to the first.
  *
- * A `Map` of rows would be simpler. But 50,000 objects a second that each live for a second are the worst
- * case for the garbage collector: it copies each twice and then promotes it to the old generation.
+ * A `Map` of rows would be simpler, but costly for the garbage collector. It would create 50,000 objects a
+ * second, each living just long enough to be copied into the old generation.
  */
 import type { IdempotencyRecord } from '../../protocol/idempotency-record.ts';
 import { KIB } from '../../base/limits.ts';
@@ -81,8 +81,8 @@ export class PendingRows {
   }
 
   /**
-   * Copies a batch in, and calls `onOperation` for each put, delete and idempotency record. The cursor and
-   * `bytes` are valid only during that call.
+   * Stores a copy of the batch, and calls `onOperation` for each put, delete and idempotency record in it.
+   * The callback must not keep its `bytes` or `operation` arguments.
    */
   add(
     { payload, firstLsn, lastLsn, epochNumber, wallMs, chain }: Batch,
@@ -193,8 +193,9 @@ export class PendingRows {
   }
 
   /**
-   * Returns the hash index slot of a key, and moves the cursor `#found` to the key's last operation. For an
-   * unknown key, returns the free slot where it belongs.
+   * Looks a key up in the hash index.
+   * - If the key is there, returns its slot, and points the cursor `#found` at its last operation.
+   * - If not, returns the free slot in which to insert it.
    * @param isRequestId true to look for an idempotency record instead of a row.
    */
   #slotOf(source: Uint8Array, start: number, end: number, hash: number, isRequestId: boolean): number {
@@ -237,8 +238,8 @@ export class PendingRows {
 }
 
 /**
- * Returns the byte of the bitmap that holds a request id's bit. A request id is already a hash, so its first
- * bytes serve as the index.
+ * Returns the index of a request id's byte in `#idBitmap`. Ids are hashes already, so their first two bytes
+ * can be used directly.
  */
 function idByteOf(bytes: Buffer, idStart: number): number {
   return ((bytes[idStart]! << 8) | bytes[idStart + 1]!) & (ID_BITMAP_BYTES - 1);
