@@ -1,4 +1,4 @@
-/** Decides what happens when a node has to save its own state and the disk is full: skip, or retry. */
+/** Handles a full disk when a node saves its own state. The save is either skipped or retried. */
 import { isDiskFull } from '../base/errors.ts';
 import { retryWhileDiskFull } from '../env/disk/disk-full-retry.ts';
 import type { ClusterOptions } from './cluster-options.ts';
@@ -15,8 +15,8 @@ export class FullDiskPolicy {
   }
 
   /**
-   * Tries once to save a change that stays in effect in memory even if the save fails.
-   * @param what completes the warning "no disk space to …".
+   * Tries once to save a change. Use it for changes that stay in effect in memory even if the save fails.
+   * @param what names the action for the warning, which reads "no disk space to <what>".
    * @returns false if the disk is full.
    */
   async trySave(what: string, save: () => Promise<void>): Promise<boolean> {

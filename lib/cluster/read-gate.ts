@@ -36,8 +36,9 @@ export class ReadGate {
 
   notReady(): ShiplogError {
     const { directory, role, replacement } = this.#options;
-    // Report a failing snapshot download in preference to the fence. A fenced node stays fenced until its
-    // snapshot arrives, so the download is what the operator has to fix.
+    // If the snapshot download is failing, report that first, even if this node is also fenced (deposed as
+    // the primary). A fenced node needs the snapshot to recover, so the download is what the operator must
+    // fix.
     const failure = replacement.snapshotFailure;
     if (failure !== undefined) return this.#noSnapshot(failure);
     const { fence } = directory.identity;
@@ -48,8 +49,9 @@ export class ReadGate {
   #noSnapshot(failure: SnapshotFailure): ShiplogError {
     const { directory, role, upstreamAddress } = this.#options;
     const { nodeId } = directory.identity;
-    // Do not quote the upstream's error if nodes follow each other in a cycle. That error already quotes this
-    // node's, so the message would grow with each attempt.
+    // Nodes may wait for each other's snapshots in a cycle. In that case, leave the upstream's error text out
+    // of this message. Each node would include the other's text, and the message would grow with every
+    // attempt.
     const isCycle = failure.waitingNodeIds.includes(nodeId);
     const reason = isCycle
       ? 'that node waits for this one; set follow so that it leads to the primary'

@@ -41,13 +41,16 @@ export type RoleEvent =
   | 'recovered-handed-over'
   | 'recovered-promised'
   | 'snapshot-installed'
-  /** The snapshot is installed, and the node voted for a promotion during the download. */
+  /**
+   * The snapshot is installed. While downloading it, the node voted for a promotion, so it must now wait for
+   * the outcome.
+   */
   | 'snapshot-installed-promised'
   /** The upstream has deleted the log that this replica needs next (HTTP 410). */
   | 'position-gone'
   /**
-   * This node has operations that the primary lacks, and needs an operator's permission to remove them from
-   * its log.
+   * This node has operations that the primary lacks. It may discard those operations only with an operator's
+   * permission.
    */
   | 'history-diverged'
   | 'handover-begun'
@@ -58,8 +61,8 @@ export type RoleEvent =
   /** The promotion that this node voted for was abandoned. */
   | 'released'
   /**
-   * The promotion that this node voted for was abandoned, and the node is a former primary that had handed
-   * over. It waits for its chosen successor again.
+   * Like `released`, the promotion that this node voted for was abandoned. But this node is a former primary
+   * that had already ended its epoch, so it goes back to waiting for its chosen successor.
    */
   | 'released-handed-over'
   /** This node's epoch-begin record is durable. */
@@ -69,16 +72,18 @@ export type RoleEvent =
    * this node's epoch that this node has lost.
    */
   | 'superseded'
-  /** Failover has found a primary whose history contains this node's. */
+  /**
+   * `Failover` has found a primary that this node can follow: the primary's history continues this node's.
+   */
   | 'primary-found'
   /**
-   * A snapshot must replace this node's data, because the node has given up operations that the primary
-   * lacks, or because its table is damaged.
+   * A snapshot must replace this node's data. Either its table is damaged, or it has to discard operations
+   * that the primary lacks.
    */
   | 'reseed'
   /**
-   * An operator has allowed a diverged node to move the operations that the primary lacks to a salvage file,
-   * and to follow again.
+   * An operator has allowed this diverged node to follow the primary again. The operations that the primary
+   * lacks will be moved to a salvage file.
    */
   | 'rejoin-allowed'
   | 'stop-requested'
@@ -125,7 +130,8 @@ const TRANSITIONS: Readonly<Record<RoleState, Partial<Record<RoleEvent, Transiti
     'handover-failed': PRIMARY,
     'epoch-ended': { to: 'handed-over', effects: [] },
     superseded: FENCED,
-    // A primary that promotes itself passes through `handing-over` into its next epoch.
+    // An operator can promote the node that is already the primary. That node goes through `handing-over`,
+    // and then opens the next epoch itself.
     'epoch-opened': PRIMARY,
     'stop-requested': STOP,
     fault: FAIL,
@@ -181,8 +187,9 @@ const TRANSITIONS: Readonly<Record<RoleState, Partial<Record<RoleEvent, Transiti
   },
   diverged: {
     'rejoin-allowed': FENCED,
-    // A diverged node can rejoin without an operator on two conditions. Another primary has opened a later
-    // epoch. And every operation that the new primary lacks was written by the diverged node itself.
+    // A diverged node can rejoin without an operator if both of these hold:
+    // - Another primary has opened a later epoch.
+    // - The diverged node itself wrote every operation that the new primary lacks.
     superseded: FENCED,
     'primary-found': FOLLOW,
     'epoch-opened': PRIMARY,

@@ -1,9 +1,9 @@
 /**
- * Holds the current role state of a node. The state changes only through `apply`, which looks the event up in
- * the transition table of role-machine.ts and then has the effects of the transition executed.
+ * Holds the current role state of a node. The state changes only through `apply`, which looks up the event in
+ * role-machine.ts and executes the effects of the transition.
  *
- * A source outside the cluster protocol that revokes the primary's role, such as an arbiter that reports a
- * lost lease, calls `Fencing.fence`. That method applies the event and also makes the change durable.
+ * To depose the primary from outside the cluster protocol, for example from an external arbiter, call
+ * `Fencing.fence` instead of `apply`. It also saves the change to disk.
  */
 import { Broadcast } from '../base/async/broadcast.ts';
 import { messageOf } from '../base/errors.ts';

@@ -1,7 +1,9 @@
 /**
- * Decides whether a node (the target) may become the primary, from the states that the members report. All
- * functions are pure. A failover is judged first for the plan, and again after the members have voted. Only
- * that last judgement is binding, because only then have the members stopped confirming writes.
+ * Decides whether a node (the target) may become the primary. The input is the state that each member
+ * reports. All functions are pure.
+ *
+ * A failover is checked twice: once to make the plan, and again after the members have voted. Only the second
+ * check is binding, because members keep confirming writes until they vote.
  */
 import { counted } from '../../base/counted.ts';
 import { unreachable } from '../../base/errors.ts';
@@ -30,8 +32,8 @@ export interface PromotionFacts {
   /** The id of the primary of the latest epoch that this node knows. */
   readonly primaryNodeId: string | null;
   /**
-   * The reason why this node is fenced or diverged, or null if it is neither. A reason proves that some other
-   * node has a conflicting log, even if that node is unreachable now.
+   * Says why this node is `fenced` (deposed as the primary) or `diverged`; null in any other state. If it is
+   * set, some other node has a conflicting log, even if that node is unreachable now.
    */
   readonly fenceReason: string | null;
   /** A description of the damage in this node's table, if there is any. */
@@ -53,8 +55,9 @@ export interface JudgedPromotion {
   /** The running primary that would hand over in a switchover. */
   readonly primary: PeerState | undefined;
   /**
-   * The highest LSN that any node holds or has seen announced in the current epoch of the node being
-   * promoted. If that node's log ends before this LSN, the promotion loses operations.
+   * The highest LSN known to exist in the epoch that the node being promoted is in. An LSN is known if a node
+   * has stored it, or has heard of it from the primary. The promotion loses operations if the promoted node's
+   * log ends before this LSN.
    */
   readonly announcedLsn: number;
   /**
@@ -95,9 +98,9 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
       refusal = refuse('promotion-under-way', `${own.name} is handing over to another node at this moment`);
       break;
     case 'primary':
-      // Promoting the current primary normally does nothing. But a replica may be blocked because it voted
-      // for a later epoch, and the node that it voted for is gone. To release that replica, the primary runs
-      // a failover to an even later epoch.
+      // Promoting the current primary normally does nothing. The exception is when a replica has voted for a
+      // later epoch, and the node that was to open it is gone. That vote keeps the replica from replicating.
+      // To free the replica, the primary runs a failover to an even later epoch.
       kind = hasLaterVote(facts) ? 'failover' : 'none';
       refusal = kind === 'none' ? null : judgeFailover(facts, announcedLsn, warnings);
       if (kind === 'none' && facts.answers.size === 0 && facts.members.length > 1) {
@@ -216,8 +219,8 @@ function judgeSwitchover({ own }: PromotionFacts, primary: PeerState): Promotion
 }
 
 /**
- * Returns a vote that forbids the node `own` to follow the given primary, if there is one. Such a vote is for
- * another node's failover. It blocks replication from this primary until it is released.
+ * Looks for a vote that keeps a node (first argument) from following a primary (second argument). A node that
+ * has voted for another node's failover may not follow the old primary while that vote stands.
  */
 function voteAgainst(own: PeerState, { history }: PeerState): Vote | undefined {
   const { id, number } = history.current!;
@@ -258,9 +261,9 @@ function judgeFailover(
   }
   const uncounted = whyUncounted(facts);
   if (uncounted !== null) return unlessForced(uncounted);
-  // Refuse an unforced failover while a replica still streams from the primary. This check is not part of
-  // `whyUncounted`, because the loss can still be counted: the replica stops its stream when it votes, and
-  // reports its position afterwards.
+  // Refuse an unforced failover while a replica still streams from the primary.
+  // Such a stream does not make the number of lost operations unknown, so `whyUncounted` ignores it. The
+  // replica stops streaming when it votes, and then reports its final position.
   const streaming = stillStreaming(facts);
   if (streaming !== undefined) {
     return unlessForced(
@@ -293,8 +296,8 @@ function judgeFailover(
 }
 
 /**
- * Returns a replica that still has a live stream from the primary. Returns undefined if the failover also has
- * an obstacle that waiting would not remove.
+ * Returns a replica that blocks the failover because it still streams from the primary. If something else
+ * blocks the failover too, returns undefined: waiting for the stream to end would not help.
  */
 function stillStreaming(facts: PromotionFacts): PeerState | undefined {
   if (facts.haveVoted || furthest(facts) !== undefined || whyUncounted(facts) !== null) return undefined;
@@ -304,8 +307,8 @@ function stillStreaming(facts: PromotionFacts): PeerState | undefined {
 }
 
 /**
- * Returns why the operations that a failover would lose cannot be counted, or null if they can. They cannot
- * be counted if some node may hold operations that the answers do not show.
+ * Checks whether we can tell how many operations a failover would lose. Returns null if we can, and otherwise
+ * the reason. We cannot tell if some node may hold operations that no member has reported.
  */
 function whyUncounted(facts: PromotionFacts): string | null {
   const { own, answers, members, primaryNodeId, fenceReason } = facts;
@@ -324,9 +327,9 @@ function whyUncounted(facts: PromotionFacts): string | null {
     );
   }
   if (fenceReason !== null) return `${own.name} is ${own.state}: ${fenceReason}`;
-  // A failover normally needs no answer from the old primary, because every confirmed write is also on a
-  // replica. That no longer holds if a node's disk seems to have been reset to an older state. The old
-  // primary may then have the only copy of a write, so it must answer too.
+  // A failover can normally skip the old primary, because every confirmed write is also on a replica. But if
+  // a node's disk was reset to an older state, the old primary may have the only copy of a write. So if such
+  // a reset is suspected, the old primary must answer too.
   const isSure = rolledBackTargets([own, ...peers]).length === 0;
   const unreachableMembers = members.filter(
     (member) =>
@@ -334,15 +337,16 @@ function whyUncounted(facts: PromotionFacts): string | null {
       !answers.has(member.nodeId) &&
       !(isSure && member.nodeId === primaryNodeId),
   );
-  // If the node being promoted was wiped, its old id is still a member and can never answer. Ignore that id
-  // if no other replica exists. In that case the node can only have copied its data from the primary, so it
-  // again has everything that it held under the old id.
+  // A wiped node returns with a new id. Its old id stays in the member list, but can never answer. If the
+  // node being promoted is such a node and is the only replica, ignore its old id. The node must have copied
+  // its data from the primary, so it has regained everything that it held before the wipe.
   const silent =
     answers.size === 0 && unreachableMembers.every((member) => isFormerSelf(facts, member))
       ? []
       : unreachableMembers;
-  // If the node being promoted is already the primary, it may skip one unreachable node that was removed from
-  // the cluster. This promotion then releases the replicas that are still blocked by a vote for that node.
+  // Replicas may be blocked because they voted for a node that was later removed from the cluster. The
+  // primary frees them by promoting itself. It needs no answer from the removed node, provided that no other
+  // node is unreachable.
   const isForgotten =
     isSure &&
     own.state === 'primary' &&
@@ -383,9 +387,10 @@ function isInPlaceOf(node: PeerState, former: Member): boolean {
 }
 
 /**
- * Returns true if `member` is the old id of the node being promoted, from before its data was wiped. This is
- * ruled out once the node's current id is settled (known to all members). The two ids have then run side by
- * side, so they belong to different nodes with the same name.
+ * Returns true if `member` is the node being promoted, under the id that it had before it was wiped.
+ *
+ * Returns false once all members know the node's current id (`isSettled`). Both ids have then been active at
+ * the same time, so they are two nodes that share a name.
  */
 function isFormerSelf({ own, primaryNodeId }: PromotionFacts, member: Member): boolean {
   return (
@@ -396,9 +401,10 @@ function isFormerSelf({ own, primaryNodeId }: PromotionFacts, member: Member): b
 }
 
 /**
- * Returns true if the node being promoted has its member list from the latest primary. Such a list contains
- * both the primary and the node itself. A node that has only fetched a snapshot so far has no list, or lists
- * only its own followers.
+ * Returns true if the node being promoted got its member list from the latest primary. The test is that the
+ * list names both that primary and the node itself.
+ *
+ * A node that has only fetched a snapshot fails the test: its list is empty, or names only its own followers.
  */
 function isListed({ own, primaryNodeId }: PromotionFacts): boolean {
   const isMember = (nodeId: string): boolean => own.members.some((member) => member.nodeId === nodeId);
@@ -449,7 +455,8 @@ function hasLaterVote({ own, answers }: PromotionFacts): boolean {
 }
 
 /**
- * Returns null if `--force` and `--accept-loss` override the refusal, and otherwise the refusal that remains.
+ * Tries to override a refusal with `--force` and `--accept-loss`. Returns null if that works, and otherwise
+ * the refusal to report.
  */
 function judgeForce(
   facts: PromotionFacts,
@@ -467,7 +474,10 @@ function judgeForce(
   return { ...refusal, message: `${refusal.message}; ${why}`, command: forceCommand(facts, announcedLsn) };
 }
 
-/** Returns true if `--accept-loss` covers the loss. Only the value `unknown` covers an uncountable loss. */
+/**
+ * Returns true if `--accept-loss` allows losing this many operations. If the number is unknown, only
+ * `--accept-loss unknown` allows it.
+ */
 export function isAccepted(loss: number | 'unknown', acceptLoss: PromoteOptions['acceptLoss']): boolean {
   return acceptLoss === 'unknown' || (acceptLoss !== null && loss !== 'unknown' && loss <= acceptLoss);
 }
@@ -498,8 +508,9 @@ function forceCommand(facts: PromotionFacts, announcedLsn: number): string {
 }
 
 /**
- * Returns how many operations a forced failover would lose. Returns `unknown` if a peer is ahead in another
- * epoch, or if operations may exist that no answer shows.
+ * Returns how many operations a forced failover would lose. Returns `unknown` in two cases:
+ * - The peer that is furthest ahead is in a different epoch than the node being promoted.
+ * - Some node may hold operations that no member has reported.
  */
 function lossByForce(facts: PromotionFacts, announcedLsn: number): number | 'unknown' {
   const { own } = facts;

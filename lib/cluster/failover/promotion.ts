@@ -5,8 +5,9 @@
  *   switchover   vote for itself ▶ the primary ends its epoch ▶ the end record arrives ▶ open the epoch
  *   failover     vote for itself ▶ all other replicas vote ▶ no replica is ahead ▶ open the epoch
  *
- * The target first saves its own vote, which names the new epoch's random id. To give up, it durably
- * withdraws that vote. It can then never open an epoch with that id, so the other nodes may safely resume.
+ * Each promotion has a new, random epoch id. The target saves its own vote for that id first. To cancel the
+ * promotion, it withdraws the vote on disk. After that it can never open this epoch, so the other nodes can
+ * safely resume.
  */
 import type { Environment } from '../../env/environment.ts';
 import type { Logger } from '../../env/observe/logger.ts';
@@ -43,8 +44,8 @@ import {
 } from './promotion-plan.ts';
 
 /**
- * How long a switchover waits for the old primary's epoch-end record to arrive in this node's log before it
- * is cancelled. Clients' writes are paused during that time.
+ * A switchover is cancelled if the old primary's epoch-end record does not reach this node's log within this
+ * time. Clients' writes are paused during the wait.
  */
 const CATCH_UP_TIMEOUT_MS = 10_000;
 
@@ -99,7 +100,8 @@ export class Promotion {
       await this.#failover.exclusivelySoon(PROMOTING, () => this.#execute(judged));
     } catch (error) {
       this.#refuse(this.#refusalFrom(error));
-      // Poll the peers at once. The poll finishes or withdraws any vote that the failed promotion left open.
+      // The failed promotion may have left a vote behind. Wake `Failover` now, so that it either completes
+      // the promotion or withdraws the vote.
       this.#failover.wake();
     } finally {
       this.#failover.peers.endPromotion();
@@ -119,8 +121,9 @@ export class Promotion {
   }
 
   /**
-   * Judges the promotion, and retries for a few seconds while a replica still reports a live stream. A
-   * primary that has just died looks alive to a replica until the stream times out.
+   * Checks whether the promotion may proceed. If the only obstacle is a replica that still streams from the
+   * primary, retries for a few seconds. The primary may have just died, and the replica notices that only
+   * when its stream times out.
    */
   async #judgeAfterSilence(): Promise<JudgedPromotion> {
     const { clock } = this.#parts.environment;
@@ -165,9 +168,9 @@ export class Promotion {
     const answers = new Map(
       [...states].filter(([each, { clusterId }]) => members.has(each) && clusterId === peerState.clusterId),
     );
-    // Look for nodes whose promotion others have voted for, but that have no record of that promotion. Such a
-    // node's disk may have been reset to an older state. But the node may also have answered just before its
-    // promotion began, so ask it again.
+    // Look for signs that a node's disk was reset to an older state: others have voted for its promotion, but
+    // it has no record of that promotion. Ask each such node again, because it may simply have answered just
+    // before its promotion began.
     const rolledBack = rolledBackTargets([this.#facts.peerState(), ...answers.values()]);
     for (const answer of (await this.#failover.peers.askStates(rolledBack.map(({ url }) => url))).values()) {
       if (answers.has(answer.nodeId)) answers.set(answer.nodeId, answer);
@@ -183,12 +186,12 @@ export class Promotion {
   }
 
   /**
-   * Adds to `members` the nodes that a peer knows: its own member list, and the nodes whose failover it has
-   * voted for. It stops at the maximum size of a cluster.
+   * Adds the nodes that a peer knows to `members`, until `members` reaches the maximum cluster size. A peer
+   * knows the nodes in its member list, and the nodes that it has voted for in a failover.
    */
   #addMembers(members: Map<string, Member>, { members: listed, promises }: PeerState): void {
-    // A node that received a failover vote may have become a primary, so it must be asked even if no member
-    // list names it.
+    // If the peer voted for a node in a failover, that node may now be a primary. So it must be asked, even
+    // if it is in no member list.
     const kept = promises.filter(({ kind }) => kind === 'failover');
     const targets = kept.map(({ targetNodeId, targetUrl }) => ({
       nodeId: targetNodeId,
@@ -215,8 +218,8 @@ export class Promotion {
   }
 
   /**
-   * Returns the id of the primary of the latest known epoch. A failover may proceed without this one node's
-   * vote.
+   * Returns the id of the node that is or was the primary in the latest known epoch. A failover needs a vote
+   * from every member except this one.
    */
   #primaryNodeId(own: PeerState, answers: ReadonlyMap<string, PeerState>): string | null {
     if (own.history.current !== undefined && this.#facts.term.lastEpochId === own.history.current.id) {
@@ -236,7 +239,8 @@ export class Promotion {
 
   async #execute(planned: JudgedPromotion): Promise<void> {
     if (planned.kind === 'none') return this.#reportPromoted('none', null, []);
-    // Poll again under the change lock: from here on, no other change can alter this node's role.
+    // Ask the members again, because things may have changed since the plan was made. This node now holds the
+    // lock for role changes, so no other change can interfere.
     const asked = await this.#askEveryone();
     const judged = this.#judge(asked, false);
     const refusal = this.#refusalOf(judged, []);
@@ -256,8 +260,8 @@ export class Promotion {
   }
 
   /**
-   * If a switchover to this node was interrupted after the old primary had ended its epoch, returns the epoch
-   * that this node was to open. Otherwise returns undefined.
+   * Detects an interrupted switchover to this node, in which the old primary has already ended its epoch.
+   * Returns the new epoch that this node has yet to open, or undefined if there is no such switchover.
    */
   #ownEndedEpoch(): EpochRef | undefined {
     const { ended, nodeId } = this.#facts;
@@ -358,8 +362,9 @@ export class Promotion {
     if (plan.refusal !== null) {
       return { ...plan.refusal, message: [plan.refusal.message, ...refusals].join('; ') };
     }
-    // A member that did not vote may keep confirming the old primary's writes, so the loss cannot be counted.
-    // If this node is that primary, it has all those writes and loses none.
+    // A member that did not vote may keep confirming the old primary's writes. So the number of writes that
+    // the promotion would lose is unknown. The exception is a primary that promotes itself: it has every
+    // write, and loses none.
     const loss = this.#facts.state === 'primary' ? 0 : 'unknown';
     if (this.#options.force && isAccepted(loss, this.#options.acceptLoss)) {
       return this.#refuseRiskier('forced');
@@ -378,8 +383,8 @@ export class Promotion {
    */
   #refuseRiskier(kind: PromotionKind): PromotionRefusal | null {
     const { expectKind, force, acceptLoss } = this.#options;
-    // Count a failover as a switchover if it only finishes an interrupted switchover to this node. The old
-    // primary has already ended its epoch, so nothing can be lost.
+    // A failover that only completes an interrupted switchover to this node is as safe as a switchover. The
+    // old primary has already ended its epoch, so nothing can be lost.
     const actual = kind === 'failover' && this.#ownEndedEpoch() !== undefined ? 'switchover' : kind;
     if (expectKind === undefined || RISK[actual] <= RISK[expectKind]) return null;
     const override = force ? ` --force${acceptLoss === null ? '' : ` --accept-loss ${acceptLoss}`}` : '';
@@ -392,15 +397,16 @@ export class Promotion {
   }
 
   /**
-   * Asks every member for its vote. Returns the members' states, the messages of those that refused, and the
-   * error of a member that was only busy.
+   * Asks every member for its vote. In the result, `refusals` has the messages of the members that refused,
+   * and `busy` is set if one refused only because it was busy.
    *
-   * If an answer names an unknown member, that member is asked too. It may have joined since the poll, and
-   * confirmed writes that no other replica has.
+   * If an answer names a member that this node did not know, that member is asked too. It may have joined
+   * recently, and hold confirmed writes that no other replica has.
    *
-   * No such member can be missed. Its confirmations count only once all members have confirmed a member list
-   * that names it. A node confirms no more lists after it has voted. So each voter either names the new
-   * member in its answer, or keeps that member's confirmations from counting.
+   * This finds every member whose confirmations count:
+   * - A new member's confirmations count only after all members have confirmed a member list that names it.
+   * - A voter that confirmed such a list before it voted names the new member in its answer.
+   * - Any other voter confirms no more lists, so the new member's confirmations cannot start to count.
    */
   async #collect(
     known: readonly Member[],
@@ -423,11 +429,12 @@ export class Promotion {
           answers.set(member.nodeId, state);
         }
       } catch (error) {
-        // Treat a member without a valid answer as unreachable. A refusal to vote is a valid answer: the log
-        // position in it is recorded below, because it may show that the member is ahead.
+        // Treat a member as unreachable if it gave no valid answer.
+        // A refusal to vote is a valid answer. It includes the member's log position, which is recorded below
+        // because the member may be ahead of this node.
         if (!isShiplogError(error) || error.code === 'peer-protocol') return;
-        // Treat the member as unreachable if a different node answers at its URL, such as a wiped node or
-        // this node.
+        // Treat the member as unreachable if its URL now leads to the wrong node. For example, the node there
+        // was wiped, or the URL leads back to this node.
         if (error.code === 'other-cluster' || error.code === 'duplicate-node') return;
         refusals.push(messageOf(error));
         if (error.code === 'promotion-under-way') busy = error;
@@ -440,8 +447,8 @@ export class Promotion {
       const unasked = [...members.values()].filter(({ nodeId }) => !asked.has(nodeId));
       if (unasked.length === 0) return { members: [...members.values()], answers, refusals, busy };
       for (const { nodeId } of unasked) asked.add(nodeId);
-      // Ask members that share a URL one after the other. A wiped node's old and new ids share one, and the
-      // node would refuse a second concurrent request as busy.
+      // If several members have the same URL, ask them one at a time. This happens with the old and the new
+      // id of a wiped node. Asked twice at once, that node would refuse one request as busy.
       await Promise.all(
         [...Map.groupBy(unasked, ({ url }) => url).values()].map(async (sharing) => {
           for (const member of sharing) await ask(member);
@@ -452,8 +459,8 @@ export class Promotion {
 
   #newVote(kind: Vote['kind'], answers: ReadonlyMap<string, PeerState>): Vote {
     const own = this.#facts.peerState();
-    // Collect the epoch numbers that may be in use. If a log ends with a handover (an epoch-end record), the
-    // next number counts too: a successor that is now unreachable may have opened that epoch.
+    // Collect the epoch numbers that may be in use. If a peer's log ends with the epoch-end record of epoch
+    // N, count N + 1: a node that is now unreachable may have opened it.
     const numbers = [own, ...answers.values()].flatMap((peer) => [
       (peer.history.current?.number ?? 0) + (peer.isEnded ? 1 : 0),
       ...peer.promises.map(({ epoch }) => epoch.number),
@@ -487,7 +494,8 @@ export class Promotion {
     this.#step('opening', `opening epoch ${epoch.number}`);
     const { acceptLoss } = this.#options;
     const afterLsn = this.#facts.peerState().end.lsn;
-    // Log the lost operations and the warnings, because the operator's command may no longer be listening.
+    // Log the warnings and the extent of any loss. The operator's command may have disconnected, and then
+    // this is the only place where they appear.
     this.#parts.logger.info('opening an epoch', {
       kind,
       epoch: epoch.number,

@@ -24,22 +24,25 @@ export class ReplacedMembers {
   }
 
   /**
-   * Removes the old ids of wiped nodes from the member list. A wiped node returns with the same name and URL
-   * but a new id. Its old id never answers again. That blocks unforced failovers, and keeps new members from
-   * becoming settled (known to all members).
+   * Removes the old ids of wiped nodes from the member list.
    *
-   * An old id is removed only if at least two other settled members exist. The reason is that someone may
-   * restore the node's old disk and promote it. The member list on that disk lacks the new id. The failover
-   * may skip the primary, but must still ask at least one of those two members. That member tells it about
-   * the new id.
+   * A wiped node returns with the same name and URL but a new id, and its old id never answers again. While
+   * the old id is listed, failovers need `--force`, and no new member can become settled (known to all
+   * members).
+   *
+   * An old id is removed only if at least two other members are settled. This guards against someone
+   * restoring the node's old disk and promoting it. The restored node does not know the new id, but must
+   * learn of it. A failover may skip only the primary, so it asks at least one of the two members, which
+   * reports the new id.
    */
   async remove(peers: readonly PeerState[]): Promise<void> {
     const { members, logger } = this.#parts;
     if (this.#facts.state !== 'primary') return;
     const own = this.#facts.peerState();
     const termStartLsn = this.#termStartLsn(own);
-    // Only a new member can be a wiped node that has returned. A settled member (one that all members know)
-    // has run side by side with all the others, so it replaces none of them, even if it has the same name.
+    // A wiped node returns as a new member, so consider only members that are not yet known to all others
+    // (`isSettled`). Any other member has run alongside the rest. It cannot be a wiped one of them, even if
+    // the names match.
     const isNew = (peer: PeerState): boolean =>
       members.all.some(({ nodeId, isSettled }) => nodeId === peer.nodeId && isSettled !== true);
     const present = [own, ...peers.filter((peer) => peer.isReady && peer.isFollowing)].filter(isNew);
@@ -55,8 +58,8 @@ export class ReplacedMembers {
           member.isSettled === true && member.nodeId !== nodeId && member.nodeId !== successor.nodeId,
       );
       if (witnesses.length < 2) continue;
-      // Check that the node with the new id really answers at the old id's URL. Its own claim to that URL is
-      // no proof.
+      // The node with the new id claims to have the old member's URL. Verify that by calling the URL and
+      // checking who answers.
       if (successor !== own && !holdsAll((await this.#parts.peers.askStates([url])).get(successor.nodeId))) continue;
       // Keep the old id if a node with that id still streams from this primary. That node was not wiped;
       // another node has only taken over its URL. It may still confirm writes that no other replica has.
@@ -71,8 +74,8 @@ export class ReplacedMembers {
   }
 
   /**
-   * Returns the LSN at which the log ended when this method was first called after this node's start or
-   * promotion. A member that has not connected since that start or promotion cannot have confirmed more.
+   * Returns an upper bound on the LSN confirmed by a member that has not connected since this node started or
+   * was promoted. The bound is the end of the log, taken at the first call after that start or promotion.
    */
   #termStartLsn({ end }: PeerState): number {
     const epochId = this.#facts.term.lastEpochId;

@@ -20,8 +20,8 @@ export function termOf({ reignBeganIn, reignEpochId }: Identity): Term {
 }
 
 /**
- * Converts a term (an unbroken run of epochs as the primary) to the fields of node.json. A null
- * `firstEpochId` means that the term has one epoch.
+ * Converts a term to the fields that store it in node.json. A term is an unbroken run of epochs in which this
+ * node was the primary. If the term has only one epoch, `firstEpochId` may be null.
  */
 export function storedTerm({ firstEpochId, lastEpochId }: Term): Partial<Identity> {
   return { reignEpochId: lastEpochId, reignBeganIn: firstEpochId ?? undefined };

@@ -1,13 +1,16 @@
 /**
  * Stores this node's votes for promotions, and the highest position that the primary has announced. Both are
- * durable before any other node learns of them.
+ * on disk before any other node learns of them.
  *
- * A vote is called a "promise" in everything that is stored or sent: promises.json, /peer/promise, JSON
- * fields, messages and the state `promised`. Its "target" is the node that is being promoted.
+ * The node that a vote would promote is the vote's "target". On disk, on the wire and in messages, a vote is
+ * called a "promise" (promises.json, /peer/promise, the state `promised`).
  *
- * A later vote does not replace an earlier one, even for the same target: the later promotion may fail, while
- * the earlier one has opened its epoch and relies on the vote. A vote ends when its target withdraws it, or
- * when this node's log reaches the vote's epoch or a later one.
+ * A vote ends in one of two ways:
+ * - Its target withdraws it.
+ * - This node's log reaches the vote's epoch or a later one.
+ *
+ * A later vote does not end an earlier one, even for the same target. The earlier promotion may have
+ * succeeded and still rely on its vote, while the later one may fail.
  */
 import * as v from 'valibot';
 import { ID, WHOLE_NUMBER } from '../../base/schema.ts';
@@ -16,10 +19,11 @@ import type { Disk } from '../../env/disk/disk.ts';
 import { DurableJsonFile, readValidatedJson } from '../../env/disk/durable-file.ts';
 
 /**
- * A node's commitment to support the promotion of one node, the target.
- * - `failover`: the voter confirms no more writes of an epoch lower than `epoch`.
- * - `switchover`: only the target casts this vote, for itself. The target opens `epoch` once its log has the
- *   old primary's epoch-end record that hands over to `epoch`.
+ * A node's commitment to support the promotion of one node, the target. `epoch` is the epoch that the target
+ * will open. There are two kinds:
+ * - `failover`: the voter stops confirming writes of earlier epochs.
+ * - `switchover`: only the target votes, for itself. It opens `epoch` once it has received the old primary's
+ *   epoch-end record, which must name `epoch` as the next epoch.
  */
 export interface Vote {
   readonly kind: 'switchover' | 'failover';
@@ -28,7 +32,7 @@ export interface Vote {
   readonly targetUrl: string;
 }
 
-/** The last position that the primary of an epoch is known to have announced. */
+/** The latest log position that this node has heard from a primary, and that primary's id. */
 export interface AnnouncedPosition {
   readonly epoch: EpochRef;
   readonly lsn: number;
@@ -66,10 +70,7 @@ export class VoteBook {
   readonly #file: DurableJsonFile;
   #nodeId: string;
   #content: Content;
-  /**
-   * The newest position announced by the primary that is waiting to be saved. It is cleared when its save
-   * starts.
-   */
+  /** The primary's latest position, while it waits to be saved. Cleared when the save starts. */
   #unsaved: AnnouncedPosition | undefined;
   #saving: Promise<void> = Promise.resolve();
 
@@ -92,7 +93,7 @@ export class VoteBook {
     return this.#content.promises;
   }
 
-  /** Returns the open vote with the highest epoch number, or null. */
+  /** Returns this node's latest vote that is still in force, or null. It has the highest epoch number. */
   get latest(): Vote | null {
     return this.#content.promises.at(-1) ?? null;
   }
@@ -116,8 +117,8 @@ export class VoteBook {
   }
 
   /**
-   * Casts a vote, and resolves once it is durable. The same write removes any earlier vote of this node for
-   * itself.
+   * Casts a vote, and resolves once it is on disk. If this node had voted for itself earlier, that vote is
+   * removed in the same disk write.
    */
   async cast(vote: Vote): Promise<void> {
     await this.#change(({ promises, numberMax }) => ({
@@ -132,9 +133,11 @@ export class VoteBook {
   }
 
   /**
-   * Removes this node's votes for other nodes' epochs up to `number`. Call this only once this node's log has
-   * reached that epoch. Connecting to the new primary is not enough: until the log contains the new epoch,
-   * only the vote keeps this node from confirming the old primary's writes.
+   * Removes the votes that this node cast for other nodes, for epoch `number` and earlier.
+   *
+   * Call this only once this node's log has reached epoch `number`. Being connected to the new primary is not
+   * enough. Until the log has the new epoch, only the vote keeps this node from confirming the old primary's
+   * writes.
    */
   async fulfil(number: number): Promise<void> {
     await this.#withdraw(
@@ -162,8 +165,8 @@ export class VoteBook {
   }
 
   /**
-   * Saves a position that the primary has announced, unless a later one is known. All positions that arrive
-   * during a save share the next save, so a peer cannot queue up unbounded work.
+   * Saves a position that the primary has announced, unless a later one is known. If several positions arrive
+   * during a save, only the newest is saved next. So a peer cannot queue up unbounded work.
    */
   saveAnnounced(position: AnnouncedPosition): Promise<void> {
     const known = this.#unsaved ?? this.#content.heard;
@@ -189,8 +192,8 @@ export class VoteBook {
   }
 
   /**
-   * Writes the file first and updates memory afterwards, so that no code acts on a vote that a crash could
-   * undo.
+   * Applies a change to the file first, and to memory afterwards. That way no code acts on a vote that a
+   * crash could undo.
    */
   #change(change: (content: Content) => Partial<Content>): Promise<void> {
     return this.#file.write(

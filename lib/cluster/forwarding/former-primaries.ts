@@ -1,9 +1,9 @@
 /**
- * Finds former primaries that will never answer the writes that were forwarded to them. A node qualifies if
- * this node has stopped forwarding to it, and it does not respond to a probe.
- *
- * Neither fact is enough alone. A silent primary may resume. After a switchover, the former primary still
- * answers every write that it was sent, and giving up would turn those answers into unknown outcomes.
+ * Decides when to stop waiting for a former primary to answer forwarded writes. Two conditions must both
+ * hold:
+ * - This node no longer forwards new writes to it. A silent node that is still the primary may resume.
+ * - It does not respond to a probe. After a switchover, the former primary still answers the writes that it
+ *   was sent. Giving up on it would needlessly leave their outcomes unknown.
  */
 import { LIMITS } from '../../base/limits.ts';
 import { type Clock, type Timer, deadlineAfter, sleep } from '../../env/time/clock.ts';

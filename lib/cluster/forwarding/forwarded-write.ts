@@ -36,14 +36,16 @@ export interface ForwardListener {
   /** Reports that the write was a put, and is durable on the primary at `position`. */
   onPut(position: Position): void;
   /**
-   * Delivers a response of the primary that `onPut` does not cover. `local` means that this node has become
-   * the primary in the meantime, and that the write has not been executed.
+   * Delivers the primary's response, unless `onPut` reports it. The value `'local'` means that the write was
+   * not executed, and that this node has since become the primary and can execute the write itself.
    */
   onAnswer(answer: ForwardedResponse | 'local'): void;
   /**
-   * Reports a failure as a ShiplogError: `no-primary` (not executed), `outcome-unknown` (possibly executed),
-   * `not-shown-yet` (executed, but not visible here yet), or `position-lost` (executed, but lost in a
-   * failover).
+   * Reports a failure. The code of the ShiplogError says what became of the write:
+   * - `no-primary`: it was not executed.
+   * - `outcome-unknown`: it may have been executed.
+   * - `not-shown-yet`: it was executed, but reads on this node cannot see it yet.
+   * - `position-lost`: it was executed, but lost in a failover.
    */
   onFailed(error: unknown): void;
 }
@@ -63,7 +65,10 @@ export interface ReceivedWrite {
 
 /** Represents, on the primary, the replica that waits for the response to one forwarded write. */
 export interface ForwardedWriteSender {
-  /** False once the replica has timed out. The primary must not start the write after that. */
+  /**
+   * True while the replica still waits for the answer. Once it is false, the primary must not start the
+   * write.
+   */
   readonly isAwaited: boolean;
   /**
    * Reports that a put is durable on this node at `position`.

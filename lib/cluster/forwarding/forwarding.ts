@@ -4,9 +4,11 @@
  *   http/ ─▶ Forwarding ─┬─▶ WriteChannel ══ POST /peer/writes ══▶ WriteIntake ─▶ http/ of the primary
  *                        └─▶ a separate HTTP request, if the body is large or the channel is not open
  *
- * A write is sent again only if it certainly was not executed. The client is answered once the write is
- * visible on this replica, so the client can read its own write here. `FormerPrimaries` ends the wait for a
- * primary that is silent and has been replaced.
+ * A write is sent again only if it certainly was not executed.
+ *
+ * The client is answered only once the write is visible on this replica, so it can read its own write here.
+ *
+ * If a primary has been replaced and stops responding, `FormerPrimaries` decides when to give up on it.
  */
 import { ERROR_KINDS, ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import { COMMANDS } from '../../base/installation.ts';
@@ -41,8 +43,8 @@ export interface ForwardingOptions {
    */
   readonly transport: Transport;
   /**
-   * Opens the channel, the persistent connection for forwarded writes, with this node's credentials. Each
-   * write on that connection still carries its client's token.
+   * The transport for the persistent connection that carries forwarded writes. It connects with this node's
+   * credentials, but each write still carries its own client's token.
    */
   readonly peerTransport: Transport;
   readonly clock: Clock;
@@ -57,11 +59,11 @@ export interface ForwardingOptions {
   /** Returns true if a new write would be forwarded to this URL. */
   readonly forwardsTo: (url: string) => boolean;
   /**
-   * Waits until this node knows where to send a write that the former primary did not execute. Resolves to
-   * undefined if this node does not find out in time.
-   * @param formerUrl is the node to which the write was sent.
-   * @param epochId is the epoch that was current when the write was sent.
-   * @param sentMs is the monotonic time at which the write was sent.
+   * Finds where to resend a write that the former primary did not execute. Waits until the next primary is
+   * known, and resolves to undefined if that takes too long.
+   *
+   * The parameters describe the failed attempt: where the write was sent, in which epoch, and at what
+   * monotonic time.
    */
   readonly routeAfter: (
     formerUrl: string,
@@ -171,8 +173,8 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
   readonly #sentMs: number;
   readonly #epochId: string | undefined;
   /**
-   * The primary's response, once it has arrived. The value is `'put'` if the primary acknowledged a put with
-   * only a position instead of a full HTTP response. That position is in `awaited`.
+   * The primary's response, once it has arrived. For a successful put, the primary may send just the log
+   * position instead of an HTTP response. This field is then `'put'`, and `this.awaited` has the position.
    */
   #answer: ForwardedResponse | 'put' | undefined;
   #connection: AbortController | undefined;
@@ -287,8 +289,12 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
   }
 
   /**
-   * Handles a transport failure. The write is sent to the next primary only if this node has given up on the
-   * former primary, and the write certainly never reached it. Otherwise the client gets an error.
+   * Handles a write that got no answer because the connection failed. The client gets an error, unless both
+   * of these hold:
+   * - This node has given up on the primary to which it sent the write.
+   * - The write certainly never arrived there.
+   *
+   * If both hold, the write is sent to the next primary.
    */
   #onNoAnswer(error: unknown): void {
     const mayResend = this.#isAbandoned && error instanceof TransportError && !error.mayHaveArrived;
@@ -298,8 +304,9 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
   }
 
   /**
-   * Sends a write that was not executed to the next primary, once this node knows which node that is.
-   * @param refuse answers the client if no next primary is known in time.
+   * Waits until the next primary is known, and resends the write to it. Call this only if the write was not
+   * executed.
+   * @param refuse is called to answer the client if the wait times out.
    */
   async #sendToNext(refuse: () => void): Promise<void> {
     const forwarding = this.#forwarding;
@@ -322,9 +329,9 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
   }
 
   /**
-   * Answers the client if the position in the primary's response never became visible on this node. If the
-   * primary refused the write, that refusal is relayed unchanged. If the write succeeded, the client gets an
-   * error, because it could not read its write back from this node.
+   * Answers the client when the primary has responded, but this replica failed to catch up to that response.
+   * - If the primary refused the write, the client gets that refusal unchanged.
+   * - If the write succeeded, the client gets an error, because it cannot read its write back from this node.
    */
   onNeverShown(cause: Error): void {
     const answer = this.#answer!;
@@ -332,8 +339,8 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
     else if (answer.status >= 300) {
       this.onShown();
     }
-    // Report no position for a write at `ack=memory`, because it has none yet. Its `shiplog-position` header
-    // only says how far the primary had applied the log when it answered.
+    // At `ack=memory` the primary answers before the write has a log position, so report none. The
+    // `shiplog-position` header of such an answer only says how far the primary had applied its log.
     else {
       this.#fail(
         notShown(
@@ -382,8 +389,9 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
 }
 
 /**
- * Builds the error for a write that the primary accepted, but that reads on this replica cannot see.
- * `position` is undefined for a write at `ack=memory`, which is answered before it has a position.
+ * Builds the error for a write that succeeded on the primary but is not visible on this replica.
+ * @param position is undefined at `ack=memory`, where the primary answers before the write has a log
+ * position.
  */
 function notShown(position: string | undefined, cause: unknown): ShiplogError {
   const isLost = isShiplogError(cause, 'position-lost');

@@ -77,7 +77,11 @@ export class RepeatedForward implements ForwardListener {
     }
   }
 
-  /** Returns the current route; undefined if no primary is known yet, and null if this node is stopping. */
+  /**
+   * Returns where to send the write now. Returns instead:
+   * - undefined if no primary is known yet;
+   * - null if this node is stopping.
+   */
   async #route(): Promise<WriteRoute | null | undefined> {
     try {
       return await this.#options.route();
@@ -88,8 +92,8 @@ export class RepeatedForward implements ForwardListener {
 }
 
 /**
- * Returns true for an error that means that this attempt wrote nothing. An earlier attempt of the same write
- * may still have been executed.
+ * Returns true if the error proves that this attempt wrote nothing. An earlier attempt of the same write may
+ * still have been executed.
  */
 function isRefusal(error: unknown): error is ShiplogError {
   return isShiplogError(error) && (error.status === 503 || error.status === 507);

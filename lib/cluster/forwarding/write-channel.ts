@@ -76,8 +76,8 @@ export class WriteChannel {
   /** The number of the last write that the primary is known to have read. */
   #readNumber = 0;
   /**
-   * The number of the last write that the primary read before it sent `end`; Infinity until then. Writes with
-   * a higher number were certainly not executed.
+   * Writes numbered higher than this were certainly not executed. The primary reports the number in its final
+   * `end` message, when it stops reading writes. Until then it is Infinity.
    */
   #endNumber = Number.POSITIVE_INFINITY;
   #isFlushScheduled = false;
@@ -122,9 +122,10 @@ export class WriteChannel {
   }
 
   /**
-   * Stops waiting for a write's answer. If the primary may not have read the write yet, it also closes the
-   * channel. Otherwise the write could arrive late, and be executed long after its client has checked the
-   * outcome.
+   * Stops waiting for a write's answer.
+   *
+   * Also closes the channel, unless the primary is known to have read the write. On an open channel, the
+   * write could still arrive and be executed long after its client has checked the outcome.
    * @returns false if the write will certainly never be executed.
    */
   giveUp(number: number): boolean {
@@ -152,8 +153,9 @@ export class WriteChannel {
   }
 
   /**
-   * Delays the flush while each turn of the event loop brings more writes. Clients that were answered
-   * together tend to send their next writes together.
+   * Waits for more writes, so that they can be sent as one batch. Keeps waiting, up to a limit, while each
+   * turn of the event loop brings a new write. This pays off because clients that were answered together tend
+   * to send their next writes together.
    */
   #gather(turn: number): void {
     const before = this.#lastNumber;

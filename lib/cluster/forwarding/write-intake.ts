@@ -46,12 +46,12 @@ export class WriteIntake {
   #readNumber = 0;
   #inFlightCount = 0;
   /**
-   * True once a message has arrived from the replica. The primary sends no `alive` before then, because the
-   * replica takes `alive` as proof that both directions work.
+   * True once a message has arrived from the replica. Until then the primary sends no keep-alive (`alive`)
+   * message, because the replica takes one as proof that the connection works in both directions.
    */
   #hasReceived = false;
   /**
-   * True if the replica understands `puts` messages, each of which acknowledges a run of successful puts.
+   * True if the replica understands the `puts` message, a compact answer to several successful puts at once.
    * Older releases need a full HTTP response for each write.
    */
   #supportsPuts = false;
@@ -93,8 +93,8 @@ export class WriteIntake {
     this.#idleTimer.restart(LIMITS.peerSilentMs);
     try {
       for await (const chunk of body) {
-        // Once the connection is ending, execute no more writes. The `end` message tells the replica which
-        // write was read last, so it knows that the later ones were not executed.
+        // Execute no more writes once the connection is ending. The final `end` message tells the replica the
+        // number of the last write that was read. So the replica knows that later writes were not executed.
         if (this.#isEnding) return;
         this.#idleTimer.restart(LIMITS.peerSilentMs);
         for (const message of incoming.push(chunk)) this.#handle(message);

@@ -49,8 +49,8 @@ const PREFIX_BYTES = 4 + 1 + 6;
 const LENGTHS_BYTES = 4;
 const TIMEOUT_BYTES = 4;
 /**
- * The decoder refuses a larger message. The limit fits the largest valid answer, which lists the 4,096
- * positions of a full batch.
+ * The maximum size of a message that the decoder accepts. It leaves room for the largest valid answer, which
+ * lists the 4,096 positions of a full batch.
  */
 const MESSAGE_BYTES_MAX = LIMITS.controlPayloadBytesMax;
 const BUFFER_BYTES = 64 * KIB;
@@ -64,8 +64,8 @@ export class OutgoingMessages {
   #lastHeaders: ForwardedWrite['headers'] = {};
   #lastFields = '';
   /**
-   * Describes the last buffered message if it is a `puts`, which acknowledges a run of consecutive puts. The
-   * next put can then be acknowledged by raising that message's count.
+   * Lets consecutive puts share one answer. It is set while the last buffered message is a `puts` message,
+   * which acknowledges `count` puts. To acknowledge the next put, it is enough to raise that count.
    */
   #puts:
     | { readonly countIndex: number; readonly number: number; readonly position: Position; count: number }

@@ -1,7 +1,8 @@
 /**
- * Guards rolling upgrades. A new kind of write enters the log only once every node that reads the log can
- * decode it, because an older node would silently skip the write and its table would diverge. After the first
- * such write, followers that cannot decode it are refused.
+ * Keeps new kinds of write away from older nodes during a rolling upgrade. An older node would silently skip
+ * a write that it cannot decode, and its table would diverge. There are two rules:
+ * - A new kind of write is refused until every node that reads the log can decode it.
+ * - Once the log contains such a write, followers that cannot decode it are refused.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import {
@@ -90,9 +91,9 @@ export class KnownWrites {
 }
 
 /**
- * Keeps a replica from forwarding a write to an older primary, which would execute it with a different
- * meaning.
- * @throws ShiplogError `outdated-member` if the primary does not support this kind of write.
+ * Checks that the primary supports this kind of write, before a replica forwards it. A primary on an older
+ * release would misinterpret the write.
+ * @throws ShiplogError `outdated-member` if the primary does not support it.
  */
 export function refuseUnknownTo(primary: WriteReader | undefined, kind: WriteKind): void {
   const { level, what } = WRITE_KINDS[kind];
@@ -113,8 +114,9 @@ const LEVEL_HEADER = 'shiplog-write-level';
 export const OWN_LEVEL_HEADERS = { [LEVEL_HEADER]: String(OWN_WRITE_LEVEL) } as const;
 
 /**
- * Returns the write level (version of the operation format) that a follower's request states, or undefined if
- * it states none. Such a follower supports only the first level.
+ * Reads a follower's write level from its request headers. The level is the newest version of the operation
+ * format that the follower can decode. Returns undefined if there is no valid header, which means that the
+ * follower supports only the first level.
  */
 export function writeLevelIn(headers: Readonly<Record<string, string>>): number | undefined {
   const text = headers[LEVEL_HEADER];

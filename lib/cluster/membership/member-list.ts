@@ -2,12 +2,12 @@
  * Stores the list of the cluster's nodes. The primary adds replicas as they connect, and every node saves a
  * copy.
  *
- * A node that is being promoted only asks the members that it knows. A replica therefore counts toward
- * acknowledgements only once it is settled, which means that every other replica has saved a list that
- * contains it. No replica can then become the primary without asking it.
+ * A member is "settled" once every other replica has saved a list that contains it. Only a settled member's
+ * confirmations count toward acknowledging a write. The reason is that a node being promoted asks only the
+ * members that it knows. It could miss a write that only an unknown member has confirmed.
  *
- * The URLs of removed members are kept too, so that an old primary that returns after its removal can be told
- * that it has been replaced.
+ * The URLs of removed members are kept too. If a removed primary comes back, it can then be told that it has
+ * been replaced.
  */
 import * as v from 'valibot';
 import { LIMITS } from '../../base/limits.ts';
@@ -39,7 +39,7 @@ export const MEMBER_URL = /^https?:\/\/[!#-[\]-~]{1,256}$/;
 const WRITE_LEVEL = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(9_999));
 
 /**
- * Validates a member. An invalid `isSettled` or `writeLevel` is dropped, and does not invalidate the member.
+ * Validates a member. If `isSettled` or `writeLevel` is invalid, the member is accepted without that field.
  */
 const MEMBER = v.pipe(
   v.object({
@@ -69,8 +69,9 @@ interface MemberListContent {
 }
 
 /**
- * Validates members.json. This schema is more lenient than the schema for a list from a peer, because every
- * file that an earlier release wrote must still open. Release 0.1 wrote no `formerUrls`.
+ * Validates members.json. Files from every earlier release must still open, so this is less strict than the
+ * check of a list received from a peer. For example, `formerUrls` is optional because release 0.1 did not
+ * write it.
  */
 const CONTENT = v.object({
   members: v.optional(v.array(v.object({
@@ -126,9 +127,9 @@ export class MemberList {
     const known = this.all.find((each) => each.nodeId === nodeId);
     if (known !== undefined && matches(known, { nodeId, name, url, writeLevel })) return this.save();
     if (known === undefined && this.all.length >= LIMITS.membersMax) return;
-    // Keep the flag `isSettled` (every replica knows this member) when the member's URL changes. A replica
-    // that only knows the old URL still cannot overlook the member. It finds the member unreachable, which
-    // blocks an unforced promotion.
+    // Keep `isSettled` (every replica knows this member) even if the member's URL changes. This is safe. If a
+    // replica with the old URL is promoted, it finds the member unreachable, and so the promotion is refused
+    // unless it is forced.
     const level = writeLevel ?? known?.writeLevel;
     const member = {
       nodeId,
@@ -160,8 +161,8 @@ export class MemberList {
   }
 
   /**
-   * Adds a URL to `formerUrls`, so that the node there can later be told who the primary is. That node may
-   * never have been a member: it can be the former upstream of a new primary, for example.
+   * Remembers a node's URL in `formerUrls`, so that the node can later be told who the primary is. The node
+   * need not have been a member. For example, a new primary remembers the node that it used to follow.
    */
   async keepUrl(url: string): Promise<void> {
     this.#content = { members: this.all, formerUrls: this.#withFormerUrls([url], this.all) };

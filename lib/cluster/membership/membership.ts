@@ -1,7 +1,8 @@
 /**
  * Decides which followers become members, and whose confirmations count toward acknowledging a write. Only
- * the primary changes the member list; replicas store the list that it sends. See `member-list.ts` for why a
- * member must be settled before it counts.
+ * the primary changes the member list; replicas store the list that it sends.
+ *
+ * A member's confirmations count only once every replica knows that member. `member-list.ts` explains why.
  */
 import { messageOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -27,8 +28,9 @@ export class Membership {
   /** True once any follower has sent a confirmation since this node started or became the primary. */
   #hasConfirmation = false;
   /**
-   * The monotonic time at which this node started or became the primary; Infinity once it has warned of
-   * isolation.
+   * The start of the grace period before `warnIfIsolated` warns: the monotonic time at which this node
+   * started or became the primary. It is set to Infinity after the warning, so that the warning is not
+   * repeated.
    */
   #termStartMs: number;
 
@@ -55,14 +57,16 @@ export class Membership {
   }
 
   /**
-   * Lists the other members, each with the LSN through which it has the log on disk. The LSN is null if the
-   * member's confirmations do not count: it is disconnected, not ready, or not yet known to every replica.
+   * Lists the other members, each with the last LSN that it has on disk. The LSN is null if the member's
+   * confirmations do not count, which is the case while:
+   * - it is disconnected, or still downloading a snapshot; or
+   * - some replica does not know it yet, or does not know this node yet.
    */
   get confirmedMembers(): readonly ConfirmedMember[] {
     const { members, followers, nodeId } = this.#options;
-    // Count no confirmations until this node is settled, which means that every member has saved a list that
-    // contains it. A member that does not know this node could be promoted without asking this node's
-    // followers. The writes that they confirmed would then be lost.
+    // Count no confirmations until every member has saved a list that contains this node (`isSettled`).
+    // Otherwise a member that does not know this node could be promoted without asking this node's followers.
+    // Writes that only those followers had confirmed would be lost.
     const isSettled = members.all.some((member) => member.nodeId === nodeId && member.isSettled === true);
     return this.others.map((member) => {
       const follower = followers.get(member.nodeId);
@@ -77,9 +81,9 @@ export class Membership {
   }
 
   /**
-   * Lists the nodes that must be able to decode this log: connected followers, and members that are offline.
-   * For a connected member, the entry has the write level (format version) from its current request, not the
-   * level in the member list.
+   * Lists the nodes that must be able to decode this log: connected followers, and offline members. Each
+   * entry says which version of the operation format the node supports. For a connected node, that version
+   * comes from its current request rather than from the member list.
    */
   get readers(): readonly WriteReader[] {
     const live = this.#options.followers.all.filter(({ streamId }) => streamId !== null);
@@ -105,8 +109,9 @@ export class Membership {
   }
 
   /**
-   * Forgets the positions of disconnected followers when this node becomes the primary, because they may have
-   * followed another node since. The whole log is then retained for them until they reconnect.
+   * Is called when this node becomes the primary. Forgets the log positions of disconnected followers, which
+   * may be outdated because those nodes may have followed another node since. While a member's position is
+   * unknown, this node keeps its whole log.
    */
   beginTerm(): void {
     const { followers, clock } = this.#options;
@@ -124,8 +129,8 @@ export class Membership {
     this.#hasConfirmation = true;
     if (!isPrimary() || members.all.every((member) => member.isSettled === true)) return;
     if (!this.others.every((member) => followers.get(member.nodeId)?.members === members.all)) return;
-    // A failure to save the `isSettled` flags is harmless, and is only logged. Every replica already has the
-    // list. After a restart, new confirmations make the primary set the flags again.
+    // Only log a failure to save the `isSettled` flags. Losing the flags is harmless: every replica already
+    // has the member list. After a restart the replicas confirm the list again, and the flags are set again.
     members
       .settle()
       .catch((error: unknown) =>
@@ -134,11 +139,13 @@ export class Membership {
   }
 
   /**
-   * Forgets disconnected followers that will not return, so that no log is retained for them:
-   * - a non-member whose data was wiped, and which has reconnected with the same name and URL but a new id;
-   * - a member, if this node is a replica, because members follow the primary directly.
+   * Forgets disconnected followers that will not return, so that no log is kept for them. There are two
+   * cases:
+   * - The follower is not a member, and a node with the same name and URL has connected under a new id. So
+   *   the follower was wiped.
+   * - The follower is a member, and this node is a replica. Members follow only the primary.
    *
-   * On the primary, `Failover` removes departed members.
+   * On the primary, it is `Failover` that removes departed members.
    */
   forgetDepartedFollowers(): void {
     const { followers, isPrimary } = this.#options;

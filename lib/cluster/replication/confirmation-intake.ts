@@ -91,9 +91,9 @@ export class ConfirmationIntake {
     // Accept the follower's LSNs only if its epoch is in this log's history. In any other epoch the same LSNs
     // refer to different writes, so they count as 0.
     const isOurs = wal.history.find(confirmation.epochId) !== undefined || confirmation.durableLsn === 0;
-    // The follower has saved the last member list that was sent only if it confirms that list's sequence
-    // number. Comparing the content would not be enough: if a node is removed and rejoins, the same list is
-    // sent twice, and a confirmation of the first would pass for a confirmation of the second.
+    // Check whether the follower has saved the last member list that it was sent. Compare the lists' sequence
+    // numbers, not their content. If a node is removed and rejoins, the same content is sent twice, and
+    // confirming the first list must not count for the second.
     const savedMembers = confirmation.listCount === stream.listCount ? stream.sentMembers : null;
     followers.confirm(
       follower,

@@ -40,9 +40,10 @@ export class ConfirmationSender {
   /** True if the upstream is the primary and grants leases. */
   #canRequestLease = false;
   /**
-   * The primary announces this LSN: every replica with a lease has applied the log through it. The value
-   * starts as Infinity. It becomes -1 (unknown) at this replica's first lease grant, until the first
-   * announcement arrives.
+   * Every replica that holds a lease has applied the log through this LSN, according to the primary. Two
+   * values are special:
+   * - Infinity: this replica has not been granted a lease yet.
+   * - -1: it has been granted a lease, but the primary has not announced the LSN yet.
    */
   minAppliedLsn = Number.POSITIVE_INFINITY;
   /** Is called when the primary confirms that this node's lease is released. */
@@ -102,7 +103,7 @@ export class ConfirmationSender {
     this.#notifier.close();
   }
 
-  /** Returns how many member lists have arrived. Returns 0 while the latest one is not on disk. */
+  /** Returns the sequence number of the last member list received, or 0 if that list is not on disk yet. */
   get #savedListCount(): number {
     return this.#options.members?.isSaved === true ? this.listCount : 0;
   }

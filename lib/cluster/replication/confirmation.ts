@@ -22,7 +22,10 @@ export interface Confirmation {
    * acknowledging a write.
    */
   readonly isReady: boolean;
-  /** How many member lists have arrived on this stream. It is 0 while the latest one is not on disk. */
+  /**
+   * Confirms that the replica has saved a member list. The value is the list's sequence number on this
+   * stream, or 0 if the last list received is not on disk yet.
+   */
   readonly listCount?: number | undefined;
   /** The sequence number of a new lease request, if the replica makes one: see `step-lease.ts`. */
   readonly leaseRequest?: number | undefined;
@@ -56,8 +59,8 @@ export function encodeConfirmation(confirmation: Confirmation): Buffer {
     durable: confirmation.durableLsn,
     applied: confirmation.appliedLsn,
     ready: confirmation.isReady,
-    // Send `members` although it is empty. Every supported release refuses a confirmation without this field,
-    // but ignores its value when `lists` is present.
+    // `members` is only here for compatibility: every supported release refuses a confirmation without it.
+    // Its value is ignored, because the `lists` field below replaces it.
     members: '',
     lists: confirmation.listCount,
     ask: confirmation.leaseRequest,

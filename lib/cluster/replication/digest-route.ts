@@ -1,7 +1,10 @@
 /**
- * Serves `GET /peer/digest?at=<lsn>`, which returns a digest of the table at the first batch boundary at or
- * after `at`. Batches end at the same LSNs on every node. Two nodes that are asked for the same future LSN
- * therefore digest the same state, and writes need not stop.
+ * Serves `GET /peer/digest?at=<lsn>`, which returns a digest (a hash) of the table, so that nodes can be
+ * compared.
+ *
+ * The digest is taken at the end of the first batch that reaches LSN `at`. Batches end at the same LSNs on
+ * every node. So two nodes that are asked for the same future LSN hash the same state, even while writes
+ * continue.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { formatPosition } from '../../protocol/position.ts';
@@ -17,10 +20,9 @@ import type { Engine } from '../../storage/engine.ts';
 const WAIT_MS_MAX = 5_000;
 
 /**
- * Computes the digest, and also checks the table's integrity. In the response, `isSound` is null if the check
- * could not run.
- * @throws ShiplogError `timeout` if the log does not reach the LSN in time, for example because nothing is
- * written.
+ * Computes the table's digest at the requested LSN, and checks the table's integrity. The response reports
+ * the check in `isSound`, which is null if the check could not run.
+ * @throws ShiplogError `timeout` if the log does not reach the requested LSN in time, as on an idle cluster.
  */
 export async function serveDigest(
   request: TransportRequest,

@@ -44,8 +44,8 @@ export class Downstream {
   readonly sender: LogSender;
   readonly confirmations: ConfirmationIntake;
   /**
-   * The objects that keep old log segments from being deleted while followers need them. One covers the open
-   * streams, and the other covers the positions that followers have confirmed.
+   * These objects keep log segments from being deleted while followers need them. There are two: one keeps
+   * what open streams have yet to send, and one keeps what followers have yet to confirm.
    */
   readonly logHolders: readonly LogHolder[];
   readonly #clock: Clock;

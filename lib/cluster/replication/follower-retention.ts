@@ -32,9 +32,9 @@ export class FollowerRetention implements LogHolder {
         membership.others.map(({ nodeId }) => followers.get(nodeId)?.durableLsn ?? wal.start.lsn),
       );
     }
-    // Also keep the log for non-members that follow this replica. The primary does not know them, so
-    // `primaryLsn` does not cover them. Include a follower that has disconnected while it loads a snapshot:
-    // it reconnects once it has built its table.
+    // The primary's figure (`primaryLsn`) covers only members. So also keep the log for this replica's own
+    // followers that are not members. That includes disconnected ones: a follower may disconnect while it
+    // loads a snapshot, and reconnect once it has built its table.
     const own = followers.all.filter(
       ({ nodeId, hasConfirmed }) => hasConfirmed && !membership.isMember(nodeId),
     );

@@ -55,9 +55,9 @@ export class FollowerTable {
   }
 
   /**
-   * Evicts a disconnected follower, preferably a non-member, if the table is full. The table is bounded
-   * because a peer can invent any number of node ids.
-   * @throws ShiplogError `overloaded` if the table is full and every follower is connected.
+   * Makes room for a new follower if the limit on follower records is reached. It forgets a disconnected
+   * follower, preferably a non-member. The limit exists because a peer can invent any number of node ids.
+   * @throws ShiplogError `overloaded` if there is no room and every follower is connected.
    */
   evictIfFull(): void {
     if (this.#followers.size < LIMITS.membersMax) return;

@@ -28,16 +28,16 @@ export interface Follower extends FollowerIdentity {
    */
   readonly hasConfirmed: boolean;
   /**
-   * The member list on the follower's disk. It is null until the follower confirms that it has saved the last
-   * list that this node sent.
+   * The last member list that this node sent to the follower, once the follower has confirmed saving it. Null
+   * until then.
    */
   readonly members: readonly Member[] | null;
   readonly table: TableFinding | undefined;
   /** The monotonic time of the follower's last request or confirmation. */
   readonly lastContactMs: number;
   /**
-   * The LSN that is used to measure lag: the end of this node's log at the time `awaitedSinceMs`. Until the
-   * follower has applied this LSN, its lag is the time since then.
+   * A recent sample of the end of this node's log, used to measure lag. Until the follower has applied this
+   * LSN, its lag is the age of the sample.
    */
   readonly awaitedLsn: number;
   /** The monotonic time at which `awaitedLsn` was the end of this node's log. */

@@ -1,14 +1,19 @@
 /**
- * A consumer of the log that keeps old segments from being deleted, such as an open stream or a replica that
- * is offline. To retain log for a new kind of consumer, implement this interface and add the consumer to the
- * list that the node passes to `neededAfterLsn`.
+ * Something that still needs old log segments, and so keeps them from being deleted. Examples are an open
+ * stream and an offline replica.
+ *
+ * A new kind of holder takes effect once it is in the list that the node passes to the function
+ * `neededAfterLsn`.
  */
 export interface LogHolder {
   /** The holder still needs every operation after this LSN. Null means that it needs no log. */
   readonly neededAfterLsn: number | null;
 }
 
-/** Returns the LSN after which at least one holder still needs the log, or null if none needs any. */
+/**
+ * Returns the lowest `neededAfterLsn` of all holders: the log after it must be kept. Returns null if no
+ * holder needs any log.
+ */
 export function neededAfterLsn(holders: readonly LogHolder[]): number | null {
   return lowestLsn(holders.flatMap((holder) => holder.neededAfterLsn ?? []));
 }

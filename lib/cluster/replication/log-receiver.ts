@@ -28,7 +28,7 @@ export interface LogReceiverOptions extends StreamSessionOptions {
   /** Is called when the primary announces a new LSN through which all lease holders have applied the log. */
   readonly onMinAppliedLsn?: () => void;
   readonly onHeartbeat?: (heartbeat: HeartbeatFrame) => void;
-  /** Returns true if the upstream URL is known to have belonged to this cluster's primary. */
+  /** Returns true if this cluster's primary has been seen at the upstream URL before. */
   readonly isProven?: () => boolean;
   /**
    * Is called after the receiver has stopped because of a permanent refusal: `position-gone`,
@@ -46,7 +46,7 @@ export interface ReceiverStatus {
   readonly isReplaced: boolean;
   /** The last heartbeat, which carries the primary's position. */
   readonly heartbeat: HeartbeatFrame | undefined;
-  /** The monotonic time at which this node last had every operation that the primary had. */
+  /** The monotonic time at which this node was last fully caught up with the primary. */
   readonly caughtUpMs: number | undefined;
   readonly lastError: string | undefined;
 }
@@ -60,21 +60,21 @@ const FINAL_REFUSALS = [
   'other-cluster',
 ] as const;
 /**
- * The receiver retries a `duplicate-node` refusal for this long. The upstream may still hold this node's
- * previous, broken stream, but gives it up within this time. A refusal that lasts longer means that another
- * process is using this node's id.
+ * How long the receiver keeps retrying when the upstream refuses it with `duplicate-node`. At first, the
+ * "duplicate" may just be this node's previous, broken stream, which the upstream drops within this time. If
+ * the refusals go on for longer, another process is using this node's id.
  */
 const DUPLICATE_MS_MAX = 3 * LIMITS.heartbeatIntervalMs;
 const BACKOFF_MS_MIN = 50;
 const BACKOFF_MS_MAX = 3_000;
 /**
- * This hint is added to the timeout error if the upstream's data has never arrived at regular intervals. A
- * likely cause is a buffering proxy, which delivers the stream late or not at all.
+ * Added to the timeout error if data from the upstream has always arrived with long gaps, or not at all. A
+ * likely cause is a proxy that buffers the stream.
  */
 const NEVER_STEADY_HINT = ': it is cut off, or a proxy in between buffers its answers';
 /**
- * A replica that receives leases presumes the primary dead after this long without a grant or a heartbeat.
- * That is the time of seven lease renewals.
+ * A replica with a lease presumes the primary dead if it gets no lease renewal and no heartbeat for this
+ * long. Normally, seven renewals would arrive in this time.
  */
 const GRANTS_SILENT_MS = 1_100;
 
@@ -127,8 +127,8 @@ export class LogReceiver {
   }
 
   /**
-   * The LSN that all lease holders have applied, as announced by the primary; Infinity if it grants no
-   * leases.
+   * Returns the LSN through which all lease holders have applied the log, according to the primary. Returns
+   * Infinity if the primary grants no leases.
    */
   get minAppliedLsn(): number {
     return this.#session?.confirmations.minAppliedLsn ?? Number.POSITIVE_INFINITY;
@@ -139,8 +139,8 @@ export class LogReceiver {
    */
   isFollowingPrimary(): boolean {
     const nowMs = this.#options.clock.monotonicMs();
-    // Use a shorter timeout if the primary has recently granted a lease, because grants normally arrive
-    // several times a second.
+    // A primary that grants leases renews them several times a second. So if this node was granted a lease
+    // recently, a shorter silence is enough to suspect the primary.
     const silentMs =
       nowMs - this.#grantedMs < LIMITS.primarySilentMs ? GRANTS_SILENT_MS : LIMITS.primarySilentMs;
     return this.#isConnected && nowMs - Math.max(this.#primaryContactMs, this.#grantedMs) < silentMs;
@@ -287,9 +287,11 @@ export class LogReceiver {
   }
 
   /**
-   * Returns the member list, with the upstream's URL corrected if necessary. Behind a tunnel or a proxy, the
-   * URL that the upstream advertises can lead to this node or its host instead. Such a URL is replaced with
-   * the URL from which this node streams the log.
+   * Returns the member list, with the upstream's URL corrected if it is unusable from here.
+   *
+   * If the upstream is behind a tunnel or a proxy, it may advertise a URL such as `http://localhost`. Used
+   * here, that URL would lead to this node or this host. It is replaced with the URL from which this node
+   * streams the log.
    */
   #withReachableUpstream(members: readonly Member[]): readonly Member[] {
     const { upstreamUrl, advertiseUrl } = this.#options;
@@ -330,9 +332,10 @@ export class LogReceiver {
           throw new ShiplogError('peer-protocol', `${upstreamUrl} gets its log from this node: a circle`);
         }
         refuseOutOfReach(control.epoch, this.#options.sink);
-        // Only a new heartbeat from a primary shows that the primary is alive. An empty path means that the
-        // heartbeat did not start at a primary. An unchanged heartbeat proves nothing, because a relaying
-        // replica keeps repeating the last one after the primary has died.
+        // Count the heartbeat as a sign that the primary is alive only if both of these hold:
+        // - It came from a primary. Its `path` (the nodes that it has passed) is empty if it did not.
+        // - It differs from the previous one. A replica that relays heartbeats keeps repeating the last one
+        //   after the primary has died.
         if (
           control.path.length > 0 &&
           (control.wallMs !== this.#heartbeat?.wallMs || control.lsn !== this.#heartbeat.lsn)

@@ -97,8 +97,9 @@ export class LogSender implements LogHolder {
       this.#admit(query.node.nodeId);
     }
     const cursor = await WalCursor.open(wal, disk, query.afterLsn).catch((error: unknown) => {
-      // Turn `chain-mismatch` into `bad-request` if the client sent no chain checksum. Replicas always send
-      // one, so this request was probably typed by hand. The cause is then a wrong LSN, not a damaged log.
+      // Replicas always send a chain checksum, so a request without one was probably typed by hand. If such a
+      // request fails with `chain-mismatch`, the likely cause is a wrong LSN, not a damaged log. So report
+      // `bad-request` instead.
       throw query.chain === undefined && isShiplogError(error, 'chain-mismatch')
         ? new ShiplogError('bad-request', error.message)
         : error;
@@ -167,9 +168,11 @@ export class LogSender implements LogHolder {
   }
 
   /**
-   * Refuses a second stream with the same node id. Otherwise two nodes that run on copies of one data
-   * directory could both confirm writes under that id. If the follower on the existing stream has been silent
-   * for two heartbeat intervals, the new stream replaces the existing one instead.
+   * Allows only one stream per node id. Otherwise two nodes that run on copies of one data directory could
+   * both confirm writes under the same id.
+   *
+   * A second stream is normally refused. But if the follower on the first stream has been silent for two
+   * heartbeat intervals, the second stream replaces the first.
    */
   #admit(nodeId: string): void {
     const { followers, clock } = this.#options;
@@ -189,8 +192,9 @@ export class LogSender implements LogHolder {
   }
 
   /**
-   * Registers a new stream. It repeats the admission checks of `serve`, because this node may have begun to
-   * stop, or the follower may have connected again, while `serve` was opening the log cursor.
+   * Registers a new stream, after checking again that it is allowed. `serve` has checked already, but then
+   * waited to open the log. Meanwhile this node may have begun to stop, or the follower may have opened
+   * another stream.
    */
   #begin({ node, afterLsn }: WalRequest, cursor: WalCursor): OutgoingStream {
     const { random, clock, knownWrites, followers, leases } = this.#options;
@@ -258,9 +262,9 @@ export class LogSender implements LogHolder {
             salt = chunk.salt;
             yield encodeControl({ kind: 'salt', salt: salt.toString('hex') });
           }
-          // Never send an older follower a kind of write that it cannot decode. A replica learns which kinds
-          // of write a chunk contains only when it applies the chunk. So wait until this node has applied the
-          // chunk, and only then check that the follower can decode it.
+          // A follower on an older release must never get a kind of write that it cannot decode. If this node
+          // is a replica, it learns which kinds are in a chunk only by applying the chunk. So wait for that
+          // first, and then check the follower.
           if (stream.writeLevel < OWN_WRITE_LEVEL) {
             await this.#options.untilVisible(chunk.throughLsn, gone);
             knownWrites.refuseOutdated(stream.writeLevel);
@@ -304,7 +308,8 @@ export class LogSender implements LogHolder {
         }
         await notifier.next(heartbeatDueMs - clock.monotonicMs());
       }
-      // An end frame cannot be sent in the middle of a log frame; in that case the connection just closes.
+      // Announce a graceful end with an end frame. If a log frame is only partly sent, no other frame can
+      // follow, so the connection closes without the announcement.
       if (stream.ending.signal.aborted && isBetweenFrames) {
         yield encodeControl({ kind: 'end', reason: messageOf(stream.ending.signal.reason) });
       }

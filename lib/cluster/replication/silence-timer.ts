@@ -9,7 +9,8 @@ import { IdleTimer } from '../../env/time/idle-timer.ts';
 const STEADY_GAP_MS_MAX = 3 * LIMITS.heartbeatIntervalMs;
 
 /**
- * Calls `onSilent` if no data has arrived for `silentMs`, and records whether data arrived steadily before.
+ * Calls `onSilent` if no data has arrived for `silentMs`. It also tracks whether the data so far has arrived
+ * without long gaps.
  */
 export class SilenceTimer {
   readonly #clock: Clock;

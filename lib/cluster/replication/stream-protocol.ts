@@ -25,8 +25,9 @@ const CONTROL_HEADER_BYTES = 16;
 const CONTROL_KINDS = ['salt', 'hello', 'heartbeat', 'end', 'members', 'lease', 'everywhere'] as const;
 type ControlKind = (typeof CONTROL_KINDS)[number];
 /**
- * The decoder keeps at most this many of the table digests in a heartbeat, and drops overlong ones. A replica
- * relays heartbeats, and a larger heartbeat might not fit in a control frame.
+ * The maximum number of table digests that the decoder keeps from one heartbeat. It also drops any digest
+ * that is too long. Both limits ensure that the heartbeat still fits in a control frame when a replica relays
+ * it.
  */
 const DIGEST_COUNT_MAX = 256;
 const DIGEST_LENGTH_MAX = 128;
@@ -62,7 +63,7 @@ export interface HeartbeatFrame {
   readonly isAwaited?: boolean;
   /** True if the primary grants leases: see `step-lease.ts`. Releases up to 0.7 omit this field. */
   readonly keepsStep?: boolean;
-  /** At least one member still needs the log after this LSN. */
+  /** The log after this LSN must be kept, because at least one member still needs it. */
   readonly neededAfterLsn?: number;
 }
 
@@ -75,7 +76,8 @@ export type ControlFrame =
   /** Announces the primary's `minAppliedLsn`: every lease holder has applied the log through `lsn`. */
   | { readonly kind: 'everywhere'; readonly lsn: number }
   /**
-   * Carries a changed member list. `listCount` numbers the lists on this stream; the hello frame has list 1.
+   * Carries a changed member list. `listCount` is the list's sequence number on this stream. The initial
+   * list, which is part of the hello frame, is number 1.
    */
   | { readonly kind: 'members'; readonly members: readonly Member[]; readonly listCount: number };
 

@@ -130,8 +130,9 @@ export class StreamSession {
     if (control.kind === 'lease') this.confirmations.noteGrant(control);
     if (control.kind === 'everywhere') this.confirmations.minAppliedLsn = control.lsn;
     this.#onControl(control);
-    // Record the list's number only after `onControl` has started to save the list. Otherwise this node could
-    // confirm the new list to the primary before the list is on disk.
+    // Update `listCount` only after `#onControl` has started to save the new member list. Confirmations
+    // report `listCount` to the primary whenever no save is pending. An earlier update could therefore
+    // confirm a list that is not on disk.
     if (control.kind === 'members') this.confirmations.listCount = control.listCount;
   }
 
@@ -161,15 +162,16 @@ export class StreamSession {
       this.#pendingBytes = 0;
       await this.#commit(group);
     }
-    // No `await` may come between the loop's last check and this line. A frame that arrived in between would
-    // find the flag still set, and would not start a new commit loop.
+    // Do not `await` between the end of the loop and this line. A frame that arrived during the wait would
+    // see `#isCommitting` still true, so nothing would start a new loop to commit it.
     this.#isCommitting = false;
   }
 
   /**
-   * Pauses the stream for a few milliseconds if this node is busy with reads. Committing a single frame costs
-   * as much as about thirty reads, and a pause lets several frames share one commit. There is no pause while
-   * a client of the primary or of this node is waiting for replication.
+   * Pauses the stream for a few milliseconds if this node is busy with reads, so that several frames can
+   * share one commit. Even a commit of a single frame costs as much as about thirty reads.
+   *
+   * It never pauses while a client is waiting for replication, whether on the primary or on this node.
    */
   async #pauseIfBusy(): Promise<void> {
     const { clock, sink } = this.#options;
@@ -216,8 +218,8 @@ export class StreamSession {
 }
 
 /**
- * Refuses an implausibly high epoch number before this node stores it. Every later promotion would have to
- * exceed that number, so a forged one could make promotion impossible.
+ * Refuses an epoch number that is implausibly far ahead, before this node stores it. Each promotion needs a
+ * higher number than any seen before. So a forged, huge number could make all promotions impossible.
  */
 export function refuseOutOfReach({ number }: EpochRef, { history }: LogSink): void {
   const known = history.current?.number ?? 0;

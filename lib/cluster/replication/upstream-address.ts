@@ -24,7 +24,10 @@ export class UpstreamAddress {
     return this.#url;
   }
 
-  /** Makes this node a replica of `upstreamUrl`, also after a restart. It does not open the stream. */
+  /**
+   * Makes this node a replica of `upstreamUrl`, and saves that so that it survives a restart. It does not
+   * open the stream.
+   */
   async set(upstreamUrl: string, followsPrimary: boolean): Promise<void> {
     const { directory, follow } = this.#options;
     const change = {
@@ -33,8 +36,9 @@ export class UpstreamAddress {
       configuredFollow: follow ?? null,
       followsPrimary,
     } as const;
-    // Save the upstream's URL before using it, so that a restart follows the same node. A full disk is
-    // ignored if these values are already saved. After any other failure, the caller retries later.
+    // Save the URL before using it, so that this node follows the same upstream after a restart. If the disk
+    // is full but already holds the same settings, carry on. Any other failure is thrown, and the caller
+    // retries later.
     await directory.setIdentity(change).catch((error: unknown) => {
       if (!isDiskFull(error) || !directory.hasSaved(change)) throw error;
     });
@@ -47,8 +51,9 @@ export class UpstreamAddress {
   }
 
   /**
-   * Records that the upstream is the primary if the heartbeat shows it. A heartbeat's `path` lists the nodes
-   * that it has passed, so a path with one node comes directly from the primary.
+   * Uses a heartbeat to detect whether the upstream is the primary, and records it if so. `path` lists the
+   * nodes that the heartbeat has passed, starting with the primary. If there is only one, the upstream is the
+   * primary.
    */
   noteHeartbeat({ path }: HeartbeatFrame): void {
     if (path.length === 1) this.trackPrimary();

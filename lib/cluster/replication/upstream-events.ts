@@ -37,14 +37,15 @@ export interface UpstreamEventsOptions {
 export class UpstreamEvents implements UpstreamListener {
   readonly #options: UpstreamEventsOptions;
   /**
-   * The last member list received. It stays here until a heartbeat directly from the primary shows that the
-   * list is current. Only then does this node delete the members that the list omits.
+   * The last member list received, until it is known to be current. A heartbeat that comes directly from the
+   * primary proves that. Only then does this node delete members that are missing from the list: see
+   * `onMembers`.
    */
   #unconfirmedList: readonly Member[] | undefined = [];
   /** The node id of the primary, according to the last heartbeat. */
   #primaryNodeId: string | undefined;
-  // Every heartbeat retries a failed save of the primary's position and a failed removal of a vote. Each
-  // failure is logged only once, so that the retries do not flood the log.
+  // Two disk writes are retried at every heartbeat if they fail: saving the primary's position, and removing
+  // a vote. Each failure is logged only once, so that the retries do not flood the log.
   readonly #positionSaveFailure: LogOnce;
   readonly #voteRemovalFailure: LogOnce;
 
@@ -66,8 +67,8 @@ export class UpstreamEvents implements UpstreamListener {
     const { book, time, role, generation, upstreamAddress } = this.#options;
     const { epoch, lsn, path } = heartbeat;
     upstreamAddress.noteHeartbeat(heartbeat);
-    // Adopt the heartbeat's time only if the heartbeat started at a primary. An empty path means that the
-    // upstream has had no contact with a primary, so it does not know the primary's time.
+    // Sync to the heartbeat's time only if it came from a primary. Its `path` (the nodes that it has passed)
+    // is empty if the upstream has had no contact with a primary, and so does not know the primary's time.
     if (path.length > 0) time.syncTo(heartbeat.timeMs ?? heartbeat.wallMs);
     this.#removeFulfilledVotes();
     const saved = book.announced;
@@ -97,9 +98,9 @@ export class UpstreamEvents implements UpstreamListener {
   async #savePrimaryPosition(position: AnnouncedPosition): Promise<boolean> {
     const { book, members } = this.#options;
     try {
-      // Save the member list before recording a new primary. If this replica is later promoted, it may skip
-      // the recorded primary, and so cannot learn of any members from it. Every member that the primary knows
-      // must therefore already be on this replica's disk.
+      // Save the member list before saving the id of a new primary. If this replica is promoted later, the
+      // failover need not ask that primary, and so cannot learn of members from it. The members that the
+      // primary knows must therefore already be on this replica's disk.
       if (book.announced?.primaryNodeId !== position.primaryNodeId) await members.save();
       await book.saveAnnounced(position);
       this.#positionSaveFailure.end();
@@ -126,25 +127,27 @@ export class UpstreamEvents implements UpstreamListener {
   }
 
   /**
-   * Handles a member list from the upstream. New members are added at once. Members that the list omits are
-   * removed only after a heartbeat directly from the primary has confirmed the list.
+   * Handles a member list from the upstream. New members are added at once. Removals wait until a heartbeat
+   * comes directly from the primary, which proves that the list is current.
    *
-   * If this node is later promoted, it must ask every node that may have confirmed a write. Removing a member
-   * before that heartbeat could make it miss one. The list may be outdated, if it came from a replica. Or the
-   * removed member may have confirmed operations that have not arrived here yet.
+   * Removals wait because this node may be promoted later, and must then ask every node that may have
+   * confirmed a write. Before that heartbeat, a removal is unsafe for two reasons:
+   * - The list may be outdated, if it came from a replica.
+   * - The removed member may have confirmed operations that have not arrived here yet.
    *
-   * A node that is not a member does not delay removals, so its list may have such gaps. When it becomes a
-   * member, it therefore adds itself to its own list only after the primary has confirmed the list.
+   * A node that is not a member applies removals at once, so its list may lack nodes that it would have to
+   * ask. When such a node joins, it therefore waits for that heartbeat before it adds itself to its own list.
    */
   onMembers(list: readonly Member[]): void {
     const { node, directory, members, upstreamAddress } = this.#options;
     const { nodeId } = directory.identity;
-    // Match this node's entry by name and URL as well as by id. A node whose data directory was wiped has a
-    // new id, but the list may still contain its old one.
+    // Recognize this node in the list by its id, or by its name and URL. If this node was wiped, it has a new
+    // id, but the list may still have the old one.
     const isOwn = (member: Member): boolean =>
       member.nodeId === nodeId || (member.name === node.name && member.url === node.advertiseUrl);
     const isMember = list.some(isOwn);
-    // A member must follow the primary directly, because replicas do not relay confirmations.
+    // If this node is a member, make it follow whichever node is the primary. Its confirmations have to reach
+    // the primary, and another replica would not pass them on.
     if (isMember) upstreamAddress.trackPrimary();
     const isListed = members.all.length === 0 || members.all.some((member) => member.nodeId === nodeId);
     const accepted =
@@ -208,8 +211,9 @@ export class UpstreamEvents implements UpstreamListener {
   }
 
   /**
-   * Takes a new id because another process has followed the upstream under this node's id for several
-   * seconds. One of the two data directories must be a copy of the other.
+   * Gives this node a new id, because another process is using the current one. This is called after the
+   * upstream has refused this node as a duplicate for several seconds. One of the two processes must be
+   * running on a copy of the other's data directory.
    */
   async #resolveDuplicateId({ message }: ShiplogError): Promise<void> {
     const { directory, role, generation, upstream, upstreamAddress, idChange, failover } = this.#options;
@@ -219,8 +223,9 @@ export class UpstreamEvents implements UpstreamListener {
     const isOwn = await failover.peers.isOwn(url);
     const mayChange = (): boolean =>
       role.state === 'following' && upstreamAddress.url === url && failover.changeUnderWay === undefined;
-    // Keep the id if this node follows itself, or if it can't change its id right now. `Failover` then
-    // reconnects. If the id is still a duplicate, the upstream refuses again, and this method runs again.
+    // Keep the id if this node follows itself, or can't change its id right now. Just let `Failover`
+    // reconnect. If the id really is a duplicate, the upstream will refuse again, and this method will get
+    // another chance.
     if (isOwn || !mayChange()) return failover.wake();
     await failover.exclusively({ kind: 'other', activity: 'taking another id' }, async () => {
       const { followsPrimary } = directory.identity;

@@ -34,7 +34,9 @@ export interface UpstreamLinkOptions {
 export class UpstreamLink {
   readonly #options: UpstreamLinkOptions;
   #receiver: LogReceiver | undefined;
-  /** Holds the monotonic time at which the upstream last refused this node's history or id. */
+  /**
+   * The monotonic time at which the upstream last refused this node, because of its epoch history or its id.
+   */
   #refusedMs = Number.NEGATIVE_INFINITY;
   #lastHeartbeat: HeartbeatFrame | undefined;
 
@@ -76,8 +78,8 @@ export class UpstreamLink {
   }
 
   /**
-   * Reopens the stream, unless the upstream refused this node less than one heartbeat interval ago. So soon
-   * after a refusal, the upstream would only refuse again.
+   * Reopens the stream. Does nothing for one heartbeat interval after the upstream has refused this node,
+   * because the upstream would only refuse again.
    */
   restart(url: string, engine: Engine): void {
     if (this.#nowMs() - this.#refusedMs >= LIMITS.heartbeatIntervalMs) this.start(url, engine);
@@ -150,9 +152,10 @@ export class UpstreamLink {
   }
 
   /**
-   * Returns the LSN through which every node that holds an `ack=step` lease has applied the log. Returns
-   * Infinity (nothing to wait for) if the cluster has only two members: the other member is the primary,
-   * which has already applied everything that it sends.
+   * Returns the LSN through which every holder of an `ack=step` lease has applied the log.
+   *
+   * In a cluster of two, it returns Infinity, meaning that there is no other node to wait for. The only other
+   * member is the primary, which has already applied everything that it sends.
    */
   get minAppliedLsn(): number {
     return this.#receiver === undefined || this.#options.members.all.length <= 2

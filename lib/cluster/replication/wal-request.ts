@@ -1,4 +1,6 @@
-/** Parses a `GET /wal` request, and refuses a reader that cannot continue from this node's log. */
+/**
+ * Parses a `GET /wal` request, and refuses it if this node's log cannot continue from the requested position.
+ */
 import { ShiplogError, unreachable } from '../../base/errors.ts';
 import { ID } from '../../base/id.ts';
 import { hex32 } from '../../base/integers.ts';
@@ -60,7 +62,10 @@ export function parseWalRequest({ target, headers }: TransportRequest): WalReque
   };
 }
 
-/** Throws the error that matches the verdict of `planHandshake`, unless the reader may stream. */
+/**
+ * Throws if the reader cannot continue from its position in this node's log. `planHandshake` makes the
+ * decision, and this function turns it into an error.
+ */
 export function refuseOtherHistory(
   claim: FollowerClaim,
   { wal, clusterId, logger }: { readonly wal: Wal; readonly clusterId: string; readonly logger: Logger },
@@ -102,9 +107,10 @@ export function refuseOtherHistory(
 }
 
 /**
- * Refuses a follower that has this node's own id, or that does not prove its position with an epoch and a
- * chain checksum. The primary acknowledges writes on the strength of a follower's confirmations, so the
- * follower must be a separate node with the same log.
+ * Checks that a follower is a separate node with the same log, because the primary relies on its
+ * confirmations to acknowledge writes. The follower is refused if:
+ * - it has this node's own id; or
+ * - its log is not empty, and it omits the epoch or the chain checksum that prove its position.
  */
 export function refuseImposter(
   { afterLsn, epochId, chain }: FollowerClaim,

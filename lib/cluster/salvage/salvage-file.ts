@@ -1,5 +1,6 @@
 /**
- * The format of a salvage file, which preserves operations that are in no surviving history.
+ * Defines the format of a salvage file. The file preserves operations that a node had to discard because the
+ * cluster's log does not contain them.
  *
  *   salvage/<position of the last operation>.ndjson     waits for an operator's decision
  *   salvage/done/<the same name>                        an operator has dealt with it
@@ -9,9 +10,11 @@
  *   {"position":"1.c04d-44",…,"kind":"put","key":…,"value":…,"expires":…}  a put with a deadline, ISO 8601
  *   {"footer":true,"operations":1,"crc32":"0a1b2c3d"}                      checksum of all earlier bytes
  *
- * A truncated file is recognized by its missing footer. If the log no longer reached back to the fork, table
- * rows replace the operations up to `completeAfterPosition`. These rows come first, unordered and without a
- * time, and they include neither overwritten values nor deletes.
+ * A truncated file is recognized by its missing footer.
+ *
+ * The node's log may no longer have held the oldest of these operations. The file then has table rows in
+ * their place, up to `completeAfterPosition`. These rows come first, unordered and without a time. They show
+ * neither overwritten values nor deletes.
  */
 import * as v from 'valibot';
 import { type Epoch, EpochHistory, type EpochRef } from '../../protocol/epoch-history.ts';
@@ -56,8 +59,8 @@ export interface SalvageHeader {
   /** A human-readable reason why the operations were salvaged. */
   readonly reason: string | null;
   /**
-   * The name of the generation directory in which the node keeps its old database and log, after it has
-   * replaced them with a snapshot.
+   * The name of the directory in which the node keeps its old database and log, after replacing them with a
+   * snapshot.
    */
   readonly generation: string;
   readonly writtenAtMs: number;

@@ -20,8 +20,9 @@ import {
 
 const CHUNK_BYTES = 256 * KIB;
 /**
- * The reader treats a longer line as damage. The limit fits the largest key and value, with each byte escaped
- * as six in JSON. The extra 16 MiB are for the header line, which needs about 150 bytes per epoch.
+ * The maximum length of a line; a longer one counts as damage. It allows for the largest key and value, even
+ * if JSON escapes every byte as six characters (`\u0000`). The extra 16 MiB are for the header line, which
+ * needs about 150 bytes per epoch.
  */
 const LINE_BYTES_MAX = 6 * (LIMITS.valueBytesMax + LIMITS.keyBytesMax) + 16 * MIB;
 

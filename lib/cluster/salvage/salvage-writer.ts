@@ -52,10 +52,12 @@ export interface SalvageInput {
 const CHUNK_BYTES = 256 * KIB;
 
 /**
- * Writes all operations after `forkLsn` to a salvage file.
+ * Writes all operations after `forkLsn` to a salvage file. If this throws, the caller must keep the node's
+ * data, because it is the only copy of those operations.
  * @returns the file's name.
- * @throws ShiplogError `position-gone` or `log-damaged` if neither log nor table has the operations, or a
- * disk error. The caller must then keep the node's data, which is the only copy of the operations.
+ * @throws ShiplogError `position-gone` or `log-damaged` if the operations are in neither the log nor the
+ * table.
+ * @throws any disk error.
  */
 export async function writeSalvage(input: SalvageInput): Promise<string> {
   const { disk, wal, dataDirectory, forkLsn } = input;
@@ -69,8 +71,8 @@ export async function writeSalvage(input: SalvageInput): Promise<string> {
     for (;;) {
       const readableAfterLsn = await writeTemporary(input, temporary, logAfterLsn);
       if (readableAfterLsn === undefined) break;
-      // A log segment was damaged, so write the file again and read the log only after that segment. Each
-      // retry starts at a higher LSN, so the loop ends.
+      // A log segment was damaged. Start the file over, this time using only the log that follows that
+      // segment. Each retry starts at a higher LSN, so the loop ends.
       logAfterLsn = readableAfterLsn;
     }
   } catch (error) {
@@ -135,11 +137,11 @@ async function addRows(
 }
 
 /**
- * Adds the log's operations after `afterLsn`.
- * @returns undefined if the whole log was read. If a segment is damaged, returns the LSN after which the log
- * is readable again.
- * @throws ShiplogError `log-damaged` if the table has not applied that LSN. Its rows then cannot replace the
- * damaged part.
+ * Adds the log's operations after `afterLsn` to the file.
+ * @returns undefined if the whole log was read. If a segment is damaged, returns the LSN at which the damage
+ * ends, so that the caller can use table rows for the log up to there.
+ * @throws ShiplogError `log-damaged` if the table has not applied all of the damaged part, and so cannot
+ * replace it.
  */
 async function addLog(
   wal: Wal,
