@@ -70,9 +70,10 @@ export interface IncrementOptions extends WriteOptions {
   /** The key's time to live, such as `1m`. It applies only if this call creates the key. */
   readonly ttl?: string | undefined;
   /**
-   * The time window of a rate limit, such as `1m`. Like `ttl`, it sets the expiry of a key that this call
-   * creates. Unlike `ttl`, it also resets an existing key that has no expiry: the key restarts from 0 and
-   * gets this expiry.
+   * The time window of a rate limit, such as `1m`.
+   *
+   * - A new key expires after this time, as with `ttl`.
+   * - An existing key without an expiry restarts from 0, and also expires after this time.
    */
   readonly window?: string | undefined;
 }

@@ -140,8 +140,8 @@ export function document<Document>(target: string): Call<Document> {
 }
 
 /**
- * Handles a node's error response. Returns undefined if the key is missing and the call allows that.
- * @throws `refusal` otherwise.
+ * Rethrows `refusal`, the error that a node responded with. The exception is `not-found` for a call that
+ * allows a missing key: the result is then undefined.
  */
 export function refused<Result>(call: Call<Result>, refusal: unknown): Result {
   if (call.mayBeAbsent === true && refusal instanceof CodedError && refusal.code === 'not-found') {
@@ -209,7 +209,7 @@ function writtenIn(_text: string, headers: AnswerHeaders): Written {
 }
 
 /**
- * Returns the position in the ETag, which is that of the key's last write. Without an ETag, it returns the
+ * Returns the position of the key's last write, from the ETag. If there is no ETag, it falls back to the
  * `Shiplog-Position` header.
  */
 function positionIn(headers: AnswerHeaders): string {

@@ -164,7 +164,8 @@ export class Client {
   }
 
   /**
-   * Deletes all keys in a range, in many batches. `timeout` restarts at each progress report.
+   * Deletes all keys in a range, in many batches. `timeout` limits the wait for each of the node's progress
+   * reports, not the whole deletion.
    * @returns the number of deleted keys.
    * @throws OutcomeUnknown if the deletion is interrupted.
    */
@@ -289,9 +290,9 @@ function fitsUrl(key: string): boolean {
 }
 
 /**
- * Returns whether `text` is a string without lone surrogates. `fetch` would silently alter anything else in a
- * URL or a text body. The client sends such input as JSON instead, so that the node sees it and reports the
- * error.
+ * Returns whether `fetch` can send `text` unchanged in a URL or a text body. It silently alters non-strings
+ * and strings with lone surrogates. The client sends those as JSON instead, so that the node sees the invalid
+ * input and reports it.
  */
 function isText(text: unknown): boolean {
   return typeof text === 'string' && text.isWellFormed();

@@ -15,7 +15,10 @@ export interface LockOptions extends CallOptions, Pick<WriteOptions, 'ack'> {
 }
 
 export interface Lock extends AsyncDisposable {
-  /** This signal aborts before another client can get the lock, and when the lock is released. */
+  /**
+   * Aborts when the lock is released or is about to be lost. It always aborts before another client can get
+   * the lock.
+   */
   readonly signal: AbortSignal;
   /**
    * The log position at which the lock was acquired, for use as a fencing token. Each new holder gets a later
@@ -63,9 +66,9 @@ export async function takeLock(
     for (;;) {
       const taken = await write(null, waitSignal).catch(unlessRefused);
       if (taken !== undefined && taken[1] > 0) return taken;
-      // Someone else holds the lock. Read its key, then watch for a deletion after the position of that read.
-      // Use a separate client, so that only this read moves its position. Other calls on `db` could advance
-      // `db.position` past the deletion, and the watch would then miss it.
+      // Someone else holds the lock. Read its key, then watch from the position of that read until the key is
+      // deleted. Do both on a separate client. On the shared `db`, other calls could advance the position
+      // past the deletion before the watch starts, and the watch would miss it.
       const own = db.at(db.position);
       if ((await own.get(key, { signal: waitSignal })) === undefined) continue;
       for await (const { deleted } of own.watch({ key, after: own.position, signal: waitSignal })) {
@@ -82,8 +85,8 @@ export async function takeLock(
   const renew = async (leftMs: number): Promise<never> => {
     for (;;) {
       await sleep(leftMs / 3, holding.signal);
-      // Renew the lock. `release` waits for this write instead of aborting it: `release` deletes the key with
-      // `ifPosition`, so it needs the position of the last renewal.
+      // Renew the lock. `release` lets this write finish instead of aborting it, because it needs the write's
+      // position: it deletes the key only if the key is still at that position.
       [ifPosition, leftMs] = await write(ifPosition, lease.signal);
       lease.set(leftMs);
     }

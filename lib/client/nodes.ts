@@ -25,8 +25,8 @@ export interface NodesOptions {
 }
 
 /**
- * Reads a response with status 200 or 404. The deadline is still running, and aborts the request when it
- * expires. This function must cancel it after reading the body.
+ * Reads a response with status 200 or 404. The function must cancel `deadline` once it has read the body.
+ * Until then, the deadline keeps running and can abort the request.
  */
 type Take<Result> = (response: Response, deadline: Deadline) => Result | Promise<Result>;
 
@@ -64,8 +64,11 @@ export class Nodes {
   /**
    * Sends a request, and retries until a node responds with success or a permanent error.
    * @param min the earliest position that a read may show.
-   * @throws the node's error, or the signal's reason. At the deadline: OutcomeUnknown if a write may have
-   * happened, otherwise the last attempt's error.
+   * @throws one of these:
+   * - the node's error, if it is permanent
+   * - the signal's reason, if the signal aborts
+   * - OutcomeUnknown, if time runs out and a write may have happened
+   * - the last attempt's error, if time runs out otherwise
    */
   async send<Result>(
     request: CallRequest,
@@ -101,9 +104,11 @@ export class Nodes {
                 status: 504,
                 cause,
               });
-        // Retry after timeouts, and after server errors other than a full disk. Also retry a write that a
-        // failover has discarded. That retry cannot apply the write twice, because the first write is gone,
-        // together with its idempotency record.
+        // Retry after:
+        // - a timeout
+        // - a server error, except a full disk
+        // - a write that a failover discarded. The first attempt left no trace, so the write cannot apply
+        //   twice.
         const isTransient =
           (error.status >= 500 && error.code !== 'disk-full') ||
           error.status === 408 ||
@@ -165,9 +170,10 @@ export class Nodes {
     signal: AbortSignal,
     attempt: number,
   ): Promise<Response> {
-    // Do not let `fetch` follow redirects, because it would drop the access token. The first attempt uses
-    // `redirect: 'error'`, which saves `fetch` from copying the body. A redirect makes that attempt fail.
-    // Retries use `'manual'`, so that the client can follow the redirect itself.
+    // Never let `fetch` follow a redirect, because it would drop the access token.
+    // - The first attempt uses `'error'`, which is faster: `fetch` need not copy the body. A redirect makes
+    //   this attempt fail.
+    // - Retries use `'manual'`, so that the client sees the redirect and can follow it itself.
     const response = await (this.#options.fetch ?? fetch)(url + target, {
       method,
       headers,

@@ -27,8 +27,8 @@ export class Session {
   readonly nodes: Nodes;
   position: string | undefined;
   /**
-   * The last position that this session saw before the primary changed. The next read first checks that this
-   * position still exists, and fails with PositionLost if the failover discarded it. Writes skip that check.
+   * The last position that this session saw before the primary changed. A failover may have discarded it. The
+   * next read checks that, and fails with PositionLost if the position is gone. Writes do not check.
    */
   #former: string | undefined;
 
@@ -39,8 +39,8 @@ export class Session {
   note(position: string | null | undefined): void {
     const known = this.position;
     if (position == null || position === known || comparePositions(position, known ?? position) < 0) return;
-    // A position starts with its epoch number. If that number has changed, another node may be the primary
-    // now, so search for it.
+    // Search for the primary again if the epoch has changed, because another node may be the primary now.
+    // `parseInt` reads the epoch number, which is the first part of a position.
     if (known && parseInt(known, 10) !== parseInt(position, 10)) {
       this.nodes.findPrimary();
       this.#former ??= known;
@@ -103,8 +103,8 @@ export class Session {
   }
 
   /**
-   * Rethrows an error. If the error says that a failover lost a position that this session remembers, the
-   * session forgets that position. Otherwise every later read would ask for it and fail too.
+   * Rethrows an error. If it is a PositionLost, the session first forgets the lost position. A session that
+   * kept it would ask for it in every later read, and all of them would fail.
    */
   readonly #fail = (error: unknown): never => {
     const lost = error instanceof PositionLost && error.extra['position'];

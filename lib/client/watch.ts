@@ -11,15 +11,19 @@ export interface WatchOptions extends CallOptions {
   /** The prefixes to watch. Without `prefix` and `key`, the watch covers all keys. */
   readonly prefix?: string | readonly string[] | undefined;
   readonly key?: string | readonly string[] | undefined;
-  /** The watch resumes after this position. By default it starts when the iteration first reaches a node. */
+  /**
+   * The watch resumes after this position. By default it starts at the moment when it first connects to a
+   * node, which happens only once you begin to iterate.
+   */
   readonly after?: string | undefined;
   /** If true and `after` is not given, the watch first yields all current keys. */
   readonly initial?: boolean | undefined;
   readonly values?: boolean | undefined;
   /**
-   * Called with the watch's log position at the start, and regularly while no watched key changes. A program
-   * that resumes watches should save these positions too: the position of the last change may become so old
-   * that the log no longer has it.
+   * Reports the watch's log position: once at the start, and then regularly while no watched key changes.
+   *
+   * If you plan to resume the watch later, save these positions as well as those of the changes. On quiet
+   * keys, the last change can become so old that the log no longer reaches back to it.
    */
   readonly onPosition?: ((position: string) => unknown) | undefined;
 }
@@ -44,9 +48,9 @@ export async function* watch(session: Session, options: WatchOptions): AsyncGene
   if ((prefix ?? key) && !queryOf({ prefix, key })) throw new CodedError('bad-request', 'no key to watch');
   for (let { after } = options, failures = 0; ; await sleep(RETRY_MS, signal)) {
     const target = `/watch${queryOf({ prefix, key, values, after, initial: after === undefined ? options.initial : undefined })}`;
-    // Hold back changes until their batch is complete, which a line with a position marks. If the stream
-    // breaks within a batch, the next node resends the whole batch. Without the buffer, the first part of the
-    // batch would be yielded twice.
+    // Buffer the changes of a batch until its last line, which is the one with a position. If the stream
+    // breaks in mid-batch, the next node resends the whole batch. Without the buffer, the caller would get
+    // some changes twice.
     const changes: Change[] = [];
     let isFirst = true;
     for await (const line of untilBroken(
@@ -72,9 +76,8 @@ export async function* watch(session: Session, options: WatchOptions): AsyncGene
         signal?.throwIfAborted();
         yield change;
       }
-      // A node sets `step` on a line to say that it may not be up to date. If that line is only a heartbeat,
-      // the node is not receiving changes either and may be cut off from the cluster. Switch to another node
-      // then.
+      // Switch to another node if this one may be cut off from the cluster. Two signs must come together: the
+      // node warns that it may be out of date (the field `step`), and the line is a heartbeat, not a change.
       if (step !== undefined && line.key === undefined && !isFirst) break;
       isFirst = false;
     }

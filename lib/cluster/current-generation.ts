@@ -19,9 +19,9 @@ export interface CurrentGeneration {
   dropFollowers(reason: string): void;
   admitFollowers(): void;
   /**
-   * Answers all writes that still wait for confirmations from replicas. `heldBy` is the number of other nodes
-   * that are known to hold these writes. A write succeeds if that many confirmations are enough for its ack
-   * level. Otherwise it fails with `code`.
+   * Answers all writes that still wait for confirmations from replicas.
+   * @param code the error for each write that does not reach its ack level.
+   * @param heldBy how many other nodes are known to hold these writes. Each counts as one confirmation.
    */
   releaseWaiters(code: 'outcome-unknown' | 'ack-timeout', reason: string, heldBy?: number): void;
 }

@@ -1,4 +1,4 @@
-/** Saves the node's identity and the member list again after a save has failed on a full disk. */
+/** Retries saving the node's identity and the member list, if a full disk made an earlier save fail. */
 import { isDiskFull } from '../base/errors.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import type { MemberList } from './membership/member-list.ts';
@@ -34,8 +34,8 @@ export class DeferredSaves {
     const savingIdentity = directory.isIdentitySaved
       ? undefined
       : directory.setIdentity({}).catch(failUnlessDiskFull);
-    // After saving the member list, confirm it to the primary. Until this replica has done so, a new member's
-    // confirmations do not count towards the ack level of a write.
+    // Once the member list is saved, tell the primary. The primary waits for that before it counts a new
+    // member towards the ack level of a write.
     const savingMembers = members.isSaved
       ? undefined
       : members.save().then(() => upstream.confirm(), failUnlessDiskFull);

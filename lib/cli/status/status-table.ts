@@ -39,8 +39,8 @@ export function statusRow(answer: NodeAnswer, answers: readonly NodeAnswer[]): r
 }
 
 /**
- * Returns warnings and advice for the operator, one line each. `isWhole` is true if all known members were
- * asked.
+ * Returns warnings and advice for the operator, one line each.
+ * @param isWhole true if `answers` covers every known member of the cluster.
  */
 export function remarksOn(answers: readonly NodeAnswer[], isWhole: boolean): readonly string[] {
   return [
@@ -96,9 +96,10 @@ function remarksOf(url: string, status: StatusDocument): string[] {
 }
 
 /**
- * Warns of members whose confirmations don't count toward write acknowledgements yet. A member counts only
- * once every replica knows of it, so one disconnected replica holds up all new members. Only the primary's
- * status has this information.
+ * Warns that some new members do not count toward write acknowledgements yet.
+ *
+ * A member counts only once every replica knows of it. One disconnected replica therefore holds up all new
+ * members. Only the primary's status has this information.
  */
 function remarksOnMembers(url: string, { nodeId, members, followers }: StatusDocument): string[] {
   const others = members.filter((member) => member.nodeId !== nodeId);
@@ -122,9 +123,10 @@ function remarksOnMembers(url: string, { nodeId, members, followers }: StatusDoc
 }
 
 /**
- * Warns if several members advertise the same URL, as happens behind tunnels. A member that can't be reached
- * at its URL is not told when the primary changes. Members with the same name count as one, because a wiped
- * node rejoins as a new member under its old name.
+ * Warns if several members advertise the same URL, as happens behind tunnels. The URL can lead to only one of
+ * them, so the others are not told when the primary changes.
+ *
+ * Members with the same name count as one: a wiped node rejoins as a new member under its old name.
  */
 function remarksOnAddresses({ members }: StatusDocument): string[] {
   return [...Map.groupBy(members, ({ url }) => url)].flatMap(([url, sharing]) => {
@@ -139,9 +141,11 @@ function remarksOnAddresses({ members }: StatusDocument): string[] {
 }
 
 /**
- * Warns of nodes that follow a replica instead of the primary. Typically their configuration still names a
- * former primary. Such a node is not a member and can't be promoted, which the operator would otherwise
- * notice only during a promotion.
+ * Warns of nodes that follow a replica instead of the primary, typically because their configuration still
+ * names a former primary.
+ *
+ * Such a node is not a member and can't be promoted. Without the warning, the operator would find that out
+ * only when trying to promote it.
  */
 function remarksOnOutsiders(answers: readonly NodeAnswer[]): string[] {
   const statuses = answers.flatMap(({ status }) => (status === null ? [] : [status]));
@@ -171,8 +175,8 @@ function remarksOnPrimaries(answers: readonly NodeAnswer[], isWhole: boolean): s
         'the later epoch is the valid one, and the other node steps down as soon as the two can connect',
     ];
   }
-  // Warn that there is no primary only if all members were asked. A node that is still bootstrapping knows no
-  // members, so at least one node past that state must have answered.
+  // Report a missing primary only if every member was asked. That needs an answer from at least one node that
+  // has finished bootstrapping, because a bootstrapping node does not know the members.
   const isKnown = isWhole && statuses.some(({ state }) => state !== 'bootstrapping');
   if (!isKnown || primaries.length > 0) return [];
   return [
@@ -236,9 +240,10 @@ function lagOf({ upstream, inStep }: StatusDocument): string {
 }
 
 /**
- * Formats how many of a node's followers are connected, such as `1 of 2`. A replica without connected
- * followers shows `-`. It may be a former primary that still lists its old followers, and `0 of 2` would look
- * like a fault.
+ * Formats how many of a node's followers are connected, such as `1 of 2`.
+ *
+ * For a replica with none connected, the result is `-`. A former primary still lists its old followers, and
+ * `0 of 2` would look like a fault.
  */
 function followersOf({ role, followers }: StatusDocument): string {
   const connected = followers.filter((follower) => follower.connected).length;

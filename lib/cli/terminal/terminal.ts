@@ -69,7 +69,7 @@ export class Terminal {
     this.write(this.tableText(heading, rows, spare));
   }
 
-  /** Appends tab-separated rows to a table that `table` has written to a pipe. */
+  /** Prints more tab-separated rows. Use it after `table`, when the output is not a terminal. */
   appendRows(rows: readonly (readonly string[])[]): void {
     this.write(rows.map((row) => `${row.map(printable).join('\t')}\n`).join(''));
   }

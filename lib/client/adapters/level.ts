@@ -1,8 +1,9 @@
 /**
- * An abstract-level database on top of Shiplog. Level stores bytes, but Shiplog stores text. Each byte of a
- * key therefore becomes one character, which preserves the order of keys. A value that is valid UTF-8 is
- * stored as it is. Any other value, or one that starts with a zero byte, is stored as a zero byte followed by
- * base64.
+ * An abstract-level database on top of Shiplog. Level stores bytes and Shiplog stores text, so it converts:
+ *
+ * - Each byte of a key becomes one character. This preserves the order of keys.
+ * - A value is stored as it is, if it is valid UTF-8 and does not start with a zero byte.
+ * - Any other value is stored as a zero byte followed by base64.
  */
 import { Buffer, isUtf8 } from 'node:buffer';
 import { type AbstractDatabaseOptions, AbstractIterator, AbstractLevel } from 'abstract-level';

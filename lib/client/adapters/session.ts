@@ -32,8 +32,8 @@ export class ShiplogStore extends session.Store {
       const found = await this.client.entry(this.#prefix + id);
       if (found === undefined) return null;
       const data = JSON.parse(found.value) as Partial<SessionData>;
-      // Report the key's expiry as the cookie's expiry. The date in the stored cookie may be stale, because
-      // `touch` extends only the key's expiry.
+      // Take the cookie's expiry date from the key. The date inside the stored session may be stale, because
+      // `touch` extends the key's life without rewriting the session.
       if (data.cookie?.expires && found.expires !== undefined) data.cookie.expires = new Date(found.expires);
       return data as SessionData;
     });

@@ -12,9 +12,10 @@ export interface FoundPrimary {
 }
 
 /**
- * Finds the primary. It asks the node of `client` for its status, and then the members that this node lists
- * and the node that it follows. If several claim to be primary, the one with the latest epoch wins, because
- * an isolated former primary may not know that it was replaced.
+ * Finds the primary. It first asks the node behind `client`, and then that node's members and upstream.
+ *
+ * If several nodes claim to be the primary, the one with the latest epoch wins. An isolated former primary
+ * may not know that it was replaced.
  * @throws the client's error if the first node does not respond. Other nodes that fail are ignored.
  */
 export async function findPrimary(

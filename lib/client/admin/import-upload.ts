@@ -34,8 +34,8 @@ export interface ImportAccount {
    */
   readonly isExact: boolean;
   /**
-   * The last line that may have been stored. The node tried to commit the input up to this line, but got
-   * confirmation only for the number of lines in `lines`.
+   * Lines up to this line number may have been stored. The node tried to commit them all, but only the first
+   * `lines` of them were confirmed.
    */
   readonly uncertainThroughLine?: number;
   /** The number of the line that caused the failure. */
@@ -81,10 +81,11 @@ export class ImportUpload {
   }
 
   /**
-   * Runs the import. Once the first line is sent, this method does not throw, but returns any failure in its
-   * result.
-   * @throws only before the first line is sent: the node's ShiplogError, TransportError, or the input's
-   * error.
+   * Runs the import. How it reports a failure depends on when the failure happens:
+   *
+   * - Before the first line is sent, it throws the node's ShiplogError, a TransportError or the input's
+   *   error.
+   * - After that, it returns the error in its result.
    */
   async run(): Promise<ImportEnd> {
     await this.#findPrimary();
@@ -142,9 +143,8 @@ export class ImportUpload {
   }
 
   /**
-   * Waits for the first line of input, so that the request starts only when there is data to send. Otherwise
-   * the node could time out the silent request. The input may take minutes to begin: if it is piped from an
-   * export, the exporting node first copies its table.
+   * Waits for the first line of input. The request must not start earlier, or the node might time it out for
+   * sending nothing. The wait can take minutes, for example if the input is piped from an export.
    * @returns false if the import was aborted.
    * @throws the input's error. Nothing has been sent at that point.
    */
@@ -172,7 +172,7 @@ export class ImportUpload {
       const { account, error } = await this.#send(lines, idle);
       return { account, error: this.#sourceError ?? error };
     } catch (error) {
-      // The response with the line count is lost, so ask the node for the count before reporting the error.
+      // The upload broke off before the node said how many lines it stored. Ask for that number separately.
       return {
         account: await this.#pollResult(),
         error: (leave?.aborted === true ? leave.reason : error) as Error,
@@ -192,8 +192,8 @@ export class ImportUpload {
     });
     if (response.status !== 200) {
       const error = await refusalIn(response);
-      // A 502 or 504 that is not in a node's format comes from a proxy, so it lacks the count of stored
-      // lines. Throw, so that the caller asks the node for that count.
+      // A 502 or 504 in a foreign format comes from a proxy, and does not say how many lines were stored.
+      // Throwing makes the caller ask the node for that number.
       if (isShiplogError(error, 'peer-protocol') && (response.status === 502 || response.status === 504)) {
         throw error;
       }

@@ -223,8 +223,8 @@ export class ShiplogClient {
   }
 
   /**
-   * Returns the digest of the node's table at `atLsn` or later. The node computes it at the next batch
-   * boundary once it has reached `atLsn`. The result names the LSN that it used.
+   * Returns a hash of the node's table. The node waits until it has reached `atLsn`, and hashes the table
+   * between two batches. That can be at a later LSN, so the result says which LSN was used.
    * @throws ShiplogError `timeout` if the node does not reach `atLsn` in time.
    */
   async digest(atLsn: number): Promise<DigestDocument> {
@@ -232,10 +232,12 @@ export class ShiplogClient {
   }
 
   /**
-   * Promotes the node to primary, and yields progress events. The last event is `promoted` or `refused`, or
-   * `plan` for a dry run. Ending the iteration or aborting the signal does not stop the promotion.
-   * @throws the node's ShiplogError; `outcome-unknown` if the last event did not arrive. A dry run changes
-   * nothing, so its outcome is never unknown: it throws `peer-protocol` or TransportError in that case.
+   * Promotes the node to primary, and yields progress events. The last event is `promoted` or `refused`; in a
+   * dry run it is `plan`. Ending the iteration or aborting the signal does not stop the promotion.
+   * @throws one of these:
+   * - the node's ShiplogError
+   * - `outcome-unknown`, if the last event does not arrive
+   * - `peer-protocol` or TransportError, if the last event of a dry run does not arrive
    */
   async *promote(
     { force, acceptLoss, isDryRun, expectKind }: PromoteOptions,
@@ -288,8 +290,8 @@ export class ShiplogClient {
   }
 
   /**
-   * Makes a node whose log has diverged follow the primary again. The node first sets aside the operations
-   * that the primary lacks in a salvage file.
+   * Makes a node whose log has diverged follow the primary again. Any operations that the primary does not
+   * have are first moved to a salvage file.
    * @throws the same errors as `set`.
    */
   async rejoin(): Promise<void> {
@@ -403,9 +405,10 @@ function readPromoteEvent(document: unknown): PromoteEvent | undefined {
 function mayHaveExecuted(error: unknown): boolean {
   if (error instanceof TransportError) return error.mayHaveArrived;
   if (!isShiplogError(error, 'peer-protocol')) return false;
-  // A proxy's 502 or 504 means that a node may have got the write, but its response did not arrive. A proxy's
-  // 503 means that no node got it. An error without a status stands for a 200 response in an unexpected
-  // format, so that write may have been executed too.
+  // The response was not in a node's format. Its status tells what may have happened to the write:
+  // - 502 or 504 from a proxy: a node may have executed it, and the response was lost.
+  // - 503 from a proxy: no node got it.
+  // - No status in the error: the response was an unreadable 200, so it may have been executed.
   const status = error.extra['status'];
   return status === undefined || status === 502 || status === 504;
 }

@@ -18,8 +18,8 @@ export interface StatusDocument {
     readonly applied: string;
   };
   /**
-   * True if reads on this node show every write that was acknowledged at `ack=step`. `doubt` says why reads
-   * may be stale. Nodes up to version 0.7 report neither field.
+   * True if reads on this node show every write that was acknowledged at `ack=step`. If they might not, the
+   * next field, `doubt`, gives the reason. Nodes up to version 0.7 report neither field.
    */
   readonly inStep?: boolean;
   readonly doubt?: 'behind' | 'alone' | null;

@@ -1,8 +1,9 @@
 /**
- * Compares the tables of several nodes while writes continue. The nodes must all hash their tables at the
- * same LSN, and a node can do that only for an LSN that it has not passed yet. The first attempt therefore
- * uses the LSN of the most advanced node. If a node has passed that LSN meanwhile, the next attempt picks an
- * LSN further ahead.
+ * Compares the tables of several nodes while writes continue.
+ *
+ * All nodes must hash their tables at the same LSN. A node cannot hash an earlier state of its table, so the
+ * first attempt uses the LSN of the most advanced node. If new writes carry a node past that LSN first, the
+ * next attempt aims further ahead.
  */
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { parsePosition } from '../../protocol/position.ts';
@@ -19,8 +20,11 @@ const ATTEMPTS_MAX = 12;
 const RETRY_DELAY_MS = 500;
 
 /**
- * @throws ShiplogError `timeout` if no attempt got all digests at one LSN; `bad-request` if two clients reach
- * the same node; `other-cluster` if the nodes belong to different clusters; any error of a client.
+ * Compares the tables of the clients' nodes at one common LSN.
+ * @throws any error of a client, or a ShiplogError:
+ * - `timeout` if no attempt got all digests at the same LSN
+ * - `bad-request` if two clients reach the same node
+ * - `other-cluster` if the nodes belong to different clusters
  */
 export async function compareTables(
   clients: readonly ShiplogClient[],
@@ -48,8 +52,8 @@ export async function compareTables(
       const grownLsns = furthestLsn - (lastFurthestLsn ?? furthestLsn);
       aheadLsns = Math.max(100, aheadLsns * 2, grownLsns);
     } else {
-      // A node did not reach the target LSN in time, because writes have stopped or the node is far behind. A
-      // target further ahead would not help, so the next attempt uses the LSN of the most advanced node.
+      // Some node did not reach `targetLsn` in time: either writes have stopped, or that node is far behind.
+      // Aiming further ahead would not help. Aim the next attempt at the LSN of the most advanced node.
       aheadLsns = 0;
       obstacle = failures[0]!.message;
     }

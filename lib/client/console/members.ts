@@ -53,9 +53,10 @@ function standingOf({ nodeId, url }: MemberStatus, status: NodeStatus): Lag & Pi
   if (role === 'primary') {
     return { role: 'replica', ...lagOf(followers.find((follower) => follower.nodeId === nodeId)) };
   }
-  // This node is a replica, so it has to infer which member is the primary. Normally that is the member whose
-  // URL it follows. If there is only one other member, that one is the primary, whatever its URL. If this
-  // node is not in the member list, it follows another replica and cannot tell which member is the primary.
+  // This node is a replica, so it has to infer which member is the primary:
+  // - If this node is not a member, it follows another replica and cannot tell.
+  // - If there is only one other member, that is the primary.
+  // - Otherwise it is the member whose URL this node follows.
   const others = members.filter((member) => member.nodeId !== status.nodeId);
   const primary =
     others.length === members.length

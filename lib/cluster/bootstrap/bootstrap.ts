@@ -37,11 +37,10 @@ export interface OwnData {
   readonly history: EpochHistory;
   readonly end: LogPoint;
   /**
-   * The last LSN of this node's log that the snapshot must contain, or null if it must contain the whole log.
-   * Operations after this LSN have been saved to a salvage file for the operator. The old generation stays on
-   * disk.
+   * The snapshot must contain this node's log up to this LSN. Null means the whole log.
    *
-   * If only the table is damaged, nothing needs saving, and this LSN is the end of the log.
+   * Any later operations have been saved for the operator, in a salvage file. If only the table is damaged,
+   * there are none: this LSN is then the end of the log. In both cases the old data stays on disk.
    */
   readonly salvagedAfterLsn: number | null;
 }
@@ -122,8 +121,8 @@ export class Bootstrap {
     const { own } = this.#options;
     this.#download = new SnapshotDownload({
       baseUrl: upstreamUrl,
-      // Ask for a snapshot that reaches at least the last LSN that this node shares with the upstream. With
-      // an older snapshot, this node would lose operations that are still valid.
+      // Ask for a snapshot that includes all of this node's valid operations, which end at
+      // `salvagedAfterLsn`. An older snapshot would lose some of them.
       ...(own?.salvagedAfterLsn != null && {
         min: formatPosition(own.history.positionOf(own.salvagedAfterLsn)),
       }),
@@ -191,8 +190,8 @@ export class Bootstrap {
   }
 
   /**
-   * Throws unless the snapshot contains this node's data: an empty, older or foreign history must not replace
-   * it.
+   * Throws unless the snapshot includes the operations that this node must keep. This stops a snapshot of an
+   * empty, older or unrelated history from replacing the node's data.
    */
   #refuseForeign(
     snapshot: { readonly clusterId: string; readonly lsn: number; readonly history: EpochHistory },
@@ -217,12 +216,12 @@ export class Bootstrap {
   }
 
   /**
-   * Throws the retryable error `not-ready` if the snapshot belongs to this node's history, but ends before
-   * the last LSN that this node shares with the upstream. The upstream has then served an old cached
-   * snapshot, and a later one will be recent enough.
+   * Rejects a snapshot that is merely out of date, with the retryable error `not-ready`. Such a snapshot is
+   * from this node's own history, but lacks operations that both this node and the upstream have. The
+   * upstream served it from a cache, and a later one will be recent enough.
    *
-   * This applies only if `salvagedAfterLsn` is set. Otherwise an old snapshot may mean that the upstream has
-   * lost data, which a retry would not fix.
+   * The check runs only if `salvagedAfterLsn` says how much of the log the upstream has. Without that, an old
+   * snapshot may mean that the upstream has lost data, which a retry would not fix.
    */
   #refuseOlder({ lsn }: { readonly lsn: number }, last: EpochRef | undefined, upstreamUrl: string): void {
     const { own } = this.#options;
@@ -276,8 +275,8 @@ class StoredStream {
     const { node, upstreamUrl, directory, generation } = options;
     const { environment, logger, metrics } = node;
     const { disk } = environment;
-    // Delete the log that the previous attempt stored. A restarted download may deliver a snapshot at another
-    // position, which that log would not continue.
+    // Delete any log from a previous download attempt. This attempt's snapshot may be at a different
+    // position, so the old log may not start where the snapshot ends.
     await disk.remove(generation.walDirectory);
     await disk.makeDirectory(generation.walDirectory);
     await disk.syncDirectory(generation.directory);
@@ -291,8 +290,8 @@ class StoredStream {
       directory: generation.walDirectory,
       clusterId: description.clusterId,
       base,
-      // Give the log a history with only the snapshot's last epoch. That is enough to validate the frames
-      // that follow the snapshot. The earlier epochs are in the snapshot, which has not arrived yet.
+      // The full epoch history is in the snapshot, which has not arrived yet. Start the log with only the
+      // snapshot's last epoch. That is enough to validate the frames that follow the snapshot.
       applied: {
         ...base,
         history: new EpochHistory([

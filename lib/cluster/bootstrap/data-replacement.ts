@@ -61,8 +61,8 @@ export class DataReplacement {
   }
 
   /**
-   * Returns the names of the salvage files that no operator has dealt with yet, as of the last call of
-   * `listSalvage`. A salvage file holds operations that this node had but the primary lacks.
+   * Returns the names of the salvage files that still await an operator. A salvage file holds operations that
+   * this node had but the primary lacks. The list is cached; `listSalvage` refreshes it.
    */
   get salvage(): readonly string[] {
     return this.#salvage;
@@ -112,9 +112,10 @@ export class DataReplacement {
   }
 
   /**
-   * Replaces this node's data with a snapshot from `url`, when the two logs have the same epochs but
-   * different content after `forkLsn`. This node's operations after `forkLsn` are first saved to a salvage
-   * file for the operator.
+   * Replaces this node's data with a snapshot from `url`. Use it when both nodes have the same epochs, but
+   * their logs differ after `forkLsn`.
+   *
+   * This node's operations after `forkLsn` are first saved for the operator, in a salvage file.
    */
   async replaceDamaged(
     url: string,
@@ -130,9 +131,8 @@ export class DataReplacement {
       { generation: directory.current!.generation.name, url },
     );
     if (forkLsn < end.lsn) await this.#writeSalvage(forkLsn, undefined);
-    // From now on, tell other nodes that this log ends at `forkLsn`. The operations after it are in the
-    // primary's own epoch, but the primary does not have them. If it learned of them, it would wrongly
-    // conclude that it had lost data.
+    // From now on, tell other nodes that this log ends at `forkLsn`. Otherwise the primary would see
+    // operations in its own epoch that it does not have, and would wrongly conclude that it has lost data.
     this.#own = { ...ownDataOf(engine, forkLsn), end: { lsn: forkLsn, chain: end.chain } };
     try {
       await beforeReseed();
@@ -167,8 +167,8 @@ export class DataReplacement {
       );
     }
     await upstream.stop();
-    // Give up if this node's role changed while the stream was closing. The stream need not be reopened here,
-    // because the node reopens it when it returns to the state `following`.
+    // Give up if this node's state changed while replication was stopping. There is no need to restart
+    // replication here: the node does that whenever it returns to the state `following`.
     if (role.state !== 'following') {
       throw new ShiplogError('bad-request', `this node is ${role.state} by now`);
     }
@@ -223,10 +223,11 @@ export class DataReplacement {
       await fulfilVotes(book, generation.engine);
       if (book.hasVotedForPeer) await directory.setIdentity({ installedUnder: book.latest!.epoch.id });
     });
-    // If this node voted for another node's promotion during the download, allow it to rejoin without an
-    // operator. With its vote it reported the position of its old data, so the promotion did not take the
-    // snapshot into account. The snapshot may therefore hold operations that the new primary lacks. Moving
-    // them to a salvage file is safe, because no write was acknowledged on the basis of this node's copy.
+    // If this node voted for another node during the download, let it rejoin without an operator.
+    //
+    // Its vote reported the end of its old data, so the new primary may lack operations that came with the
+    // snapshot. To rejoin, this node moves those to a salvage file. That is safe, because this node's copy of
+    // them never counted towards acknowledging a write.
     fencing.setRejoinAllowed(book.hasVotedForPeer);
     if (this.#isCancelled) return;
     // A node that has voted for another node's promotion does not start to follow its upstream. Its vote is a
@@ -245,8 +246,11 @@ export class DataReplacement {
   }
 
   /**
-   * Handles a failed replacement. If the snapshot belongs to another history or cluster, the node reopens its
-   * old data and waits for an operator. Any other error fails the node.
+   * Handles an error during the data replacement.
+   *
+   * - If the snapshot is from another history or cluster, the node reopens its old data and waits for an
+   *   operator.
+   * - After any other error, the node enters the state `failed`.
    */
   async #handleFailure(error: unknown): Promise<void> {
     const { directory, fencing } = this.#options;
@@ -261,8 +265,8 @@ export class DataReplacement {
   }
 
   /**
-   * Fails the node, unless the error only says that a shutdown interrupted the opening of the data. In that
-   * case the next start opens the data.
+   * Puts the node in the state `failed`. It ignores one error: that a shutdown interrupted the opening of the
+   * data. The next start simply opens the data again.
    */
   #failUnlessStopping(error: unknown): void {
     const { role } = this.#options;
@@ -276,8 +280,8 @@ export class DataReplacement {
 }
 
 /**
- * Describes the data in a copied data directory that was too damaged to open. Only its cluster and the
- * position at which its log starts are known.
+ * Describes what is known of a copied data directory that was too damaged to open: which cluster it belongs
+ * to, and where its log starts.
  */
 function unopenedData(current: Current | undefined): OwnData | undefined {
   return (

@@ -19,11 +19,14 @@ const PEER_STATUS = v.object({
 });
 
 /**
- * Asks the peers and the node at `knownUrl` which node to follow. The first choice is the primary, if it is
- * one of these nodes or the upstream of one. The second choice is any member of a cluster, and the last is
- * `knownUrl`.
- * @throws ShiplogError `no-primary` if there is no node to follow. This node must not found a new cluster in
- * that case: it may have data on a disk that is just not mounted.
+ * Returns the URL of a node to follow, after asking the peers and the node at `knownUrl`. It prefers:
+ *
+ * 1. the primary, if it is among the nodes asked or is followed by one of them
+ * 2. any other member of a cluster
+ * 3. `knownUrl`
+ *
+ * @throws ShiplogError `no-primary` if there is none. This node must not found a new cluster instead: it may
+ * have data on a disk that is just not mounted.
  */
 export async function findUpstream(
   peers: readonly string[],
@@ -42,10 +45,11 @@ export async function findUpstream(
 }
 
 /**
- * Finds a node to follow, for a node without data that is configured as the cluster's first primary. Returns
- * undefined if every peer reports that it has never belonged to a cluster. Only then may this node found one.
- * @throws ShiplogError `no-primary` if there is no node to follow, but some peer does not answer or has
- * belonged to a cluster.
+ * Decides whether this node joins a cluster or founds one. It is for a node that has no data and is
+ * configured as the first primary.
+ * @returns the URL of a node to follow, or undefined if this node may found the cluster. It may do so only if
+ * every peer reports that it has never belonged to one.
+ * @throws ShiplogError `no-primary` if neither is possible yet, for example because a peer does not answer.
  */
 export async function findUpstreamOfFirst(
   peers: readonly string[],
@@ -64,8 +68,8 @@ export async function findUpstreamOfFirst(
 }
 
 /**
- * Returns the id of the node at `url`, or undefined if it does not answer. A failure is not logged, because
- * the bootstrap retries and reports it.
+ * Returns the id of the node at `url`, or undefined if it does not answer. Nothing is logged here: the
+ * snapshot download tries the same node, and reports any failure.
  */
 export async function findNodeId(
   url: string,
@@ -81,8 +85,8 @@ async function upstreamAmong(
   const answers = all.filter(({ isMember }) => isMember);
   const primary = answers.find(({ isPrimary }) => isPrimary);
   if (primary !== undefined) return primary.url;
-  // No peer is the primary, so ask the nodes that the peers follow. Their URLs cannot be used unchecked: such
-  // a node may be gone, or may be this node itself.
+  // No peer is the primary, so try the nodes that the peers follow. Ask each of them before choosing it: it
+  // may be gone, or it may be this very node.
   const upstreamUrls = [
     ...new Set(answers.flatMap(({ upstreamUrl }) => (upstreamUrl === null ? [] : [upstreamUrl]))),
   ];
@@ -138,8 +142,8 @@ async function askPeer(url: string, env: SearchEnvironment): Promise<PeerAnswer>
       url,
       nodeId: nodeId ?? undefined,
       isMember,
-      // A missing cluster id alone does not prove that the peer is new. A member that is replacing its data
-      // with a snapshot reports no cluster id either, but it still lists the members.
+      // A new peer has no cluster id and lists no members. Check both: a member that is replacing its data
+      // with a snapshot has no cluster id either.
       isNew: !isMember && members?.length === 0,
       isPrimary,
       upstreamUrl: isPrimary ? null : (upstream?.url ?? null),

@@ -1,7 +1,8 @@
 /**
- * Describes why a node cannot download a snapshot. One possible cause is that nodes without data follow each
- * other in a cycle. The field `waitingNodeIds` of a `not-ready` error reveals such a cycle. In it, the node
- * that refuses the snapshot lists the nodes that are waiting for a snapshot themselves.
+ * Describes why a node cannot download a snapshot.
+ *
+ * One possible cause is a cycle: nodes without data wait for each other's snapshots. To reveal that, a node
+ * that refuses with `not-ready` lists the waiting nodes in the error's field `waitingNodeIds`.
  */
 import { isShiplogError } from '../../base/errors.ts';
 import { isId } from '../../base/id.ts';

@@ -13,8 +13,8 @@ export interface RoleChange {
 }
 
 /**
- * How long a role change waits for the lock while the periodic search for the primary holds it. Casting a
- * vote is such a change, so this is shorter than the timeout of the node that asks for the vote.
+ * How long a role change waits for the periodic search for the primary to release the lock. A request for
+ * this node's vote may have to wait too, so keep this shorter than that request's timeout.
  */
 const WAIT_TIMEOUT_MS = 5_000;
 

@@ -82,22 +82,24 @@ export class EpochChanges {
   }
 
   /**
-   * Waits until the writes through `lsn` are visible on the replicas that `ack=step` waits for. This must
-   * happen before the handover. Afterwards the replicas confirm to the new primary, so this node could no
-   * longer acknowledge those writes.
+   * With `ack=step`, waits until the replicas have made the writes up to `lsn` visible to readers.
+   *
+   * Call it before the handover. Afterwards the replicas send their confirmations to the new primary, so this
+   * node could no longer acknowledge those writes.
    */
   async #untilVisibleInStep(lsn: number): Promise<void> {
     const { acknowledgements, keepsStep } = this.#options;
     if (!keepsStep()) return;
-    // Continue the handover even after a timeout. Writes that are still unconfirmed then get their response
-    // once the primary has changed.
+    // If the replicas do not confirm in time, hand over anyway. The writes that still wait are answered after
+    // the primary has changed.
     await acknowledgements
       .reached(lsn, 'step', 2 * LEASE_MS, () => new ShiplogError('ack-timeout', 'a replica in step is late'))
       .catch(() => {});
   }
 
   /**
-   * Resolves when the log ends with a handover to the epoch `epochId`. Rejects if the signal aborts first.
+   * Waits until the log's last record is the old primary's handover, naming `epochId` as the next epoch.
+   * Rejects if the signal aborts first.
    */
   async untilEnded(epochId: string, signal: AbortSignal): Promise<void> {
     const { wal } = this.#options.generation.engine!;
@@ -161,7 +163,7 @@ export class EpochChanges {
           { cause: error },
         );
       }
-      // The record was not written, so a node that was already the primary continues in its old epoch.
+      // The new epoch has not begun, so a node that was already the primary continues in its old epoch.
       if (this.#state === 'handing-over') this.#options.role.apply('handover-failed');
       throw error;
     }
@@ -189,8 +191,10 @@ export class EpochChanges {
   }
 
   /**
-   * Saves the primary role. Call it after the epoch-begin record is durable. If the node crashes before the
-   * role is saved, recovery finds the node's vote for its own promotion and calls this method again.
+   * Saves to disk that this node is the primary. Call it only after the epoch-begin record is durable.
+   *
+   * A crash between the two steps is safe. On restart, the node finds the vote that it cast for its own
+   * promotion, and calls this method again.
    */
   async becomePrimary(epoch: EpochRef): Promise<void> {
     const { node, directory, members, book, generation, upstreamAddress, fencing } = this.#options;

@@ -1,11 +1,16 @@
-/** Chooses epoch numbers so that a new epoch supersedes every epoch that may have been opened. */
+/**
+ * Chooses the number of a new epoch. The number must be higher than that of every earlier epoch. That
+ * includes epochs that were only planned, because some node may have opened them unnoticed.
+ */
 import { isWithinReach } from '../../protocol/epoch-history.ts';
 import type { NodeFacts } from './node-facts.ts';
 import type { VoteBook } from './vote-book.ts';
 
 /**
- * Returns the highest epoch number that this node has opened, seen or voted for. If the log ends with a
- * handover (an epoch-end record), the successor's epoch counts too, because the successor may have opened it.
+ * Returns the highest epoch number that this node has opened, seen or voted for.
+ *
+ * If the log ends with a handover, its last record names the epoch that the next primary is to open. That
+ * epoch counts too, because it may be open by now.
  */
 export function highestEpochNumber(facts: NodeFacts, book: VoteBook): number {
   return Math.max(
@@ -17,8 +22,8 @@ export function highestEpochNumber(facts: NodeFacts, book: VoteBook): number {
 }
 
 /**
- * Returns the number for a new epoch, which exceeds all numbers that this node knows or that peers
- * reported. Implausibly high numbers from peers are ignored.
+ * Returns the number for a new epoch: one more than the highest number known.
+ * @param reported epoch numbers from peers. They count too, unless they are implausibly high.
  */
 export function nextEpochNumber(facts: NodeFacts, book: VoteBook, reported: readonly number[]): number {
   const known = highestEpochNumber(facts, book);

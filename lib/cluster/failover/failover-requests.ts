@@ -1,11 +1,10 @@
 /**
- * Answers the requests that other nodes send for a change of primary. `PeerQuestions` sends them. The
- * "target" is the node that is being promoted.
+ * Answers the requests that other nodes send for a change of primary. `PeerQuestions` is the sending side.
  *
- *   /peer/state     the two nodes exchange their states
- *   /peer/promise   this node votes for a promotion, and then reports its position
- *   /peer/withdraw  the target has given up a promotion, which releases this node's vote
- *   /peer/handover  this node, the primary, ends its epoch for the target of a switchover
+ *   /peer/state     exchange states with the sender
+ *   /peer/promise   vote for the sender's promotion, then report where this node's log ends
+ *   /peer/withdraw  release that vote, because the sender has given up its promotion
+ *   /peer/handover  end this primary's epoch, so that the sender can take over in a switchover
  */
 import * as v from 'valibot';
 import { type ErrorCode, ShiplogError } from '../../base/errors.ts';
@@ -24,7 +23,7 @@ import { type PeerState, encodePeerState, parsePeerState, parseVote } from './pe
 import { SWITCHOVER_BEHIND_MAX } from './promotion-plan.ts';
 import { EPOCH_REF, type Vote, type VoteBook } from './vote-book.ts';
 
-/** The most open votes that a node keeps. A vote is open until its promotion succeeds or is withdrawn. */
+/** A node keeps at most this many votes open. A vote is open until its promotion succeeds or is withdrawn. */
 const VOTES_MAX = 64;
 
 const WITHDRAWAL = v.object({ epoch: EPOCH_REF, nodeId: ID });
@@ -97,8 +96,8 @@ export class FailoverRequests {
       }
       if (!this.#book.votes.some(({ epoch }) => epoch.id === vote.epoch.id)) {
         this.#checkVote(own, vote, isForced === true);
-        // The order is essential: save the vote, stop confirming writes, and only then report the position.
-        // The reported position then covers every write that this node has confirmed, even across a crash.
+        // Keep this order: save the vote, stop confirming writes, then report where the log ends. That way
+        // this node never confirms a write beyond the reported end, even if it crashes and restarts.
         await this.#book.cast(vote);
       }
       await this.#parts.following.pause();
@@ -132,8 +131,9 @@ export class FailoverRequests {
     if (this.#book.votes.length >= VOTES_MAX) {
       refuse(`has promised itself to ${VOTES_MAX} promotions that came to no end`);
     }
-    // Refuse to vote while this node has a live replication stream, because that shows that the primary is
-    // alive. There are two exceptions: the promotion is forced, or the primary itself asks for the vote.
+    // Refuse to vote while replication is running, because the primary is evidently alive. Two exceptions:
+    // - The promotion is forced.
+    // - The node that asks for the vote is the current primary, which wants to open a new epoch.
     const isFromPrimary = own.heard?.primaryNodeId === vote.targetNodeId;
     if (own.isFollowing && state === 'following' && !isFromPrimary && !isForced) {
       refuse(

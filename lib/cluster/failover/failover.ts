@@ -37,8 +37,8 @@ const HANDED_OVER_INTERVAL_MS = 200;
 /** How long `askBriefly` waits for the members' answers. It is short because it delays clients' writes. */
 const BRIEFLY_MS = 300;
 /**
- * The most peer states that this node keeps in memory between two polls. A member whose state is evicted
- * still gets polled.
+ * Between two polls, this node remembers at most this many peer states. Dropping a member's state is
+ * harmless, because that member is still polled.
  */
 const REPORTED_MAX = 32;
 
@@ -108,7 +108,8 @@ export class Failover {
   }
 
   /**
-   * Returns why the last attempt to change role or to reach the primary failed, or undefined if it did not.
+   * Returns why the last attempt to change role or to reach the primary failed. It is undefined after a
+   * success.
    */
   get failureReason(): string | undefined {
     return this.#roundFailure.reason ?? this.#search.failureReason;
@@ -173,10 +174,10 @@ export class Failover {
   }
 
   async #runRound(): Promise<void> {
-    // Note which votes this node holds before the poll. The poll's answers may release only those votes. This
-    // node releases a vote when the node being promoted no longer lists that promotion in its answer. An
-    // answer from before the promotion began does not list it either, and must not be mistaken for a
-    // withdrawal.
+    // Note which votes this node holds now. The coming poll may release only these.
+    //
+    // A vote is released when the node being promoted answers without listing that promotion. For a vote cast
+    // during the poll, the answer may simply predate the promotion. It would look like a withdrawal.
     const before: BeforePoll = {
       voteIds: this.#book.votes.map(({ epoch }) => epoch.id),
       endedId: this.#facts.ended?.nextEpoch.id,
@@ -201,8 +202,8 @@ export class Failover {
   }
 
   /**
-   * Updates each member's URL to the one that the member itself reports, because a promotion has to reach
-   * every member. This is needed only while no primary keeps the member list up to date.
+   * Updates the member list with the URLs that the members report for themselves. Normally the primary keeps
+   * the list current. Without a primary, this node must do so, or a promotion could miss a member that moved.
    */
   async #noteMoved(peers: readonly PeerState[]): Promise<void> {
     const { members } = this.#parts;
@@ -219,8 +220,8 @@ export class Failover {
   }
 
   /**
-   * Polls the members briefly, and fences this node if it has been replaced. The primary calls this before it
-   * acknowledges writes that no replica has.
+   * Checks quickly whether another primary has replaced this one, and if so fences this node. The primary
+   * calls this before it acknowledges writes that have not reached any replica.
    */
   async askBriefly(): Promise<void> {
     await this.announce(sleep(this.#parts.environment.clock, BRIEFLY_MS)).catch((error: unknown) =>
@@ -229,9 +230,9 @@ export class Failover {
   }
 
   /**
-   * Sends this node's state to all members and configured peers, and fences this node if an answer requires
-   * it.
-   * @param enough ends the wait for further answers when it resolves.
+   * Sends this node's state to all members and configured peers. If this node is the primary and an answer
+   * shows that it must not be, it fences itself.
+   * @param enough when this promise resolves, the call stops waiting for the remaining answers.
    */
   async announce(enough?: Promise<void>): Promise<void> {
     const { members } = this.#parts;
@@ -254,11 +255,11 @@ export class Failover {
   }
 
   /**
-   * Returns the nodes of this cluster that reported recently but are missing from this node's member list.
+   * Returns the nodes of this cluster that sent their state recently but are not in this node's member list.
    * They may have joined while this node was away, so a promotion must ask them.
    *
-   * A node is left out if this node has heard of a later position in the primary's log than it has. Such a
-   * node has been removed from the cluster, and its member list is stale.
+   * Nodes whose knowledge of the primary's log is older than this node's are left out. They are not new
+   * members but removed ones, with a stale member list.
    */
   get strangers(): readonly PeerState[] {
     const sinceMs = this.#parts.environment.clock.monotonicMs() - LIMITS.peerSilentMs;
@@ -277,8 +278,8 @@ export class Failover {
     else {
       this.#recordState(peer);
       this.#judgeAsPrimary([peer]);
-      // Poll at once only if the sender is a primary. A poll sends this node's own state, so if every
-      // received state started a poll, two nodes would poll each other without pause.
+      // Start a poll at once if this state came from a primary. Do not do so for other peers: a poll sends
+      // this node's state too, so two nodes would trigger each other's polls without end.
       if (peer.state === 'primary') {
         this.#stopAsking();
         this.wake();
@@ -327,9 +328,13 @@ export class Failover {
   }
 
   /**
-   * Compares the peer's epoch history with this node's. Fences this node if the comparison shows that this
-   * node was replaced, is in conflict with the peer, or has lost data. Call it on a node that is the primary
-   * or is about to become it.
+   * Fences this node if the peer's epoch history shows one of these:
+   *
+   * - Another primary has replaced this node.
+   * - The two nodes are in different epochs with the same number.
+   * - This node has lost data.
+   *
+   * Call it on a node that is the primary or is about to become it.
    * @returns true if this node was fenced.
    */
   judgeRival(peer: PeerState): boolean {
@@ -391,8 +396,10 @@ export class Failover {
   }
 
   /**
-   * Returns the error for a role change that does not get the lock. The message identifies this node by name
-   * and URL, because the operator may see it on another node: a node that is being promoted passes it on.
+   * Returns the "busy" error for a role change that cannot get the lock.
+   *
+   * The message gives this node's name and URL instead of saying "this node". A node that is being promoted
+   * may relay the message to the operator, and "this node" would then mislead.
    */
   busyWith({ activity }: RoleChange): ShiplogError {
     const { name, url } = this.#facts.peerState();

@@ -1,7 +1,9 @@
 /**
- * Takes a node out of service when its log may hold operations that the cluster's history lacks. A fenced
- * node looks for the new primary by itself; a diverged node waits for an operator. Both states survive a
- * restart.
+ * Takes a node out of service when its log may hold operations that the rest of the cluster does not have.
+ * The node enters one of two states, and both survive a restart:
+ *
+ * - Fenced: it looks for the new primary by itself.
+ * - Diverged: it waits for an operator.
  */
 import type { ErrorCode } from '../../base/errors.ts';
 import type { Logger } from '../../env/observe/logger.ts';
@@ -91,8 +93,10 @@ export class Fencing {
   }
 
   /**
-   * Saves the fence, or removes it if `fence` is null. On a full disk it only logs a warning, and the fence
-   * stays in memory. If the process exited instead, the node would restart without knowing that it is fenced.
+   * Saves the fence to disk, or removes it if `fence` is null.
+   *
+   * On a full disk, this logs a warning and keeps the fence in memory. Exiting would be worse: the node would
+   * restart without knowing that it is fenced.
    */
   async saveFence(fence: Fence | null): Promise<void> {
     const { directory, fullDisk } = this.#options;
@@ -100,9 +104,13 @@ export class Fencing {
   }
 
   /**
-   * Returns true if this node may rejoin by moving all operations that the primary lacks to a salvage file.
-   * This includes operations that it received as a replica. It is allowed in two cases: an operator ran
-   * `rejoin`, or no write can have been acknowledged because this node held those operations.
+   * Returns true if this node may give up all operations that the primary lacks, in order to rejoin. That
+   * covers even operations that it received as a replica. They are moved to a salvage file.
+   *
+   * This is allowed in two cases:
+   *
+   * - An operator ran `rejoin`.
+   * - This node's copy of those operations never counted towards acknowledging a write.
    */
   get isRejoinAllowed(): boolean {
     return this.#isRejoinAllowed;

@@ -9,16 +9,19 @@ import type { PeerState } from './peer-state.ts';
 export interface Clone {
   /** The state of the other process with this node's id, if that process answered as the primary. */
   readonly primary: PeerState | undefined;
-  /** True if the replicas follow the other process with this node's id, and not this one. */
+  /**
+   * True if the replicas follow the clone (the other process with this node's id) instead of this process.
+   */
   readonly isFollowed: boolean;
   /** A message for the operator, with the evidence that another process runs with this node's id. */
   readonly reason: string;
 }
 
 /**
- * If two primaries run on copies of one data directory, the original normally stays the primary. The copy
- * wins only if it has written far more since the logs forked: more than twice the original's number of
- * operations plus this margin.
+ * A margin for choosing between two primaries, when one runs on a copy of the other's data directory. The
+ * original normally stays the primary. The copy wins only if it has written far more since the logs forked:
+ *
+ *   operations of the copy > (2 * operations of the original) + FEW_OPERATIONS
  */
 const FEW_OPERATIONS = 100;
 
@@ -28,8 +31,9 @@ export function isSameProcess(own: PeerState, answer: PeerState): boolean {
 }
 
 /**
- * Looks in the peers' answers for a clone, which is another process with this node's id. `own` is the state
- * of this node, which is starting. Returns a clone only if this node must not take writes because of it.
+ * Checks whether this starting node must hold off taking writes because it has a clone. A clone is another
+ * process with this node's id. Returns that clone, or undefined if this node may go ahead.
+ * @param own this node's state.
  */
 export function findClone(
   own: PeerState,
@@ -38,10 +42,11 @@ export function findClone(
 ): Clone | undefined {
   const clones = answers.filter((peer) => isClone(own, peer));
   const primary = clones.find(isPrimary);
-  // A replica can reveal a clone that did not answer. Such a replica names this node's id as its primary and
-  // has a live stream, but this process is not sending that stream. Trust this evidence only if all replicas
-  // that name this id agree. A single one could be wrong: a replica that follows another replica is slow to
-  // notice that the primary is gone.
+  // A clone that did not answer can still show up through the replicas. The sign is a replica that is
+  // receiving a live stream from a primary with this node's id, while this process sends it nothing.
+  //
+  // Every replica that names this id as its primary must show the sign. One alone could be mistaken: a
+  // replica that follows another replica is slow to notice that the primary is gone.
   const witnesses = answers.filter(
     ({ nodeId, heard }) => nodeId !== own.nodeId && heard?.primaryNodeId === own.nodeId,
   );
@@ -49,9 +54,10 @@ export function findClone(
     ? witnesses[0]
     : undefined;
   const isFollowed = witness !== undefined;
-  // Find a clone that takes precedence over this node. A clone that is the primary does. So does a clone in
-  // an unknown state, because it may be taking writes. If this node and the clone are both starting,
-  // `comesBefore` decides which one proceeds.
+  // Find a clone that this node must give way to. That is a clone that:
+  // - is the primary, or
+  // - is in an unknown state, and so may be taking writes, or
+  // - is starting too, and wins the tie-break in `comesBefore`.
   const first = primary ?? clones.find((clone) => clone.state === 'unknown' || comesBefore(clone, own));
   if (first !== undefined) {
     return {
@@ -69,8 +75,8 @@ export function findClone(
 }
 
 /**
- * Returns true if the peer is another process with this node's id. A process in an earlier epoch is ignored,
- * because it gets fenced anyway.
+ * Returns true if the peer is a clone: another process with this node's id. A process whose epoch is earlier
+ * than this node's does not count, because it will be fenced anyway.
  */
 export function isClone(own: PeerState, peer: PeerState): boolean {
   if (peer.nodeId !== own.nodeId || isSameProcess(own, peer)) return false;
@@ -96,8 +102,9 @@ export function givesWay(own: PeerState, clone: PeerState, forkLsn: number): boo
 }
 
 /**
- * A cheap check before `givesWay`. Returns false if this node stays the primary no matter where the two logs
- * fork. The caller can then skip the search for the fork. `clone` is the other process with this node's id.
+ * Returns false if this node is sure to stay the primary against `clone`, another process with its id. The
+ * caller can then skip the costly search for where their logs fork. If the result is true, `givesWay`
+ * decides.
  */
 export function mayGiveWay(own: PeerState, clone: PeerState): boolean {
   return (

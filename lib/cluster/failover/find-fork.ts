@@ -1,8 +1,10 @@
 /**
- * Finds where the logs of two primaries with the same node id diverge. Both have written in the same epoch,
- * so their epoch histories agree and only their checksum chains differ. This node runs a binary search over
- * its batch boundaries. At each step it asks the other node to compare the chain value, with the same request
- * that a replica uses.
+ * Finds where the logs of two primaries with the same node id diverge.
+ *
+ * Their epoch histories do not show the place, because both wrote in the same epoch. Their running log
+ * checksums ("chains") do: these match up to the fork and differ after it. This node therefore runs a binary
+ * search over its batch boundaries. At each step it asks the other node to compare checksums, with the same
+ * request that a replica uses.
  */
 import type { LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError } from '../../base/errors.ts';
@@ -12,14 +14,14 @@ import { type Transport, readBody } from '../../env/network/transport.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 
 const ANSWER_MS_MAX = 5_000;
-/**
- * The most batch boundaries that one pass through the log keeps in memory as candidates for the fork point.
- */
+/** Limits memory use: one pass through the log collects at most this many candidates for the fork point. */
 const POINTS_MAX = 4_096;
 
 /**
- * Returns the last LSN that both logs share. If the other node has already deleted that part of its log, this
- * returns the LSN just before the first record of this node's log.
+ * Returns the last LSN that this node's log shares with the log of the node at `url`.
+ *
+ * That node may have deleted the records needed to tell. The result is then the LSN just before this node's
+ * oldest record.
  */
 export async function findFork(
   wal: Wal,

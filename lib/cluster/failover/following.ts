@@ -39,19 +39,24 @@ export class Following {
     this.#options = options;
   }
 
-  /** Makes this node a replica of the given primary, durably. The primary's log must contain this node's. */
+  /**
+   * Makes this node a replica of the given primary, and saves that to disk. The primary must already have
+   * every operation in this node's log.
+   */
   async follow({ nodeId, url }: PeerState): Promise<void> {
     const { directory, members, book, role, generation, upstream, upstreamAddress, fencing } = this.#options;
     await upstream.stop();
     await upstreamAddress.set(url, true);
-    // Clear the saved fence, unless a snapshot is being downloaded. In that case the fence must stay until
-    // the snapshot is installed, or a restart would open the old data and serve it.
+    // Remove the fence from disk, but not during a snapshot download. Until the snapshot is installed, only
+    // the saved fence keeps a restarted node from serving its old data.
     if (role.state !== 'bootstrapping') await directory.setIdentity({ fence: null });
     fencing.setRejoinAllowed(false);
-    // Some writes may still wait here for confirmations. The new primary holds them all, so it can count as
-    // one confirmation. That is safe only if a later promotion is sure to ask the new primary, or to ask this
-    // node if the new primary is lost. So all members must know both nodes (`isSettled`).
-    // The check compares ids and not URLs, because a wiped node keeps its URL.
+    // Answer the writes that still wait here for confirmations. The new primary has them all, so it may count
+    // as one confirmation, but only if all members know of both this node and the new primary (`isSettled`).
+    // Only then is a later promotion sure to find the writes: it asks the new primary, or this node if the
+    // new primary is lost.
+    //
+    // Look the two up by id, not by URL, because a wiped node keeps its URL.
     const areBothSettled = [directory.identity.nodeId, nodeId].every((id) =>
       members.all.some((member) => member.nodeId === id && member.isSettled === true),
     );
@@ -71,15 +76,16 @@ export class Following {
   }
 
   /**
-   * Takes a new id and follows `clone`, another primary that has this node's id.
-   * @param isFollowed is true if the other nodes already follow the clone, which settles who must yield.
-   * @returns false if the clone must yield instead; this node is then unchanged.
+   * Gives way to `clone`, another primary with this node's id: this node takes a new id and follows the
+   * clone.
+   * @param isFollowed true if the replicas already follow the clone. This node then always gives way.
+   * @returns false, and changes nothing, if it is the clone that must give way.
    */
   async yieldToClone(clone: PeerState, isFollowed: boolean): Promise<boolean> {
     const { node, directory, role, generation, facts, fencing, idChange, replacement } = this.#options;
     const { wal } = generation.engine!;
-    // Find the last LSN that both logs share. A copied data directory needs no search on its first start: it
-    // has no writes of its own yet, so its whole log is shared.
+    // Find the last LSN that this node shares with the clone. Skip the search if this is the first start on a
+    // copied data directory. This node has then written nothing yet, so its whole log is shared.
     const forkLsn = directory.isCopy ? wal.end.lsn : await findFork(wal, clone.url, node.environment);
     if (!isFollowed && !givesWay(facts.peerState(), clone, forkLsn)) return false;
     const reason =
@@ -123,8 +129,8 @@ export class Following {
     const { directory, role, fencing } = this.#options;
     if (role.state !== 'promised') return;
     fencing.setRejoinAllowed(false);
-    // A former primary has no upstream to resume, so it returns to `handed-over`. It waits there until it or
-    // its chosen successor opens an epoch.
+    // A replica resumes following. A former primary has no upstream, so it goes back to waiting (the state
+    // `handed-over`). The wait ends when its successor opens an epoch, or when it opens one itself.
     role.apply(directory.identity.role === 'primary' ? 'released-handed-over' : 'released');
   }
 }

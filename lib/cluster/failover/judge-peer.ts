@@ -1,6 +1,8 @@
 /**
- * Compares a peer's log with this node's log. Only epoch histories with a common beginning count as evidence.
- * A higher epoch number alone does not, so a node of another cluster can never fence this node.
+ * Compares a peer's log with this node's log.
+ *
+ * A peer can supersede this node only if their epoch histories begin alike. A higher epoch number is not
+ * enough. So a node of another cluster can never fence this node.
  */
 import { type EpochHistory, type LogPoint, forkPoint } from '../../protocol/epoch-history.ts';
 
@@ -42,8 +44,8 @@ export function judgePeer(own: JudgedLog, peer: JudgedLog): PeerVerdict {
 }
 
 /**
- * Returns the last LSN that this node shares with the peer, according to their epoch histories. The log end
- * that the peer reported is ignored, because its log may have grown since it answered.
+ * Returns the last LSN that this node shares with the peer, according to their epoch histories. The result
+ * can lie beyond the end that the peer reported for its log, because that log may have grown since.
  */
 export function sharedWith(own: JudgedLog, peer: JudgedLog): number {
   return forkPoint(own.history, own.end.lsn, peer.history, Number.MAX_SAFE_INTEGER);

@@ -33,8 +33,8 @@ export interface NodeFactsOptions {
 
 export class NodeFacts {
   /**
-   * Holds the URL of this node's previous run, if that differs from the current one. If the data directory is
-   * a copy, the original node may still be running there.
+   * The URL that this node had before its last restart, if the URL has changed. If this node runs on a copied
+   * data directory, the original node may still be running at that URL.
    */
   readonly formerUrl: string | undefined;
   readonly #options: NodeFactsOptions;
@@ -87,8 +87,10 @@ export class NodeFacts {
   }
 
   /**
-   * Returns the URLs outside the member list at which peers may run. They are the options `peers` and
-   * `follow`, and the URL of this node's previous run.
+   * Returns extra URLs at which to look for peers, besides the member list:
+   *
+   * - the URLs in the options `peers` and `follow`
+   * - the URL that this node had before its last restart, where a clone of it may be running
    */
   get peerUrls(): readonly string[] {
     const { peers, follow } = this.#options.node;
@@ -96,8 +98,8 @@ export class NodeFacts {
   }
 
   /**
-   * Returns true if this node is configured for `ack=step`. At that ack level, a write waits until every
-   * replica with a read lease has applied it.
+   * Returns true if this node is configured for `ack=step`. At that ack level, a write waits until it is
+   * visible on every replica that currently has the right to serve up-to-date reads (a "read lease").
    */
   get keepsStep(): boolean {
     return this.#options.keepsStep();
@@ -110,21 +112,24 @@ export class NodeFacts {
     return this.#options.generation.engine?.wal.ended;
   }
 
-  /** Returns the latest run of epochs in which this node was the primary. */
+  /** Returns the first and last epoch of this node's latest unbroken period as the primary. */
   get term(): Term {
     return termOf(this.#options.directory.identity);
   }
 
   /**
-   * Returns why this node is fenced or diverged, or null if it is neither. It also returns null if the only
-   * cause is that its upstream belongs to another cluster.
+   * Returns why this node is fenced or diverged, or null if it is neither. One cause is deliberately reported
+   * as null: having an upstream that belongs to another cluster.
    */
   get fenceReason(): string | null {
     const { fence } = this.#options.directory.identity;
     return fence === null || fence.isForeign === true ? null : fence.reason;
   }
 
-  /** Returns true if this node's log differs from the primary's although their epoch histories agree. */
+  /**
+   * Returns true if this node's log has the same epochs as the primary's, but different content. One of the
+   * two logs must then be damaged.
+   */
   get isDamaged(): boolean {
     return this.#options.directory.identity.fence?.isDamage === true;
   }
@@ -150,22 +155,24 @@ export class NodeFacts {
   }
 
   /**
-   * Returns true if this replica is meant to follow the primary directly, but the node that it follows has
-   * become a replica.
+   * Returns true if this replica should follow the primary directly, but its upstream is now only a replica.
    */
   get isLeftBehind(): boolean {
     const path = this.#options.upstream.status?.heartbeat?.path;
     return this.state === 'following' && this.followsPrimary && path !== undefined && path.length > 1;
   }
 
-  /** Returns the time since the upstream relayed anything new from the primary; Infinity without a stream. */
+  /**
+   * Returns how long this replica has had no news of the primary through its upstream. The result is Infinity
+   * if there is no replication stream.
+   */
   upstreamSilentMs(): number {
     return this.#options.upstream.silentMs;
   }
 
   /**
-   * Returns true if the upstream has suddenly fallen silent: until a moment ago, it was still renewing this
-   * replica's read lease.
+   * Returns true if the upstream has only just fallen silent. Until a moment ago, it was still renewing this
+   * replica's read lease (its time-limited right to serve up-to-date reads).
    */
   isUpstreamQuiet(): boolean {
     return this.#options.upstream.isQuiet;

@@ -1,5 +1,5 @@
 /**
- * Sends and reads requests between nodes that carry one JSON document in each direction. Each document has a
+ * Sends and reads calls between nodes. The request and the response are one JSON document each. Both have a
  * checksum, so that a digit corrupted in transit cannot end up in a vote or an epoch.
  */
 import { crc32 } from 'node:zlib';

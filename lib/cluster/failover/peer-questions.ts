@@ -1,10 +1,10 @@
 /**
- * Sends the `/peer/…` requests of a change of primary, and chooses which nodes to ask. `FailoverRequests`
+ * Sends the `/peer/…` requests for a change of primary, and chooses which nodes to ask. `FailoverRequests`
  * answers them.
  *
- * Nodes are identified by the id in their answer, never by their URL. Machines can swap addresses, and one
- * URL can lead to different nodes from the two ends of a tunnel. So even a URL that equals this node's own is
- * asked.
+ * A URL does not identify a node; only the id in the answer does. Machines can swap addresses, and with
+ * tunnels the same URL leads to different nodes from different machines. So this node even polls a URL that
+ * equals its own.
  */
 import type { Environment } from '../../env/environment.ts';
 import type { Logger } from '../../env/observe/logger.ts';
@@ -28,8 +28,8 @@ const QUIET_TIMEOUT_MS = 500;
 const VOTE_TIMEOUT_MS = 8_000;
 const HANDOVER_TIMEOUT_MS = 15_000;
 /**
- * The short timeout for a URL that has already timed out during this promotion. A promotion polls several
- * times and each poll waits for the slowest node, so a dead node would otherwise delay every poll.
+ * Once a URL has timed out during a promotion, later requests to it get only this long. A promotion polls
+ * several times, and each poll waits for the slowest node. A dead node would otherwise delay every poll.
  */
 const SILENT_TIMEOUT_MS = 100;
 /**
@@ -47,7 +47,9 @@ export interface PeerQuestionsParts {
   readonly members: MemberList;
   readonly book: VoteBook;
   readonly facts: NodeFacts;
-  /** Receives the cluster time, by which keys expire, from each peer that reports it. */
+  /**
+   * Is called with each peer's reading of the cluster's shared clock. That clock decides when keys expire.
+   */
   readonly onPeerTime: (timeMs: number) => void;
 }
 
@@ -102,8 +104,8 @@ export class PeerQuestions {
       ...this.#movedTargetUrls(asked, reported),
       ...(hasPrimary() ? rivals : this.#furtherUrls([...asked.values()])),
     ]);
-    // If no primary has answered yet, also poll the nodes that the latest answers name. This extra step helps
-    // a node that was promoted without a member list, and so knows only its former upstream. That upstream
+    // If there is still no primary, go one step further and poll the nodes named in the new answers. For
+    // example, a node that was promoted without a member list knows only its former upstream. That upstream
     // may now be a replica whose member list leads to the primary.
     if (!hasPrimary()) await ask(this.#furtherUrls([...asked.values()]));
     return asked;
@@ -157,9 +159,10 @@ export class PeerQuestions {
   }
 
   /**
-   * Returns other URLs at which to look for the targets of this node's votes, if they did not answer. A
-   * target is the node being promoted. Only the target can release the vote, so it must be found. It may have
-   * moved, so this returns the URL that it last reported and the URLs that other members list for it.
+   * Returns other URLs to try for nodes that this node has voted for, but that did not answer the poll.
+   *
+   * Only such a node can release the vote, so it must be found even if it has moved. The URLs are the one
+   * that it last reported, and those that other members list for it.
    */
   #movedTargetUrls(
     asked: ReadonlyMap<string, PeerState>,
@@ -173,8 +176,8 @@ export class PeerQuestions {
   }
 
   /**
-   * Returns the URLs of former members and configured peers, at which a removed primary might reappear. That
-   * is rare, so all but one in `RIVALS_EVERY` calls return an empty list.
+   * Returns the URLs at which a removed primary might reappear: those of former members and configured peers.
+   * This rarely happens, so only every `RIVALS_EVERY`th call returns them. The other calls return none.
    */
   #rivalUrls(): readonly string[] {
     const { members } = this.#parts;
@@ -186,9 +189,10 @@ export class PeerQuestions {
   }
 
   /**
-   * Polls the other nodes before a restarted primary takes writes. Unreachable nodes delay the start only
-   * briefly. It also polls the URLs that the peers list for this node's id, to find another process that runs
-   * with the same id.
+   * Polls the other nodes before a restarted primary takes writes. Unreachable nodes delay this only briefly.
+   *
+   * A peer's member list may show this node's id at a different URL. That URL is polled too, because a second
+   * process with this id may be running there.
    */
   async askOthers(): Promise<readonly PeerState[]> {
     const { members } = this.#parts;
@@ -223,9 +227,10 @@ export class PeerQuestions {
   }
 
   /**
-   * Sends this node's state to `urls`, and returns the answers by node id. A peer may advertise a URL that in
-   * fact leads to this node. The `url` in its answer is then replaced by the URL at which the peer was
-   * reached.
+   * Sends this node's state to `urls`, and returns the peers' states by node id.
+   *
+   * If a peer advertises a URL that leads back to this node, its returned state carries a working URL
+   * instead: the one at which the peer answered.
    */
   async askStates(urls: readonly string[], enough?: Promise<void>): Promise<Map<string, PeerState>> {
     const { nodeId } = this.#facts;
@@ -242,8 +247,8 @@ export class PeerQuestions {
     const answers = await this.#askAll(urls, enough);
     const isHere = ([, state]: Answer): boolean => isSameProcess(own, state);
     if (answers.some(isHere)) {
-      // This node reached itself at another node's URL, so the two may have swapped addresses. Look for the
-      // other node at this node's own URLs: the one it advertises and the one in the member list.
+      // This node called another node's URL and reached itself. The two may have swapped addresses, so look
+      // for the other node at this node's URLs: the advertised one, and the one in the member list.
       const ownUrls = [
         own.url,
         ...members.all.flatMap((member) => (member.nodeId === nodeId ? [member.url] : [])),
@@ -327,8 +332,8 @@ export class PeerQuestions {
       { epoch, nodeId: this.#facts.nodeId },
       STATE_TIMEOUT_MS,
     ).catch(() => {
-      // Ignore the failure. The member polls this node, sees that the promotion was given up, and then
-      // releases its vote.
+      // A lost withdrawal does no harm. The member polls this node, sees that the promotion is over, and
+      // releases its vote then.
     });
   }
 

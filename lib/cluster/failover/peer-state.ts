@@ -12,9 +12,11 @@ export interface PeerState {
   readonly name: string;
   readonly url: string;
   /**
-   * The peer's role state, or `unknown` if the peer runs a newer release and reports a state that this
-   * release lacks. A peer in an unknown state may be taking writes, and this node does not follow it. Its
-   * history and votes still count, because ignoring them could hide a later epoch.
+   * The peer's role state. It is `unknown` if a newer release reports a state that this release does not
+   * have.
+   *
+   * This node does not follow such a peer, but assumes that it may be taking writes. The peer's history and
+   * votes still count, because ignoring them could hide a later epoch.
    */
   readonly state: RoleState | 'unknown';
   /** The id of the peer's cluster, or null if the peer has not joined one yet. */
@@ -45,8 +47,8 @@ export interface PeerState {
    */
   readonly startedMs?: number;
   /**
-   * The wall-clock time at which the peer became the primary on a copied data directory. It is absent if the
-   * directory is not a copy.
+   * Set only if the peer's data directory is a copy of another node's. It is the wall-clock time at which the
+   * peer became the primary with that copy.
    */
   readonly copiedMs?: number;
   /**
@@ -104,19 +106,21 @@ const FIELD_WORDS = new Map<unknown, string>([
 ]);
 
 /**
- * Returns true if `target` has no record of `epoch`, although it asked for votes to open that epoch. A node
- * saves the epoch number before it asks for votes, so a missing record means that its disk was rolled back.
- * The target may have opened the epoch before the rollback. Other nodes may then hold writes that it
- * acknowledged.
+ * Returns true if `target` has forgotten that it asked for votes to open `epoch`.
+ *
+ * A node saves the epoch number before it asks for votes, so it can forget only if its disk is rolled back.
+ * That is dangerous: before the rollback, `target` may have opened the epoch and acknowledged writes, which
+ * other nodes may still hold.
  */
 export function hasLostEpoch(target: PeerState, epoch: EpochRef): boolean {
   return target.promisedMax < epoch.number && target.history.find(epoch.id) === undefined;
 }
 
 /**
- * Returns the peers whose disk seems to have been rolled back. Such a peer has no record of its own
- * promotion, although one of `peers` has voted for it. The result can include false positives: a state that
- * was reported before the promotion began has no record of it either.
+ * Returns the peers whose disk seems to have been rolled back. The sign is that some node holds a vote for
+ * promoting the peer, while the peer itself has no record of that promotion.
+ *
+ * This can be a false alarm: the peer may have reported its state just before the promotion began.
  */
 export function rolledBackTargets(peers: readonly PeerState[]): readonly PeerState[] {
   const votes = peers.flatMap((peer) => peer.promises.filter(({ kind }) => kind === 'failover'));
@@ -126,8 +130,8 @@ export function rolledBackTargets(peers: readonly PeerState[]): readonly PeerSta
 }
 
 /**
- * Compares how far two nodes know the primary's log to reach. Returns true if `first` knows an older position
- * than `second`.
+ * Returns true if `first` has older knowledge of the primary's log than `second`. It compares the latest log
+ * position that each of them knows of.
  */
 export function knowsOlderPosition(first: PeerState, second: PeerState): boolean {
   const [one, other] = [latestKnownPosition(first), latestKnownPosition(second)];
@@ -135,9 +139,12 @@ export function knowsOlderPosition(first: PeerState, second: PeerState): boolean
 }
 
 /**
- * Returns how far a node knows the primary's log to reach. That is the end of the node's own log, or the last
- * position that the primary announced to it (`heard`), whichever is later. `heard` alone is not enough,
- * because a node saves it only while its log lags behind.
+ * Returns the latest position in the primary's log that a node knows of. That is the later of:
+ *
+ * - the end of the node's own log
+ * - the last position that the primary announced to it (`heard`)
+ *
+ * Both are needed, because a node saves `heard` only while its own log lags behind.
  */
 function latestKnownPosition({ history, end, heard }: PeerState): {
   readonly number: number;

@@ -1,6 +1,11 @@
 /**
- * Decides from the peers' states what a node that is not the primary does next: follow a primary, set its own
- * operations aside and rejoin, or stop as diverged. It also resolves the votes of interrupted promotions.
+ * Decides what a node other than the primary does next, given its peers' states. The node can:
+ *
+ * - follow a primary
+ * - save the operations that the primary lacks to a file, and then rejoin
+ * - stop as diverged, and wait for an operator
+ *
+ * This module also resolves the votes that interrupted promotions have left open.
  */
 import { LIMITS } from '../../base/limits.ts';
 import type { Environment } from '../../env/environment.ts';
@@ -35,8 +40,10 @@ export interface PrimarySearchParts {
 }
 
 /**
- * What this node was waiting for when a poll began. `voteIds` has the epoch id of each open vote. If the log
- * ended with a handover, `endedId` is the id of the epoch that the successor was to open.
+ * The promotions that this node was waiting on when a poll began, each named by the id of its new epoch:
+ *
+ * - `voteIds`: those for which this node held an open vote.
+ * - `endedId`: the switchover for which the old primary had ended this log's epoch, if any.
  */
 export interface BeforePoll {
   readonly voteIds: readonly string[];
@@ -56,7 +63,9 @@ export class PrimarySearch {
     this.#addressFailure = new LogOnce(parts.logger, 'the primary is out of reach');
   }
 
-  /** Returns the reason why no known URL leads to the primary, if that is the case. */
+  /**
+   * Explains why this node has no URL that leads to the primary. It is undefined if there is no such problem.
+   */
   get failureReason(): string | undefined {
     return this.#addressFailure.reason;
   }
@@ -64,8 +73,8 @@ export class PrimarySearch {
   /**
    * Acts on the results of one poll. The caller holds the change lock.
    * @param peers all states received since the previous poll, including those that peers sent unasked.
-   * @param asked only the answers to this poll. Only these are sure to be newer than `before`.
-   * @param before what this node was waiting for when the poll began.
+   * @param asked the answers to this poll. Only these are sure to date from after the poll began.
+   * @param before this node's open votes and pending handover at the moment the poll began.
    */
   async run(
     peers: readonly PeerState[],
@@ -103,23 +112,27 @@ export class PrimarySearch {
     }
     const primary = this.#primaryAmong(peers);
     if (primary !== undefined) return this.#turnTo(primary, peers, asked);
-    // Release the votes for abandoned promotions whatever this node's state is, not only while it is paused
-    // for a vote (`promised`). Any open failover vote keeps this node from following a primary whose epoch
-    // number is lower than the vote's.
+    // Release the votes for abandoned promotions. Do this in every state, not only while replication is
+    // paused for a vote. A leftover failover vote would keep this node from following any primary with a
+    // lower epoch number than the vote's.
     await this.#releaseIfWithdrawn(asked, before);
     if (state === 'handed-over' && !this.#isOvertaken(peers)) await this.#takeBackIfWithdrawn(asked, before);
     if (state === 'following' && !this.#facts.peerState().isFollowing) this.#parts.following.reconnect();
   }
 
   /**
-   * Completes or withdraws this node's own promotion after an error or a crash interrupted it, so that the
-   * voters do not wait forever. It completes the promotion if the old primary has already handed over to this
-   * node and no peer has opened a later epoch. The caller holds the change lock, so no promotion is running.
+   * Finishes off this node's own promotion if an error or a crash interrupted it. Otherwise the voters would
+   * wait forever.
+   *
+   * - If the old primary has already handed over and no peer has opened a later epoch, it is completed.
+   * - In every other case it is withdrawn.
+   *
+   * The promotion cannot still be running, because the caller holds the change lock.
    */
   async #settleOwnVote(peers: readonly PeerState[], before: BeforePoll): Promise<void> {
     const { own: vote } = this.#book;
     const { state, ended } = this.#facts;
-    // If the vote was cast after the poll began, leave it to the next poll, which has fresh peer states.
+    // Leave a vote that was cast during this poll to the next poll. The peers' states may be older than it.
     if (vote === undefined || !before.voteIds.includes(vote.epoch.id)) return;
     if (state === 'starting' || state === 'stopping' || state === 'failed') return;
     if (
@@ -142,7 +155,9 @@ export class PrimarySearch {
     await this.giveUp(vote);
   }
 
-  /** Returns true if a peer has opened a later epoch. This node must then not open an epoch itself. */
+  /**
+   * Returns true if a peer has a later epoch than this node. This node must then not open an epoch itself.
+   */
   #isOvertaken(peers: readonly PeerState[]): boolean {
     const own = this.#facts.peerState();
     return peers.some((peer) => judgePeer(own, peer).kind === 'superseded');
@@ -154,7 +169,10 @@ export class PrimarySearch {
     if (this.#facts.state === 'promised' && this.#book.latest === null) this.#parts.following.resume();
   }
 
-  /** Returns the primary with the latest epoch among those that this node's votes allow it to follow. */
+  /**
+   * Chooses the primary to follow: the one with the latest epoch. A primary is skipped if following it would
+   * break a vote that this node has cast.
+   */
   #primaryAmong(peers: readonly PeerState[]): PeerState | undefined {
     const own = this.#facts.peerState();
     let found: PeerState | undefined;
@@ -188,15 +206,15 @@ export class PrimarySearch {
     const { state, isDamaged, upstreamUrl, followsPrimary } = this.#facts;
     const own = this.#facts.peerState();
     const isSameEpoch = primary.history.current!.id === own.history.current?.id;
-    // Stay diverged if the logs forked within the primary's current epoch. Only a later epoch or an operator
-    // can resolve that.
+    // A diverged node stays diverged while it is in the same epoch as the primary. Their logs then differ
+    // within that epoch, which only a later epoch or an operator can resolve.
     if (state === 'diverged' && isSameEpoch) return;
     const forkLsn = sharedWith(own, primary);
     if (state === 'following' && this.#keepsUpstream(isSameEpoch, forkLsn >= own.end.lsn)) {
       return this.#parts.following.reconnect();
     }
-    // Stop if no known URL leads to the primary: it did not answer the poll, and the URL that it advertises
-    // is this node's own.
+    // Stop if this node has no way to reach the primary. The primary did not answer the poll, and the URL
+    // that the primary advertises is the same as this node's.
     if (primary.url === own.url && !asked.has(primary.nodeId)) {
       if (!own.isFollowing) {
         this.#addressFailure.note(
@@ -209,8 +227,8 @@ export class PrimarySearch {
     }
     this.#addressFailure.end();
     if (state === 'bootstrapping') {
-      // The snapshot download retries by itself, so only redirect its next attempt to the primary. Keep the
-      // upstream that the operator configured if that upstream is ready to serve.
+      // A snapshot download is under way and retries by itself. Just point its next attempt at the primary.
+      // Exception: if the operator chose another upstream and that one is ready to serve, keep it.
       const hasReadyUpstream =
         !followsPrimary && peers.some((peer) => peer.url === upstreamUrl && peer.isReady);
       if (upstreamUrl !== primary.url && !hasReadyUpstream) await this.#parts.following.follow(primary);
@@ -244,8 +262,9 @@ export class PrimarySearch {
   }
 
   /**
-   * Returns true if the given epoch lies within this node's latest term. A term is an unbroken period as the
-   * primary. It can span several epochs, because a primary opens a new epoch to undo a handover or to
+   * Returns true if the epoch belongs to this node's latest unbroken period as the primary (its "term").
+   *
+   * A term can span several epochs. For example, a primary opens a new epoch to undo a handover, or to
    * override a replica's vote.
    */
   #isOwnTerm({ history }: PeerState, { firstLsn }: Epoch): boolean {
@@ -258,18 +277,22 @@ export class PrimarySearch {
   }
 
   /**
-   * Handles a log whose checksum differs from the primary's. This node cannot know which of the two logs is
-   * damaged, so it replaces its data only if an operator has allowed that. Until then it does not even try to
-   * follow again, because the primary would refuse.
+   * Replaces this node's data because its log checksum differs from the primary's, but only if an operator
+   * has allowed it. This node cannot tell by itself which of the two logs is damaged.
+   *
+   * Without that permission it does nothing. Reconnecting would be useless: the primary would refuse.
    */
   async #replaceDamaged(primary: PeerState): Promise<void> {
     if (this.#parts.fencing.isRejoinAllowed) await this.#parts.following.replaceDamaged(primary.url);
   }
 
   /**
-   * Returns true if this replica should stay with its upstream. A brief outage is no reason to leave. A
-   * replica that was configured to follow another replica also stays when the primary changes, provided that
-   * the new primary has its whole log.
+   * Returns true if this replica should stay with its upstream. A brief outage is no reason to leave.
+   *
+   * After a change of primary, it stays only if both of these hold:
+   *
+   * - It was configured to follow another replica.
+   * - The new primary has every operation in this replica's log (`isContained`).
    */
   #keepsUpstream(isSameEpoch: boolean, isContained: boolean): boolean {
     const { isLeftBehind, followsPrimary } = this.#facts;
@@ -296,9 +319,11 @@ export class PrimarySearch {
   }
 
   /**
-   * Returns true if `target`, which has stopped trying to promote itself into `epoch`, never opened that
-   * epoch. Normally it is enough that the target's history lacks the epoch. If the target's disk was rolled
-   * back, every other member must also report a history without the epoch.
+   * Returns true if it is certain that `target` never opened `epoch`. Call it once `target` has stopped
+   * trying to become that epoch's primary.
+   *
+   * Normally it is enough that the epoch is not in the target's history. But a target whose disk was rolled
+   * back may have forgotten the epoch. Then no other member's history may have it either.
    */
   #isGivenUp(epoch: EpochRef, target: PeerState, asked: ReadonlyMap<string, PeerState>): boolean {
     const knowsNothing = (peer: PeerState | undefined): boolean => {
@@ -317,8 +342,8 @@ export class PrimarySearch {
   }
 
   /**
-   * Undoes a handover. If this node ended its epoch for a switchover and the chosen successor has durably
-   * given up, this node becomes the primary again in a new epoch.
+   * Makes this node the primary again after a failed switchover. This node has already ended its epoch for a
+   * successor. Once that successor has given up for good, this node opens a new epoch itself.
    */
   async #takeBackIfWithdrawn(asked: ReadonlyMap<string, PeerState>, before: BeforePoll): Promise<void> {
     const { ended } = this.#facts;
@@ -331,10 +356,11 @@ export class PrimarySearch {
     ) {
       return;
     }
-    // Reuse the number of the abandoned epoch, and never take a higher one. A failover may have run meanwhile
-    // without this node, and its epoch must supersede the one opened here. The failover's number is sure to
-    // be higher: this node's chosen successor voted in it, and the successor votes only for numbers above
-    // that of the abandoned epoch.
+    // Reuse the epoch number that was meant for the successor. Never take a higher one: a failover may have
+    // run meanwhile without this node, and the failover's epoch must win over the one opened here.
+    //
+    // With this number, it does. The successor must have voted in any such failover, and it votes only for
+    // numbers above the one that was meant for it.
     const { number } = ended.nextEpoch;
     this.#parts.logger.warn('the target has given up the switchover: this node takes writes again', {
       target: target.url,
